@@ -8,10 +8,12 @@
 #define SLOT_BITS 8u
 #define SLOTS     256u
 #define WORDS     (SLOTS / 64u)
+#define IN_SORTED SIZE_MAX /* as wheel_item.ready */
 
 /* Every item is in one of two places:
  *
- *   due <= cursor: in `ready`, a binary heap by (due, order);
+ *   due <= cursor: in `sorted`, if it belongs at the end of that list, else in
+ *                  `ready`, a binary heap; both by (due, order);
  *   due >  cursor: in a slot. Its level is the highest byte in which due and
  *                  cursor differ, its slot the value of that byte in due.
  *
@@ -22,6 +24,7 @@
 struct wheel {
     uint64_t cursor;
     size_t count;
+    struct list sorted;
     struct wheel_item **ready;
     size_t ready_len;
     size_t ready_cap;
@@ -33,6 +36,7 @@ struct wheel *wheel_create(uint64_t now)
 {
     struct wheel *w = mem_zalloc(1, sizeof *w);
     w->cursor = now;
+    list_init(&w->sorted);
     for (unsigned level = 0; level < LEVELS; level++) {
         for (unsigned slot = 0; slot < SLOTS; slot++) {
             list_init(&w->slots[level][slot]);
@@ -92,8 +96,27 @@ static void ready_down(struct wheel *w, size_t at, struct wheel_item *item)
     ready_set(w, at, item);
 }
 
+/* The earliest item that the cursor has reached, or NULL. */
+static struct wheel_item *ready_first(const struct wheel *w)
+{
+    struct wheel_item *top = w->ready_len > 0 ? w->ready[0] : NULL;
+    if (list_empty(&w->sorted)) {
+        return top;
+    }
+    struct wheel_item *head =
+        container_of(w->sorted.next, struct wheel_item, link);
+    return top != NULL && before(top, head) ? top : head;
+}
+
+/* Items that are due together mostly arrive in order, and need no heap. */
 static void ready_add(struct wheel *w, struct wheel_item *item)
 {
+    if (list_empty(&w->sorted) ||
+        before(container_of(w->sorted.prev, struct wheel_item, link), item)) {
+        item->ready = IN_SORTED;
+        list_push_back(&w->sorted, &item->link);
+        return;
+    }
     if (w->ready_len == w->ready_cap) {
         w->ready = mem_grow(w->ready, &w->ready_cap, w->ready_len + 1,
                             sizeof *w->ready);
@@ -208,7 +231,10 @@ void wheel_remove(struct wheel *w, struct wheel_item *item)
 {
     assert(w->count > 0);
     w->count--;
-    if (item->ready != 0) {
+    if (item->ready == IN_SORTED) {
+        item->ready = 0;
+        list_remove(&item->link);
+    } else if (item->ready != 0) {
         ready_remove(w, item);
     } else {
         slot_remove(w, item);
@@ -223,7 +249,8 @@ size_t wheel_count(const struct wheel *w)
 uint64_t wheel_next(struct wheel *w)
 {
     struct place first;
-    while (w->ready_len == 0) {
+    const struct wheel_item *item;
+    while ((item = ready_first(w)) == NULL) {
         if (!first_slot(w, &first)) {
             return UINT64_MAX;
         }
@@ -232,13 +259,14 @@ uint64_t wheel_next(struct wheel *w)
         }
         enter(w, &first);
     }
-    return w->ready[0]->due;
+    return item->due;
 }
 
 struct wheel_item *wheel_first(struct wheel *w, uint64_t t)
 {
     struct place first;
-    while (w->ready_len == 0) {
+    struct wheel_item *item;
+    while ((item = ready_first(w)) == NULL) {
         if (!first_slot(w, &first) || first.start > t) {
             /* Nothing lies between: later items are placed nearer. */
             w->cursor = t > w->cursor ? t : w->cursor;
@@ -246,7 +274,7 @@ struct wheel_item *wheel_first(struct wheel *w, uint64_t t)
         }
         enter(w, &first);
     }
-    return w->ready[0]->due > t ? NULL : w->ready[0];
+    return item->due > t ? NULL : item;
 }
 
 struct wheel_item *wheel_pop(struct wheel *w, uint64_t t)
@@ -273,6 +301,9 @@ static bool visit_slot(const struct list *slot,
 void wheel_foreach(const struct wheel *w,
                    bool (*fn)(void *ctx, struct wheel_item *item), void *ctx)
 {
+    if (!visit_slot(&w->sorted, fn, ctx)) {
+        return;
+    }
     for (size_t i = 0; i < w->ready_len; i++) {
         if (!fn(ctx, w->ready[i])) {
             return;

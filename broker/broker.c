@@ -13,6 +13,8 @@
 #include "broker/cluster_secrets.h"
 #include "broker/limits/admission.h"
 #include "broker/net/worker.h"
+#include "broker/replica/policies/policy_file.h"
+#include "broker/replica/repair.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/secret_file.h"
 #include "broker/sinks/sinks.h"
@@ -331,6 +333,7 @@ static int open_replica(struct broker *b, char *error)
         .queue_head_max = cfg->queue_head_max,
         .dedup_max = cfg->dedup_max,
         .ended_max = cfg->ended_max,
+        .tenant_share = cfg->tenant_share,
         .no_delayed_history = cfg->no_delayed_history,
         .durable_queues = cfg->durable_queues,
         .dedup_window_s = cfg->dedup_window_s,
@@ -342,7 +345,7 @@ static int open_replica(struct broker *b, char *error)
         .on_config = on_config,
         .on_config_ctx = b,
     };
-    rc = replica_open(&b->replica, &opt, error);
+    rc = replica_open_or_rejoin(&b->replica, &opt, error);
     explicit_bzero(&opt.cluster.secrets, sizeof opt.cluster.secrets);
     return rc;
 }
@@ -577,6 +580,8 @@ static void apply_replica(void *owner, struct exchange_call *call)
     const struct settings *s =
         container_of(call, struct settings_call, call)->settings;
     replica_set_access(owner, s->access);
+    policy_file_set(replica_policies(owner), s->config->groups,
+                    s->config->group_count);
     cluster_set_tls(replica_cluster(owner), s->peers);
     cluster_set_secrets(replica_cluster(owner), &s->secrets);
     struct sinks *sinks = container_of(call, struct settings_call, call)->sinks;

@@ -255,6 +255,10 @@ void cluster_run(struct cluster *c, bool (*before_sleep)(void *ctx),
     }
     /* Nobody renews it from here on. */
     atomic_store_explicit(&c->lease, 0, memory_order_release);
+    if (c->graceful) {
+        core_return_lease(c->core);
+        links_flush(c->links);
+    }
     c->owner = 0;
 }
 

@@ -56,14 +56,33 @@ bool cluster_report_damage(struct cluster *c)
 void cluster_verify(struct cluster *c, struct tables *state)
 {
     verifier_stop(c->verifier);
-    c->verifier =
-        state == NULL ? NULL : verifier_start(state, entry_log_env(c->log));
+    c->verifier = state == NULL ? NULL : verifier_start(state, c->log);
+}
+
+/* The entries after the checkpoint are also in memory, so no peer is needed. */
+static void repair_log(struct cluster *c, unsigned damage)
+{
+    log_error("cluster", "%s/log is damaged; check the disk. %s", c->data_dir,
+              (damage & LOG_DAMAGE_PAGE) != 0
+                  ? "Restart this node to copy the data from the other nodes, "
+                    "or run avocetctl salvage on a single node"
+                  : "This node stores the data again from memory");
+    if ((damage & LOG_DAMAGE_JOURNAL) != 0) {
+        log_writer_rewrite_journals(c->writer);
+    }
+    if (damage != LOG_DAMAGE_JOURNAL) {
+        core_request_checkpoint(c->core);
+    }
 }
 
 void cluster_faults_step(struct cluster *c)
 {
     if (c->verifier == NULL) {
         return;
+    }
+    unsigned damage = verifier_take_log_damage(c->verifier);
+    if (damage != 0) {
+        repair_log(c, damage);
     }
     uint64_t passed_ms = verifier_passed_ms(c->verifier);
     if (passed_ms != 0 && passed_ms != c->verified_ms) {

@@ -7,6 +7,7 @@
 #include "cluster/internal.h"
 #include "cluster/log/start.h"
 #include "cluster/options.h"
+#include "storage/flags.h"
 #include "storage/log.h"
 
 #include <event2/event.h>
@@ -51,7 +52,6 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
                               .map_bytes = opt->map_bytes,
                               .sync = true};
     int rc = entry_log_open(&c->log, &env, error);
-    mem_free(path);
     if (rc == 0 && opt->position.len > 0 && log_start_blank(c->log)) {
         (void)snprintf(
             error, 256,
@@ -59,6 +59,7 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
             "--rejoin to copy it from other nodes; without other nodes, "
             "restore a backup, or run avocetd --recover to keep what is left",
             opt->data_dir);
+        mem_free(path);
         return ERR_CORRUPT;
     }
     rc = rc != 0 ? rc
@@ -68,7 +69,10 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
     if (rc == 0) {
         atomic_store(&c->incarnation, start->incarnation);
         c->writer = log_writer_start(c->log, c->log_inbox);
+    } else if (rc == ERR_CORRUPT && !c->alone) {
+        (void)flag_store(path, FLAG_DAMAGED, true); /* see offline/rejoin.h */
     }
+    mem_free(path);
     return rc;
 }
 

@@ -5,6 +5,8 @@
 #include "base/inbox.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "cluster/core/core.h"
+#include "storage/flags.h"
 #include "storage/verify.h"
 
 #include <stdatomic.h>
@@ -15,15 +17,18 @@
 
 struct verifier {
     struct tables *state;
-    const struct env *log;
+    struct entry_log *log;
     struct thread *thread;
     struct inbox *inbox;
     struct inbox_item stop;
     _Atomic enum cluster_data_fault fault;
     _Atomic uint64_t passed_ms;
+    _Atomic unsigned log_damage;
     /* The thread's own. */
     bool stopping;
     struct verify_cursor at;
+    bool in_log; /* the pass has finished the state */
+    struct log_pass log_pass;
     uint64_t pass_ms; /* the waits between this pass's slices */
 };
 
@@ -33,18 +38,62 @@ static void on_stop(void *ctx, struct inbox_item *item)
     v->stopping = true;
 }
 
+/* 0 if there is no readable checkpoint. */
+static uint64_t checkpoint_index(struct tables *state)
+{
+    struct buf meta = {0};
+    uint64_t index = 0;
+    if (tables_meta(state, &meta) == 0) {
+        struct reader r = reader_of(buf_bytes(&meta));
+        index = core_position_index(reader_blob(&r));
+    }
+    buf_close(&meta);
+    return index;
+}
+
+static void verify_state(struct verifier *v, uint64_t *bytes)
+{
+    int rc = tables_verify(v->state, &v->at, bytes);
+    if (rc == 0 || rc == ERR_CORRUPT) {
+        v->fault = rc == 0 ? CLUSTER_DATA_INTACT : CLUSTER_DATA_DAMAGED;
+        v->log_pass = (struct log_pass){.needed = checkpoint_index(v->state)};
+        v->in_log = true;
+    }
+}
+
+/* True at the end of the pass. */
+static bool verify_log(struct verifier *v, uint64_t *bytes)
+{
+    if (entry_log_verify(v->log, &v->log_pass, bytes)) {
+        return false;
+    }
+    /* The next start must not hand such a page to LMDB. */
+    const char *path = env_path(entry_log_env(v->log));
+    bool unusable = (v->log_pass.damage & LOG_DAMAGE_PAGE) != 0;
+    if (unusable != flag_is_set(path, FLAG_DAMAGED)) {
+        (void)flag_store(path, FLAG_DAMAGED, unusable); /* each pass tries */
+    }
+    v->log_damage |= v->log_pass.damage;
+    v->in_log = false;
+    return true;
+}
+
 /* Returns the time until the next slice, in ms. */
 static uint64_t verify_slice(struct verifier *v)
 {
     uint64_t bytes = SLICE_BYTES;
-    int rc = tables_verify(v->state, &v->at, &bytes);
+    bool ended = false;
+    if (v->in_log) {
+        ended = verify_log(v, &bytes);
+    } else {
+        verify_state(v, &bytes);
+    }
     uint64_t wait_ms = bytes * 1000 / VERIFIER_BYTES_PER_S;
     v->pass_ms += wait_ms;
-    if (rc != 0 && rc != ERR_CORRUPT) {
+    if (!ended) {
         return wait_ms;
     }
-    v->fault = rc == 0 ? CLUSTER_DATA_INTACT : CLUSTER_DATA_DAMAGED;
-    if (rc == 0) {
+    if (v->fault == CLUSTER_DATA_INTACT && v->log_pass.damage == 0) {
         v->passed_ms = clock_wall_ms();
     }
     wait_ms = REST_FACTOR * v->pass_ms;
@@ -59,7 +108,8 @@ static void run(void *arg)
     struct verifier *v = arg;
     uint64_t due_ms = 0;
     while (!v->stopping) {
-        if (env_is_deleted(v->log) || env_is_deleted(tables_env(v->state))) {
+        if (env_is_deleted(entry_log_env(v->log)) ||
+            env_is_deleted(tables_env(v->state))) {
             v->fault = CLUSTER_DATA_DELETED;
             return;
         }
@@ -73,7 +123,7 @@ static void run(void *arg)
     }
 }
 
-struct verifier *verifier_start(struct tables *state, const struct env *log)
+struct verifier *verifier_start(struct tables *state, struct entry_log *log)
 {
     struct verifier *v = mem_zalloc(1, sizeof *v);
     v->state = state;
@@ -86,6 +136,11 @@ struct verifier *verifier_start(struct tables *state, const struct env *log)
 enum cluster_data_fault verifier_fault(const struct verifier *v)
 {
     return v->fault;
+}
+
+unsigned verifier_take_log_damage(struct verifier *v)
+{
+    return v->log_damage == 0 ? 0 : atomic_exchange(&v->log_damage, 0);
 }
 
 uint64_t verifier_passed_ms(const struct verifier *v)

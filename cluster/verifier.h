@@ -1,10 +1,11 @@
-/* The thread that reads the stored state again and again, so that damage is
- * found while other nodes can still repair it. It also notices deleted files.
+/* The thread that reads the state and the log again and again, so that damage
+ * is found while it can still be repaired. It also notices deleted files.
  * Owner: the cluster thread. */
 #ifndef CLUSTER_VERIFIER_H
 #define CLUSTER_VERIFIER_H
 
 #include "cluster/common/types.h"
+#include "storage/log_verify.h"
 #include "storage/table.h"
 
 #define VERIFIER_BYTES_PER_S (4u << 20)
@@ -15,9 +16,11 @@
 struct verifier;
 
 /* Both stay open until the stop. The first pass begins at once. */
-struct verifier *verifier_start(struct tables *state, const struct env *log);
-/* The result of the last pass, or CLUSTER_DATA_DELETED. */
+struct verifier *verifier_start(struct tables *state, struct entry_log *log);
+/* The result of the last pass over the state, or CLUSTER_DATA_DELETED. */
 enum cluster_data_fault verifier_fault(const struct verifier *v);
+/* Returns and clears the bits of enum log_damage that passes have found. */
+unsigned verifier_take_log_damage(struct verifier *v);
 /* UNIX time in ms at the end of the last pass without damage, or 0. */
 uint64_t verifier_passed_ms(const struct verifier *v);
 /* Waits for one slice at most. `v` may be NULL. */

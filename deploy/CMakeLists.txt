@@ -32,6 +32,7 @@ install(FILES ${PROJECT_SOURCE_DIR}/plugins/example/example.c avocet.conf
 install(CODE "
   set(source \"${CMAKE_CURRENT_SOURCE_DIR}\")
   set(scratch \"${CMAKE_CURRENT_BINARY_DIR}\")
+  set(bindir \"${CMAKE_INSTALL_BINDIR}\")
   set(sbindir \"${CMAKE_INSTALL_SBINDIR}\")
   set(sysconfdir \"${CMAKE_INSTALL_SYSCONFDIR}\")")
 install(SCRIPT install_service.cmake)

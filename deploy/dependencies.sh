@@ -19,12 +19,22 @@ build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
 package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
     iproute2 e2fsprogs mount
-    procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
-    python3-psycopg python3-requests
+    procps python3-yaml python3-jsonschema shellcheck systemd systemd-container man-db valgrind
+    python3-psycopg python3-requests python3-pip python3-venv
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
     chromium chromium-driver python3-selenium clang libclang-rt-dev llvm
-    clang-format clang-tidy kcat flake8 mypy eslint)
+    clang-format clang-tidy kcat restic flake8 mypy eslint)
+# Other builds of Node.js include npm, and conflict with Debian's.
+command -v npm >/dev/null || test_packages+=(npm)
+test_services=(mosquitto haproxy prometheus postgresql pgbouncer influxdb)
+
+# Debian 13 has no ClickHouse, and keeps time zone names such as US/Eastern in another package.
+if grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
+    test_services+=(clickhouse-server)
+else
+    build_packages+=(tzdata-legacy)
+fi
 
 mode=${1:-}
 
@@ -167,13 +177,11 @@ build) install_missing "${build_packages[@]}" ;;
 package) install_missing "${build_packages[@]}" "${package_packages[@]}" ;;
 test)
     install_missing "${build_packages[@]}" "${test_packages[@]}"
-    install_stopped mosquitto haproxy prometheus postgresql pgbouncer \
-        influxdb clickhouse-server
+    install_stopped "${test_services[@]}"
     ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" apache2-utils
-    install_stopped mosquitto haproxy prometheus postgresql pgbouncer \
-        influxdb clickhouse-server redis-server
+    install_stopped "${test_services[@]}" redis-server
     ;;
 *) die "usage: $0 build|package|test|all" ;;
 esac

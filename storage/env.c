@@ -28,7 +28,6 @@
 struct env {
     MDB_env *mdb;
     char *path;
-    bool is_state;
     char *file;
     ino_t inode; /* of that file */
     int lock_fd; /* dir_lock() */
@@ -258,9 +257,8 @@ static int fill_short_file(MDB_env *mdb)
 static void on_assert(MDB_env *mdb, const char *what)
 {
     const struct env *e = mdb_env_get_userctx(mdb);
-    if (e->is_state) { /* after a restart, the node waits for a snapshot */
-        (void)flag_store(e->path, FLAG_DAMAGED, true);
-    }
+    /* After a restart, the other nodes repair this one. */
+    (void)flag_store(e->path, FLAG_DAMAGED, true);
     fatal("storage",
           "%s is damaged (%s): " ERROR_DAMAGE_ADVICE,
           e->path, what);
@@ -451,7 +449,6 @@ int env_open(struct env **out, const struct env_options *opt, char *error)
     struct env *e = mem_zalloc(1, sizeof *e);
     e->lock_fd = -1;
     e->path = mem_strdup(opt->path);
-    e->is_state = strcmp(opt->kind, "state") == 0;
     e->file = mem_printf("%s/" ENV_DATA_FILE, opt->path);
     e->version = opt->version;
     error[0] = '\0';

@@ -30,12 +30,12 @@ struct journal {
     bool sync;
     bool repairs, repaired; /* salvage: flipped bits in what is read */
     bool sealed;            /* no appends in this generation */
-    uint64_t generation;
+    _Atomic uint64_t generation;
     size_t frame_max;
-    size_t offset;      /* of the next frame in the file */
-    uint8_t *io_memory; /* holds `io` */
-    uint8_t *io;        /* JOURNAL_FRAME_MAX bytes, aligned for direct I/O */
-    uint8_t *frames;    /* JOURNAL_BYTES; the records point into it */
+    _Atomic size_t offset; /* of the next frame in the file */
+    uint8_t *io_memory;    /* holds `io` */
+    uint8_t *io;           /* JOURNAL_FRAME_MAX bytes, aligned for direct I/O */
+    uint8_t *frames;       /* JOURNAL_BYTES; the records point into it */
     size_t frames_len;
     struct entry_record *records; /* RECORDS_MAX */
     /* A scan reads the first n records. After a restart they are not
@@ -460,9 +460,9 @@ void journal_restart(struct journal *j, uint64_t generation, size_t frame_max)
     assert(generation > j->generation && frame_max <= JOURNAL_FRAME_MAX);
     j->frame_max = frame_max;
     j->n = 0;
+    j->offset = 0; /* before the generation, for journal_verify() */
     j->generation = generation;
     j->sealed = false;
-    j->offset = 0;
     j->frames_len = 0;
 }
 
@@ -552,4 +552,45 @@ int journal_scan(struct journal *j, uint64_t *from, uint64_t to,
     }
     j->scanning = false;
     return rc;
+}
+
+/* ---- latent damage */
+
+int journal_verify(const struct journal *j, size_t offset, uint64_t *bytes)
+{
+    uint64_t generation = j->generation;
+    size_t end = j->offset;
+    size_t size = end > offset ? end - offset : 0;
+    *bytes = size = size < PIECE_BYTES ? size : PIECE_BYTES;
+    if (size == 0) {
+        return 0;
+    }
+    uint8_t *memory = mem_alloc(size + BLOCK_BYTES);
+    uint8_t *io = memory + BLOCK_BYTES - (uintptr_t)memory % BLOCK_BYTES;
+    ssize_t n = pread(j->fd, io, size, (off_t)offset);
+    bool refused = n < 0 && errno == EINVAL; /* see set_direct() */
+    bool sound = n == (ssize_t)size;
+    for (size_t at = 0; sound && at < size; at += SECTOR_BYTES) {
+        uint64_t found = 0;
+        sound = sector_generation(io + at, offset + at, &found) &&
+                found == generation;
+    }
+    mem_free(memory);
+    return sound || refused || generation != j->generation ? 0 : ERR_CORRUPT;
+}
+
+/* Intact sectors get the bytes that they have, so a crash does no harm. */
+int journal_rewrite(struct journal *j)
+{
+    int rc = 0;
+    for (size_t at = 0, offset = 0; rc == 0 && at < j->frames_len;) {
+        struct reader r = reader_of(bytes_of(j->frames + at, FRAME_HEADER));
+        size_t len = reader_u32(&r);
+        size_t size = size_on_disk(len);
+        encode_sectors(j, bytes_of(j->frames + at, len), offset, size);
+        rc = write_blocks(j, offset, size);
+        at += len;
+        offset += size;
+    }
+    return rc != 0 ? rc : sync_file(j);
 }

@@ -15,7 +15,7 @@
  * exists, the disk has lost an acknowledged write, which is damage too. The
  * loss of the last frame cannot be told from a crash.
  *
- * Owner: the log's thread, except for journal_scan(). */
+ * Owner: the log's thread, except for journal_scan() and journal_verify(). */
 #ifndef STORAGE_JOURNAL_H
 #define STORAGE_JOURNAL_H
 
@@ -72,5 +72,11 @@ const struct entry_record *journal_records(const struct journal *j, size_t *n);
 int journal_scan(struct journal *j, uint64_t *from, uint64_t to,
                  int (*fn)(void *ctx, const struct entry_record *rec),
                  void *ctx);
+
+/* Checks the next piece of the frames in the file, from `offset` on, and sets
+ * *bytes to its size: 0 at their end. Returns 0 or ERR_CORRUPT. */
+int journal_verify(const struct journal *j, size_t offset, uint64_t *bytes);
+/* Writes all frames again from memory. ERR_NOSPACE, ERR_IO. */
+int journal_rewrite(struct journal *j);
 
 #endif

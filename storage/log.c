@@ -5,6 +5,7 @@
 #include "storage/env_lmdb.h"
 #include "storage/journal_set.h"
 #include "storage/log_format.h"
+#include "storage/log_verify.h"
 #include "storage/read_ahead.h"
 
 #include <assert.h>
@@ -45,6 +46,7 @@ struct entry_log {
     _Atomic uint64_t file_bytes, used_bytes;
     /* Growing moves the map, which a scan reads: the later one gives way. */
     _Atomic bool map_in_use;
+    _Atomic bool verifying; /* likewise, but a scan does not wait for it */
 };
 
 static uint64_t entries_bytes(const struct entry_log *l, MDB_txn *txn)
@@ -593,7 +595,7 @@ static int commit_to_lmdb(struct entry_log *l, const struct entry_log_batch *b)
         if (atomic_exchange(&l->map_in_use, true)) {
             break;
         }
-        rc = env_grow(l->env);
+        rc = l->verifying ? ERR_NOSPACE : env_grow(l->env);
         atomic_store(&l->map_in_use, false);
         rc = rc != 0 ? rc : commit(l, b, l->journals.count);
     }
@@ -704,6 +706,36 @@ int entry_log_move_end(struct entry_log *l)
     }
     take_bounds(l, &m->change);
     return 0;
+}
+
+/* ---- latent damage */
+
+bool entry_log_verify(struct entry_log *l, struct log_pass *pass,
+                      uint64_t *bytes)
+{
+    if (pass->journal < JOURNAL_SET_MAX) {
+        const struct journal *j = l->journals.files[pass->journal];
+        *bytes = 0;
+        if (j != NULL && journal_verify(j, pass->offset, bytes) != 0) {
+            pass->damage |= LOG_DAMAGE_JOURNAL;
+        }
+        pass->offset = *bytes == 0 ? 0 : pass->offset + *bytes;
+        pass->journal += *bytes == 0;
+        return true;
+    }
+    l->verifying = true;
+    bool more = l->map_in_use || log_verify_entries(l->env, pass, bytes);
+    l->verifying = false;
+    return more;
+}
+
+int entry_log_rewrite_journals(struct entry_log *l)
+{
+    int rc = 0;
+    for (unsigned slot = 0; rc == 0 && slot < l->journals.count; slot++) {
+        rc = journal_rewrite(l->journals.files[slot]);
+    }
+    return rc;
 }
 
 /* ---- small named values */

@@ -1,4 +1,4 @@
-/* How the log is stored in LMDB. Private to log.c and log_salvage.c. */
+/* How the log is stored in LMDB. Private to storage. */
 #ifndef STORAGE_LOG_FORMAT_H
 #define STORAGE_LOG_FORMAT_H
 

@@ -1,5 +1,6 @@
 #include "storage/pages.h"
 
+#include "base/error.h"
 #include "base/mem.h"
 
 #include <lmdb.h>
@@ -116,6 +117,11 @@ static bool parse_node(const struct page_file *f, const struct page *p,
     return !r.failed;
 }
 
+static size_t node_size(const struct node *n)
+{
+    return (sizeof n->header + n->key.len + n->data.len + 1) / 2 * 2;
+}
+
 static bool node_at(const struct walk *w, const struct page *p, size_t index,
                     struct node *n)
 {
@@ -134,7 +140,7 @@ static bool is_well_formed(const struct walk *w, const struct page *p,
         if (!node_at(w, p, i, &n)) {
             return false;
         }
-        end += (sizeof n.header + n.key.len + n.data.len + 1) / 2 * 2;
+        end += node_size(&n);
         if (!w->integer_keys || (!p->leaf && i == 0)) {
             continue; /* a branch's first key has no meaning */
         }
@@ -234,23 +240,28 @@ int pages_walk(const struct page_file *file, const struct page_tree *tree,
 
 static int skip_damage(void *ctx, uint64_t page, bool is_leaf)
 {
-    return 0;
+    return ERR_NOTFOUND;
 }
 
-int pages_carve(const struct page_file *file, uint64_t page,
+int pages_carve(const struct page_file *file, uint64_t page, bool knows_count,
                 const struct page_visitor *visitor)
 {
     const struct page_visitor quiet = {visitor->row, skip_damage, visitor->ctx};
     const struct walk w = {.file = file, .visitor = &quiet};
     struct page p = {.number = page, .leaf = true};
-    size_t lowest = load_page(file, &p) ? p.header.upper : sizeof p.header;
+    bool has_header = load_page(file, &p);
+    bool usable = p.bytes != NULL && (has_header || knows_count);
+    size_t lowest = has_header ? p.header.upper : sizeof p.header;
+    size_t last_row = file->page_size;
     int rc = 0;
-    for (size_t at = file->page_size;
-         p.bytes != NULL && rc == 0 && at >= lowest; at -= 2) {
+    for (size_t at = last_row; usable && rc == 0 && at >= lowest; at -= 2) {
         struct node n;
         if (parse_node(file, &p, at, &n) && n.key.len > 0 &&
-            n.header.flags <= NODE_OVERFLOWS) {
+            n.header.flags <= NODE_OVERFLOWS &&
+            (has_header || at + node_size(&n) == last_row)) {
             rc = visit_row(&w, &n);
+            last_row = rc == 0 ? at : last_row;
+            rc = rc == ERR_NOTFOUND ? 0 : rc;
         }
     }
     mem_free(p.bytes);

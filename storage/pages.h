@@ -47,8 +47,11 @@ struct page_visitor {
 int pages_walk(const struct page_file *file, const struct page_tree *tree,
                uint64_t from_key, const struct page_visitor *visitor);
 /* Visits everything in a damaged leaf that looks like a row, from the end of
- * the page on; the remains of deleted rows come last. Reports no damage. */
-int pages_carve(const struct page_file *file, uint64_t page,
+ * the page on. The visitor returns ERR_NOTFOUND for anything that is not one.
+ * If the page's header is lost, deleted rows may follow the real ones. Such a
+ * page is read only if the visitor `knows_count`, and only up to the first gap.
+ * Reports no damage. */
+int pages_carve(const struct page_file *file, uint64_t page, bool knows_count,
                 const struct page_visitor *visitor);
 /* Visits all leaves of the file, except the pages in the bitmap `skipped`. */
 int pages_scan(const struct page_file *file, const uint8_t *skipped,

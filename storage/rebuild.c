@@ -33,6 +33,7 @@ struct rebuild {
     bool main_lost;
     uint64_t *damaged; /* pages */
     size_t damaged_count, damaged_cap;
+    size_t tree_damage;  /* pages of any kind in the current tree */
     uint8_t *free_pages; /* a bit for each page */
     struct env *to;
     MDB_txn *txn;
@@ -44,7 +45,8 @@ struct rebuild {
 static unsigned database_of_name(struct bytes name)
 {
     if (bytes_equal_str(name, FORMAT_KIND) ||
-        bytes_equal_str(name, FORMAT_VERSION)) {
+        bytes_equal_str(name, FORMAT_VERSION) ||
+        bytes_equal_str(name, META_COPY)) {
         return DB_FORMAT;
     }
     bool raft = bytes_equal_str(name, RAFT_VOTE) ||
@@ -91,12 +93,19 @@ static int note_damage(void *ctx, uint64_t page, bool is_leaf)
  * checksums, because LMDB reuses its page buffers. */
 static int note_damaged_leaf(void *ctx, uint64_t page, bool is_leaf)
 {
+    struct rebuild *r = ctx;
+    r->tree_damage++;
     return is_leaf ? note_damage(ctx, page, true) : 0;
 }
 
 static int skip_row(void *ctx, struct bytes key, struct bytes value)
 {
     return 0;
+}
+
+static int check_named(void *ctx, struct bytes name, struct bytes value)
+{
+    return env_is_checked(name, value) ? 0 : note_damage(ctx, 0, false);
 }
 
 static int note_database(void *ctx, struct bytes name, struct bytes value)
@@ -182,7 +191,7 @@ static int copy_if_missing(void *ctx, struct bytes key, struct bytes value)
     struct rebuild *r = ctx;
     return lacks_rows(r, r->current) && belongs(r, r->current, key, value)
                ? copy_row(r, key, value)
-               : 0;
+               : ERR_NOTFOUND;
 }
 
 static int copy_orphan(void *ctx, struct bytes key, struct bytes value)
@@ -295,7 +304,8 @@ static bool is_damaged(struct rebuild *r)
     r->main_lost = r->damaged_count > 0;
     for (unsigned db = 0; db < DATABASES && r->damaged_count == 0; db++) {
         if (r->databases[db].listed) {
-            (void)walk(r, &r->databases[db].tree, skip_row);
+            (void)walk(r, &r->databases[db].tree,
+                       db == DB_META && !r->is_log ? check_named : skip_row);
         }
     }
     return r->damaged_count > 0 || r->roots.meta_lost;
@@ -306,12 +316,13 @@ static int copy_tree(struct rebuild *r, unsigned db)
     const struct page_visitor copier = {copy_row, note_damaged_leaf, r};
     const struct page_visitor carver = {.row = copy_if_missing, .ctx = r};
     r->current = db;
+    r->tree_damage = 0;
     r->damaged_count = 0;
     int rc = open_target(r, db);
     rc =
         rc != 0 ? rc : pages_walk(&r->file, &r->databases[db].tree, 0, &copier);
     for (size_t i = 0; rc == 0 && i < r->damaged_count; i++) {
-        rc = pages_carve(&r->file, r->damaged[i], &carver);
+        rc = pages_carve(&r->file, r->damaged[i], r->tree_damage == 1, &carver);
     }
     return rc;
 }
@@ -329,6 +340,21 @@ static int copy_orphans(struct rebuild *r)
     return rc == 0 && r->main_lost && r->damaged_count > 1 ? ERR_CORRUPT : rc;
 }
 
+/* Replaces a lost meta record of a state with its copy, if there is one. */
+static int restore_meta(struct rebuild *r)
+{
+    int rc = open_target(r, DB_META);
+    rc = rc != 0 ? rc : open_target(r, DB_FORMAT);
+    MDB_dbi meta = r->databases[DB_META].target;
+    MDB_dbi format = r->databases[DB_FORMAT].target;
+    struct bytes value;
+    if (rc != 0 || env_get_checked(r->txn, meta, META_STATE, &value) == 0 ||
+        env_get_checked(r->txn, format, META_COPY, &value) != 0) {
+        return rc;
+    }
+    return env_put_checked(r->txn, meta, META_STATE, value);
+}
+
 static int copy_all(struct rebuild *r, const struct env_options *to,
                     struct rebuild_report *report)
 {
@@ -342,6 +368,7 @@ static int copy_all(struct rebuild *r, const struct env_options *to,
         incomplete = incomplete || lacks_rows(r, db);
     }
     rc = rc == 0 && incomplete ? copy_orphans(r) : rc;
+    rc = rc == 0 && !r->is_log ? restore_meta(r) : rc;
     rc = rc != 0 ? rc : commit(r);
     for (unsigned table = 0; table < TABLE_MAX; table++) {
         const struct database *d = &r->databases[table];

@@ -22,7 +22,7 @@ struct table_ends {
 struct tables {
     struct env *env;
     MDB_dbi dbs[TABLE_MAX];
-    MDB_dbi meta;
+    MDB_dbi meta, stamp;
     struct table_ends ends;
     _Atomic uint32_t format; /* raised after its tables are open */
 };
@@ -64,6 +64,7 @@ static int open_dbs(struct tables *t)
         return rc;
     }
     rc = env_db(txn, "meta", MDB_CREATE, &t->meta);
+    rc = rc != 0 ? rc : env_db(txn, FORMAT_DB, 0, &t->stamp);
     t->format = env_stamp(t->env);
     unsigned count = table_count(t->format);
     for (unsigned table = 0; rc == 0 && table < count; table++) {
@@ -357,6 +358,9 @@ static int commit(struct tables *t, const struct table_write *writes, size_t n,
     rc = apply(t, txn, &ends, writes, n);
     if (rc == 0 && meta != NULL) {
         rc = env_put_checked(txn, t->meta, META_STATE, *meta);
+    }
+    if (rc == 0 && meta != NULL && t->format > TABLE_FORMAT_WIDE) {
+        rc = env_put_checked(txn, t->stamp, META_COPY, *meta);
     }
     if (rc != 0) {
         mdb_txn_abort(txn);

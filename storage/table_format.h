@@ -11,9 +11,12 @@
 #include <stdio.h>
 
 /* Databases "t00" to "t31": key -> value, crc u32 of table, key and value.
- * Database "meta": "state" -> the meta record. */
+ * Database "meta": "state" -> the meta record. No salvage is possible without
+ * it, so the formats after TABLE_FORMAT_WIDE keep a copy in another page:
+ * "state-copy" in FORMAT_DB. An older program would leave that outdated. */
 #define ROW_CRC    4u
 #define META_STATE "state"
+#define META_COPY  "state-copy"
 
 /* LMDB's layout, in bytes: a page of 4 KiB without its header, and what a row
  * needs there beside its value. Only the page fill depends on these. */

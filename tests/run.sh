@@ -246,6 +246,7 @@ static_checks() {
     step "source tree rules" tests/tidy.sh || true
     [ "$tier" = first ] || local -x ANALYZER_MODE=deep
     step "linters" tests/lint/run || true
+    step "linter of the Node.js library" npm --prefix clients/node run --silent lint || true
     step "line coverage of the codec" tests/coverage.sh codec || true
 }
 
@@ -326,6 +327,7 @@ say "packages"
 deploy/dependencies.sh test
 
 if wanted static unit process abuse chaos sim upgrade; then build dev || true; fi
+if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
 if wanted process; then step "build: release 0.3.0" tests/deploy/released.sh 0.3.0 || true; fi
 if [ "$tier" = deep ] && wanted process upgrade; then
     step "build: release 0.2.0" tests/deploy/released.sh 0.2.0 || true

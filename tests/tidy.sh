@@ -57,7 +57,7 @@ includes broker/state/ground/store "storage|$mqtt"
 includes broker/state/ground/groups "broker/state/ground/store|$mqtt"
 # The layers of the state machine, from the bottom.
 lower="broker/state/ground/(groups|store)|broker/(calendar|filter)|storage|$mqtt"
-for layer in ground model routing commands machine salvage; do
+for layer in ground quota model routing commands machine salvage; do
     includes "broker/state/$layer" "$lower"
     lower="broker/state/$layer|$lower"
 done
@@ -86,11 +86,12 @@ includes admin/json base
 includes admin/import "admin/json|$below"
 includes admin/avocetctl "admin/json|$below"
 includes admin/avocetctl/import "admin/(avocetctl|import|json)|$below"
+includes admin/avocetctl/deploy "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/history "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/streams "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/tenants "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/traces "admin/(avocetctl|json)|$below"
-includes admin/avocetctl/cli "admin/avocetctl(/history|/import|/streams|/tenants|/traces)?|admin/json|$below"
+includes admin/avocetctl/cli "admin/avocetctl(/deploy|/history|/import|/streams|/tenants|/traces)?|admin/json|$below"
 includes admin/http/walk "base"
 core="admin/http/(core|walk)|admin/json|$below"
 includes admin/http/core "$core"
@@ -101,7 +102,8 @@ includes admin/http/assets "admin/http/auth|$core"
 includes admin/http/clients "admin/http/messages|$core"
 includes admin/http/sinks "$core"
 includes admin/http/streams "admin/http/messages|$core"
-includes admin/http/monitoring "admin/http/(messages|sinks|streams)|$core"
+includes admin/http/tenants "$core"
+includes admin/http/monitoring "admin/http/(messages|sinks|streams|tenants)|$core"
 includes admin/http/archive "admin/http/(auth|monitoring)|$core"
 includes admin/http/operations "admin/http/(assets|monitoring)|$core"
 includes admin/http/v4 "admin/http/access|$core"
@@ -129,6 +131,8 @@ complain "plugins are called by broker/auth only" \
 
 complain "lmdb.h is for storage/ only" \
     "$(grep -rln '#include <lmdb.h>' --include='*.[ch]' base broker cluster plugins admin)"
+complain "libraft's private fields are for cluster/raft/libraft.h only" \
+    "$(grep -n -e '->raft\.' cluster/raft/*.c)"
 complain "raft.h is for cluster/raft/ only" \
     "$(grep -rln '#include <raft.h>' --include='*.[ch]' base broker storage plugins admin cluster | grep -v '^cluster/raft/')"
 complain "banned calls" \

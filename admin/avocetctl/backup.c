@@ -1,5 +1,6 @@
 #include "admin/avocetctl/backup.h"
 
+#include "admin/avocetctl/backups/directory.h"
 #include "admin/avocetctl/call.h"
 #include "base/error.h"
 #include "base/mem.h"
@@ -10,19 +11,26 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #define PROGRESS_BYTES (16u << 20)
 /* The node writes a checkpoint before it sends the first byte. */
 #define STALL_TIMEOUT_S 300u
+/* Twice a node's disk reserve, which may be on the same file system. */
+#define SPARE_BYTES  (UINT64_C(512) << 20)
+#define PIPE_POLL_MS 20
 
 struct backup {
     const char *file;
     int fd;
-    bool shows;
+    bool shows, spares_disk;
     uint64_t bytes, shown;
     struct snapshot_writer *checker;
     char why[API_ERROR_SIZE]; /* "": nothing is wrong */
@@ -34,12 +42,23 @@ static bool fail(struct backup *b, const char *why)
     return false;
 }
 
+static bool is_disk_low(int fd)
+{
+    struct statvfs fs;
+    return fstatvfs(fd, &fs) == 0 && fs.f_bavail < fs.f_blocks / 2 &&
+           (uint64_t)fs.f_bavail * fs.f_frsize < SPARE_BYTES;
+}
+
 static bool on_bytes(void *ctx, struct bytes piece)
 {
     struct backup *b = ctx;
     int rc = snapshot_writer_feed(b->checker, piece);
     if (rc != 0) {
         return fail(b, "the data received from the node is corrupt");
+    }
+    if (b->spares_disk && is_disk_low(b->fd)) {
+        return fail(b, "not written: less than 512 MiB would stay free; delete "
+                       "old backups, or use another disk");
     }
     while (piece.len > 0) {
         ssize_t n = write(b->fd, piece.p, piece.len);
@@ -132,8 +151,7 @@ static int download(const struct control *c, struct backup *b)
 static bool can_replace(const char *file)
 {
     struct stat st;
-    return strcmp(file, "-") != 0 &&
-           (stat(file, &st) != 0 || S_ISREG(st.st_mode));
+    return stat(file, &st) != 0 || S_ISREG(st.st_mode);
 }
 
 /* Renames; without `overwrite`, fails if the file has appeared meanwhile. */
@@ -157,17 +175,18 @@ static bool is_same_file(const char *part, const struct stat *opened)
            st.st_ino == opened->st_ino;
 }
 
-int backup_make(const struct control *c)
+static int write_file(const struct control *c, const char *file)
 {
-    if (!can_replace(c->words[0])) {
-        return control_usage("'%s' is not a regular file", c->words[0]);
+    if (!can_replace(file)) {
+        return control_usage("'%s' is not a regular file", file);
     }
     struct stat st;
-    if (!c->force && lstat(c->words[0], &st) == 0) {
+    if (!c->force && lstat(file, &st) == 0) {
         return control_error("%s already exists; use --force to overwrite it",
-                             c->words[0]);
+                             file);
     }
-    struct backup b = {.file = c->words[0],
+    struct backup b = {.file = file,
+                       .spares_disk = c->keep != NULL,
                        .shows = isatty(STDERR_FILENO) == 1};
     char *part = mem_printf("%s.part", b.file);
     /* It holds what clients sent, and the hashes of passwords: nothing that
@@ -205,5 +224,74 @@ int backup_make(const struct control *c)
                units_format_size(b.bytes, size));
     }
     mem_free(part);
+    return rc;
+}
+
+/* A small backup fits into the pipe, even if its reader is about to fail. */
+static bool wait_until_read(int fd)
+{
+    struct stat st;
+    struct pollfd reader = {.fd = fd};
+    int unread = 0;
+    if (fstat(fd, &st) != 0 || !S_ISFIFO(st.st_mode)) {
+        return true;
+    }
+    while (ioctl(fd, FIONREAD, &unread) == 0 && unread > 0 &&
+           reader.revents == 0) {
+        (void)poll(&reader, 1, PIPE_POLL_MS);
+    }
+    return unread == 0;
+}
+
+static int write_output(const struct control *c)
+{
+    if (isatty(STDOUT_FILENO) == 1) {
+        return control_usage(
+            "standard output is a terminal; redirect it, or name a file");
+    }
+    (void)signal(SIGPIPE, SIG_IGN);
+    struct backup b = {.file = "standard output",
+                       .fd = STDOUT_FILENO,
+                       .shows = isatty(STDERR_FILENO) == 1,
+                       .checker = snapshot_checker_open()};
+    int rc = download(c, &b);
+    snapshot_writer_close(b.checker);
+    if (rc != DONE) {
+        (void)control_error("%s", b.why);
+    } else if (!wait_until_read(b.fd)) {
+        rc = control_error("%s: %s", b.file, strerror(EPIPE));
+    }
+    return rc;
+}
+
+/* The backup is good even if this fails. Older nodes answer 404. */
+static void record_success(const struct control *c)
+{
+    struct api_reply r;
+    char error[API_ERROR_SIZE] = "";
+    if (api_call(&c->api, "POST", "/data/export/verified", NULL, &r, error) !=
+            0 ||
+        (r.status >= 300 && r.status != 404)) {
+        const char *why = json_string_value(json_object_get(r.body, "message"));
+        (void)control_error(
+            "warning: the cluster has not recorded the time of this backup: %s",
+            why != NULL ? why : error);
+    }
+    api_reply_close(&r);
+}
+
+int backup_make(const struct control *c)
+{
+    int rc;
+    if (c->keep != NULL) {
+        rc = backup_directory_add(c, write_file);
+    } else if (strcmp(c->words[0], "-") == 0) {
+        rc = write_output(c);
+    } else {
+        rc = write_file(c, c->words[0]);
+    }
+    if (rc == DONE) {
+        record_success(c);
+    }
     return rc;
 }

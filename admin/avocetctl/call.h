@@ -10,7 +10,14 @@
 #include <stdbool.h>
 
 /* Exit codes. */
-enum { DONE = 0, FAILED = 1, USAGE = 2, UNREACHABLE = 3, NOT_PENDING = 4 };
+enum {
+    DONE = 0,
+    FAILED = 1,
+    USAGE = 2,
+    UNREACHABLE = 3,
+    NOT_PENDING = 4,
+    DIFFERENT = 5
+};
 
 struct control {
     struct api api;
@@ -21,7 +28,8 @@ struct control {
     const char *timeout;
     bool retain, base64;
     bool create, remove, scram;
-    bool once, force, dry_run, all;
+    bool once, force, dry_run, all, prune;
+    const char *keep;                       /* backups */
     const char *topic, *client, *from, *to; /* of delayed messages */
     const char *username;
     const char *reason;                 /* of dead letters */

@@ -20,6 +20,7 @@ enum { DONE = 0, FAILED = 1, USAGE = 2 };
 
 #define AUTHORITY_DAYS 3650
 #define DAYS           825 /* longer ones some clients refuse */
+#define RENEWAL_DAYS   90
 #define HOST_MAX       256
 
 /* A certificate with its key. */
@@ -58,6 +59,24 @@ static bool is_host(const char *name)
     const char *rest = strncmp(name, "*.", 2) == 0 ? name + 2 : name;
     return rest[0] != '\0' && rest[strspn(rest, letters)] == '\0' &&
            strlen(name) < HOST_MAX;
+}
+
+bool certs_name_is_valid(const char *name)
+{
+    return is_address(name) || is_host(name);
+}
+
+/* The first of the names for which the certificate is not valid, or NULL. */
+static const char *missing_name(const struct certs *c, X509 *cert)
+{
+    for (size_t i = 0; i < c->count; i++) {
+        const char *name = c->names[i];
+        if ((is_address(name) ? X509_check_ip_asc(cert, name, 0)
+                              : X509_check_host(cert, name, 0, 0, NULL)) != 1) {
+            return name;
+        }
+    }
+    return NULL;
 }
 
 /* What a node is known by to the others, see base/tls/channel.h. */
@@ -236,31 +255,45 @@ static int store(const char *dir, const struct pair *p)
     return rc;
 }
 
-static int load_authority(const char *dir, struct pair *ca)
+/* Reads what there is of the pair. True if its two halves belong together. */
+static bool load(const char *dir, struct pair *p)
 {
-    char *key = path_of(dir, ca, "key");
-    char *cert = path_of(dir, ca, "crt");
+    char *key = path_of(dir, p, "key");
+    char *cert = path_of(dir, p, "crt");
     FILE *f = fopen(cert, "re");
-    ca->cert = f == NULL ? NULL : PEM_read_X509(f, NULL, NULL, NULL);
+    p->cert = f == NULL ? NULL : PEM_read_X509(f, NULL, NULL, NULL);
     if (f != NULL) {
         (void)fclose(f); /* read only */
     }
     f = fopen(key, "re");
-    ca->key = f == NULL ? NULL : PEM_read_PrivateKey(f, NULL, NULL, NULL);
+    p->key = f == NULL ? NULL : PEM_read_PrivateKey(f, NULL, NULL, NULL);
     if (f != NULL) {
         (void)fclose(f); /* read only */
     }
-    bool good = ca->cert != NULL && ca->key != NULL &&
-                X509_check_private_key(ca->cert, ca->key) == 1;
-    if (!good) {
-        fprintf(stderr,
-                "avocetctl: cannot sign: %s and %s must contain the CA "
-                "certificate and its private key\n",
-                cert, key);
-    }
     mem_free(key);
     mem_free(cert);
-    return good ? DONE : FAILED;
+    return p->cert != NULL && p->key != NULL &&
+           X509_check_private_key(p->cert, p->key) == 1;
+}
+
+static int load_authority(const char *dir, struct pair *ca)
+{
+    if (load(dir, ca)) {
+        return DONE;
+    }
+    fprintf(stderr,
+            "avocetctl: cannot sign: %s/ca.crt and %s/ca.key must contain the "
+            "CA certificate and its private key\n",
+            dir, dir);
+    return FAILED;
+}
+
+static bool has_file(const char *dir, const char *name)
+{
+    char *path = mem_printf("%s/%s", dir, name);
+    bool found = access(path, F_OK) == 0;
+    mem_free(path);
+    return found;
 }
 
 /* Either file counts: what is there is never replaced. */
@@ -311,8 +344,84 @@ static int make_node(const struct certs *c, const struct pair *ca,
     }
     struct pair node = {name, subject, DAYS, NULL, NULL};
     int rc = make_signed(c->dir, &node, ca, all != NULL ? all : names);
+    if (rc == DONE && node.cert == NULL && load(c->dir, &node) &&
+        missing_name(c, node.cert) != NULL) {
+        fprintf(stderr,
+                "avocetctl: warning: %s/%s.crt is not valid for %s; move %s.* "
+                "away and repeat this command\n",
+                c->dir, name, missing_name(c, node.cert), name);
+    }
     pair_close(&node);
     mem_free(all);
+    return rc;
+}
+
+static int open_authority(const char *dir, struct pair *ca)
+{
+    if (mkdir(dir, 0755) != 0 && errno != EEXIST) {
+        return complain(dir, "cannot create");
+    }
+    return is_there(dir, ca) ? load_authority(dir, ca)
+                             : finish(dir, ca, issue_authority(ca));
+}
+
+/* Such a node has a certificate for both sides, but not the CA's key. */
+static bool is_cluster_node(const char *dir)
+{
+    struct pair node = {.name = "node"};
+    bool is = has_file(dir, "ca.crt") && !has_file(dir, "ca.key") &&
+              load(dir, &node) &&
+              (X509_get_extended_key_usage(node.cert) & XKU_SSL_CLIENT) != 0;
+    pair_close(&node);
+    return is;
+}
+
+static int check_installed(const struct certs *c)
+{
+    struct pair node = {.name = "node"};
+    const char *missing =
+        load(c->dir, &node) ? missing_name(c, node.cert) : "node.key";
+    pair_close(&node);
+    if (missing == NULL) {
+        printf("kept the existing %s/node.*, which listeners can use; without "
+               "ca.key, no further certificate is created\n",
+               c->dir);
+        return DONE;
+    }
+    fprintf(stderr,
+            "avocetctl: %s/node.crt is not valid for %s, and ca.key is not "
+            "here. Repeat 'avocetctl cluster init' or 'avocetctl certs' with "
+            "--name where the CA was created, and install the result here\n",
+            c->dir, missing);
+    return FAILED;
+}
+
+int certs_update_node(const struct certs *c, unsigned id)
+{
+    char name[16];
+    (void)snprintf(name, sizeof name, "node%u", id);
+    struct pair old = {.name = name};
+    time_t renewal = time(NULL) + (time_t)RENEWAL_DAYS * 86400;
+    bool usable = has_file(c->dir, "ca.crt") && load(c->dir, &old) &&
+                  missing_name(c, old.cert) == NULL &&
+                  X509_cmp_time(X509_get0_notAfter(old.cert), &renewal) > 0;
+    pair_close(&old);
+    if (usable) {
+        return DONE;
+    }
+    struct pair ca = {"ca", "Avocet authority", AUTHORITY_DAYS, NULL, NULL};
+    char *names = alternative_names(c);
+    int rc = names != NULL ? open_authority(c->dir, &ca) : USAGE;
+    for (int i = 0; rc == DONE && i < 2; i++) {
+        char *path = path_of(c->dir, &old, i == 0 ? "crt" : "key");
+        if (unlink(path) != 0 && errno != ENOENT) {
+            rc = complain(path, "cannot replace");
+        }
+        mem_free(path);
+    }
+    rc = rc != DONE ? rc : make_node(c, &ca, names, id);
+    mem_free(names);
+    pair_close(&ca);
     return rc;
 }
 
@@ -324,14 +433,11 @@ int certs_make(const struct certs *c)
     if (names == NULL) {
         return USAGE;
     }
-    int rc = DONE;
-    if (mkdir(c->dir, 0755) != 0 && errno != EEXIST) {
-        rc = complain(c->dir, "cannot create");
-    } else if (is_there(c->dir, &ca)) {
-        rc = load_authority(c->dir, &ca);
-    } else {
-        rc = finish(c->dir, &ca, issue_authority(&ca));
+    if (c->nodes == 0 && is_cluster_node(c->dir)) {
+        mem_free(names);
+        return check_installed(c);
     }
+    int rc = open_authority(c->dir, &ca);
     if (rc == DONE && c->nodes == 0) {
         rc = make_node(c, &ca, names, 0);
     }

@@ -4,6 +4,7 @@
 #ifndef ADMIN_AVOCETCTL_CERTS_H
 #define ADMIN_AVOCETCTL_CERTS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #define CERTS_NAMES_MAX 64u
@@ -21,5 +22,13 @@ struct certs {
  * status; what was done is on standard output, what went wrong on standard
  * error. */
 int certs_make(const struct certs *c);
+
+/* Issues the certificate of node `id`, and a CA if there is none. Replaces an
+ * existing one only if it lacks a name or its key, or expires within 90 days.
+ * Returns an exit status. */
+int certs_update_node(const struct certs *c, unsigned id);
+
+/* An IP address, or a host name that may start with "*.". */
+bool certs_name_is_valid(const char *name);
 
 #endif

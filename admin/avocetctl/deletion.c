@@ -52,6 +52,13 @@ int deletion_ask(void)
 int deletion_run(const struct control *c, deletion_count_fn *count,
                  int (*run)(const struct control *c))
 {
+    return deletion_run_of(c, "message", count, run);
+}
+
+int deletion_run_of(const struct control *c, const char *noun,
+                    deletion_count_fn *count,
+                    int (*run)(const struct control *c))
+{
     json_int_t found = 0;
     int rc = c->dry_run || (!c->yes && is_typed()) ? count(c, &found) : DONE;
     if (rc == DONE && c->dry_run) {
@@ -60,9 +67,9 @@ int deletion_run(const struct control *c, deletion_count_fn *count,
         return DONE;
     }
     if (rc == DONE && found > 0) {
-        (void)control_error("this deletes %lld message%s, and any that arrive "
+        (void)control_error("this deletes %lld %s%s, and any that arrive "
                             "until you confirm",
-                            (long long)found, found == 1 ? "" : "s");
+                            (long long)found, noun, found == 1 ? "" : "s");
         rc = deletion_ask();
     }
     return rc == DONE ? run(c) : rc;

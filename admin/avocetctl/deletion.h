@@ -12,6 +12,10 @@ typedef int deletion_count_fn(const struct control *c, json_int_t *count);
  * a person has typed the command. */
 int deletion_run(const struct control *c, deletion_count_fn *count,
                  int (*run)(const struct control *c));
+/* The same for other things than messages. `noun` is singular. */
+int deletion_run_of(const struct control *c, const char *noun,
+                    deletion_count_fn *count,
+                    int (*run)(const struct control *c));
 /* Prompts on standard error. DONE if the answer is yes. */
 int deletion_ask(void);
 

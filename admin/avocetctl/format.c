@@ -84,6 +84,7 @@ static enum unit unit_of(const char *name)
         {"keepalive", SECONDS},
         {"expiry_interval", SECONDS},
         {"oldest_age", SECONDS},
+        {"age", SECONDS},
         {"delayed_interval", SECONDS},
         {"delayed_remaining", SECONDS},
         {"delayed_every", SECONDS},

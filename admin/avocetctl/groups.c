@@ -253,12 +253,23 @@ int groups_keys(const struct control *c)
     return rc;
 }
 
+int groups_inflight(const struct control *c)
+{
+    static const struct column columns[] = {
+        {"JOB", "job_id"},  {"TOPIC", "topic"},    {"MEMBER", "clientid"},
+        {"STATE", "state"}, {"AGE", "age"},        {"ATTEMPT", "attempt"},
+        {"ERROR", "error"}, {"PAYLOAD", "payload"}};
+    return list_at(c, control_path(GROUPS "/", c->words[0], "/inflight"),
+                   columns, COUNT(columns));
+}
+
 int groups_queue(const struct control *c)
 {
     static const struct column columns[] = {
         {"MSGID", "msgid"},    {"TOPIC", "topic"},
         {"QOS", "qos"},        {"PUBLISHED", "publish_at"},
-        {"RETRY", "retry_at"}, {"SIZE", "payload_size"},
+        {"RETRY", "retry_at"}, {"DELIVERIES", "deliveries"},
+        {"ERROR", "error"},    {"SIZE", "payload_size"},
         {"PAYLOAD", "payload"}};
     return list_at(c, control_path(GROUPS "/", c->words[0], "/messages"),
                    columns, COUNT(columns));

@@ -16,6 +16,7 @@ int groups_drain(const struct control *c);
 /* Like groups_drain(), but shows the count and requires a confirmation. */
 int groups_purge(const struct control *c);
 int groups_queue(const struct control *c);
+int groups_inflight(const struct control *c);
 int groups_keys(const struct control *c);
 int groups_retry(const struct control *c);
 int groups_delete_job(const struct control *c);

@@ -11,9 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Beside this program, as it is built, or where it is installed. Not by PATH,
- * which may lack sbin or lead to another version. The caller frees it. */
-static char *find_daemon(void)
+char *offline_find_daemon(void)
 {
     static const char *const places[] = {"avocetd", INSTALLED_DAEMON};
     char self[PATH_MAX];
@@ -48,7 +46,7 @@ static int exec_daemon(const struct control *c, const char *order)
                 config, strerror(errno));
         return FAILED;
     }
-    char *path = find_daemon();
+    char *path = offline_find_daemon();
     if (path != NULL) {
         /* A confirmation is irrelevant to --inspect and --restore. */
         const char *flag = c->inspect  ? "--inspect"

@@ -8,6 +8,11 @@
 
 struct control;
 
+/* The path of avocetd: beside this program, or where it is installed. PATH may
+ * lack sbin or lead to another version. The caller frees it. NULL after an
+ * error message. */
+char *offline_find_daemon(void);
+
 int offline_exec_recover(const struct control *c);
 int offline_exec_restore(const struct control *c);
 int offline_exec_compact(const struct control *c);

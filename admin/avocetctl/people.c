@@ -83,7 +83,7 @@ int users_list(const struct control *c)
 
 int users_add(const struct control *c)
 {
-    json_t *body = values_object(c->words + 1, c->count - 1, "role");
+    json_t *body = values_object(c->words + 1, c->count - 1, "role tenant");
     int rc = body == NULL ? USAGE : values_password(body, "password");
     if (rc != DONE) {
         json_decref(body);

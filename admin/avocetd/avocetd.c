@@ -70,6 +70,7 @@ static void usage(FILE *out)
         "                      deliveries until 'avocetctl cluster unfreeze'\n"
         "      --salvage DIR   copy what is intact in damaged data to DIR\n"
         "      --compact       return unused disk space to the file system\n"
+        "      --identify      show which node the data belongs to, as JSON\n"
         "      --yes           do not ask for confirmation\n"
         "\n"
         "Signals:\n"
@@ -95,6 +96,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"frozen", no_argument, NULL, 'F'},
         {"salvage", required_argument, NULL, 's'},
         {"compact", no_argument, NULL, 'p'},
+        {"identify", no_argument, NULL, 'd'},
         {"yes", no_argument, NULL, 'y'},
         {"version", no_argument, NULL, 'v'},
         {"help", no_argument, NULL, 'h'},
@@ -133,6 +135,9 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
             break;
         case 'p':
             out->offline.task = OFFLINE_COMPACT;
+            break;
+        case 'd':
+            out->offline.task = OFFLINE_IDENTIFY;
             break;
         case 'y':
             out->offline.yes = true;
@@ -550,9 +555,9 @@ static int serve(const struct config *cfg, const char *path)
 }
 
 /* What reading the file could not find. */
-static int test(const struct config *cfg)
+static int test(const struct config *cfg, const char *path)
 {
-    if (!preflight_check(cfg)) {
+    if (!preflight_check(cfg, path)) {
         return STATUS_CONFIG;
     }
     puts("the configuration is valid");
@@ -575,7 +580,7 @@ int main(int argc, char **argv)
         fputs(text == NULL ? "" : text, stderr);
     }
     if (status == 0 && args.test) {
-        status = test(&cfg);
+        status = test(&cfg, args.config);
     } else if (status == 0 && args.offline.task != OFFLINE_NONE) {
         status = daemon_offline(&cfg, &args.offline);
     } else if (status == 0) {

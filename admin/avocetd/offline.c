@@ -1,5 +1,6 @@
 #include "admin/avocetd/offline.h"
 
+#include "admin/avocetd/identify.h"
 #include "admin/avocetd/restore_review.h"
 #include "admin/avocetd/salvage.h"
 #include "admin/avocetd/user.h"
@@ -206,6 +207,13 @@ static int salvage(const struct config *cfg, const struct offline_order *order,
     return daemon_salvage(&opt, order->file, error);
 }
 
+static int identify(const struct config *cfg, const struct offline_order *order,
+                    char *error)
+{
+    struct offline_options opt = options_of(cfg);
+    return daemon_identify(&opt, error);
+}
+
 int daemon_offline(const struct config *cfg, const struct offline_order *order)
 {
     static int (*const tasks[])(const struct config *,
@@ -215,6 +223,7 @@ int daemon_offline(const struct config *cfg, const struct offline_order *order)
         [OFFLINE_RESTORE] = restore,
         [OFFLINE_COMPACT] = compact,
         [OFFLINE_SALVAGE] = salvage,
+        [OFFLINE_IDENTIFY] = identify,
     };
     char error[256] = "";
     hash_init();

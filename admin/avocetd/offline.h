@@ -14,6 +14,7 @@ enum offline_task {
     OFFLINE_RESTORE, /* begin a new cluster with a backup */
     OFFLINE_COMPACT, /* return free pages to the file system */
     OFFLINE_SALVAGE, /* copy what is intact to another directory */
+    OFFLINE_IDENTIFY, /* describe the data */
 };
 
 struct offline_order {

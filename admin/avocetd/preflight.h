@@ -9,7 +9,9 @@ struct config;
 
 /* Loads certificates and plugins, and checks that the current user can write
  * the node's files. Prints errors and warnings to stderr. True if there is no
- * error. */
-bool preflight_check(const struct config *cfg);
+ * error.
+ * `cfg` was read from `path`, which may be NULL. A process of root becomes the
+ * service's user. */
+bool preflight_check(const struct config *cfg, const char *path);
 
 #endif

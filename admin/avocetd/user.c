@@ -83,6 +83,12 @@ int daemon_become_user(const char *user, const char *dir, const char *log)
         /* One that stays root's is written on until it is moved. */
         (void)give(AT_FDCWD, log, pw, DEPTH_MAX);
     }
+    return daemon_switch_user(pw);
+}
+
+int daemon_switch_user(const struct passwd *pw)
+{
+    const char *user = pw->pw_name;
     if (initgroups(user, pw->pw_gid) != 0 || setgid(pw->pw_gid) != 0 ||
         setuid(pw->pw_uid) != 0) {
         fprintf(stderr, "avocetd: cannot switch to user '%s': %s\n", user,

@@ -9,6 +9,10 @@
  * after a sentence on stderr. */
 int daemon_become_user(const char *user, const char *dir, const char *log);
 
+/* The same switch, without changing any file. */
+struct passwd;
+int daemon_switch_user(const struct passwd *pw);
+
 /* For an offline command that ran as root: gives the stores that it made in
  * `dir` to the owner of the data directory `data_dir`. Does nothing for another
  * user. 0, or ERR_DENIED after a message on stderr. */

@@ -7,11 +7,15 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/fresh.h"
 #include "admin/http/messages/handlers.h"
+#include "admin/http/messages/policies.h"
 #include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/last_backup.h"
 #include "admin/http/operations/handlers.h"
 #include "admin/http/operations/import.h"
 #include "admin/http/sinks/handlers.h"
 #include "admin/http/streams/handlers.h"
+#include "admin/http/tenants/purge.h"
+#include "admin/http/tenants/usage.h"
 
 #define READ(pattern, flags, handler)                                          \
     {                                                                          \
@@ -62,10 +66,13 @@ const struct route http_routes[] = {
     CHANGE(HTTP_DELETE, "/api_key/{name}", KEYS, api_keys_delete),
     CHANGE(HTTP_POST, "/api_key/{name}/rotate", KEYS, api_keys_rotate),
     CHANGE(HTTP_POST, "/api_key/{name}/retire", KEYS, api_keys_retire),
+    READ("/tenant_usage", ROUTE_FRESH, api_tenant_usage),
     READ("/tenants", ROUTE_FRESH, api_tenants_list),
     READ("/tenants/{name}", ROUTE_FRESH, api_tenants_get),
     CHANGE(HTTP_PUT, "/tenants/{name}", ROUTE_LEADER, api_tenants_put),
     CHANGE(HTTP_DELETE, "/tenants/{name}", ROUTE_LEADER, api_tenants_delete),
+    CHANGE(HTTP_DELETE, "/tenants/{name}/{resource}", ROUTE_FRESH,
+           api_tenant_purge),
 
     CHANGE(HTTP_GET, "/audit", ROUTE_MEMBERS, api_audit_list),
 
@@ -116,8 +123,9 @@ const struct route http_routes[] = {
     CHANGE(HTTP_GET, "/trace/{name}/download", ROUTE_MEMBERS,
            api_trace_download),
 
-    CHANGE(HTTP_POST, "/data/export", ROUTE_FRESH | ROUTE_USER_ONLY,
-           api_data_export),
+    {HTTP_POST, "/data/export", ROLE_BACKUP, ROUTE_FRESH, api_data_export},
+    {HTTP_POST, "/data/export/verified", ROLE_BACKUP, 0,
+     api_last_backup_record},
     CHANGE(HTTP_POST, "/data/import", ROUTE_FRESH | ROUTE_UPLOAD,
            api_data_import),
 
@@ -234,7 +242,10 @@ const struct route http_routes[] = {
     CHANGE(HTTP_POST, JOB "/retry", ROUTE_FRESH, api_jobs_retry),
     CHANGE(HTTP_DELETE, JOB, ROUTE_FRESH, api_jobs_delete),
     READ("/shared_groups/{subscription}/keys", ROUTE_FRESH, api_groups_keys),
+    READ("/shared_groups/{subscription}/inflight", ROUTE_FRESH,
+         api_groups_inflight),
     READ("/shared_groups/{subscription}/monitor", 0, api_group_history_get),
+    READ("/shared_policies", ROUTE_FRESH, api_policies_list),
     READ("/backlogs", 0, api_backlogs_get),
     READ("/dead_letters", ROUTE_FRESH, api_dead_letters_summary),
     READ(LETTERS, ROUTE_FRESH, api_dead_letters_list),

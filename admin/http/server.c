@@ -279,8 +279,10 @@ static void open_base(struct http *h)
 {
     struct event_config *config = event_config_new();
     if (config != NULL) {
-        (void)event_config_set_flag(config, EVENT_BASE_FLAG_NOLOCK |
-                                                EVENT_BASE_FLAG_IGNORE_ENV);
+        /* The change list halves the epoll_ctl() calls of a request. */
+        (void)event_config_set_flag(
+            config, EVENT_BASE_FLAG_NOLOCK | EVENT_BASE_FLAG_IGNORE_ENV |
+                        EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST);
         h->base = event_base_new_with_config(config);
         event_config_free(config);
     }

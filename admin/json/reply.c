@@ -96,8 +96,10 @@ bool base64_decode(struct buf *out, struct bytes text)
 
 void hex_encode(struct buf *out, struct bytes b)
 {
+    static const uint8_t digits[] = "0123456789abcdef";
     for (size_t i = 0; i < b.len; i++) {
-        buf_printf(out, "%02x", b.p[i]);
+        buf_add_u8(out, digits[b.p[i] >> 4]);
+        buf_add_u8(out, digits[b.p[i] & 15]);
     }
 }
 

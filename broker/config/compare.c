@@ -191,17 +191,6 @@ static bool members_equal(const struct config *a, const struct config *b)
     return a->member_count == b->member_count;
 }
 
-static bool groups_equal(const struct config *a, const struct config *b)
-{
-    for (size_t i = 0; i < a->group_count && i < b->group_count; i++) {
-        if (strcmp(a->groups[i].setting, b->groups[i].setting) != 0 ||
-            strcmp(a->groups[i].value, b->groups[i].value) != 0) {
-            return false;
-        }
-    }
-    return a->group_count == b->group_count;
-}
-
 /* ---- features whose files may change, but which cannot be switched on or off
  */
 struct feature {
@@ -255,12 +244,6 @@ size_t config_compare(const struct config *running, const struct config *fresh,
         fprintf(warnings,
                 "cluster_node lines have changed; a listed node joins when it "
                 "starts empty, and 'avocetctl cluster leave' removes one\n");
-        k.count++;
-    }
-    if (!groups_equal(running, fresh)) {
-        fprintf(warnings,
-                "shared_group lines have changed, but they apply only to a new "
-                "cluster; use 'avocetctl groups set'\n");
         k.count++;
     }
     for (size_t i = 0; i < FEATURES; i++) {

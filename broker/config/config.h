@@ -97,6 +97,7 @@ struct config {
     uint64_t queue_head_max;    /* messages of one queue in memory */
     uint64_t dedup_max;         /* deduplication keys */
     uint64_t ended_max;         /* ended names of delayed messages */
+    uint64_t tenant_share;      /* percent */
     bool no_delayed_history;
     uint8_t durable_queues; /* enum config_switch */
     uint64_t dedup_window_s;

@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/share.h"
+#include "broker/mqtt/share_order.h"
 
 #include <string.h>
 
@@ -47,6 +48,11 @@ void config_take_shared_group(struct config_parser *p, char **words, size_t n)
         config_complain(p, "shared_group requires at least one KEY=VALUE "
                            "setting after the subscription");
     } else {
+        struct share_policy policy = share_policy_default();
+        (void)share_policy_apply(&policy, buf_bytes(&value), error);
+        if (share_order_is_loose(&policy)) {
+            config_warn(p, SHARE_ORDER_WARNING);
+        }
         c->groups = mem_grow(c->groups, &c->group_cap, c->group_count + 1,
                              sizeof(*c->groups));
         c->groups[c->group_count++] = (struct config_group){

@@ -326,6 +326,8 @@ const struct config_option config_options[] = {
      OF_CONFIG(sys_interval_s), .max = 65535},
     {"takeover_rate", CONFIG_U32, CONFIG_CLUSTER | CONFIG_LIMIT,
      OF_CONFIG(limits.takeover_rate), .max = UINT32_MAX},
+    {"tenant_share", CONFIG_U64, CONFIG_CLUSTER | CONFIG_RESTART,
+     OF_CONFIG(tenant_share), .max = 100, .setting = "tenant_share"},
     {"threshold", CONFIG_REST, 0, .take = config_take_bridge},
     {"tls_engine", CONFIG_IGNORED, .why = NO_ENGINES},
     {"tls_engine_kpass_sha1", CONFIG_IGNORED, .why = NO_ENGINES},

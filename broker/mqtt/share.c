@@ -1,6 +1,7 @@
 #include "broker/mqtt/share.h"
 
 #include "base/error.h"
+#include "broker/mqtt/tenant_name.h"
 #include "broker/mqtt/topic.h"
 
 #include <stddef.h>
@@ -113,6 +114,7 @@ enum word_type {
     WORD_U32,
     WORD_U64,
     WORD_TEXT,
+    WORD_TENANT,
     WORD_TOPIC
 };
 
@@ -164,6 +166,7 @@ static const struct word {
     {WORD(retry_max_s, WORD_U32, 2)},
     {WORD(retry_min_s, WORD_U32, 2), .keyword = SHARE_RETRY_MIN},
     {WORD(strategy, WORD_NAME, 1), NAMES(strategies)},
+    {WORD(tenant, WORD_TENANT, TENANT_LEVEL)},
 };
 #define KNOWN_WORDS (sizeof known_words / sizeof *known_words)
 
@@ -201,7 +204,9 @@ static bool take_value(struct share_policy *p, const struct word *w,
         return take_number(value, UINT64_MAX, member);
     }
     *(struct bytes *)member = value;
-    return w->type == WORD_TEXT || take_topic(value, member);
+    return w->type == WORD_TENANT
+               ? tenant_name_valid(value)
+               : w->type == WORD_TEXT || take_topic(value, member);
 }
 
 /* The bytes up to `end`, which is taken as well. */
@@ -231,6 +236,7 @@ static int refuse_value(char *error, struct bytes word, const struct word *w)
         [WORD_U32] = "use a whole number",
         [WORD_U64] = "use a whole number",
         [WORD_TEXT] = "",
+        [WORD_TENANT] = TENANT_NAME_HINT,
         [WORD_TOPIC] = "use an ordinary topic name without wildcards",
     };
     struct buf hint = {0};

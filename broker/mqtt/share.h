@@ -102,6 +102,7 @@ struct share_policy {
     uint8_t level; /* the machine level that the words so far have needed */
     struct bytes key;         /* name of a user property; views into the text */
     struct bytes dead_letter; /* a topic without spaces */
+    struct bytes tenant;      /* is charged for the group; needs level 4 */
 };
 
 #define SHARE_RETRY_MAX_S       3600u

@@ -4,6 +4,8 @@
 #ifndef BROKER_MQTT_SHARE_JOB_H
 #define BROKER_MQTT_SHARE_JOB_H
 
+#include "base/bytes.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -35,7 +37,9 @@ struct share_job {
      * Otherwise 0. */
     uint32_t interval_ms;
     uint16_t prefetch; /* 0: the window adapts */
+    uint16_t attempt;  /* as in the property job-attempt */
     uint8_t priority;
+    bool redeliver_qos2;
     bool ordered; /* a rejection needs a RETURN directly before it */
     bool gated;   /* the group has a rate or max_inflight */
     bool fragile; /* once it is sent, a lost connection makes a dead letter */
@@ -43,6 +47,29 @@ struct share_job {
      * reservation: send it in the order of arrival, and time it. RETURN and
      * CLOSED do not give it back. */
     bool resent;
+};
+
+/* What a member's SUBSCRIBE has asked for; see job_request.h. */
+struct job_options {
+    uint16_t concurrency; /* 0: not stated */
+    bool properties;
+};
+static inline bool job_options_are_set(struct job_options options)
+{
+    return options.concurrency != 0 || options.properties;
+}
+
+/* Logged by number. */
+enum job_action {
+    JOB_RETRY,       /* after the policy's back-off */
+    JOB_RETRY_AFTER, /* after delay_ms */
+    JOB_FAIL,
+};
+/* A consumer's report that it could not do a job; see job_request.h. */
+struct job_failure {
+    enum job_action action;
+    uint32_t delay_ms;
+    struct bytes error;
 };
 
 #endif

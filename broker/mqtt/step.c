@@ -53,6 +53,7 @@ static const struct {
                                "nodes"},
     [STEP_KEYS_FULL] = {REASON_QUOTA_EXCEEDED,
                         "dedup-id: max_dedup_keys is reached; retry later"},
+    [STEP_TENANT_FULL] = {REASON_QUOTA_EXCEEDED, "a tenant is at its bound"},
     [STEP_JOB_ON_DISK] = {REASON_QUOTA_EXCEEDED,
                           "job-ack: the job may be waiting on disk for another "
                           "attempt; retry later"},
@@ -67,6 +68,32 @@ static const struct {
     [STEP_READDRESSED] = {REASON_IMPLEMENTATION_SPECIFIC,
                           "delayed-cancel: this key and payload were already "
                           "accepted for another topic"},
+    [STEP_BAD_REQUIRED] = {REASON_TOPIC_NAME_INVALID,
+                           "job-required must be true, requires dedup-id, and "
+                           "cannot be used with $delayed"},
+    [STEP_NO_GROUP] = {REASON_TOPIC_NAME_INVALID,
+                       "job-required: no group stores this topic; start a "
+                       "consumer or declare the group"},
+    [STEP_JOBS_NEED_LEVEL] = {REASON_QUOTA_EXCEEDED,
+                              "$job/retry, $job/fail and job-required require "
+                              "feature level 4; upgrade all nodes"},
+    [STEP_BAD_JOB_TOPIC] = {REASON_TOPIC_NAME_INVALID,
+                            "use $job/retry/JOB-ID or $job/fail/JOB-ID, with "
+                            "the job-id of a delivery"},
+    [STEP_BAD_ATTEMPT] = {REASON_TOPIC_NAME_INVALID,
+                          "job-attempt must be given once, as in the delivery"},
+    [STEP_BAD_DELAY] =
+        {REASON_TOPIC_NAME_INVALID,
+         "only $job/retry takes a delay: one job-delay-ms from 0 to 86400000"},
+    [STEP_JOB_NOT_HELD] = {REASON_NOT_AUTHORIZED,
+                           "this connection does not hold the job; retry or "
+                           "fail a job before you acknowledge it"},
+    [STEP_JOB_AMBIGUOUS] =
+        {REASON_TOPIC_NAME_INVALID,
+         "this may repeat the request for an earlier attempt; add job-attempt"},
+    [STEP_JOB_QOS2] = {REASON_TOPIC_NAME_INVALID,
+                       "retrying a QoS 2 job requires redeliver_qos2; set it, "
+                       "or use $job/fail"},
 };
 
 uint8_t step_refusal_code(enum step_refusal refusal)
@@ -171,7 +198,9 @@ static inline bool is_named(const struct property *p, const char *name)
 
 static bool is_condition(const struct property *p)
 {
-    return is_named(p, STEP_JOB_PROPERTY) || is_named(p, STEP_CANCEL_PROPERTY);
+    return is_named(p, STEP_JOB_PROPERTY) ||
+           is_named(p, STEP_CANCEL_PROPERTY) ||
+           is_named(p, STEP_REQUIRED_PROPERTY);
 }
 
 enum step_refusal step_parse_properties(struct step *step, struct bytes list)
@@ -186,6 +215,10 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
             refusal = set_job(step, p.pair);
         } else if (is_named(&p, STEP_CANCEL_PROPERTY)) {
             refusal = step_set_cancel(step, p.pair);
+        } else if (is_named(&p, STEP_REQUIRED_PROPERTY)) {
+            step->needs_group = true;
+            refusal =
+                bytes_equal_str(p.pair, "true") ? STEP_OK : STEP_BAD_REQUIRED;
         } else if (p.id == PROPERTY_USER) {
             step->misspelt_key |= typo_matches(p.value, STEP_KEY_PROPERTY);
             step->misspelt_cancel |=
@@ -210,6 +243,10 @@ enum step_refusal step_check(const struct step *step, struct bytes topic,
     if (qos == 0) {
         return STEP_NEEDS_QOS;
     }
+    if (step->needs_group &&
+        (step->key.len == 0 || topic_starts_with(topic, "$delayed"))) {
+        return STEP_BAD_REQUIRED;
+    }
     if (step->cancel.len > 0 && step->key.len == 0) {
         return STEP_NEEDS_KEY;
     }
@@ -228,7 +265,8 @@ void step_put_forwarded(struct buf *out, const struct step *step,
                         struct bytes list)
 {
     bool key_is_listed = (uintptr_t)step->key.p - (uintptr_t)list.p < list.len;
-    if (key_is_listed && step->job == 0 && step->cancel.len == 0) {
+    if (key_is_listed && step->job == 0 && step->cancel.len == 0 &&
+        !step->needs_group) {
         buf_add(out, list.p, list.len);
         return;
     }

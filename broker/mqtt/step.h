@@ -4,6 +4,7 @@
  *   dedup-id, or $dedup/KEY/TOPIC  a repeat of this key has no effect
  *   job-ack                        completes the job with this job-id
  *   delayed-cancel                 cancels the delayed message of this name
+ *   job-required                   a durable group must store the message
  *
  * This file has the syntax and the reasons for a refusal. Pure. */
 #ifndef BROKER_MQTT_STEP_H
@@ -17,10 +18,11 @@
 #define STEP_KEY_MAX 128U /* bytes */
 #define STEP_LEVEL   3U   /* the lowest feature level */
 
-#define STEP_KEY_PROPERTY     "dedup-id"
-#define STEP_JOB_PROPERTY     "job-ack"
-#define STEP_CANCEL_PROPERTY  "delayed-cancel"
-#define STEP_RELAYED_PROPERTY "origin-dedup-id"
+#define STEP_KEY_PROPERTY      "dedup-id"
+#define STEP_JOB_PROPERTY      "job-ack"
+#define STEP_CANCEL_PROPERTY   "delayed-cancel"
+#define STEP_REQUIRED_PROPERTY "job-required"
+#define STEP_RELAYED_PROPERTY  "origin-dedup-id"
 /* Of an acknowledgement, with the value "true". */
 #define STEP_DUPLICATE_PROPERTY "duplicate"
 
@@ -37,17 +39,28 @@ enum step_refusal {
     STEP_NEEDS_QOS,
     STEP_IN_WILL,
     STEP_SCHEDULE_OVER,
+    STEP_BAD_REQUIRED,
     /* It may succeed later. */
     STEP_NEEDS_LEVEL,
     STEP_ONCE_NEEDS_LEVEL,
+    STEP_JOBS_NEED_LEVEL,
     STEP_KEYS_FULL,
     STEP_JOB_ON_DISK,
-    STEP_FROZEN, /* also for a message that is not a step */
+    STEP_FROZEN,      /* also for a message that is not a step */
+    STEP_TENANT_FULL, /* likewise */
     /* A condition does not hold. */
     STEP_JOB_FINISHED,
     STEP_JOB_NOT_DELIVERED,
     STEP_NOT_PENDING,
     STEP_READDRESSED,
+    STEP_NO_GROUP,
+    /* Only for the requests of job_request.h. */
+    STEP_BAD_JOB_TOPIC,
+    STEP_BAD_ATTEMPT,
+    STEP_BAD_DELAY,
+    STEP_JOB_NOT_HELD,
+    STEP_JOB_AMBIGUOUS,
+    STEP_JOB_QOS2,
     STEP_REFUSALS
 };
 /* The MQTT reason code and the reason string. Not for STEP_OK. */
@@ -59,11 +72,13 @@ struct step {
     struct bytes key;
     struct bytes cancel;
     uint64_t job;
+    bool needs_group;
     bool misspelt_key, misspelt_cancel; /* such as dedup_id, delayedCancel */
 };
 static inline bool step_is_empty(const struct step *step)
 {
-    return step->key.len == 0 && step->cancel.len == 0 && step->job == 0;
+    return step->key.len == 0 && step->cancel.len == 0 && step->job == 0 &&
+           !step->needs_group;
 }
 
 /* These four add to `step`. A value that differs from an earlier one is

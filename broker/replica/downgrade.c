@@ -40,11 +40,13 @@ static bool downgrade(struct command *c, struct buf *ranges)
 bool downgrade_naming(struct command *c)
 {
     struct command_publish *p = &c->publish;
-    if (!command_publishes(c) || (!p->naming.has_mount && !p->step.has_owner)) {
+    if (!command_publishes(c) || (!p->naming.has_mount && !p->step.has_owner &&
+                                  p->retainer.kind == HOLDER_UNKNOWN)) {
         return false;
     }
     p->naming = (struct command_naming){.once = p->naming.once};
     p->step.has_owner = false;
+    p->retainer = (struct holder_id){0};
     return true;
 }
 

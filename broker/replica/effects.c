@@ -325,9 +325,12 @@ static void set_message(const struct replica *r, struct exchange_delivery *d,
     }
     d->group = job->group->row.key;
     d->job = groups_job_of(job);
-    if (job->group->policy.job_properties && speaks_5_0(r, d->session)) {
-        d->message = job_properties_add(msg, job->row.key, job->deliveries,
-                                        job->due_ms);
+    bool asked = job->member != NULL && job->member->jobs.properties;
+    if ((asked || job->group->policy.job_properties) &&
+        speaks_5_0(r, d->session)) {
+        d->message =
+            job_properties_add(msg, job->row.key, job->deliveries, job->due_ms,
+                               asked ? d->job.ack_timeout_s : 0);
     } else {
         d->message = message_ref(msg);
     }

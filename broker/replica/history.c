@@ -2,6 +2,7 @@
 
 #include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
+#include "broker/state/model/backlog.h"
 #include "broker/state/model/history.h"
 
 /* Records of one slice, which the cluster thread checks in about 0.5 ms. */
@@ -15,6 +16,11 @@ static bool pass_record(void *ctx, const struct lane_item *item)
     struct history_search *search = ctx;
     struct history_record record;
     uint64_t ts = 0;
+    if (search->after_reserve != 0 &&
+        item->record.message.origin >= search->deleted) {
+        search->reserve_is_over = true;
+        return false;
+    }
     return !history_read(&item->record, &ts, &record) ||
            search->record(search, ts, &record);
 }
@@ -27,7 +33,11 @@ static void set_position(struct history_search *search, uint32_t position)
 static void slice_searched(void *ctx, int status, bool more, uint32_t next)
 {
     struct history_search *search = ctx;
-    if (more) {
+    if (status == 0 && search->after_reserve != 0 &&
+        (!more || search->reserve_is_over)) {
+        search->cursor = search->after_reserve;
+        more = true;
+    } else if (more) {
         set_position(search, next);
     }
     search->done(search, status, more);
@@ -40,14 +50,23 @@ void replica_search_history(struct replica *r, struct history_search *search)
         search->done(search, 0, false);
         return;
     }
+    const struct lane *reserve = history_reserve_lane(r->machine);
+    search->deleted = history_deleted(r->machine);
+    search->after_reserve = 0;
+    search->reserve_is_over = false;
+    if (reserve != NULL && search->deleted > 0 &&
+        (search->cursor == 0 || search->cursor >> 32U == reserve->row.key)) {
+        search->after_reserve = lane_key(lane, lane->front);
+        lane = reserve;
+    }
     /* Retention may have overtaken the cursor, or emptied its lane. */
     if (search->cursor >> 32U != lane->row.key ||
         (uint32_t)search->cursor - lane->front >= LANE_COUNT_MAX) {
         search->cursor = lane_key(lane, lane->front);
     }
     const struct history_range range = history_index_seek(
-        history_index_of(r->machine), (uint32_t)search->cursor, search->key,
-        search->from_ms);
+        history_index_of(r->machine, lane), (uint32_t)search->cursor,
+        search->key, search->from_ms);
     set_position(search, range.from);
     bool is_short = range.span > 0 && range.span < SLICE_RECORDS;
     const struct lane_listing listing = {.lane = (uint32_t)lane->row.key,
@@ -66,11 +85,13 @@ void replica_search_history(struct replica *r, struct history_search *search)
  * before this position. NULL if the lane that was read is gone. */
 static struct history_index *index_up_to(struct replica *r, uint32_t position)
 {
-    const struct lane *lane = history_lane(r->machine);
-    if (lane == NULL || lane->row.key != r->indexed_lane) {
+    const struct lane *lane =
+        lanes_get(machine_lanes(r->machine), r->indexed_lane);
+    if (lane == NULL || (lane != history_lane(r->machine) &&
+                         lane != history_reserve_lane(r->machine))) {
         return NULL;
     }
-    struct history_index *index = history_index_of(r->machine);
+    struct history_index *index = history_index_of(r->machine, lane);
     while (position - index->next - 1 < SLICE_RECORDS) {
         history_index_add(index, index->next, 0, &(struct history_keys){0});
     }
@@ -101,13 +122,12 @@ static void slice_indexed(void *ctx, int status, bool more, uint32_t next)
     r->indexed_lane = 0;
 }
 
-void replica_history_step(struct replica *r)
+static void index_lane(struct replica *r, const struct lane *lane)
 {
-    const struct lane *lane = history_lane(r->machine);
     if (lane == NULL || r->indexed_lane != 0) {
         return;
     }
-    uint32_t next = history_index_of(r->machine)->next;
+    uint32_t next = history_index_of(r->machine, lane)->next;
     if (next != lane->back && replica_now_ms(r) >= r->index_due_ms) {
         r->indexed_lane = (uint32_t)lane->row.key;
         const struct lane_listing listing = {.lane = r->indexed_lane,
@@ -117,5 +137,14 @@ void replica_history_step(struct replica *r)
                                              .done = slice_indexed,
                                              .ctx = r};
         replica_list_lane(r, &listing);
+    }
+}
+
+void replica_history_step(struct replica *r)
+{
+    const struct lane *lane = history_lane(r->machine);
+    if (lane != NULL) {
+        index_lane(r, lane);
+        index_lane(r, history_reserve_lane(r->machine));
     }
 }

@@ -21,6 +21,11 @@ struct history_search {
      * returns. Status: 0, or ERR_BUSY to try again later. With `more`, records
      * follow at `cursor`. */
     void (*done)(struct history_search *search, int status, bool more);
+
+    /* Private. A search first reads those records of the reserve that the
+     * history has deleted, and then goes on at `after_reserve`. */
+    uint64_t deleted, after_reserve;
+    bool reserve_is_over;
 };
 /* Reads one slice. The search must live until `done` is called. */
 void replica_search_history(struct replica *r, struct history_search *search);

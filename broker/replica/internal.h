@@ -26,11 +26,13 @@
 #include "broker/mqtt/topic.h"
 #include "broker/replica/clock.h"
 #include "broker/replica/fanouts.h"
+#include "broker/replica/policies/policy_file.h"
 #include "broker/replica/propose.h"
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
 #include "broker/replica/subscribe.h"
 #include "broker/state/machine/checkpoint.h"
+#include "broker/state/quota/quota.h"
 
 #include <event2/event.h>
 
@@ -100,6 +102,12 @@ struct replica {
     struct buf claims; /* ranges of COMMAND_ACK_GROUP_CLAIM, of this turn */
     uint32_t claim_count;
     uint64_t reserve_bytes;    /* of steps that passed the present refusal */
+    struct {                   /* see tenants.h */
+        struct quota_node node;
+        bool measured; /* in this turn */
+        bool several;  /* logins were seen, and the log may not say so */
+        uint64_t due_ms;
+    } tenants;
     uint64_t unmatched_log_ms; /* cluster time of the next such log line */
 
     /* backlogs */
@@ -137,6 +145,7 @@ struct replica {
     } * settings; /* as this node's file has them */
     size_t setting_count, setting_cap;
     bool settings_proposed;
+    struct policy_file policies;
     char *node_name;            /* may be NULL */
     uint64_t named_incarnation; /* see replica_node_name_step() */
     void (*on_config)(void *ctx, struct bytes option, struct bytes value);

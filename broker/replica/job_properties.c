@@ -6,11 +6,13 @@
 #define JOB_ID      "job-id"
 #define JOB_ATTEMPT "job-attempt"
 #define JOB_DUE     "job-due"
+#define JOB_TIMEOUT "job-timeout-ms"
 
 static bool is_job_property(const struct property *p)
 {
     return p->id == PROPERTY_USER && (bytes_equal_str(p->value, JOB_ID) ||
                                       bytes_equal_str(p->value, JOB_ATTEMPT) ||
+                                      bytes_equal_str(p->value, JOB_TIMEOUT) ||
                                       bytes_equal_str(p->value, JOB_DUE));
 }
 
@@ -21,7 +23,8 @@ static void put_number(struct buf *out, const char *name, uint64_t value)
 }
 
 struct message *job_properties_add(const struct message *message, uint64_t id,
-                                   unsigned attempt, uint64_t due_ms)
+                                   unsigned attempt, uint64_t due_ms,
+                                   uint32_t timeout_s)
 {
     struct message_parts parts = message_parts_of(message);
     struct reader reader = reader_of(parts.properties);
@@ -36,6 +39,9 @@ struct message *job_properties_add(const struct message *message, uint64_t id,
     put_number(&properties, JOB_ATTEMPT, attempt);
     if (due_ms != 0) {
         put_number(&properties, JOB_DUE, due_ms);
+    }
+    if (timeout_s != 0) {
+        put_number(&properties, JOB_TIMEOUT, timeout_s * UINT64_C(1000));
     }
     parts.properties = buf_bytes(&properties);
     struct message *copy = message_create(&parts);

@@ -6,9 +6,11 @@
 
 /* Returns a copy of the message, with one reference, that ends in the user
  * properties job-id, job-attempt and, unless `due_ms` is 0, job-due (UNIX time
- * in milliseconds). All are decimal. The publisher's properties of these three
- * names are left out, so a consumer can trust them. */
+ * in milliseconds). job-timeout-ms follows unless `timeout_s` is 0. All are
+ * decimal. The publisher's properties of these names are left out, so a
+ * consumer can trust them. */
 struct message *job_properties_add(const struct message *message, uint64_t id,
-                                   unsigned attempt, uint64_t due_ms);
+                                   unsigned attempt, uint64_t due_ms,
+                                   uint32_t timeout_s);
 
 #endif

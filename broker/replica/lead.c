@@ -101,16 +101,19 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
     keep_limit(r, "dedup_max", opt->dedup_max);
     keep_limit(r, "dedup_window", opt->dedup_window_s);
     keep_limit(r, "ended_max", opt->ended_max);
+    keep_limit(r, QUOTA_SHARE_SETTING, opt->tenant_share);
     keep_setting(r, HISTORY_SETTING,
                  mem_strdup(opt->no_delayed_history ? "false" : ""));
     if (opt->durable_queues != CONFIG_SWITCH_AUTO) {
         keep_setting(r, SHARE_DEFAULTS_SETTING,
                      mem_strdup(config_switch_name(opt->durable_queues)));
     }
-    for (size_t i = 0; i < opt->group_count; i++) {
-        keep_setting(r, opt->groups[i].setting,
-                     mem_strdup(opt->groups[i].value));
-    }
+    policy_file_set(&r->policies, opt->groups, opt->group_count);
+}
+
+struct policy_file *replica_policies(struct replica *r)
+{
+    return &r->policies;
 }
 
 void replica_config_changed(const struct replica *r, struct bytes name,
@@ -138,6 +141,7 @@ void replica_settings_close(struct replica *r)
         mem_free(r->settings[i].value);
     }
     mem_free(r->settings);
+    policy_file_close(&r->policies);
     mem_free(r->node_name);
 }
 
@@ -288,6 +292,7 @@ void replica_on_turn(struct replica *r, void (*fn)(void *ctx), void *ctx)
 void replica_lead(struct replica *r)
 {
     if (!replica_leads(r)) {
+        policy_file_follow(&r->policies);
         return;
     }
     uint64_t now = replica_now_ms(r);
@@ -300,6 +305,8 @@ void replica_lead(struct replica *r)
     room.left = REPLICA_QUESTIONS; /* a burst of them must not delay wills */
     expire(r, now, judge, &out);
     propose_settings(r);
+    policy_file_propose(&r->policies, r->machine, &out);
+    duty(r, &out, &r->policies.in_flight);
     work(r, judge, &out);
     continue_revokes(r, now, &out);
     buf_close(&out);

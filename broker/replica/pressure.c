@@ -2,6 +2,7 @@
 
 #include "base/budget.h"
 #include "base/counter.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"
@@ -52,7 +53,8 @@ bool replica_lacks_level_for_step(const struct replica *r,
                                   const struct command_publish *publish)
 {
     return command_step_is_set(&publish->step) &&
-           machine_level(r->machine) < STEP_LEVEL;
+           machine_level(r->machine) <
+               (publish->step.needs_group ? JOB_REQUEST_LEVEL : STEP_LEVEL);
 }
 
 bool replica_answers_duplicate(const struct replica *r,

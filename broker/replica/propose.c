@@ -6,6 +6,7 @@
 #include "broker/replica/downgrade.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/pressure.h"
+#include "broker/replica/tenants.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/model/clock.h"
 
@@ -71,7 +72,29 @@ static uint8_t step_refusal_of(const struct replica *r,
     if (p->naming.once && machine_level(r->machine) < TIMEOUT_STATE_LEVEL) {
         return STEP_ONCE_NEEDS_LEVEL;
     }
-    return replica_lacks_level_for_step(r, p) ? STEP_NEEDS_LEVEL : STEP_OK;
+    if (!replica_lacks_level_for_step(r, p)) {
+        return STEP_OK;
+    }
+    return p->step.needs_group ? STEP_JOBS_NEED_LEVEL : STEP_NEEDS_LEVEL;
+}
+
+static void add_cause(struct exchange_batch *b, size_t i,
+                      const struct quota_refusal *refusal)
+{
+    char *text = quota_refusal_text(refusal);
+    b->results[i].cause = (uint32_t)b->causes.len + 1;
+    buf_add(&b->causes, text, strlen(text) + 1);
+    mem_free(text);
+}
+
+static bool tenant_refuses(struct replica *r, struct exchange_batch *b,
+                           size_t i, const struct command_publish *p)
+{
+    const struct quota_refusal *refusal = replica_tenant_refuses_publish(r, p);
+    if (refusal != NULL) {
+        add_cause(b, i, refusal);
+    }
+    return refusal != NULL;
 }
 
 /* Disk or memory is short: publishers are refused, and not kept waiting. `rest`
@@ -99,7 +122,8 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
             b->results[i].duplicate = true;
             b->results[i].unlogged = true;
         } else if (command_publishes(&c) &&
-                   replica_refuses_publish(r, &c.publish)) {
+                   (replica_refuses_publish(r, &c.publish) ||
+                    tenant_refuses(r, b, i, &c.publish))) {
             b->results[i].unlogged = true;
             b->results[i].reason = REASON_QUOTA_EXCEEDED;
             b->results[i].refusal = step_refusal_of(r, &c.publish);
@@ -176,6 +200,7 @@ static bool exceeds_level(const struct exchange_batch *b, uint32_t level)
     struct command c;
     while (command_next(&reader, &c) == 1) {
         if ((c.type == COMMAND_STEP && level < STEP_LEVEL) ||
+            (c.type == COMMAND_STEP && c.publish.step.needs_group) ||
             (command_publishes(&c) && c.publish.naming.once) ||
             (c.type == COMMAND_PUBLISH && c.publish.cron.len > 0 &&
              level < 2)) {
@@ -205,6 +230,7 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
     uint32_t level = machine_level(r->machine);
     if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS ||
         machine_clock(r->machine)->frozen ||
+        (b->stores && replica_tenants_are_tight(r, b->commands.len)) ||
         (level < TIMEOUT_STATE_LEVEL && exceeds_level(b, level))) {
         take_batch_when_full(r, b);
         return;
@@ -251,13 +277,32 @@ static bool is_refused_open(const struct replica *r, struct bytes command)
            replica_refuses_open(r, &c.open);
 }
 
-void replica_refuse(struct replica *r, uint64_t conn, uint8_t reason)
+/* Takes `cause`, which may be NULL. */
+static void refuse(struct replica *r, uint64_t conn, uint8_t reason,
+                   char *cause)
 {
     struct exchange_close *x = mem_zalloc(1, sizeof(*x));
     x->item.type = EXCHANGE_CLOSE;
     x->conn = conn;
     x->reason = reason;
+    x->cause = cause;
     replica_post(r, EXCHANGE_CONN_WORKER(conn), &x->item);
+}
+
+void replica_refuse(struct replica *r, uint64_t conn, uint8_t reason)
+{
+    refuse(r, conn, reason, NULL);
+}
+
+static const struct quota_refusal *tenant_refusal_of(struct replica *r,
+                                                     struct bytes command)
+{
+    struct reader reader = reader_of(command);
+    struct command c;
+    return quota_applies(machine_quotas(r->machine)) &&
+                   command_next(&reader, &c) == 1 && c.type == COMMAND_OPEN
+               ? replica_tenant_refuses_open(r, &c.open)
+               : NULL;
 }
 
 static void propose_command(struct replica *r, struct bytes command)
@@ -314,7 +359,10 @@ static void apply_or_propose(struct replica *r,
                              const struct exchange_command *c)
 {
     struct bytes command = buf_bytes(&c->command);
-    if (command_is_volatile(r, command)) {
+    const struct quota_refusal *refusal = tenant_refusal_of(r, command);
+    if (refusal != NULL) {
+        refuse(r, c->conn, REASON_QUOTA_EXCEEDED, quota_refusal_text(refusal));
+    } else if (command_is_volatile(r, command)) {
         struct machine_result result;
         (void)replica_apply_volatile(r, command, &result, 1);
     } else if (is_beyond_limit(r, command)) {
@@ -369,23 +417,32 @@ static bool needs_wanted(const struct replica *r,
            machine_level(r->machine) >= 4;
 }
 
+static bool answers_at_once(struct replica *r, const struct command_publish *p,
+                            struct machine_result *out)
+{
+    if (replica_answers_duplicate(r, p)) {
+        out->duplicate = true;
+        return true;
+    }
+    out->reason = REASON_QUOTA_EXCEEDED;
+    if (replica_refuses_publish(r, p)) {
+        out->refusal = step_refusal_of(r, p);
+        return true;
+    }
+    out->quota = replica_tenant_refuses_publish(r, p);
+    return out->quota != NULL;
+}
+
 void replica_submit(struct replica *r, struct bytes command,
                     replica_done_fn *done, void *ctx)
 {
     struct reader reader = reader_of(command);
     struct command c;
     bool valid = command_next(&reader, &c) == 1;
+    struct machine_result early = {0};
     if (done != NULL && valid && command_publishes(&c) &&
-        replica_answers_duplicate(r, &c.publish)) {
-        done(ctx, 0, &(struct machine_result){.duplicate = true});
-        return;
-    }
-    if (done != NULL && valid && command_publishes(&c) &&
-        replica_refuses_publish(r, &c.publish)) {
-        done(ctx, 0,
-             &(struct machine_result){.reason = REASON_QUOTA_EXCEEDED,
-                                      .refusal =
-                                          step_refusal_of(r, &c.publish)});
+        answers_at_once(r, &c.publish, &early)) {
+        done(ctx, 0, &early);
         return;
     }
     struct buf changed = {0};
@@ -495,6 +552,9 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
         }
         assert(at < n);
         b->results[i] = replica_result_of(&results[at]);
+        if (results[at].quota != NULL) {
+            add_cause(b, i, results[at].quota);
+        }
         if (results[at].fanout_bytes != 0) {
             replica_fanouts_await(r, b, i, &results[at]);
         }

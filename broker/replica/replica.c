@@ -11,6 +11,7 @@
 #include "broker/replica/node_name.h"
 #include "broker/replica/prefetch.h"
 #include "broker/replica/requests.h"
+#include "broker/replica/tenants.h"
 #include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
 #include "storage/snapshot.h"
@@ -132,7 +133,7 @@ static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
         .index = at->index, .stamp_ms = at->stamp_ms, .level = n};
     machine_level_raised(r->machine, &entry);
     log_notice("cluster", "cluster feature level is %u", n);
-    r->settings_proposed = false; /* some policies need this level */
+    r->settings_proposed = false; /* some settings need this level */
     replica_send_nodes(r);
 }
 
@@ -428,6 +429,7 @@ static bool before_sleep(void *ctx)
 {
     struct replica *r = ctx;
     pressure_step(r);
+    replica_tenants_step(r);
     replica_lead(r);
     if (r->on_turn != NULL) {
         r->on_turn(r->on_turn_ctx);

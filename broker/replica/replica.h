@@ -28,7 +28,7 @@ struct replica_options {
     uint64_t clients_max;
     /* Bounds of backlogs, agreed on in the same way; 0: automatic. */
     uint64_t queue_memory_max, queue_disk_max, backlog_bytes_max;
-    uint64_t queue_head_max, dedup_max, dedup_window_s, ended_max;
+    uint64_t queue_head_max, dedup_max, dedup_window_s, ended_max, tenant_share;
     bool no_delayed_history;
     uint8_t durable_queues; /* enum config_switch */
     const struct config_group *groups; /* policies, likewise */

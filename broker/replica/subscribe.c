@@ -1,6 +1,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/replica/internal.h"
+#include "broker/replica/tenants.h"
 
 #include <assert.h>
 
@@ -60,6 +61,7 @@ static void collect_logged(struct subscribing *s, struct buf *list)
             .retain_handling = f->retain_handling,
             .subscription_id = f->subscription_id,
             .offset = f->offset,
+            .jobs = f->jobs,
         };
         command_filter_put(list, &cf);
     }
@@ -89,6 +91,15 @@ static struct bytes client_id_of(const struct replica *r, uint64_t session)
                : (struct bytes){0};
 }
 
+static struct bytes username_of(const struct replica *r, uint64_t session)
+{
+    struct machine_session found;
+    return machine_level(r->machine) >= 4 &&
+                   machine_session_by_id(r->machine, session, &found)
+               ? found.username
+               : (struct bytes){0};
+}
+
 /* `*needs_log`: on a cluster of one, may the command be applied past the
  * log? */
 static uint32_t encode_logged(struct replica *r, struct subscribing *s,
@@ -111,6 +122,7 @@ static uint32_t encode_logged(struct replica *r, struct subscribing *s,
                 .session = s->x->session,
                 .conn = s->x->conn,
                 .client_id = client_id_of(r, s->x->session),
+                .username = username_of(r, s->x->session),
                 .filters = buf_bytes(&list),
                 .count = s->logged_count};
         }
@@ -172,6 +184,7 @@ void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x)
         take_quiet(r, x);
         return;
     }
+    replica_tenant_admit_filters(r, x);
     struct subscribing *s = mem_zalloc(1, sizeof(*s));
     s->x = x;
     list_init(&s->link);
@@ -234,6 +247,9 @@ void replica_subscribe_applied(struct replica *r, struct subscribing *s,
     /* The SUBSCRIBE command, if any, is the last one. */
     if (s->logged_count > 0 && count > 0) {
         const struct machine_result *res = &results[count - 1];
+        if (res->quota != NULL && s->x->cause == NULL) {
+            s->x->cause = quota_refusal_text(res->quota);
+        }
         for (uint32_t i = 0; i < s->logged_count; i++) {
             struct exchange_filter *f = &s->x->filters[s->logged[i]];
             if (res->ignored) {

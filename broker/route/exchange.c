@@ -17,6 +17,7 @@ static void batch_free(struct exchange_batch *b)
     buf_close(&b->commands);
     mem_free(b->results);
     mem_free(b->waiters);
+    buf_close(&b->causes);
     mem_free(b);
 }
 
@@ -31,6 +32,7 @@ static void subscribe_free(struct exchange_subscribe *s)
 {
     buf_close(&s->text);
     mem_free(s->filters);
+    mem_free(s->cause);
     mem_free(s);
 }
 
@@ -158,9 +160,12 @@ void exchange_free(struct inbox_item *item)
     case EXCHANGE_ACCESS:
         access_free(AS(exchange_access, item));
         return;
+    case EXCHANGE_CLOSE:
+        mem_free(AS(exchange_close, item)->cause);
+        mem_free(item);
+        return;
     case EXCHANGE_APPLIED:
     case EXCHANGE_LINK_DOWN:
-    case EXCHANGE_CLOSE:
     case EXCHANGE_INCARNATION:
     case EXCHANGE_RIGHTS:
     case EXCHANGE_LOST:

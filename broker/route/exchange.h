@@ -76,6 +76,7 @@ struct exchange_batch {
         bool unlogged;                /* answered without being proposed */
         uint32_t fanout_bytes; /* unless 0, an exchange_fanout has the result */
         uint64_t id;
+        uint32_t cause;      /* 1 + its offset in `causes`; 0: none */
     } * results;             /* count elements when status is 0 */
     struct exchange_waiter { /* the worker's own; others see whether there are
                                 any: NULL for acknowledgements */
@@ -84,6 +85,8 @@ struct exchange_batch {
         uint8_t kind;
     } * waiters; /* count elements */
     size_t waiter_cap;
+    bool stores;       /* see command_stores_message() */
+    struct buf causes; /* terminated reason strings that name a tenant */
 };
 
 /* The result of a PUBLISH that became a fan-out. It can arrive before its
@@ -128,10 +131,12 @@ struct exchange_filter {
                      others must know */
     uint32_t subscription_id;
     uint64_t offset; /* of a stream; see broker/mqtt/stream_filter.h */
+    struct job_options jobs;
     uint8_t reason; /* in: >= 0x80: refused by the worker already, skip */
 };
 struct exchange_subscribe {
     struct inbox_item item;
+    const char *refusal; /* a constant reason string for SUBACK, or NULL */
     unsigned worker;
     uint64_t conn, session;
     bool durable;
@@ -142,6 +147,7 @@ struct exchange_subscribe {
     uint8_t version;
     uint16_t packet_id;
     int status; /* 0 or ERR_UNKNOWN (close the client) */
+    char *cause; /* reason string that names a tenant; owned; may be NULL */
     struct buf text;
     struct exchange_filter *filters;
     uint32_t count;
@@ -190,6 +196,7 @@ struct exchange_close {
     struct inbox_item item;
     uint64_t conn, session;
     uint8_t reason;
+    char *cause; /* as in exchange_subscribe */
 };
 
 /* A client was connected to a node that is down. The worker publishes its

@@ -167,8 +167,8 @@ struct router_choice {
  * over all members of the cluster, passing over members that are offline, whose
  * node is not in `live`, or, on this node, whose window is full (but for
  * SHARE_STICKY and the hash strategies). Falls back to members with full
- * windows; NULL when nobody is online. SHARE_LEAST_INFLIGHT looks at all
- * members of this node, the hash strategies at all when a key is new. */
+ * windows; NULL when nobody is online. SHARE_LEAST_INFLIGHT compares 64
+ * members of this node, the hash strategies all when a key is new. */
 const struct router_member *router_pick(const struct router *r,
                                         const struct router_group *g,
                                         const struct router_choice *c);

@@ -13,6 +13,14 @@ struct router_group *router_group_create(uint64_t id)
     return g;
 }
 
+static void free_keys(struct router_keys *keys)
+{
+    if (keys != NULL) {
+        u64map_close(&keys->all);
+        mem_free(keys);
+    }
+}
+
 void router_group_free(struct router_group *g)
 {
     for (size_t i = 0; i < g->member_count; i++) {
@@ -21,7 +29,7 @@ void router_group_free(struct router_group *g)
     share_rotor_unref(g->rotor);
     buf_close(&g->key);
     buf_close(&g->full);
-    mem_free(g->keys);
+    free_keys(g->keys);
     mem_free(g->members);
     mem_free(g);
 }
@@ -66,7 +74,7 @@ static void count_unacked(const struct router_group *g,
 static void forget_keys(struct router_group *g)
 {
     bool keeps = router_group_is_affine(g);
-    mem_free(g->keys);
+    free_keys(g->keys);
     g->keys = keeps ? mem_zalloc(1, sizeof *g->keys) : NULL;
 }
 

@@ -4,6 +4,7 @@
 #ifndef BROKER_ROUTE_ROUTER_GROUP_H
 #define BROKER_ROUTE_ROUTER_GROUP_H
 
+#include "base/hashmap.h"
 #include "broker/route/router.h"
 
 struct exchange_route;
@@ -31,6 +32,8 @@ struct router_keys {
         uint64_t key;
         uint64_t at; /* the member's position + 1; 0: nothing is known */
     } v[ROUTER_KEYS];
+    /* In a large group: the member of each key, up to SHARE_KEYS. */
+    struct u64map all;
 };
 
 /* router_pick.c; `self` is this node. See router_pick(), router_member_here()

@@ -6,6 +6,10 @@
 
 /* 2^32 times the golden ratio: multiples of it lie spread, however many. */
 #define GOLDEN UINT32_C(0x9e3779b9)
+/* least_inflight compares this many members that have room. */
+#define LEAST_CANDIDATES 64U
+/* From this size on, ranking all members costs more than the delivery. */
+#define LARGE_GROUP_MEMBERS 256U
 
 static bool has_room(const struct router_member *m)
 {
@@ -88,7 +92,8 @@ static const struct router_member *least_here(const struct router_group *g,
     const struct router_member *best = NULL;
     uint32_t least = UINT32_MAX;
     size_t at = start;
-    for (size_t i = 0; i < g->member_count && least > 0;
+    size_t left = LEAST_CANDIDATES;
+    for (size_t i = 0; i < g->member_count && least > 0 && left > 0;
          i++, at = behind(g, at)) {
         const struct router_member *m = &g->members[at];
         if (m->node != self || m->node == 0) {
@@ -96,7 +101,9 @@ static const struct router_member *least_here(const struct router_group *g,
         }
         /* A full one comes behind all that have room. */
         uint32_t load = load_of(m);
-        load = has_room(m) ? load : load | UINT32_C(1) << 31;
+        bool room = has_room(m);
+        left -= room;
+        load = room ? load : load | UINT32_C(1) << 31;
         if (load < least) {
             best = m;
             least = load;
@@ -172,6 +179,22 @@ static const struct router_member *preferred_by(const struct router_group *g,
     return best;
 }
 
+static const struct router_member *home_of(const struct router_group *g,
+                                           uint64_t live, uint64_t key)
+{
+    struct u64map *all = &g->keys->all;
+    const struct router_member *m = u64map_get(all, key);
+    if (m != NULL) {
+        return m;
+    }
+    m = preferred_by(g, live, key);
+    if (m != NULL && g->member_count >= LARGE_GROUP_MEMBERS &&
+        all->count < SHARE_KEYS) {
+        (void)u64map_put(all, key, &g->members[m - g->members]);
+    }
+    return m;
+}
+
 /* The same key again needs no look at all members. */
 static __attribute__((noinline)) const struct router_member *
 pick_known(const struct router_group *g, const struct router_choice *c)
@@ -179,6 +202,7 @@ pick_known(const struct router_group *g, const struct router_choice *c)
     bool sticky = g->strategy == SHARE_STICKY;
     struct router_keys *keys = g->keys;
     if (keys->live != c->live) {
+        u64map_close(&keys->all);
         *keys = (struct router_keys){.live = c->live};
     }
     uint64_t key = sticky ? 0 : c->key;
@@ -187,7 +211,7 @@ pick_known(const struct router_group *g, const struct router_choice *c)
         return &g->members[keys->v[i].at - 1];
     }
     const struct router_member *m =
-        sticky ? pick_sticky(g, c) : preferred_by(g, c->live, key);
+        sticky ? pick_sticky(g, c) : home_of(g, c->live, key);
     if (m != NULL) {
         keys->v[i].key = key;
         keys->v[i].at = (uint64_t)(m - g->members) + 1;

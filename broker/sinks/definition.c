@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/mqtt/tenant_name.h"
 #include "broker/sinks/destination.h"
 #include "broker/sinks/secrets.h"
 #include "broker/state/model/presence_sinks.h"
@@ -16,8 +17,8 @@ static const char *const common_fields[] = {
     "retry_min_ms", "retry_max_ms",      "where",
     "max_attempts", "batch_interval_ms", SINK_SECRETS_FIELD};
 /* The fields of a request that are not stored among the options. */
-static const char *const outer_fields[] = {"filter", "paused", "name", "group",
-                                           "status"};
+static const char *const outer_fields[] = {"filter", "paused", "name",
+                                           "group",  "status", "tenant"};
 #define HISTORY_FILTER "$stream/avocet.history"
 #define COUNT(array)   (sizeof(array) / sizeof *(array))
 
@@ -338,6 +339,18 @@ static int read_filter(const json_t *body, struct bytes *out, char *error)
     return 0;
 }
 
+static int read_tenant(const json_t *body, struct bytes *out, char *error)
+{
+    const json_t *name = json_object_get(body, "tenant");
+    if (name == NULL) {
+        return 0;
+    }
+    *out = bytes_of(json_string_value(name), json_string_length(name));
+    return json_is_string(name) && tenant_name_valid(*out)
+               ? 0
+               : fail(error, "invalid tenant: " TENANT_NAME_HINT);
+}
+
 static int check_options(struct bytes options, char *error)
 {
     if (options.len > SINK_OPTIONS_MAX) {
@@ -356,7 +369,11 @@ int sink_definition_encode(struct buf *out, const json_t *body,
                            const struct sink_record *stored, char *error)
 {
     struct sink_record record = {.paused = stored != NULL && stored->paused};
+    if (stored != NULL) {
+        record.tenant = stored->tenant;
+    }
     if (read_filter(body, &record.filter, error) != 0 ||
+        read_tenant(body, &record.tenant, error) != 0 ||
         read_boolean(body, "paused", &record.paused, error) != 0) {
         return -1;
     }
@@ -390,6 +407,11 @@ json_t *sink_definition_show(const struct sink_record *record)
     if (json_object_get(options, "where") != NULL) {
         (void)json_object_set(shown, "where",
                               json_object_get(options, "where"));
+    }
+    if (record->tenant.len > 0) {
+        (void)json_object_set_new(
+            shown, "tenant",
+            json_stringn((const char *)record->tenant.p, record->tenant.len));
     }
     if (d.max_attempts != 0) {
         (void)json_object_set_new(shown, "max_attempts",

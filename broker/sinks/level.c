@@ -151,7 +151,9 @@ struct sink_requirement sink_requirement_of(const struct sink_record *record)
     json_t *options = json_loadb((const char *)record->options.p,
                                  record->options.len, 0, NULL);
     struct sink_requirement need = up_to_level_3(record, options);
-    const char *feature = feature_of_level_4(record->options, options);
+    const char *feature = record->tenant.len > 0
+                              ? "tenant"
+                              : feature_of_level_4(record->options, options);
     if (feature != NULL) {
         need.level = 4;
         (void)snprintf(need.feature, sizeof need.feature, "%s", feature);

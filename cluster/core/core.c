@@ -138,7 +138,6 @@ void core_position_restore(struct core *c, const struct position *p)
     c->applied = p->index;
     c->applied_term = p->term;
     c->checkpoint_index = p->index;
-    c->published = p->index;
     c->config_index = p->config_index;
     buf_clear(&c->config);
     buf_add(&c->config, p->config.p, p->config.len);

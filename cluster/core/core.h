@@ -120,6 +120,9 @@ int core_propose(struct core *c, struct bytes payload, uint64_t cookie);
 void core_barrier(struct core *c, uint64_t index, uint64_t cookie);
 /* The workers' route tables include everything up to index. */
 void core_published(struct core *c, uint64_t index);
+/* Tells the leader that this node has stopped serving, so that the other nodes'
+ * barriers need not wait for its lease to end. No turn may follow. */
+void core_return_lease(struct core *c);
 
 /* ---- checkpoints and snapshots */
 /* The blob that a checkpoint at the applied index must carry (index, term,

@@ -28,12 +28,13 @@ static void incarnation_next(struct core *c)
     c->opt.world.store_incarnation(c->opt.world.ctx, c->storing);
 }
 
-/* Going live far behind would make everybody's barriers wait. */
+/* Going live far behind, or while the routers are still being filled, would
+ * make everybody's barriers wait. */
 static bool caught_up(const struct core *c)
 {
     return c->leader_commit_term == consensus_term(c->raft) &&
-           c->applied >= c->leader_commit && !c->installing &&
-           !repair_suspends(c);
+           c->applied >= c->leader_commit && c->published >= c->leader_commit &&
+           !c->installing && !repair_suspends(c);
 }
 
 /* ---- asking the leader */
@@ -88,7 +89,7 @@ static bool has_backlog(const struct core *c, uint64_t leader)
     return leader != 0 && c->opt.world.waiting(c->opt.world.ctx, leader) > 0;
 }
 
-static void ask(struct core *c)
+static void ask(struct core *c, enum lease_wish wish)
 {
     /* An isolated node asks like an empty one, and confirms no leader. */
     bool isolated = repair_isolates(c);
@@ -113,7 +114,7 @@ static void ask(struct core *c)
         .level = c->opt.level,
         .parted = c->now - c->parted,
         .resources = c->reports[c->opt.id],
-        .wish = (uint8_t)core_change_wish(c),
+        .wish = (uint8_t)wish,
         .health = monitor_report(c),
         .store = c->store_reports[c->opt.id],
     };
@@ -202,11 +203,19 @@ void core_follow_tick(struct core *c)
         c->lease.next_ask = c->now + c->opt.lease_ask_ms;
     } else if (c->now >= c->lease.next_ask) {
         c->lease.next_ask = c->now + c->opt.lease_ask_ms;
-        ask(c);
+        ask(c, core_change_wish(c));
     }
     if (c->now >= c->next_reask) {
         c->next_reask = c->now + c->opt.lease_ask_ms;
         core_follow_reask(c, 0);
+    }
+}
+
+void core_return_lease(struct core *c)
+{
+    if (!core_is_leader(c) && c->proposer.incarnation != 0) {
+        lease_drop(&c->lease);
+        ask(c, LEASE_WISH_DOWN);
     }
 }
 

@@ -428,6 +428,10 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
             propose_up(c, node, ask.wanted);
         }
         core_change_wished(c, node, (enum lease_wish)ask.wish);
+        if (ask.wish == LEASE_WISH_DOWN && c->ready && ask.incarnation != 0 &&
+            ask.incarnation == roster_open(&c->roster, node)) {
+            lessor_returned(&c->lessor, node);
+        }
         a.grant = grant_for(c, node, ask.incarnation);
     }
     answer_fill(c, node, &a);

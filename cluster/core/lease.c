@@ -206,7 +206,7 @@ bool lessor_expired(const struct lessor *s, uint64_t node, uint64_t now)
 {
     uint64_t from = s->nodes[node].granted;
     from = from > s->since ? from : s->since;
-    return now > from + s->d + s->d / 100;
+    return s->nodes[node].returned || now > from + s->d + s->d / 100;
 }
 
 /* Every majority that let an earlier leader grant something has a node in
@@ -235,9 +235,16 @@ void lessor_condemn(struct lessor *s, uint64_t node)
     s->nodes[node].condemned = true;
 }
 
+void lessor_returned(struct lessor *s, uint64_t node)
+{
+    lessor_condemn(s, node);
+    s->nodes[node].returned = true;
+}
+
 void lessor_renewed(struct lessor *s, uint64_t node, uint64_t now)
 {
     s->nodes[node].condemned = false;
+    s->nodes[node].returned = false;
     s->nodes[node].granted = now;
     s->nodes[node].renewed = now;
     s->nodes[node].unlinked = 0;

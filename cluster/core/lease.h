@@ -22,6 +22,7 @@ enum lease_wish {
     LEASE_WISH_NONE,
     LEASE_WISH_REMOVE,
     LEASE_WISH_DEMOTE,
+    LEASE_WISH_DOWN, /* the node has stopped serving; older leaders ignore it */
 };
 
 struct lease_ask {
@@ -96,6 +97,7 @@ struct lessor {
         int64_t wall_offset, time_offset; /* to the own clock */
         bool time_known;
         bool condemned; /* gets nothing more for this incarnation */
+        bool returned;  /* this incarnation uses no grant any more */
     } nodes[CLUSTER_NODES_MAX + 1];
 };
 
@@ -117,6 +119,9 @@ bool lessor_expired(const struct lessor *s, uint64_t node, uint64_t now);
 bool lessor_succeeded(const struct lessor *s, uint64_t voters, uint64_t now);
 /* Nothing more for the node's incarnation, from now on. */
 void lessor_condemn(struct lessor *s, uint64_t node);
+/* The node's open incarnation has stopped for good, so its lease has expired.
+ */
+void lessor_returned(struct lessor *s, uint64_t node);
 /* Another incarnation is open. */
 void lessor_renewed(struct lessor *s, uint64_t node, uint64_t now);
 /* Of a pair of live nodes that cannot reach each other, the one to go: the one

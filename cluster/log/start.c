@@ -7,9 +7,6 @@
 
 #include <stdio.h>
 
-#define LOG_IDENTITY                                                           \
-    "identity" /* node id u64, hash of the cluster name u64                    \
-                */
 
 #define LOG_RECOVERED "recovered" /* log_start_recovered() */
 

@@ -16,6 +16,9 @@ struct log_start {
     size_t n, cap;
 };
 
+/* A meta record of the log: u64 node id, u64 hash of the cluster name or 0. */
+#define LOG_IDENTITY "identity"
+
 /* No node has opened it yet. Asked before log_start_read(), which is one. */
 bool log_start_blank(struct entry_log *log);
 

@@ -9,6 +9,8 @@
 #include "cluster/common/message.h"
 #include "cluster/log/batch.h"
 #include "cluster/log/mover.h"
+#include "storage/flags.h"
+#include "storage/log_verify.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -24,7 +26,14 @@
 #define JOURNAL_LEVEL 2u
 #define PAIR_LEVEL    3u
 
-enum job_type { JOB_WRITE, JOB_INCARNATION, JOB_UPGRADE, JOB_MOVED, JOB_STOP };
+enum job_type {
+    JOB_WRITE,
+    JOB_INCARNATION,
+    JOB_UPGRADE,
+    JOB_REWRITE,
+    JOB_MOVED,
+    JOB_STOP
+};
 
 struct job {
     struct inbox_item item;
@@ -62,6 +71,9 @@ static struct job *job_of(struct inbox_item *item)
  * one. */
 static _Noreturn void fail(struct log_writer *w, int rc)
 {
+    if (rc == ERR_CORRUPT) {
+        (void)flag_store(env_path(entry_log_env(w->log)), FLAG_DAMAGED, true);
+    }
     fatal("cluster",
           "%s cannot be written (%s): its contents are uncertain, so "
           "this node stops; check the disk and start the node again, "
@@ -76,6 +88,15 @@ static void upgrade(struct log_writer *w, uint32_t version)
         log_warning("cluster", "no space for the log's journal: commits are "
                                "slower until the next start");
     } else if (rc != 0) {
+        fail(w, rc);
+    }
+}
+
+/* Without space, the verifier asks again. */
+static void rewrite_journals(struct log_writer *w)
+{
+    int rc = entry_log_rewrite_journals(w->log);
+    if (rc != 0 && rc != ERR_NOSPACE) {
         fail(w, rc);
     }
 }
@@ -106,6 +127,11 @@ static void on_job(void *ctx, struct inbox_item *item)
     }
     if (item->type == JOB_UPGRADE) {
         upgrade(w, job_of(item)->version);
+        mem_free(item);
+        return;
+    }
+    if (item->type == JOB_REWRITE) {
+        rewrite_journals(w);
         mem_free(item);
         return;
     }
@@ -420,6 +446,11 @@ void log_writer_level(struct log_writer *w, unsigned level)
         w->version = version;
         post(w, JOB_UPGRADE, NULL, 0);
     }
+}
+
+void log_writer_rewrite_journals(struct log_writer *w)
+{
+    post(w, JOB_REWRITE, NULL, 0);
 }
 
 void log_writer_stop(struct log_writer *w)

@@ -42,6 +42,8 @@ void log_writer_incarnation(struct log_writer *w, uint64_t incarnation);
  * allows; cheap if the level is not new. On a full disk the log keeps its
  * format until the next start. */
 void log_writer_level(struct log_writer *w, unsigned level);
+/* Repairs the journal files from memory. */
+void log_writer_rewrite_journals(struct log_writer *w);
 /* Everything given is durable (unless the disk is full) when it returns. */
 void log_writer_stop(struct log_writer *w);
 

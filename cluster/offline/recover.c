@@ -47,7 +47,7 @@ static bool answers_at(const struct endpoint *e)
     return there;
 }
 
-static bool answers(const char *address)
+bool offline_answers(const char *address)
 {
     struct endpoints all;
     if (endpoint_resolve(address, &all) != 0) {
@@ -67,7 +67,7 @@ int offline_check_gone(const struct consensus_config *members, uint64_t self,
 {
     for (size_t i = 0; i < members->n; i++) {
         const struct consensus_server *s = &members->servers[i];
-        if (s->id != self && answers(s->address)) {
+        if (s->id != self && offline_answers(s->address)) {
             (void)snprintf(
                 error, 256,
                 "node %llu answers at %.120s: if it has a quorum, start this "

@@ -1,10 +1,15 @@
 /* Moves a node's data aside, so that it rejoins its cluster with an empty disk.
  * A stopped node cannot know whether any other node still has that data. */
-#include "cluster/offline/offline.h"
+#include "cluster/offline/rejoin.h"
 
-#include "cluster/offline/places.h"
+#include "base/log.h"
+#include "cluster/core/entry.h"
+#include "cluster/offline/steps.h"
 #include "storage/ballast.h"
 #include "storage/dir.h"
+#include "storage/flags.h"
+
+#include <sys/stat.h>
 
 static int move(const char *from, const char *to)
 {
@@ -85,4 +90,88 @@ int offline_forget(const struct offline_options *opt, char **kept, char *error)
     int rc = forget(opt, &p, kept, error);
     places_free(&p);
     return rc;
+}
+
+/* ERR_NOTFOUND if there is no checkpoint. */
+static int read_members(const struct offline_options *opt,
+                        const struct places *p, struct consensus_config *out)
+{
+    char ignored[256];
+    struct tables *state = NULL;
+    struct buf meta = {0};
+    int rc = dir_exists(p->state) ? 0 : ERR_NOTFOUND;
+    rc = rc != 0 ? rc : open_state(opt, p->state, 0, &state, ignored);
+    rc = rc != 0 ? rc : tables_meta(state, &meta);
+    if (rc == 0) {
+        struct reader r = reader_of(buf_bytes(&meta));
+        struct position at;
+        rc = position_decode(reader_blob(&r), &at);
+        rc = rc != 0 ? rc : consensus_config_decode(at.config, out);
+    }
+    buf_close(&meta);
+    tables_close(state);
+    return rc;
+}
+
+/* The checkpoint may date from a time when a listed voter was a standby. So the
+ * list counts too, as long as some other voter of the checkpoint runs. */
+static bool majority_runs(const struct offline_options *opt,
+                          const struct places *p,
+                          const struct cluster_member *listed, size_t listed_n)
+{
+    struct consensus_config members = {0};
+    int rc = read_members(opt, p, &members);
+    size_t voters = 0;
+    size_t running = 0;
+    for (size_t i = 0; rc == 0 && i < members.n; i++) {
+        const struct consensus_server *s = &members.servers[i];
+        voters += s->voter;
+        running += s->voter && s->id != opt->id && offline_answers(s->address);
+    }
+    if (running > voters / 2 || (running == 0 && rc != ERR_NOTFOUND)) {
+        return running > 0;
+    }
+    voters = running = 0;
+    for (size_t i = 0; i < listed_n; i++) {
+        const struct cluster_member *m = &listed[i];
+        voters += m->voter;
+        running += m->voter && m->id != opt->id && offline_answers(m->address);
+    }
+    return running > voters / 2;
+}
+
+/* A log on a disk of its own cannot be renamed. */
+static bool can_set_aside(const struct offline_options *opt,
+                          const struct places *p)
+{
+    char *earlier = mem_printf("%s/" OFFLINE_ONLY_COPY "/log", opt->data_dir);
+    bool taken = dir_exists(earlier);
+    mem_free(earlier);
+    struct stat data;
+    struct stat log;
+    return !taken && stat(opt->data_dir, &data) == 0 &&
+           stat(p->log, &log) == 0 && data.st_dev == log.st_dev;
+}
+
+bool offline_rejoin_if_damaged(const struct offline_options *opt,
+                               const struct cluster_member *listed,
+                               size_t listed_n)
+{
+    struct places p = places_of(opt);
+    char *kept = NULL;
+    char error[256];
+    bool due = flag_is_set(p.log, FLAG_DAMAGED) && can_set_aside(opt, &p) &&
+               majority_runs(opt, &p, listed, listed_n);
+    bool done = due && forget(opt, &p, &kept, error) == 0;
+    if (done) {
+        log_error("cluster",
+                  "%s is damaged, so this node copies the data from the other "
+                  "nodes; check the disk, and delete %s when the node serves",
+                  p.log, kept);
+    } else if (due) {
+        log_error("cluster", "cannot move the damaged log aside: %s", error);
+    }
+    mem_free(kept);
+    places_free(&p);
+    return done;
 }

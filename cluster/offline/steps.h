@@ -13,6 +13,8 @@ int offline_create_directory(const struct offline_options *opt, char *error);
 /* Makes the finished state in p->staging that of a new one-node cluster. */
 int offline_found_cluster(const struct offline_options *opt,
                           const struct places *p, char *error);
+/* Whether a node accepts connections at this address. */
+bool offline_answers(const char *address);
 /* ERR_DENIED if a member other than `self` accepts connections. */
 int offline_check_gone(const struct consensus_config *members, uint64_t self,
                        char *error);

@@ -155,7 +155,7 @@ int consensus_config_decode(struct bytes encoded,
 
 bool consensus_settled(const struct consensus *c)
 {
-    return c->raft.configuration_uncommitted_index == 0 &&
+    return libraft_configuration_is_committed(&c->raft) &&
            raft_transferee(&c->raft) == 0;
 }
 
@@ -181,11 +181,11 @@ void consensus_hold_back(struct consensus *c, uint64_t nodes)
 
 void consensus_promote(struct consensus *c, uint64_t to_vote)
 {
-    if (c->raft.state != RAFT_LEADER || !consensus_settled(c)) {
+    if (libraft_state(&c->raft) != RAFT_LEADER || !consensus_settled(c)) {
         return;
     }
     struct consensus_config config;
-    config_of_raft(&c->raft.configuration, &config);
+    config_of_raft(libraft_configuration(&c->raft), &config);
     for (size_t i = 0; i < config.n; i++) {
         struct consensus_server *s = &config.servers[i];
         bool votes = !s->replica || (to_vote & CLUSTER_NODE_BIT(s->id)) != 0;
@@ -204,7 +204,7 @@ void consensus_promote(struct consensus *c, uint64_t to_vote)
 
 int consensus_transfer(struct consensus *c, uint64_t id)
 {
-    if (c->raft.state != RAFT_LEADER) {
+    if (libraft_state(&c->raft) != RAFT_LEADER) {
         return ERR_NOTLEADER;
     }
     /* A vote handed to a log that is behind would be ignored (Raft 3.10). */
@@ -219,18 +219,21 @@ int consensus_transfer(struct consensus *c, uint64_t id)
 
 bool consensus_transferring(const struct consensus *c)
 {
-    return c->raft.state == RAFT_LEADER && raft_transferee(&c->raft) != 0;
+    return libraft_state(&c->raft) == RAFT_LEADER &&
+           raft_transferee(&c->raft) != 0;
 }
 
 /* ---- reading */
 
 enum cluster_role consensus_role(const struct consensus *c)
 {
-    switch (c->raft.state) {
+    switch (libraft_state(&c->raft)) {
     case RAFT_LEADER:
         return CLUSTER_LEADER;
     case RAFT_CANDIDATE:
         return CLUSTER_CANDIDATE;
+    case RAFT_UNAVAILABLE:
+    case RAFT_FOLLOWER:
     default:
         return CLUSTER_FOLLOWER;
     }
@@ -238,13 +241,10 @@ enum cluster_role consensus_role(const struct consensus *c)
 
 uint64_t consensus_leader(const struct consensus *c)
 {
-    if (c->raft.state == RAFT_LEADER) {
+    if (libraft_state(&c->raft) == RAFT_LEADER) {
         return c->opt.id;
     }
-    if (c->raft.state != RAFT_FOLLOWER) {
-        return 0;
-    }
-    return c->raft.follower_state.current_leader.id;
+    return libraft_leader(&c->raft);
 }
 
 uint64_t consensus_term(const struct consensus *c)
@@ -259,7 +259,7 @@ uint64_t consensus_commit(const struct consensus *c)
 
 uint64_t consensus_first(const struct consensus *c)
 {
-    return c->raft.trail.offset + 1;
+    return libraft_log_offset(&c->raft) + 1;
 }
 
 uint64_t consensus_last(const struct consensus *c)
@@ -276,7 +276,7 @@ uint64_t consensus_last_term(const struct consensus *c)
 uint64_t consensus_match(const struct consensus *c, uint64_t node)
 {
     raft_index match = 0;
-    if (c->raft.state != RAFT_LEADER ||
+    if (libraft_state(&c->raft) != RAFT_LEADER ||
         raft_match_index(&c->raft, node, &match) != 0) {
         return 0;
     }
@@ -285,7 +285,8 @@ uint64_t consensus_match(const struct consensus *c, uint64_t node)
 
 uint64_t consensus_durable(const struct consensus *c)
 {
-    return c->raft.snapshot.installing ? UINT64_MAX : c->raft.last_stored;
+    return libraft_is_installing(&c->raft) ? UINT64_MAX
+                                           : libraft_last_stored(&c->raft);
 }
 
 uint64_t consensus_pending_write(const struct consensus *c)
@@ -306,8 +307,9 @@ uint64_t consensus_bytes_after(const struct consensus *c, uint64_t after)
 uint64_t consensus_voters(const struct consensus *c)
 {
     uint64_t mask = 0;
-    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
-        const struct raft_server *s = &c->raft.configuration.servers[i];
+    for (unsigned i = 0; i < libraft_configuration(&c->raft)->n; i++) {
+        const struct raft_server *s =
+            &libraft_configuration(&c->raft)->servers[i];
         mask |= s->role == RAFT_VOTER ? CLUSTER_NODE_BIT(s->id) : 0;
     }
     return mask;
@@ -316,8 +318,9 @@ uint64_t consensus_voters(const struct consensus *c)
 uint64_t consensus_serving(const struct consensus *c)
 {
     uint64_t mask = 0;
-    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
-        const struct raft_server *s = &c->raft.configuration.servers[i];
+    for (unsigned i = 0; i < libraft_configuration(&c->raft)->n; i++) {
+        const struct raft_server *s =
+            &libraft_configuration(&c->raft)->servers[i];
         if (s->role == RAFT_VOTER || is_serving_replica(s)) {
             mask |= CLUSTER_NODE_BIT(s->id);
         }
@@ -328,8 +331,9 @@ uint64_t consensus_serving(const struct consensus *c)
 uint64_t consensus_members(const struct consensus *c)
 {
     uint64_t mask = 0;
-    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
-        mask |= CLUSTER_NODE_BIT(c->raft.configuration.servers[i].id);
+    for (unsigned i = 0; i < libraft_configuration(&c->raft)->n; i++) {
+        mask |=
+            CLUSTER_NODE_BIT(libraft_configuration(&c->raft)->servers[i].id);
     }
     return mask;
 }
@@ -337,5 +341,5 @@ uint64_t consensus_members(const struct consensus *c)
 void consensus_configuration(const struct consensus *c,
                              struct consensus_config *out)
 {
-    config_of_raft(&c->raft.configuration, out);
+    config_of_raft(libraft_configuration(&c->raft), out);
 }

@@ -99,7 +99,7 @@ static void break_tie(struct consensus *c, uint64_t to,
 {
     const unsigned granted = CONSENSUS_FLAG_YES | CONSENSUS_FLAG_PRE_VOTE;
     if (m->type == CONSENSUS_VOTE_RESULT && m->flags == granted &&
-        to < c->opt.id && c->raft.state == RAFT_CANDIDATE) {
+        to < c->opt.id && libraft_state(&c->raft) == RAFT_CANDIDATE) {
         c->yields_until = c->now + c->opt.heartbeat_ms;
     }
 }
@@ -292,7 +292,7 @@ static void message_step(struct consensus *c, struct raft_message *msg)
 
 static struct raft_server *own_server(struct consensus *c)
 {
-    struct raft_configuration *conf = &c->raft.configuration;
+    const struct raft_configuration *conf = libraft_configuration(&c->raft);
     for (unsigned i = 0; i < conf->n; i++) {
         if (conf->servers[i].id == c->opt.id) {
             return &conf->servers[i];
@@ -311,9 +311,9 @@ static void hurry_election(struct consensus *c,
     bool behind =
         v->last_log_term < term ||
         (v->last_log_term == term && v->last_log_index < consensus_last(c));
-    if (behind && c->raft.state == RAFT_FOLLOWER &&
+    if (behind && libraft_state(&c->raft) == RAFT_FOLLOWER &&
         c->now - c->leader_heard >= c->opt.election_ms / 2) {
-        c->raft.follower_state.randomized_election_timeout = c->opt.election_ms;
+        libraft_set_follower_timeout(&c->raft, c->opt.election_ms);
     }
 }
 
@@ -327,7 +327,7 @@ static void yield_to_longer_log(struct consensus *c,
     bool ahead =
         v->last_log_term > term ||
         (v->last_log_term == term && v->last_log_index > consensus_last(c));
-    if (ahead && v->pre_vote && c->raft.state == RAFT_CANDIDATE) {
+    if (ahead && v->pre_vote && libraft_state(&c->raft) == RAFT_CANDIDATE) {
         c->yields_until = c->now + c->opt.heartbeat_ms;
     }
 }
@@ -345,7 +345,7 @@ static void vote_step(struct consensus *c, struct raft_message *msg)
     if (standby) {
         self->role = RAFT_VOTER;
     }
-    if (c->raft.state != RAFT_LEADER &&
+    if (libraft_state(&c->raft) != RAFT_LEADER &&
         c->now - c->leader_heard >= c->opt.election_ms) {
         msg->request_vote.disrupt_leader = true;
     }
@@ -394,15 +394,16 @@ struct raft_entry *consensus_entries(struct consensus *c, size_t n)
  * the log between what was acknowledged and the checkpoint is gone (H4). */
 static void append_clip(struct consensus *c, struct consensus_message *m)
 {
-    const struct raft_trail *t = &c->raft.trail;
-    if (m->index > t->offset || t->snapshot.index < t->offset ||
-        m->term < raft_current_term(&c->raft) || c->raft.snapshot.installing) {
+    if (m->index > libraft_log_offset(&c->raft) ||
+        libraft_snapshot_index(&c->raft) < libraft_log_offset(&c->raft) ||
+        m->term < raft_current_term(&c->raft) ||
+        libraft_is_installing(&c->raft)) {
         return;
     }
-    uint64_t known = t->snapshot.index - m->index;
+    uint64_t known = libraft_snapshot_index(&c->raft) - m->index;
     uint32_t cut = known < m->count ? (uint32_t)known : m->count;
-    m->index = t->snapshot.index;
-    m->index_term = t->snapshot.term;
+    m->index = libraft_snapshot_index(&c->raft);
+    m->index_term = libraft_snapshot_term(&c->raft);
     m->count -= cut;
     memmove(c->entries, c->entries + cut, m->count * sizeof(*c->entries));
 }
@@ -650,7 +651,8 @@ void consensus_written(struct consensus *c, uint64_t op)
     if (installed) {
         persisted_snapshot(c);
     }
-    if (!c->raft.snapshot.installing && reached > c->raft.last_stored) {
+    if (!libraft_is_installing(&c->raft) &&
+        reached > libraft_last_stored(&c->raft)) {
         struct raft_event e = {.type = RAFT_PERSISTED_ENTRIES};
         e.persisted_entries.index = reached;
         (void)consensus_step(c, &e, NULL);
@@ -691,7 +693,7 @@ bool consensus_submit(struct consensus *c, struct log_block *block,
                       const struct bytes *payloads, size_t n)
 {
     assert(n > 0);
-    if (c->raft.state != RAFT_LEADER) {
+    if (libraft_state(&c->raft) != RAFT_LEADER) {
         return false;
     }
     struct raft_entry *entries = consensus_entries(c, n);
@@ -705,7 +707,7 @@ bool consensus_submit(struct consensus *c, struct log_block *block,
  * terms in the core. */
 int consensus_change(struct consensus *c, const struct consensus_config *to)
 {
-    if (c->raft.state != RAFT_LEADER) {
+    if (libraft_state(&c->raft) != RAFT_LEADER) {
         return ERR_NOTLEADER;
     }
     if (!consensus_settled(c)) {
@@ -753,7 +755,7 @@ void consensus_push_commit(struct consensus *c, uint64_t node)
     uint64_t match = consensus_match(c, node);
     uint64_t reach = match < commit ? match : commit;
     /* Only what is news: the answer to a push must not cause the next one. */
-    if (c->raft.state != RAFT_LEADER || c->told[node] >= reach ||
+    if (libraft_state(&c->raft) != RAFT_LEADER || c->told[node] >= reach ||
         (c->linked & CLUSTER_NODE_BIT(node)) == 0) {
         return;
     }

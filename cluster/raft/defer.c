@@ -54,7 +54,7 @@ void consensus_release(struct consensus *c, uint64_t nodes)
     nodes &= c->deferring;
     c->deferring &= ~nodes;
     CLUSTER_FOREACH_NODE (node, nodes) {
-        assert(c->raft.state == RAFT_LEADER);
+        assert(libraft_state(&c->raft) == RAFT_LEADER);
         struct deferred *d = &c->deferred[node];
         struct consensus_message m = {.type = CONSENSUS_APPEND,
                                       .version = d->version,

@@ -1,14 +1,12 @@
-/* What the files of consensus share: libraft's header is included here and
- * nowhere else. */
+/* What the files of consensus share. No other folder sees libraft. */
 #ifndef CLUSTER_CONSENSUS_INTERNAL_H
 #define CLUSTER_CONSENSUS_INTERNAL_H
 
 #include "cluster/raft/consensus.h"
 #include "cluster/raft/frames.h"
+#include "cluster/raft/libraft.h"
 #include "cluster/raft/log_sizes.h"
 #include "cluster/raft/wire.h"
-
-#include <raft.h>
 
 /* 0.22 frees and hands over as this file expects; later versions do not. */
 _Static_assert(RAFT_VERSION_NUMBER >= 2200 && RAFT_VERSION_NUMBER < 2300,

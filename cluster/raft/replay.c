@@ -129,7 +129,7 @@ void consensus_log_read(struct consensus *c, uint64_t node,
     if (n == 0) {
         r->active = false;
     } else if (r->active && records[0].index == r->index + 1) {
-        assert(c->raft.state == RAFT_LEADER);
+        assert(libraft_state(&c->raft) == RAFT_LEADER);
         uint64_t wanted = r->end - r->index;
         send_records(c, node, records, n < wanted ? n : (size_t)wanted);
     }

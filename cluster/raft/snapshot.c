@@ -91,7 +91,7 @@ static uint64_t log_keep_for(struct consensus *c, uint64_t id, uint64_t index)
  * that lag a little, whoever leads next. The only member keeps none. */
 static uint64_t cache_keep_from(const struct consensus *c, uint64_t index)
 {
-    if (c->raft.configuration.n == 1) {
+    if (libraft_configuration(&c->raft)->n == 1) {
         return index;
     }
     uint64_t bytes = c->opt.cache_bytes_max / 4;
@@ -108,11 +108,11 @@ static uint64_t cache_keep_from(const struct consensus *c, uint64_t index)
 static uint64_t log_keep_from(struct consensus *c, uint64_t index)
 {
     uint64_t keep = c->cache.first;
-    if (c->raft.state != RAFT_LEADER) {
+    if (libraft_state(&c->raft) != RAFT_LEADER) {
         return keep;
     }
-    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
-        uint64_t id = c->raft.configuration.servers[i].id;
+    for (unsigned i = 0; i < libraft_configuration(&c->raft)->n; i++) {
+        uint64_t id = libraft_configuration(&c->raft)->servers[i].id;
         uint64_t from = id == c->opt.id ? index : log_keep_for(c, id, index);
         keep = from < keep ? from : keep;
     }
@@ -146,7 +146,7 @@ static void checkpoint_tell(struct consensus *c, uint64_t index)
     if (consensus_first(c) > first) {
         log_sizes_trim(&c->sizes, consensus_first(c));
         struct frames_write_op *w = consensus_write_begin(c);
-        w->w.trim_to = c->raft.trail.offset;
+        w->w.trim_to = libraft_log_offset(&c->raft);
         frames_write(&c->outbox, w);
     }
 }
@@ -157,11 +157,11 @@ static void checkpoint_tell(struct consensus *c, uint64_t index)
 void consensus_checkpoint_step(struct consensus *c)
 {
     uint64_t index = c->checkpoint.index;
-    if (index == 0 || c->raft.snapshot.installing ||
-        c->raft.last_stored < index) {
+    if (index == 0 || libraft_is_installing(&c->raft) ||
+        libraft_last_stored(&c->raft) < index) {
         return;
     }
-    if (index <= c->raft.trail.snapshot.index ||
+    if (index <= libraft_snapshot_index(&c->raft) ||
         log_cache_get(&c->cache, index) == NULL) {
         c->checkpoint.index = 0;
         return;
@@ -209,12 +209,12 @@ bool consensus_install(struct consensus *c, uint64_t index, uint64_t term,
 {
     uint64_t leader = consensus_leader(c);
     /* One without a log has heard of no leader yet: any other node will do. */
-    bool blank = c->cache.next == 1 && c->raft.configuration.n == 0;
+    bool blank = c->cache.next == 1 && libraft_configuration(&c->raft)->n == 0;
     if (leader == 0 && blank) {
         leader = c->opt.id == 1 ? 2 : 1;
     }
-    if (c->raft.state != RAFT_FOLLOWER || leader == 0 ||
-        c->raft.snapshot.installing) {
+    if (libraft_state(&c->raft) != RAFT_FOLLOWER || leader == 0 ||
+        libraft_is_installing(&c->raft)) {
         return false;
     }
     struct raft_message msg = {.type = RAFT_INSTALL_SNAPSHOT,
@@ -240,14 +240,14 @@ bool consensus_install(struct consensus *c, uint64_t index, uint64_t term,
 
 void consensus_send_snapshot(struct consensus *c, uint64_t node, uint64_t index)
 {
-    if (c->raft.state == RAFT_LEADER) {
+    if (libraft_state(&c->raft) == RAFT_LEADER) {
         consensus_stream(c, node, index);
     }
 }
 
 void consensus_installed(struct consensus *c)
 {
-    assert(c->raft.snapshot.installing);
+    assert(libraft_is_installing(&c->raft));
     struct frames_write_op *w = consensus_write_begin(c);
     w->w.wipe = true;
     w->w.wipe_next = c->install.index + 1;

@@ -213,7 +213,7 @@ static void start_core(struct consensus *c)
     }
     /* Nodes with alike seeds would stand against each other for ever. */
     raft_seed(&c->raft, (unsigned)hash_u64(c->opt.seed ^ c->opt.id << 32));
-    c->raft.tracer = NULL;
+    libraft_disable_tracing(&c->raft);
     raft_set_pre_vote(&c->raft, true);
     raft_set_election_timeout(&c->raft, c->opt.election_ms);
     raft_set_heartbeat_timeout(&c->raft, c->opt.heartbeat_ms);

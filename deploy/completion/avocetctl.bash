@@ -15,7 +15,7 @@ _avocetctl()
         mapfile -t COMPREPLY < <(compgen -W "0 1 2" -- "$cur")
         return
         ;;
-    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
+    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
         return
         ;;
     esac
@@ -24,7 +24,7 @@ _avocetctl()
     local i typed=()
     for ((i = 1; i < cword; i++)); do
         case ${words[i]} in
-        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
+        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
             ((i++))
             ;;
         -*) ;;
@@ -36,10 +36,12 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --algorithm --salt-position --mac --iterations --prune --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
+        "cluster init "*) next="--name" ;;
+        "cluster install "*) next="--timeout --force" ;;
         "cluster join "*) next="--once --timeout" ;;
         "cluster move "*) next="--once --timeout" ;;
         "cluster leave "*) next="--once --timeout" ;;
@@ -67,6 +69,7 @@ _avocetctl()
         "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
+        "groups inflight "*) next="--page --limit" ;;
         "groups keys "*) next="--limit" ;;
         "groups retry "*) next="--all" ;;
         "groups purge "*) next="--yes --dry-run" ;;
@@ -80,9 +83,13 @@ _avocetctl()
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
         "keys rotate "*) next="--force" ;;
+        "tenants list "*) next="--limit" ;;
+        "tenants purge "*) next="--yes --dry-run" ;;
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
-        "backup "*) next="--force" ;;
+        "definitions diff "*) next="--prune" ;;
+        "definitions apply "*) next="--prune" ;;
+        "backup "*) next="--force --keep" ;;
         "restore "*) next="--config --yes --paused --frozen" ;;
         "salvage "*) next="--config" ;;
         "compact "*) next="--config" ;;
@@ -95,9 +102,9 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys tenants passwd certs backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys tenants passwd certs definitions backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
-        cluster) next="status join move leave promote demote transfer confirm-time unfreeze recover" ;;
+        cluster) next="status init install join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;
         config) next="get set reset" ;;
         listeners) next="list add remove stop start" ;;
@@ -108,7 +115,7 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="set show cancel" ;;
-        groups) next="list show queue keys set pause resume unset retry delete-message purge drain" ;;
+        groups) next="list show queue inflight keys set pause resume unset retry delete-message purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="resume" ;;
@@ -117,9 +124,10 @@ _avocetctl()
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;
         keys) next="list add rotate retire remove" ;;
-        tenants) next="list set show delete" ;;
+        tenants) next="list set show purge delete" ;;
+        definitions) next="export diff apply" ;;
         import) next="emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db" ;;
-        "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
+        "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
         "certs" | "salvage") _filedir -d ;;
         esac
     fi

@@ -5,7 +5,7 @@ _avocetctl_argument() {
     local typed="${words[1,CURRENT-1]}"
     case $typed in
     traces) _values 'subcommand' list start show stop remove ;;
-    cluster) _values 'subcommand' status join move leave promote demote transfer confirm-time unfreeze recover ;;
+    cluster) _values 'subcommand' status init install join move leave promote demote transfer confirm-time unfreeze recover ;;
     evacuation) _values 'subcommand' start status stop ;;
     config) _values 'subcommand' get set reset ;;
     listeners) _values 'subcommand' list add remove stop start ;;
@@ -16,7 +16,7 @@ _avocetctl_argument() {
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
     timeouts) _values 'subcommand' set show cancel ;;
-    groups) _values 'subcommand' list show queue keys set pause resume unset retry delete-message purge drain ;;
+    groups) _values 'subcommand' list show queue inflight keys set pause resume unset retry delete-message purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
     bridges) _values 'subcommand' resume ;;
@@ -25,9 +25,10 @@ _avocetctl_argument() {
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
     keys) _values 'subcommand' list add rotate retire remove ;;
-    tenants) _values 'subcommand' list set show delete ;;
+    tenants) _values 'subcommand' list set show purge delete ;;
+    definitions) _values 'subcommand' export diff apply ;;
     import) _values 'subcommand' emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db ;;
-    "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
+    "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
     "certs" | "salvage") _files -/ ;;
     *) _message 'argument' ;;
     esac
@@ -76,6 +77,8 @@ _avocetctl() {
         --salt-position'[Where the salt joins the password\: prefix, suffix or disable]:WHERE:' \
         --mac'[Hash function of PBKDF2 (EMQX'\''s mac_fun), such as sha256]:NAME:' \
         --iterations'[Iteration count of PBKDF2]:N:' \
+        --prune'[Also remove the definitions that the file'\''s sections do not list]' \
+        --keep'[FILE is a directory\: add a backup, and keep the newest N]:N:' \
         '1:command:((
             help\:"Show help for a command"
             status\:"Check whether the node is serving clients"
@@ -87,7 +90,7 @@ _avocetctl() {
             traces\:"list, start, show, stop, remove"
             bench\:"Measure throughput and latency with one client pair"
             call\:"Send any request to the HTTP API"
-            cluster\:"status, join, move, leave, promote, demote, transfer, confirm-time, unfreeze, recover"
+            cluster\:"status, init, install, join, move, leave, promote, demote, transfer, confirm-time, unfreeze, recover"
             evacuation\:"start, status, stop"
             config\:"get, set, reset"
             listeners\:"list, add, remove, stop, start"
@@ -101,7 +104,7 @@ _avocetctl() {
             delayed\:"list, show, cancel, move"
             timeouts\:"set, show, cancel"
             history\:"Show what happened to time-outs and jobs, oldest first"
-            groups\:"list, show, queue, keys, set, pause, resume, unset, retry, delete-message, purge, drain"
+            groups\:"list, show, queue, inflight, keys, set, pause, resume, unset, retry, delete-message, purge, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
             bridges\:"resume"
@@ -110,9 +113,10 @@ _avocetctl() {
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"
             keys\:"list, add, rotate, retire, remove"
-            tenants\:"list, set, show, delete"
+            tenants\:"list, set, show, purge, delete"
             passwd\:"Set a user'\''s password in a password_file"
             certs\:"Create a CA and certificates for nodes and a client"
+            definitions\:"export, diff, apply"
             backup\:"Write a backup of the cluster to a file"
             restore\:"Start a new cluster from a backup"
             salvage\:"Save what is intact in a node'\''s damaged data"

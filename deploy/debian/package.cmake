@@ -23,7 +23,9 @@ string(JOIN ", " CPACK_DEBIAN_PACKAGE_DEPENDS
   "libraft0 (<< 0.23) | libraft0-is-in-bookworm-backports"
   "systemd | systemd-standalone-sysusers"
   "systemd | systemd-standalone-tmpfiles"
-  tzdata)
+  tzdata
+  # Names such as US/Eastern. Debian 12 has them in tzdata; its libc identifies it.
+  "tzdata-legacy | libc6 (<< 2.37)")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "mosquitto-clients, libpq5, librdkafka1")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 foreach(file conffiles postinst prerm postrm)

@@ -12,8 +12,8 @@ RUN cmake --preset release && cmake --build --preset release -j "$(nproc)" && cp
 
 FROM debian:13-slim
 COPY --from=build /src/build/release/*.deb /tmp/package/
-# The user id is fixed, because volumes outlive images.
-RUN useradd --system --uid 1883 --home-dir /var/lib/avocet --shell /usr/sbin/nologin avocet && apt-get update && apt-get install -y --no-install-recommends systemd-standalone-sysusers systemd-standalone-tmpfiles ca-certificates libpq5 librdkafka1 /tmp/package/*.deb && rm -rf /tmp/package /var/lib/apt/lists/*
+# The user and group ids are fixed, because volumes outlive images.
+RUN groupadd --system --gid 1883 avocet && useradd --system --uid 1883 --gid 1883 --home-dir /var/lib/avocet --shell /usr/sbin/nologin avocet && apt-get update && apt-get install -y --no-install-recommends systemd-standalone-sysusers systemd-standalone-tmpfiles ca-certificates libpq5 librdkafka1 /tmp/package/*.deb && rm -rf /tmp/package /var/lib/apt/lists/*
 COPY deploy/docker/single.conf /etc/avocet/avocet.conf
 ENV AVOCET_ALLOW_ANONYMOUS=false
 USER 1883:1883

@@ -1,145 +1,197 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import com.hivemq.client.mqtt.MqttGlobalPublishFilter;
 import com.hivemq.client.mqtt.datatypes.MqttQos;
 import com.hivemq.client.mqtt.mqtt5.Mqtt5AsyncClient;
 import com.hivemq.client.mqtt.mqtt5.Mqtt5Client;
 import com.hivemq.client.mqtt.mqtt5.message.publish.Mqtt5Publish;
+import java.io.IOException;
 import java.net.URI;
-import java.nio.charset.StandardCharsets;
-import java.util.Collections;
-import java.util.IdentityHashMap;
-import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * A member of two shared groups. It processes one job at a time, and
- * acknowledges it when the work is done. If the program dies, its jobs go to
- * another member. A job that fails is not acknowledged, and times out.
- *
- * <p>While it works, it extends ack_timeout_s. On SIGTERM or SIGINT it
- * unsubscribes, finishes the jobs that it was sent, and exits. Declare the
- * groups, so that they keep their messages when the last member has
- * unsubscribed:
- *
- * <pre>
- * avocetctl groups set '$queue/jobs' prefetch=2 ack_timeout_s=30 max_deliveries=5
- * avocetctl groups set '$share/mail/orders/+' prefetch=2 ack_timeout_s=30 max_deliveries=5
- * </pre>
+ * A member of two shared groups, which follows docs/writing-clients.md and needs
+ * no policy. It processes one job at a time, and acknowledges each when its
+ * work is done. A job that throws or exceeds its time limit is retried, and an
+ * IllegalArgumentException makes it a dead letter. On SIGTERM or SIGINT the
+ * program unsubscribes, finishes the jobs that it was sent, and exits.
  *
  * <p>With HiveMQ's client (Maven: com.hivemq:hivemq-mqtt-client:1.3.15):
  *
  * <pre>java -cp JARS HivemqConsumer.java tcp://127.0.0.1:1883 worker-1</pre>
+ *
+ * <p>For failover, give the URLs of all nodes, joined by commas. An instance is
+ * one connection, so no acknowledgement crosses a reconnect.
  */
 public final class HivemqConsumer {
     private static final String[] FILTERS =
         {"$queue/jobs", "$share/mail/orders/+"};
-    private static final int EXTEND_INTERVAL_S = 1; // well below ack_timeout_s
-    private static final int REPLY_TIMEOUT_S = 10;
-    private static final int SESSION_EXPIRY_S = 3600;
+    // The library acknowledges in order, so a long job delays those behind it.
+    private static final int CONCURRENCY = 1;
+    private static final int TIME_LIMIT_S = Integer.getInteger("limit", 1800);
+    private static final int EXTEND_INTERVAL_MS = 300;
+    private static final int REPLY_TIMEOUT_MS = 10_000;
 
-    private final ExecutorService worker = Executors.newSingleThreadExecutor();
+    private static final ExecutorService SLOTS =
+        Executors.newFixedThreadPool(CONCURRENCY);
+    private static final ExecutorService HANDLERS =
+        Executors.newCachedThreadPool();
+    private static final CompletableFuture<Void> FINISHED =
+        new CompletableFuture<>();
+    private static volatile boolean stopping;
+
     private final AtomicInteger unfinished = new AtomicInteger();
-    // By identity, because two jobs with the same content are equal.
-    private final Set<Mqtt5Publish> unacknowledged =
-        Collections.newSetFromMap(new IdentityHashMap<>());
+    private volatile boolean broken;
     private final Mqtt5AsyncClient client;
 
-    private HivemqConsumer(URI url, String id) {
+    private HivemqConsumer(String url, String id) {
         client = Mqtt5Client.builder()
-                     .serverHost(url.getHost())
-                     .serverPort(url.getPort())
+                     .serverHost(URI.create(url).getHost())
+                     .serverPort(URI.create(url).getPort())
                      .identifier(id)
-                     .automaticReconnectWithDefaultConfig()
-                     .addDisconnectedListener(context -> releaseAll())
+                     .addDisconnectedListener(context -> broken = true)
                      .buildAsync();
-    }
-
-    public static void main(String[] args) {
-        new HivemqConsumer(URI.create(args[0]), args[1]).start();
-    }
-
-    private void start() {
         // Use one callback. A subscription's own callback does not get the jobs
         // of "$queue/...", and the library acknowledges and discards them.
         client.publishes(MqttGlobalPublishFilter.ALL, this::accept,
                          Runnable::run, true); // true: acknowledge manually
-        client.connectWith()
-            .cleanStart(false)
-            .sessionExpiryInterval(SESSION_EXPIRY_S) // makes the groups durable
-            .send()
-            .join();
-        Runtime.getRuntime().addShutdownHook(new Thread(this::stop));
-        Executors.newSingleThreadScheduledExecutor().scheduleWithFixedDelay(
-            this::extend, 0, EXTEND_INTERVAL_S, TimeUnit.SECONDS);
-        for (String filter : FILTERS) {
-            client.subscribeWith()
-                .topicFilter(filter)
-                .qos(MqttQos.AT_LEAST_ONCE)
-                .send();
+    }
+
+    public static void main(String[] args) throws InterruptedException {
+        String[] urls = args[0].split(",");
+        String id = args[1];
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+            stopping = true;
+            FINISHED.join();
+        }));
+        try {
+            for (int turn = 0; !stopping; turn++) {
+                try {
+                    new HivemqConsumer(urls[turn % urls.length], id).run();
+                } catch (Exception e) {
+                    System.err.println("reconnecting: " + e);
+                    Thread.sleep(500);
+                }
+            }
+        } finally {
+            FINISHED.complete(null);
         }
     }
 
-    private synchronized void accept(Mqtt5Publish job) {
-        unacknowledged.add(job);
+    private void run() throws Exception {
+        try {
+            await(client.connect());
+            for (String filter : FILTERS) {
+                await(client.subscribeWith()
+                          .topicFilter(filter)
+                          .qos(MqttQos.AT_LEAST_ONCE)
+                          .userProperties()
+                          .add("job-properties", "true")
+                          .add("job-concurrency", "" + CONCURRENCY)
+                          .applyUserProperties()
+                          .send());
+            }
+            while (!stopping) {
+                extendAndPause();
+            }
+            for (String filter : FILTERS) {
+                await(client.unsubscribeWith().topicFilter(filter).send());
+            }
+            while (unfinished.get() > 0) { // UNSUBACK follows the last job
+                extendAndPause();
+            }
+        } finally {
+            broken = true;
+            await(client.disconnect().exceptionally(notConnected -> null));
+        }
+    }
+
+    private void extendAndPause() throws Exception {
+        if (broken) {
+            throw new IOException("the connection has failed");
+        }
+        if (unfinished.get() > 0) { // empty: all jobs of this connection
+            client.publishWith().topic("$job/extend").send();
+        }
+        Thread.sleep(EXTEND_INTERVAL_MS);
+    }
+
+    private void accept(Mqtt5Publish job) {
         unfinished.incrementAndGet();
-        worker.execute(() -> handle(job));
-    }
-
-    private synchronized void acknowledge(Mqtt5Publish job) {
-        if (unacknowledged.remove(job)) {
-            job.acknowledge();
-        }
-    }
-
-    /**
-     * The library acknowledges in order of arrival, and keeps that order across
-     * connections. Without this, one failed job would block all acknowledgements
-     * until the program ends. The connection is gone, so nothing is sent, and
-     * the broker delivers these jobs again.
-     */
-    private synchronized void releaseAll() {
-        unacknowledged.forEach(Mqtt5Publish::acknowledge);
-        unacknowledged.clear();
+        SLOTS.execute(() -> handle(job));
     }
 
     private void handle(Mqtt5Publish job) {
-        String payload =
-            new String(job.getPayloadAsBytes(), StandardCharsets.UTF_8);
-        String label = job.getTopic() + " " + payload;
-        System.out.println("begin " + label);
         try {
-            work(payload);
-            acknowledge(job);
-            System.out.println("done " + label);
-        } catch (InterruptedException | RuntimeException e) {
-            System.out.println("failed " + label + ": " + e);
+            if (!broken) {
+                Throwable error =
+                    attempt(job.getTopic().toString(), job.getPayloadAsBytes());
+                if (error != null) {
+                    reject(job, error);
+                }
+                job.acknowledge();
+            }
+        } catch (Exception e) {
+            System.err.println("cannot finish a job: " + e);
+            broken = true; // the end of the connection returns the job
         } finally {
             unfinished.decrementAndGet();
         }
     }
 
-    private void extend() {
-        if (unfinished.get() > 0 && client.getState().isConnected()) {
-            // An empty payload extends all jobs of this client.
-            client.publishWith().topic("$job/extend").send();
+    private void reject(Mqtt5Publish job, Throwable error) throws Exception {
+        System.out.println("failed: " + error);
+        if (job.getQos() == MqttQos.AT_MOST_ONCE) {
+            return;
+        }
+        String verb = error instanceof IllegalArgumentException ? "fail" : "retry";
+        var result = await(client.publishWith()
+            .topic("$job/" + verb + "/" + property(job, "job-id"))
+            .qos(MqttQos.AT_LEAST_ONCE)
+            .payload(String.format("%.512s", error).getBytes(UTF_8))
+            .userProperties()
+            .add("job-attempt", property(job, "job-attempt"))
+            .applyUserProperties()
+            .send());
+        if (result.getError().isPresent()) {
+            throw new IOException(result.getError().get());
         }
     }
 
-    private void stop() {
+    private static <T> T await(Future<T> reply) throws Exception {
+        return reply.get(REPLY_TIMEOUT_MS, TimeUnit.MILLISECONDS);
+    }
+
+    private static String property(Mqtt5Publish job, String name) {
+        return job.getUserProperties().asList().stream()
+            .filter(property -> property.getName().toString().equals(name))
+            .findFirst().orElseThrow().getValue().toString();
+    }
+
+    /** Returns why the job has failed, or null. */
+    private static Throwable attempt(String topic, byte[] bytes) {
+        String payload = new String(bytes, UTF_8);
+        System.out.println("begin " + topic + " " + payload);
+        Future<?> handler = HANDLERS.submit(() -> {
+            work(payload);
+            return null;
+        });
         try {
-            client.unsubscribeWith()
-                .topicFilter(FILTERS[0])
-                .addTopicFilter(FILTERS[1])
-                .send()
-                .get(REPLY_TIMEOUT_S, TimeUnit.SECONDS);
-            worker.submit(() -> {}).get(); // UNSUBACK follows the last job
-            client.disconnect().get(REPLY_TIMEOUT_S, TimeUnit.SECONDS);
-        } catch (InterruptedException | ExecutionException | TimeoutException e) {
-            System.err.println("cannot stop gracefully: " + e);
+            handler.get(TIME_LIMIT_S, TimeUnit.SECONDS);
+            System.out.println("done " + topic + " " + payload);
+            return null;
+        } catch (ExecutionException e) {
+            return e.getCause();
+        } catch (InterruptedException | TimeoutException e) {
+            handler.cancel(true);
+            return e;
         }
     }
 

@@ -21,9 +21,9 @@ import sys
 import time
 from typing import Any
 
-import paho.mqtt.client as mqtt  # type: ignore[import]
-from paho.mqtt.packettypes import PacketTypes  # type: ignore[import]
-from paho.mqtt.properties import Properties  # type: ignore[import]
+import paho.mqtt.client as mqtt
+from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.properties import Properties
 
 FILTERS = ["$queue/orders/new", "$queue/payments/received"]
 JOB_FINISHED, NOT_PENDING, RETRY_LATER = 0x80, 0x83, 0x97

@@ -1,4 +1,4 @@
-# A three-node Avocet cluster, generated from ./chart by tests/deploy/chart.py;
+# A three-node Avocet cluster for the namespace mqtt, generated from ./chart by tests/deploy/chart.py;
 # docs/kubernetes.md lists the steps before "kubectl apply -f".
 ---
 # Source: avocet/templates/disruption.yaml
@@ -41,6 +41,9 @@ data:
     cluster_node 3 avocet-2.avocet-nodes:7880
   # The numbers of voters and of pods.
   size: "3 3\n"
+  # These tell the next upgrade's hook whether pods will restart, and whether that is safe.
+  revision: "2115208476cea43acd43339759f0e8e9c5d65d6e0a9e05f66afc542da64661f4"
+  guarded: "true"
   # The pods whose broker is stopped, one on each line.
   maintenance: ""
   identity.sh: |
@@ -84,6 +87,10 @@ data:
     . /etc/avocet/identity.sh
     source=/run/secrets/all
     target=/run/secrets/avocet
+
+    # libpq refuses a key that its group can read. The kubelet may add that permission again.
+    umask 077
+    find "$target" -type f -perm /077 -exec chmod go= {} +
 
     checksum=$(cksum "$source"/*)
     [ "$checksum" != "$(cat "$target/..data/..checksum" 2>/dev/null)" ] || exit 0
@@ -204,6 +211,7 @@ kind: StatefulSet
 metadata:
   name: avocet
   labels: {app: avocet}
+  annotations: {avocet/pods: "3"}
 spec:
   serviceName: avocet-nodes
   replicas: 3
@@ -335,3 +343,78 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 10Gi}}
+
+---
+# Source: avocet/templates/guard.yaml
+# With podManagementPolicy Parallel, a rolling update ignores pods with lower ordinals, and it
+# always ignores the PodDisruptionBudget. The controller retries a deletion that this policy denies.
+#
+# The policy acts only on a StatefulSet with the annotation avocet/pods. It outlives the release,
+# because an API server may stop watching a kind of parameter when its last policy is deleted.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: avocet.mqtt.avocet
+  labels: {app: avocet}
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  # An error in the policy must not block the namespace's other pods.
+  failurePolicy: Ignore
+  paramKind: {apiVersion: apps/v1, kind: StatefulSet}
+  matchConstraints:
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: "mqtt"}
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods]}
+      - apiGroups: [apps]
+        apiVersions: [v1]
+        operations: [UPDATE]
+        resources: [statefulsets, statefulsets/scale]
+        resourceNames: ["avocet"]
+  variables:
+    - name: size
+      expression: >-
+        int((request.kind.kind == 'StatefulSet' ? dyn(object) : dyn(params))
+        .metadata.?annotations[?'avocet/pods'].orValue('0'))
+    - name: ready
+      expression: dyn(params).status.?readyReplicas.orValue(0)
+    - name: isRestart
+      expression: >-
+        request.kind.kind == 'Pod' &&
+        request.userInfo.username in ['system:kube-controller-manager',
+        'system:serviceaccount:kube-system:statefulset-controller'] &&
+        oldObject.metadata.name.matches('^avocet-[0-9]+$') &&
+        int(oldObject.metadata.name.substring(7)) < params.spec.replicas &&
+        dyn(oldObject).status.phase == 'Running' &&
+        !has(oldObject.metadata.deletionTimestamp) && !has(params.metadata.deletionTimestamp)
+    - name: podIsReady
+      expression: >-
+        dyn(oldObject).status.?conditions.orValue([])
+        .exists(c, c.type == 'Ready' && c.status == 'True')
+  validations:
+    # A pod that is not ready may still vote. If no pod is ready, there is no service to protect.
+    - expression: >-
+        !variables.isRestart || (variables.podIsReady ? variables.ready >= variables.size
+        : variables.ready >= variables.size - 1 || variables.ready == 0)
+      message: >-
+        another pod is not ready, so restarting this one could cost the quorum;
+        repair that pod, or delete it to give it the new revision
+    - expression: >-
+        request.kind.kind == 'Pod' || variables.size == 0 ||
+        dyn(object).spec.?replicas.orValue(0) in
+        [0, variables.size, int(dyn(oldObject).spec.?replicas.orValue(0))]
+      message: >-
+        scaling the StatefulSet does not change Avocet's membership, and can cost the quorum;
+        set the chart's values 'nodes' and 'replicas' with 'helm upgrade' instead
+---
+# Source: avocet/templates/guard.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: avocet.mqtt.avocet
+  labels: {app: avocet}
+  annotations: {helm.sh/resource-policy: keep}
+spec:
+  policyName: avocet.mqtt.avocet
+  paramRef: {name: "avocet", parameterNotFoundAction: Allow}
+  validationActions: [Deny]

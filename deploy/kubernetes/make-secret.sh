@@ -4,8 +4,9 @@
 #   make-secret.sh DIRECTORY NAMESPACE RELEASE PODS [NAME...]
 #
 # It first creates the files that DIRECTORY lacks: a CA, a certificate for each pod, the
-# administrator's password, an API key for Prometheus and an empty password file. The Secret has
-# the release's name, and holds every file in DIRECTORY except ca.key, client.crt and client.key.
+# administrator's password, API keys for Prometheus and for backups, and an empty password file.
+# The Secret has the release's name, and holds every file in DIRECTORY except ca.key,
+# client.crt and client.key.
 #
 # The certificates are valid for the release's Services and pods, and for each NAME, which is a
 # host name or an IP address. CLUSTER_DOMAIN replaces cluster.local.
@@ -36,7 +37,10 @@ random() { head -c 16 /dev/urandom | od -An -tx1 | tr -d ' \n'; }
 [ -e admin-password ] || random >admin-password
 [ -e metrics-user ] || printf prometheus >metrics-user
 [ -e metrics-password ] || random >metrics-password
-[ -e api-keys ] || echo "$(<metrics-user):$(<metrics-password):viewer" >api-keys
+[ -e api-keys ] || echo "$(<metrics-user):$(<metrics-password):monitor" >api-keys
+[ -e backup-password ] || random >backup-password
+# A separate file, because older nodes refuse a key file with the role backup.
+printf '%s\nbackup:%s:backup\n' "$(<api-keys)" "$(<backup-password)" >api-keys-with-backup
 [ -e passwd ] || touch passwd
 
 cat <<END

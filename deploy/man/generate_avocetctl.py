@@ -77,6 +77,9 @@ the configuration is invalid.
 .TP
 .B 4
 Nothing was published, because the time-out to cancel is not pending.
+.TP
+.B 5
+The cluster differs from the definitions file.
 .SH SEE ALSO
 .BR avocetd (8),
 .BR avocet.conf (5)"""

@@ -142,6 +142,14 @@ groups:
         annotations:
           summary: "{{ $labels.subscription }} has {{ $value }} dead letters; replay or delete them"
           runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetdeadletters"
+      - alert: AvocetBackupOld
+        expr: time() - max by (job) (avocet_backup_verified_timestamp_seconds) > 26 * 3600 and (max by (job) (avocet_backup_verified_timestamp_seconds) > 0 or max by (job) (avocet_uptime_seconds) > 26 * 3600)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has had no verified backup for 26 hours"
+          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetbackupold"
       - alert: AvocetDefaultMetricNames
         expr: avocet_cluster_term unless avocet_uptime_seconds
         for: 15m

@@ -1,5 +1,5 @@
 # Add this to the Prometheus configuration. Authenticate with an API key of the
-# role viewer: its name is the user name, and its secret is the password. With
+# role monitor: its name is the user name, and its secret is the password. With
 # admin_prometheus_anonymous true, remove basic_auth.
 global:
   scrape_interval: 15s

@@ -524,6 +524,18 @@ class AdminTest(unittest.TestCase):
         self.expect(200, node, "POST", "/publish", {"topic": "turns", "payload": "x", "qos": 1})
         return group + "/keys"
 
+    def populate_inflight(self, node):
+        """Returns the path of a list with one held job."""
+        group = "/shared_groups/%24queue%2Fheld"
+        self.expect(200, node, "PUT", group, {"declared": True, "linger_s": 0})
+        self.addCleanup(self.expect, 204, node, "DELETE", group)
+        member = mqtt.Client(node.mqtt, "holder")
+        self.addCleanup(member.disconnect)
+        member.subscribe("$queue/held", 1)
+        self.expect(200, node, "POST", "/publish", {"topic": "held", "payload": "x", "qos": 1})
+        self.addCleanup(member.ack, mqtt.PUBACK, member.message(ack=False).id)
+        return group + "/inflight"
+
     @staticmethod
     def close_objects(part):
         """A property that is not described is an error."""
@@ -554,6 +566,8 @@ class AdminTest(unittest.TestCase):
                 path += "?due_from=%2B0&due_to=%2B3600"
             if pattern == "/shared_groups/{subscription}/keys":
                 path = self.populate_keys(node)
+            if pattern == "/shared_groups/{subscription}/inflight":
+                path = self.populate_inflight(node)
             answer = self.expect(200, node, "GET", path)
             content = operations["get"]["responses"]["200"]["content"]
             with self.subTest(pattern):

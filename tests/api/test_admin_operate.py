@@ -116,6 +116,7 @@ class OperateTest(unittest.TestCase):
         option = self.expect(200, b, "GET", "/configs/max_keepalive")
         self.assertIn("keep alive in seconds", option.pop("description"))
         self.assertEqual(option, {
+            "overridden": False,
             "name": "max_keepalive", "value": 0, "source": "default",
             "file": None, "line": None, "change": "cluster"})
 

@@ -1,14 +1,14 @@
 #!/usr/bin/python3
 """Each figure of this build as a ratio to the previous release, in alternating rounds of one run.
 
-    tests/bench/compare.py               the durable path and a choice of other loads, in 9 minutes
+    tests/bench/compare.py               the durable path and a choice of other loads, in 12 minutes
     tests/bench/compare.py --only join   the loads whose title contains this text
     tests/bench/compare.py --all --minutes 30    every load of loads.py
 
 A ratio is the median of the ratios of the pairs of rounds. Noise alone can make a short load look
 5 % worse, so the time that remains goes into more rounds of such loads, and all rounds count. The
 exit status is 1 if a figure is still more than 5 % worse, or if a load failed or was left out.
-Nodes have one worker each, because they share the cores."""
+Nodes on loopback have one worker each, because they share the cores. The zones need root."""
 import argparse
 import collections
 import contextlib
@@ -24,6 +24,7 @@ import types
 import backlog
 import brokers
 import commit_cost
+import figures
 import loads
 import mosquitto
 
@@ -80,12 +81,24 @@ class Comparison:
                 self.ratio(figure), " WORSE" * self.is_worse(figure)), flush=True)
 
 
-def commits(count, rate, figures, args):
+def commits(count, rate, wanted, args):
     def measure(name):
         found = commit_cost.measure(name, count, rate, args.seconds)
-        return {figure: found[figure] for figure in figures}
+        return {figure: found[figure] for figure in wanted}
     return Comparison("durable, %d node(s), %s" % (count, f"{rate:,}/s" if rate else "full speed"),
                       measure, args.rounds)
+
+
+def across_zones(args):
+    def measure(name):
+        paced, full = figures.durable_loads(
+            lambda env: brokers.cluster(3, name, env=env), (500, figures.FULL_SPEED), True,
+            args).values()
+        print("%s: %.1f %% steal time" % (name, paced["steal"]), file=sys.stderr)
+        return {"500/s: " + P99: paced["latency_us"]["p99"] / 1000,
+                "500/s: " + CPU: paced["cpu_us_per_delivered"],
+                "messages/s": full["delivered_per_s"]}
+    return Comparison("durable, three zones", measure, args.rounds)
 
 
 def join(args):
@@ -119,6 +132,7 @@ def comparisons(args):
     yield from (commits(count, 20000, [P99, MEDIAN], args) for count in (1, 3))
     yield from (commits(3, rate, [CPU, MEDIAN], args) for rate in (500, 2000))
     yield from (commits(count, 0, ["messages/s", CLUSTER_THREAD], args) for count in (1, 3))
+    yield across_zones(args)
     yield join(args)
     yield on_cluster("durable group, 3 nodes", backlog.DURABLE_LOADS["group"], 3, args)
     yield on_cluster("durable fan-out to 10, 1 node", backlog.fanout_load(10), 1, args)
@@ -132,7 +146,7 @@ def parse_arguments():
     parser.add_argument("--released", help="avocetd of the previous release; default: build it")
     parser.add_argument("--only", default="", metavar="TEXT")
     parser.add_argument("--all", action="store_true")
-    parser.add_argument("--minutes", type=float, default=9, help="default: %(default)s")
+    parser.add_argument("--minutes", type=float, default=12, help="default: %(default)s")
     parser.add_argument("--rounds", type=int, default=3, help="default: %(default)s")
     parser.add_argument("--seconds", type=float, default=3,
                         help="of a round on the durable path (default: %(default)s)")

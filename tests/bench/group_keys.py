@@ -6,20 +6,25 @@
     group_keys.py fair [--count 1000000]     the wait of a new key beside another key's backlog
     group_keys.py drain [--count 500000]     consuming a backlog of 100 jobs for each key, by policy
     group_keys.py members [--count 5000]     CPU time of a job by strategy and number of members
+    group_keys.py operate [--count 100000]   a bystander's longest wait during operators' commands
 """
 import argparse
 import glob
 import os
 import resource
+import selectors
 import sys
+import threading
 import time
 import urllib.parse
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "jobs"))
 from backlog_case import RejectingConsumer, publish_keyed  # noqa: E402
 from consumers import Crowd  # noqa: E402
 from harness import Cluster, wait_until  # noqa: E402
 from job_workers import Worker, all_runs  # noqa: E402
+from mqtt import PUBACK, Client  # noqa: E402
 
 GROUP = "$share/g/j/#"
 PATH = "/api/v5/shared_groups/" + urllib.parse.quote(GROUP, safe="")
@@ -125,21 +130,96 @@ def drain(count=500000):
             crowd.close()
 
 
+def join(leader, client_id):
+    client = Client(leader.mqtt, client_id, timeout=60)
+    client.subscribe(GROUP, 1)
+    return client
+
+
+def consume(selector, count):
+    while count > 0:
+        ready = selector.select(60)
+        assert ready, f"{count} jobs did not arrive"
+        for key, _ in ready:
+            job = key.data.receive()
+            while job is not None:
+                key.data.ack(PUBACK, job.id)
+                count -= 1
+                job = key.data.take()
+
+
+def keyed_job_us(leader, selector, keys=10000, burst=1000):
+    """One job for each key, in bursts, because a transient group has a short queue."""
+    before = cpu_us(leader)
+    for first in range(0, keys, burst):
+        publish_keyed(leader.mqtt, ((f"j/{first + n}", b"job") for n in range(burst)))
+        consume(selector, burst)
+    return (cpu_us(leader) - before) / keys
+
+
+def member_costs(size):
+    """The first run with many keys finds no key's member in a cache. The second does."""
+    costs = {}
+    with Cluster(1) as cluster:
+        leader, selector = cluster.leader(), selectors.DefaultSelector()
+        with ThreadPoolExecutor(50) as pool:
+            for client in pool.map(lambda n: join(leader, f"m{n}"), range(size)):
+                selector.register(client.sock, selectors.EVENT_READ, client)
+        for kind in ("transient", "durable", "ordered"):
+            for strategy in ("least_inflight", "hash_topic"):
+                declare(cluster, strategy=strategy, declared=kind != "transient",
+                        ordered=kind == "ordered")
+                for keys in ("new", "known") if strategy == "hash_topic" else ("new",):
+                    costs[f"{kind}, {strategy}, {keys} keys"] = keyed_job_us(leader, selector)
+    return costs
+
+
 def members(count=5000):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    for size in (10, count):
-        with Cluster(1) as cluster:
-            leader, crowd = declare(cluster, declared=True), Crowd()
-            for n in range(size):
-                crowd.join_group(leader.mqtt, f"m{n}", GROUP)
-            for strategy in ("round_robin", "least_inflight", "hash_topic"):
-                declare(cluster, strategy=strategy)
-                print(f"{size} members, {strategy}: {healthy_job_us(leader, crowd):.1f} us a job")
-            crowd.close()
+    few, many = member_costs(10), member_costs(count)
+    for name in few:
+        print(f"{name}: {few[name]:.1f} us with 10 members, {many[name]:.1f} us with {count}; "
+              f"ratio {many[name] / few[name]:.1f}")
+
+
+def watch(leader, name, command):
+    """Publishes to another queue during the command, and for 3 s from its start."""
+    client, waits, answers = Client(leader.mqtt, timeout=60), [], []
+    thread = threading.Thread(target=lambda: answers.append(command()))
+    until = time.monotonic() + 3
+    thread.start()
+    while thread.is_alive() or time.monotonic() < until:
+        start, before = time.monotonic(), cpu_us(leader)
+        client.publish("bystander", b"", 1)
+        waits.append(((time.monotonic() - start) * 1000, (cpu_us(leader) - before) / 1000))
+    wall, cpu = map(max, zip(*waits))
+    print(f"{name}: longest wait {wall:.0f} ms, or {cpu:.0f} ms of the node's CPU time; {answers}")
+
+
+def operate(count=100000):
+    """Each key of a stream's reader is in a back-off."""
+    reader = "$share/g/$stream/s"
+    path = "/api/v5/shared_groups/" + urllib.parse.quote(reader, safe="")
+    with Cluster(1, options=["max_queue_head_messages 1000"]) as cluster:
+        leader, crowd = cluster.leader(), Crowd()
+        stream = {"name": "s", "topic_filter": "j/#"}
+        wait_until(lambda: leader.api("/api/v5/streams", "POST", stream)[0] == 200, 10, "a stream")
+        leader.api("/api/v5/shared_groups/%24queue%2Fbystander", "PUT", {"declared": True})
+        leader.api(path, "PUT", {"ordered": True, "on_reject": "retry", "retry_min_s": 3600})
+        consumer = RejectingConsumer(crowd, leader.mqtt, reader)
+        publish_keyed(leader.mqtt, ((f"j/{n}", b"bad") for n in range(count)))
+        wait_until(lambda: leader.api(path)[1]["retrying"] == count, 300, "all keys fail")
+        consumer.leave()
+        watch(leader, "no command", lambda: None)
+        watch(leader, "search", lambda: leader.api(path + "/messages/1", "DELETE")[0])
+        watch(leader, "retry --all", lambda: leader.api(path + "/retry", "POST"))
+        watch(leader, "seek", lambda: leader.api(path + "/seek", "POST", {"offset": "latest"})[0])
+        wait_until(lambda: leader.api(path)[1]["depth"] == 0, 10, "the reader is at the end")
+        crowd.close()
 
 
 def main():
-    loads = {load.__name__: load for load in (blocked, scale, fair, drain, members)}
+    loads = {load.__name__: load for load in (blocked, scale, fair, drain, members, operate)}
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("load", choices=loads)

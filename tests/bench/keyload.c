@@ -27,6 +27,7 @@
 #define TIME_MARKER  "TTTTTTTTTT"
 #define ID_MARKER    "~~"
 #define MARKED_BYTES 1024U /* markers lie within these of a template */
+#define LOGINS_MAX   500u  /* at a time; a node bounds its pending logins */
 #define WINDOW_MAX   100U
 #define INPUT_BYTES  8192U
 #define OUTPUT_BYTES 65536U
@@ -255,12 +256,16 @@ static void open_stream(struct load *l, struct connection *c, SSL_CTX *tls,
     }
 }
 
-static void log_in_mqtt(struct load *l, struct connection *c, uint64_t number)
+static void send_connect(struct load *l, struct connection *c, uint64_t number)
 {
     struct text hello = {l->output, l->opt.hello.len};
     memcpy(hello.p, l->opt.hello.p, hello.len);
     replace(hello, KEY_MARKER, number);
     write_all(c, hello.p, hello.len);
+}
+
+static void await_connack(struct connection *c)
+{
     unsigned refusal = 0;
     while (parse_mqtt((uint8_t *)c->input, c->len, &refusal) == 0) {
         read_more(c);
@@ -280,12 +285,18 @@ static void open_all(struct load *l, char **ports, size_t port_count)
         struct connection *c = &l->connections[i];
         open_stream(l, c, tls, ports[i % port_count]);
         if (l->opt.hello.len > 0) {
-            log_in_mqtt(l, c, i);
+            if (i >= LOGINS_MAX) {
+                await_connack(c - LOGINS_MAX);
+            }
+            send_connect(l, c, i);
         } else {
             fill_window(l, c);
         }
     }
     for (uint64_t i = 0; i < l->opt.connections; i++) {
+        if (l->opt.hello.len > 0 && i + LOGINS_MAX >= l->opt.connections) {
+            await_connack(&l->connections[i]);
+        }
         while (l->connections[i].answered < l->connections[i].sent) {
             receive(l, &l->connections[i]);
         }

@@ -57,15 +57,15 @@ class Cluster(harness.Cluster):
 
 
 @contextlib.contextmanager
-def cluster(count, program=brokers.AVOCETD, https=False, options=()):
+def cluster(count, program=brokers.AVOCETD, https=False, options=(), logins=True):
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with tempfile.TemporaryDirectory(prefix="avocet-bench-") as folder:
         subprocess.run(["mosquitto_passwd", "-b", "-c", folder + "/passwd", USER, PASSWORD],
                        check=True)
         pathlib.Path(folder, "acl").write_text(ACL)
-        lines = [f"password_file {folder}/passwd", f"acl_file {folder}/acl",
-                 "connection_messages false", *options]
+        lines = [f"password_file {folder}/passwd", f"acl_file {folder}/acl"] if logins else []
+        lines += ["connection_messages false", *options]
         if https:
             lines += ["admin_" + line for line in brokers.make_certificate(folder)]
         nodes = Cluster(count, options=lines)
@@ -107,6 +107,14 @@ def over_mqtt(nodes, packet, keys, connections=16, window=100, session=None, **o
     hello = mqtt.packet(mqtt.CONNECT, 0, mqtt.text("MQTT") + b"\5\xc2\0\0" + properties + b"".join(
         map(mqtt.text, ((session or "load-") + KEY, USER, PASSWORD))))
     return run([n.mqtt for n in nodes.nodes], hello, packet, keys, connections, window, **options)
+
+
+def add_sessions(nodes, keys, first=0):
+    """Leaves a persistent session with one subscription for each key from keys[first] on."""
+    for at in range(first, len(keys), 1000):
+        some = keys[at:at + 1000]
+        over_mqtt(nodes, subscribe(f"devices/{KEY}"), some, connections=len(some), window=1,
+                  session=f"device-{at}-")
 
 
 def over_http(nodes, method, path, body, keys, connections=64, **options):

@@ -159,10 +159,7 @@ def payloads(t):
 
 def sessions(t):
     with t.fill("connect and subscribe"):
-        for first in range(0, t.size, 1000):
-            keys = t.keys[first:first + 1000]
-            over_mqtt(t.nodes, subscribe(f"devices/{KEY}"), keys, connections=len(keys), window=1,
-                      session=f"device-{first}-")
+        keyload.add_sessions(t.nodes, t.keys)
     t.restart()
     t.routes("/clients?", "/subscriptions", "/topics", "/slow_subscriptions")
     t.send("queue a message", publish(f"devices/{KEY}", bytes(64)))
@@ -241,7 +238,8 @@ def measure(dimension, usual):
     """Maps each title to the cost at both sizes, their ratio, and the wait at the larger."""
     trials = []
     for size in (usual, 10 * usual):
-        with keyload.cluster(1) as nodes:
+        # Hashing passwords would hide the cost of a session.
+        with keyload.cluster(1, logins=dimension is not sessions) as nodes:
             trials.append(Trial(nodes, size, usual))
             dimension(trials[-1])
     small, large = (trial.found for trial in trials)

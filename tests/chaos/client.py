@@ -2,6 +2,7 @@
 at any node, resends as [MQTT-4.4.0-1] asks, and writes down all it does."""
 import asyncio
 import os
+import socket
 import struct
 import sys
 import zlib
@@ -196,6 +197,11 @@ class Client:
         if self.wire is not None and not self.wire.over.done() and \
                 not self.wire.transport.is_closing():
             self.wire.left = now()
+            # A fault can lose the node's reset. A probe ends only a connection that it has closed.
+            link = self.wire.transport.get_extra_info("socket")
+            link.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            link.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 10)
+            link.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 3)
             self.load.left_behind.append(self.wire)
             self.wire.over.set_result(None)
 

@@ -8,6 +8,7 @@ import os
 import resource
 import signal
 
+from history import now
 from nodes import wait_until
 
 FAULTS = {}  # name -> (number in README.md, function, nodes needed)
@@ -352,7 +353,11 @@ def start_with_wrong_clocks(c, r):
     """All nodes start an hour or a year behind, or a year ahead."""
     yield from kill_all(c, r)
     set_all_clocks(c, r.choice((-1, -8640, 8640)))
-    c.start()
+    for n in c.nodes:
+        n.start()
+    wait_until(lambda: any(n.serving() for n in c.nodes), 60, "a node serves")
+    c.resumed = now()
+    c.recover()
     yield 1, 3
     set_all_clocks(c, 0)
     yield 1, 2

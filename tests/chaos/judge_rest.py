@@ -160,8 +160,7 @@ class Delayed:
         self.run = run
         self.delays = {}  # message -> us
         self.stops = [f["undone"] for f in run.faults if f["stopped"]]
-        self.uncounted = [f for f in run.faults
-                          if f["kind"] == "start_with_wrong_clocks"]
+        self.uncounted = [f for f in run.faults if f.get("resumed")]
         self.came = collections.defaultdict(dict)  # receiver -> message -> time
 
     def on_d(self, when, words):
@@ -181,7 +180,7 @@ class Delayed:
 
     def end(self):
         for receiver, messages in self.came.items():
-            latest, which = 0, None
+            latest = {}  # outages before its acknowledgement -> due, message
             for message, when in messages.items():
                 producer, i = self.run.delivery.of(message)
                 if producer.acked[i] <= 0 or i in producer.resent or \
@@ -189,14 +188,20 @@ class Delayed:
                     continue
                 delay = self.delays[message]
                 due = producer.acked[i] + delay
-                # With wrong clocks, the length of an outage is unknown.
-                due += sum(f["undone"] - f["from"] for f in self.uncounted
-                           if producer.sent[i] < f["done"] < when)
-                if due + SLACK_US < latest:
-                    self.run.wrong("I7", "%s came to %s after %s, which was due "
-                                   "later" % (message, receiver, which))
-                if producer.sent[i] + delay > latest:
-                    latest, which = producer.sent[i] + delay, message
+                # An outage with wrong clocks postpones all waiting messages
+                # alike, so only newer ones may overtake them.
+                lost = [f["resumed"] - f["from"]
+                        if producer.sent[i] < f["done"] < when else 0
+                        for f in self.uncounted]
+                for outages, (other_due, other) in latest.items():
+                    if due + sum(lost[:outages]) + SLACK_US < other_due:
+                        self.run.wrong("I7", "%s came to %s after %s, which was "
+                                       "due later" % (message, receiver, other))
+                outages = sum(f["from"] < producer.acked[i]
+                              for f in self.uncounted)
+                own = producer.sent[i] + delay, message
+                latest[outages] = max(own, latest.get(outages, own))
+                due += sum(lost)
                 if self.run.calm(due - 5000000, when):
                     self.run.counts["late_ms"] = max(
                         self.run.counts["late_ms"], (when - due) // 1000)

@@ -4,7 +4,8 @@ import pathlib
 import re
 import shutil
 
-from faults import fault, hit, leader_or_any, some
+from faults import (both, fault, hit, leader_or_any, put_back, set_all_clocks, some,
+                    start_with_wrong_clocks)
 from nodes import harness, wait_until
 from world import command
 
@@ -176,3 +177,35 @@ def restore_cluster(c, r):
     silence_mqtt(c, "del")
     command(*r.choice(voters(c)).command(), "--restore", os.path.join(c.disks, "backup"))
     yield 0, 1
+
+
+@fault("N15 N19")
+def wrong_clocks_and_disk(c, r):
+    """A mistake with a disk is made and repaired while all clocks are wrong."""
+    set_all_clocks(c, r.choice((-1, 1)) * r.choice((1, 240, 8640)))
+    yield 0, 1
+    yield from r.choice((empty_disks, deleted_directory, swapped_disks, foreign_disk, put_back,
+                         latent_damage))(c, r)
+    c.recover()
+    set_all_clocks(c, 0)
+    yield 1, 2
+
+
+@fault("N7 N15 N19")
+def start_with_wrong_clocks_and_empty_disks(c, r):
+    yield from both(c, r, start_with_wrong_clocks, empty_disks)
+
+
+@fault("N19")
+def damaged_log(c, r):
+    """A node restarts with a zeroed sector in each journal file."""
+    node = leader_or_any(c, r)
+    node.kill()
+    aside = pathlib.Path(node.disk.point, "only-copy")
+    shutil.rmtree(aside, ignore_errors=True)
+    for journal in pathlib.Path(node.disk.point, "log").glob("journal*"):
+        with journal.open("r+b") as file:
+            file.write(bytes(512))
+    yield 0, 2
+    c.recover()
+    shutil.rmtree(aside)

@@ -152,6 +152,7 @@ class Cluster(harness.Cluster):
             "utc_offset_us": time.time_ns() // 1000 - now(),
             "sync_ms": sync_ms, "round_trip_ms": round_trip_ms,
             "memory_limit": 0 if harness.is_sanitized() else MEMORY_LIMIT}
+        self.resumed = None  # when an outage with wrong clocks ended
         self.deaths = []  # (time, address), of the fault under way
         self.hit = set()  # addresses of the nodes that it is done to
         self.storm = None  # has all clients take over their own sessions

@@ -33,6 +33,7 @@ BUGS = {
     "finished_job_accepted": 2,
     "fired_timeout_accepted": 2,
     "skip_stream_tail": 2,
+    "ignore_key_limit": 2,
 }
 # Bugs that need a sequence of events too rare for a round.
 # name -> the unit test program and the test that finds it

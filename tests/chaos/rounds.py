@@ -139,6 +139,7 @@ class Round:
         kind = self.hand.pop()
         begin = undone = now()
         done = None
+        self.cluster.resumed = None
         self.cluster.deaths.clear()
         self.cluster.hit.clear()
         print("  %s" % kind, end="", flush=True)
@@ -155,6 +156,7 @@ class Round:
         self.faults.write(json.dumps({
             "kind": kind, "from": begin, "done": done, "undone": undone,
             "to": now(), "deaths": self.cluster.deaths,
+            "resumed": self.cluster.resumed,
             "hit": sorted(self.cluster.hit), "stopped": stopped}) + "\n")
         self.faults.flush()
 

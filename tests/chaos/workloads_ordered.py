@@ -7,7 +7,7 @@ from workloads_jobs import CleanWorker, UnreliableWorker, Worker
 POLICY = {"ordered": True, "ack_timeout_s": 1, "max_deliveries": 0,
           "on_reject": "retry", "retry_min_s": 1, "retry_max_s": 1}
 # The two settings with which a job waits for the acknowledgement of the one before it.
-GROUPS = {"$queue/w16/1/#": {**POLICY, "fair": True, "max_inflight_per_key": 1},
+GROUPS = {"$queue/w16/1/#": {**POLICY, "fair": True},
           "$queue/w16/2/#": {**POLICY, "strategy": "hash_topic", "prefetch": 1}}
 
 

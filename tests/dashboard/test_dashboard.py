@@ -22,7 +22,7 @@ from webserver import WebServer
 SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)),
                        "..", "..", "admin", "dashboard")
 GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
-PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
+PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "tenants", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
          "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
          "history", "history/order-42",
@@ -405,6 +405,23 @@ class DashboardTest(unittest.TestCase):
         self.click("dialog label", "Fair: keys take turns")
         self.click("dialog button", "Save")
         self.wait("p", "Keys with waiting messages: 2. Blocked: 0.")
+
+    def test_held_jobs_and_their_errors_are_shown_as_text(self):
+        group, error = "/api/v5/shared_groups/%24queue%2Fheld", "<b>card declined</b>"
+        self.node.api(group, "PUT", {"retry_min_s": 600, "linger_s": 0})
+        self.addCleanup(self.node.api, group, "DELETE")
+        member = mqtt.Client(self.node.mqtt, "holder", version=5)
+        self.addCleanup(member.disconnect)
+        member.subscribe("$queue/held", 1)
+        self.node.api("/api/v5/publish", "POST", {"topic": "held", "payload": "x", "qos": 1})
+        member.message(ack=False)
+        job_id = self.node.api(group + "/inflight")[1]["data"][0]["job_id"]
+        member.publish("$job/retry/" + job_id, error, 1)
+        self.go("groups/%24queue%2Fheld")
+        self.wait("[aria-label='Queued messages'] td", error)
+        self.click("td button", "Retry now")
+        self.addCleanup(member.ack, mqtt.PUBACK, member.message(ack=False).id)
+        self.wait("[aria-label='Jobs that members hold'] td", error)
 
     def test_jobs_are_paused_retried_and_deleted(self):
         group = "/api/v5/shared_groups/%24queue%2Fcontrol"

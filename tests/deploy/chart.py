@@ -12,13 +12,14 @@ import yaml
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/kubernetes/chart"
 HEAD = """\
-# A three-node Avocet cluster, generated from ./chart by tests/deploy/chart.py;
+# A three-node Avocet cluster for the namespace mqtt, generated from ./chart by tests/deploy/chart.py;
 # docs/kubernetes.md lists the steps before "kubectl apply -f".
 """
 
 
 def render(*options, release="avocet", **values):
-    run = subprocess.run(["helm", "template", release, CHART, "--values", "-", *options],
+    run = subprocess.run(["helm", "template", release, CHART, "--values", "-",
+                          "--kube-version=1.30.0", *options],
                          input=yaml.safe_dump(values), capture_output=True, text=True, timeout=60)
     if run.returncode != 0:
         raise RuntimeError(run.stderr)
@@ -31,7 +32,8 @@ def objects(text):
 
 
 def plain_manifests():
-    return HEAD + "".join(line.rstrip() + "\n" for line in render("--no-hooks").splitlines())
+    lines = render("--no-hooks", "--namespace=mqtt").splitlines()
+    return HEAD + "".join(line.rstrip() + "\n" for line in lines)
 
 
 if __name__ == "__main__":

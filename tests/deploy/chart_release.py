@@ -24,6 +24,7 @@ import harness  # noqa: E402
 PROGRAMS = pathlib.Path(harness.AVOCETD).resolve().parent
 PATH = "%s:%s" % (PROGRAMS, os.environ["PATH"])
 MAX_PODS = 5
+SECRETS = ("secret", "tls", "sinks")
 PORTS = (1883, 8883, 8083, 8084, 18083, 7880)
 
 
@@ -34,7 +35,7 @@ def wait_until(condition, what):
 
 def write_atomically(path, data):
     hidden = path.with_name("." + path.name)
-    hidden.touch(0o600)
+    hidden.touch(0o640)
     hidden.write_bytes(data)
     hidden.replace(path)
 
@@ -60,7 +61,7 @@ class Release:
         self.pods = []  # for each, its processes by container name
         self.template = None
         self.maintenance = []
-        for name in ("secret", "tls"):
+        for name in SECRETS:
             (self.dir / name).mkdir()
         self.apply_secret()
 
@@ -97,7 +98,7 @@ class Release:
     # ---- containers
 
     def volume(self, name, pod):
-        return self.dir / (name if name in ("secret", "tls") else f"{name}-{pod}")
+        return self.dir / (name if name in SECRETS else f"{name}-{pod}")
 
     def translate(self, text, pod):
         def address(port, of=pod):
@@ -114,6 +115,7 @@ class Release:
             "127.0.0.1/18083": address(18083).replace(":", "/"),
             "/run/secrets/all": self.volume("secret", pod),
             "/run/secrets/tls": self.volume("tls", pod),
+            "/run/secrets/sinks": self.volume("sinks", pod),
             "/run/secrets/avocet": self.volume("own-secret", pod),
             "/etc/avocet": self.volume("config", pod),
             "/var/lib/avocet": self.volume("data", pod),
@@ -192,8 +194,7 @@ class Release:
 
     def upgrade(self, **values):
         objects = chart.objects(chart.render(**values))
-        if self.pods:
-            self.run_hook(objects["Job", "avocet-resize"])
+        self.run_hook(objects["Job", "avocet-resize"])  # also before the first pod, as in Argo CD
 
         spec = objects["StatefulSet", "avocet"]["spec"]
         for pod in range(spec["replicas"]):

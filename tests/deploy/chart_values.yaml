@@ -8,6 +8,7 @@ listeners:
   ws: {enabled: true, config: websockets_path /mqtt}
   wss: {enabled: true, port: 443}
 tlsSecret: public
+sinkSecret: sinks
 service:
   type: LoadBalancer
   listeners: [mqtts, wss]
@@ -28,3 +29,4 @@ networkPolicy:
   enabled: true
   clientsFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]
   adminFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+backup: {enabled: true, storageClass: cheap}

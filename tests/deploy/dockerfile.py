@@ -108,6 +108,8 @@ def build(bare, scratch):
 
 def start(image):
     """In a network of its own, as a container has it."""
+    image.run(["ls", "/etc/avocet/tls", "/usr/share/zoneinfo/Asia/Calcutta",
+               "/usr/share/zoneinfo/Europe/Kiev", "/usr/share/zoneinfo/US/Eastern"])
     subprocess.run(["mount", "-t", "proc", "proc", image.path / "proc"],
                    check=True)
     daemon = subprocess.Popen(["unshare", "--net", "sh", "-c",

@@ -56,7 +56,8 @@ class ControlPlane(contextlib.ExitStack):
                    "--service-account-signing-key-file=client.key")
         wait_until(lambda: self.succeeds("kubectl", "get", "--raw=/readyz"), "the API server")
         self.serve("kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0",
-                   "--leader-elect=false", f"--controllers={CONTROLLERS}")
+                   "--use-service-account-credentials", "--leader-elect=false",
+                   f"--controllers={CONTROLLERS}")
 
     def serve(self, *command):
         log = self.enter_context(open(self.dir / f"{command[0]}.log", "w+"))

@@ -71,6 +71,7 @@ class RenderTest(unittest.TestCase):
             "uses 1883": {"listeners": {"ws": {"enabled": True, "port": 1883}}},
             "mqtts is not enabled": {"service": {"type": "NodePort", "listeners": ["mqtts"]}},
             "tlsSecret needs": {"tlsSecret": "public"},
+            "Secret of its own": {"sinkSecret": "avocet"},
             "there is no pod avocet-3": {"maintenance": ["avocet-3"]},
             "would block Prometheus": {"networkPolicy": {"enabled": True},
                                        "serviceMonitor": {"enabled": True}},
@@ -123,9 +124,9 @@ class RenderTest(unittest.TestCase):
     def test_the_broker_and_the_hook_do_not_mount_all_keys(self):
         mounts = self.pod["containers"][0]["volumeMounts"]
         self.assertCountEqual([mount["name"] for mount in mounts],
-                              ["data", "config", "own-secret", "tls"])
+                              ["data", "config", "own-secret", "tls", "sinks"])
         self.assertCountEqual([item["key"] for item in self.hook["volumes"][1]["secret"]["items"]],
-                              ["admin-password", "api-keys", "ca.crt", "node5.crt"])
+                              ["admin-password", "api-keys-with-backup", "ca.crt", "node5.crt"])
 
     def test_the_alerts_cover_only_this_release(self):
         spec = self.objects["PrometheusRule", "avocet"]["spec"]
@@ -207,6 +208,8 @@ class ProcessTest(unittest.TestCase):
         for pod in range(3):
             keys = {path.name for path in release.volume("own-secret", pod).glob("*.key")}
             self.assertEqual(keys, {f"node{pod + 1}.key"})
+            mode = (release.volume("own-secret", pod) / keys.pop()).stat().st_mode
+            self.assertEqual(mode & 0o077, 0, "libpq would refuse such a key")
 
     def test_listeners_certificates_and_the_scrape(self):
         release = self.release
@@ -245,6 +248,47 @@ class ProcessTest(unittest.TestCase):
             shutil.copy(public / f"node.{kind}", release.dir / f"tls/tls.{kind}")
         release.upgrade(tlsSecret="public", **values)
         self.tls(8883, "public.example.org", public / "ca.crt")
+
+    @tier.deep_only
+    def test_the_hook_takes_down_no_second_voter(self):
+        release = self.release
+        release.upgrade(nodes=5, config=CONFIG)
+        release.wait_for_members(5)
+
+        def hook(**values):
+            rendered = chart.render(**{"nodes": 5, "config": CONFIG, **values})
+            release.run_hook(chart.objects(rendered)["Job", "avocet-resize"])
+
+        def refused(message, **values):
+            with self.assertRaisesRegex(RuntimeError, message + " while voter 2 is missing"):
+                hook(**values)
+        refused("stop voter 3", maintenance=["avocet-1", "avocet-2"])
+        refused("restart the pods", maintenance=["avocet-1"], image="new")
+        hook(image="new", quorumGuard=False)
+
+        release.delete_pod(release.pods[1])
+        wait_until(lambda: "node_down" in release.control("alarms").stdout, "node 2 is down")
+        refused("stop voter 3", maintenance=["avocet-2"])
+        refused("remove voter 5", nodes=3)
+        refused("restart the pods", image="new", quorumGuard=False)
+        hook(image="new")  # the admission policy delays the restarts
+        hook(maintenance=[f"avocet-{n}" for n in range(5)])
+        (release.volume("config", 0) / "guarded").unlink()  # as after the chart of 0.3.0
+        refused("restart the pods", image="new")
+        hook(maintenance=["avocet-1"])
+
+    @tier.deep_only
+    def test_a_sink_reads_a_file_of_the_sink_secret(self):
+        release = self.release
+        server = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        server.settimeout(60)
+        (release.dir / "sinks/token").write_text("from-the-secret")
+        release.upgrade(nodes=1, sinkSecret="sinks", config=CONFIG)
+        release.control("sinks", "set", "shop", "type=http", "filter=orders",
+                        "url=http://%s:%d/" % server.getsockname(),
+                        "secret_files.bearer_token=token")
+        release.control("publish", "--qos", "1", "orders", "1")
+        self.assertIn(b"Bearer from-the-secret", self.enterContext(server.accept()[0]).recv(4096))
 
     @tier.deep_only
     def test_a_cluster_is_founded_with_replicas(self):

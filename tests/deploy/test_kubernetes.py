@@ -2,6 +2,7 @@
 ResourceQuota and the restricted Pod Security Standard. No pod runs: the test reports the hook's
 result in place of a kubelet. test_chart.py runs the containers' commands."""
 import concurrent.futures
+import json
 import subprocess
 import sys
 import unittest
@@ -91,6 +92,74 @@ class KubernetesTest(unittest.TestCase):
         self.helm_with_hook("rollback", "avocet", "1")
         self.expect_pods("avocet", 3)
         self.assertFalse(server.succeeds("kubectl", "get", "service/avocet-external"))
+
+    def report(self, pod, ready):
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}
+        self.server.run("kubectl", "patch", "pod", pod, "--subresource=status", "--type=merge",
+                        "--patch=" + json.dumps({"status": status}))
+
+    def images(self, release):
+        return [pod["spec"]["containers"][0]["image"]
+                for pod in self.server.get("pods", f"--selector=app={release}")["items"]]
+
+    def install_guarded(self, release):
+        self.server.run("helm", "install", release, chart.CHART, "--set=image=old",
+                        "--set=resources.limits.memory=1Gi")
+        self.expect_pods(release, 3)
+        wait_until(lambda: not self.server.succeeds("kubectl", "scale", "statefulset", release,
+                                                    "--replicas=1", "--dry-run=server"),
+                   "the policy applies")
+
+    def report_all(self, release, *ready):
+        for n, is_ready in enumerate(ready):
+            self.report(f"{release}-{n}", is_ready)
+        self.server.run("kubectl", "wait", "statefulset", release, "--timeout=90s",
+                        f"--for=jsonpath={{.status.readyReplicas}}={sum(ready)}")
+
+    def test_a_rolling_restart_waits_while_a_pod_is_not_ready(self):
+        server = self.server
+
+        def expect(*images):
+            wait_until(lambda: self.images("roll") == list(images), f"the images are {images}")
+
+        def expect_denial(pod):
+            wait_until(lambda: any(pod in event["message"] and "another pod" in event["message"]
+                                   for event in server.get("events")["items"]), f"{pod} is kept")
+        self.install_guarded("roll")
+        server.run("helm", "uninstall", "roll")
+        self.expect_pods("roll", 0)
+        self.install_guarded("roll")
+        self.report_all("roll", False, True, True)
+        self.helm_with_hook("upgrade", "roll", chart.CHART, "--reuse-values", "--set=image=new")
+        expect_denial("roll-2")
+        expect("old", "old", "old")
+
+        server.run("kubectl", "delete", "pod", "roll-0")  # the upgrade is its cure
+        expect("new", "old", "old")
+        self.report("roll-0", True)
+        expect("new", "old", "new")
+
+        self.report_all("roll", False, True, True)  # a failure during the restarts
+        expect_denial("roll-1")
+        expect("new", "old", "new")
+        self.report("roll-0", True)
+        expect("new", "new", "new")
+
+    def test_only_helm_changes_the_size(self):
+        server = self.server
+        self.install_guarded("size")
+        self.report_all("size", False, True, True)
+        for verb, change in (("scale", "--replicas=1"), ("scale", "--replicas=5"),
+                             ("patch", '--patch={"spec": {"replicas": 2}}')):
+            with self.assertRaisesRegex(RuntimeError, "with 'helm upgrade' instead"):
+                server.run("kubectl", verb, "statefulset", "size", change)
+        for count in (0, 3):  # a full stop changes no membership
+            server.run("kubectl", "scale", "statefulset", "size", f"--replicas={count}")
+            self.expect_pods("size", count)
+        self.helm_with_hook("upgrade", "size", chart.CHART, "--reuse-values",
+                            "--set=quorumGuard=false")
+        wait_until(lambda: server.succeeds("kubectl", "scale", "statefulset/size", "--replicas=1"),
+                   "the policy no longer applies")
 
     def test_upgrade_from_the_previous_chart(self):
         server = self.server

@@ -136,6 +136,79 @@ class ServiceTest(unittest.TestCase):
             self.process.terminate()
             self.assertEqual(self.process.wait(30), 0)
 
+    @unittest.skipUnless(os.geteuid() == 0, "only root can become another")
+    def test_root_tests_the_configuration_as_the_service_user(self):
+        def check():
+            done = subprocess.run([AVOCETD, "--config", self.config, "--test-config"],
+                                  capture_output=True, text=True, timeout=60)
+            return done.returncode, done.stderr
+
+        def assert_is_needed(name):
+            shutil.chown(self.dir / name, "root")
+            (self.dir / name).chmod(0o600)
+            status, said = check()
+            self.assertEqual(status, 3, name)
+            self.assertIn(name, said)
+            shutil.chown(self.dir / name, "nobody")
+        subprocess.run([pathlib.Path(AVOCETD).with_name("avocetctl"), "certs", self.dir, "--nodes",
+                        "3"], check=True, capture_output=True, timeout=60)
+        (self.dir / "data").mkdir()
+        (self.dir / "password").write_text("secret\n")
+        (self.dir / "conf.d/tls.conf").write_text("""
+            cluster_listener 127.0.0.1:7880
+            cluster_node 1 127.0.0.1:7880
+            cluster_cafile DIR/ca.crt
+            cluster_certfile DIR/node1.crt
+            cluster_keyfile DIR/node1.key
+            admin_certfile DIR/node2.crt
+            admin_keyfile DIR/node2.key
+            admin_password_file DIR/password
+            listener 8883 127.0.0.1
+            certfile DIR/node3.crt
+            keyfile DIR/node3.key""".replace("DIR", str(self.dir)))
+        for path in (self.dir, *self.dir.rglob("*")):
+            shutil.chown(path, "nobody")
+        for name in ("node1.key", "node2.key", "node3.key", "password", "conf.d/tls.conf"):
+            assert_is_needed(name)
+        self.assertEqual(check()[0], 0)
+
+        # A node that root starts opens its listeners before it switches the user.
+        (self.dir / "conf.d/user.conf").write_text("user nobody\n")
+        shutil.chown(self.dir / "node3.key", "root")
+        assert_is_needed("node2.key")
+        self.assertEqual(check()[0], 0)
+
+    def test_identify_tells_a_fresh_node_from_a_used_one(self):
+        def is_used_after(options, ending):
+            self.start()
+            wait_until(lambda: self.hear() == "READY=1", 30, "ready")
+            wait_until(lambda: self.get("/status")[0] == 200, 30, "serving")
+            subprocess.run(["mosquitto_pub", "-p", str(self.mqtt), "-q", "1", "-t", "a", "-m", "b",
+                            *options], check=True, timeout=60)
+            self.process.send_signal(ending)
+            self.process.wait(60)
+            found = json.loads(subprocess.check_output([AVOCETD, "-c", self.config, "--identify"]))
+            self.assertEqual((found["node_id"], found["clustered"]), (1, False))
+            return found["used"]
+        self.assertFalse(is_used_after([], signal.SIGTERM), "see automatic_settings in identify.c")
+        self.assertTrue(is_used_after(["--retain"], signal.SIGKILL))
+        self.assertTrue(is_used_after([], signal.SIGTERM))
+
+    def test_a_backup_over_https_ends(self):
+        def control(*words):
+            return subprocess.run(
+                [pathlib.Path(AVOCETD).resolve().with_name("avocetctl"), "--cafile=ca.crt",
+                 "--url=https://127.0.0.1:%d" % self.http, *words], cwd=self.dir, timeout=30,
+                env=dict(os.environ, AVOCET_ADMIN_PASSWORD="a secret"), capture_output=True)
+        control("certs", ".")
+        (self.dir / "conf.d/api.conf").write_text(
+            f"admin_certfile {self.dir}/node.crt\nadmin_keyfile {self.dir}/node.key\n")
+        self.start("a secret")
+        wait_until(lambda: self.hear() == "READY=1", 30, "ready")
+        wait_until(lambda: control("status").returncode == 0, 30, "serving")
+        done = control("backup", "backup")
+        self.assertEqual(done.returncode, 0, done.stderr)
+
     def test_dashboard_and_alerts_ask_for_what_there_is(self):
         password = "test-password-1"
         tls = ["listener %d 127.0.0.1" % free_ports(1)[0]]

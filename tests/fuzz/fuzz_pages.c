@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     const struct page_visitor visitor = {read_row, go_on, &(uint32_t){0}};
     struct page_tree tree = {.flags = INTEGER_KEYS, .root = ROOT};
-    int rc = pages_carve(&file, ROOT, &visitor);
+    int rc = pages_carve(&file, ROOT, true, &visitor);
     rc |= pages_scan(&file, &(uint8_t){0}, &visitor);
     for (; tree.depth <= DEPTH_MAX; tree.depth++) {
         rc |= pages_walk(&file, &tree, 0, &visitor);

@@ -21,6 +21,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t i = 0; i < first.member_count; i++) {
         assert(delayed_owner_equal(first.members[i], second.members[i]));
     }
+    assert(second.topic_count == first.topic_count &&
+           memcmp(second.limits, first.limits, sizeof first.limits) == 0);
     json_decref(tenant_json(&second));
     buf_close(&value);
     return 0;

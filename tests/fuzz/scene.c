@@ -160,6 +160,11 @@ static struct command_ack report_of(const struct machine *m, struct cue *c)
         report.job = e->row.key;
         report.number = e->number - (c->how >> 6);
     }
+    if (report.kind == REPORT_TIMED_OUT && c->which >= 128) {
+        report.kind = REPORT_FAILED;
+        report.failure = (struct job_failure){(enum job_action)(c->which % 3),
+                                              c->which & 12u, bytes_str("why")};
+    }
     command_report_put(&c->list, &report);
     return (struct command_ack){.ranges = buf_bytes(&c->list), .count = 1};
 }
@@ -278,8 +283,8 @@ static struct command_publish step_of(struct machine *m, const struct cue *c)
 static void stream_step(const struct machine *m, struct cue *c,
                         struct command *out)
 {
-    const struct stream_record record = {bytes_str("t/#"),
-                                         STREAM_RETENTION_MIN_MS, 1024};
+    const struct stream_record record = {
+        bytes_str("t/#"), STREAM_RETENTION_MIN_MS, 1024, {0}};
     out->seek = (struct command_seek){PICK(filters, c->which), offset_of(m, c)};
     if (bit(c, 0)) {
         stream_propose_record(&c->list, bytes_str("s"),

@@ -26,6 +26,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 EXAMPLES = HERE.parents[1] / "deploy/examples"
 JAVA = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 GO = next(library for library in LIBRARIES if library.name == "client_paho_go")
+JAVA_ERRORS = [("rejected", "NumberFormatException"), ("max_deliveries", "TimeoutException")]
 JOBS = "/api/v5/shared_groups/%24queue%2Fjobs"
 
 
@@ -174,32 +175,42 @@ class ConsumerTest(unittest.TestCase):
             self.optional_java("Consumer", "PAHO_JAVA"), jobs="33000", running=2,
             rest=["done jobs 3"] * 2)
 
-    def test_paho_exits_when_a_job_fails(self):
-        """Otherwise the extensions for other jobs would keep it forever."""
-        command = self.optional_java("Consumer", "PAHO_JAVA")
-        self.fill(["60", "bad"], prefetch=2)
-        self.assertEqual(self.start(command("failing")).process.wait(20), 1)
-        self.assertEqual(self.node.api(JOBS)[1]["unfinished"], 2)
+    def check_failures(self, command, errors):
+        """One job throws, one exceeds its time limit, and then the node restarts."""
+        self.fill(["bad", "60"] + ["0"] * 20, prefetch=1, max_deliveries=2)
+        java, *words = command("failing")
+        consumer = self.start([java, "-Dlimit=1", *words])
+        wait_until(lambda: self.node.api(JOBS)[1]["unfinished"] == 0, 60,
+                   "every job is finished")
+        lines = list(consumer.lines.queue)
+        self.assertEqual([lines.count("begin jobs " + job) for job in ("60", "0")], [2, 20])
+        letters = self.node.api(JOBS + "/dead_letters")[1]["data"]
+        self.assertEqual(len(letters), 2)
+        for letter, (reason, error) in zip(letters, errors):
+            self.assertEqual(letter["reason"], reason)
+            self.assertIn(error, letter["error"])
+        self.node.kill()
+        self.cluster.start()
+        self.fill(["00"], prefetch=1)
+        wait_until(lambda: "done jobs 00" in list(consumer.lines.queue), 60, "it has reconnected")
+
+    @tier.deep_only
+    def test_java_outlives_failures(self):
+        self.check_failures(self.java("FusesourceConsumer", JARS), errors=())
+
+    def test_paho_reports_failures(self):
+        self.check_failures(self.optional_java("Consumer", "PAHO_JAVA"), JAVA_ERRORS)
 
     def test_java_with_hivemq(self):
         self.check(self.optional_java("HivemqConsumer", "HIVEMQ_JAVA"))
 
     def test_hivemq_extends_and_stops(self):
         self.check_extension_and_stop(
-            self.optional_java("HivemqConsumer", "HIVEMQ_JAVA"))
+            self.optional_java("HivemqConsumer", "HIVEMQ_JAVA"), jobs="3000", prefetch=1,
+            rest=["done jobs 3"])
 
-    def test_hivemq_outlives_a_job_that_is_never_acknowledged(self):
-        """The library's queue of acknowledgements survives a reconnect."""
-        command = self.optional_java("HivemqConsumer", "HIVEMQ_JAVA")
-        self.fill(["0"] * 10 + ["bad"] + ["0"] * 50, prefetch=2, ack_timeout_s=2,
-                  max_deliveries=3)
-        consumers = [self.start(command("worker-%d" % i)) for i in range(3)]
-        wait_until(lambda: self.node.api(JOBS)[1]["unfinished"] == 0, 60,
-                   "every job is finished")
-        lines = [line for c in consumers for line in list(c.lines.queue)]
-        self.assertEqual(lines.count("begin jobs bad"), 3)
-        self.assertGreaterEqual(lines.count("done jobs 0"), 60)
-        self.assertEqual(self.node.api(JOBS)[1]["dead_letters"], 1)
+    def test_hivemq_reports_failures(self):
+        self.check_failures(self.optional_java("HivemqConsumer", "HIVEMQ_JAVA"), JAVA_ERRORS)
 
     def test_python(self):
         self.check(self.python)

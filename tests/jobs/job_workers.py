@@ -52,7 +52,7 @@ class Worker(threading.Thread):
 class InOrderWorker(Worker):
     """HiveMQ's client with manual acknowledgement. The handler never acknowledges a job that
     begins with "bad". The library then withholds all later acknowledgements, until the application
-    releases its open messages after a disconnect, as HivemqConsumer.java does."""
+    releases its open messages after a disconnect."""
 
     def connect(self):
         self.blocked = False

@@ -19,7 +19,7 @@ class FullCase(StepCase):
 
 class FullBacklogTest(FullCase):
     node_count = 3
-    options = ("max_queue_disk 8000000", "max_queue_head_messages 16",
+    options = ("max_queue_disk 8000000", "max_queue_head_messages 16", "tenant_share 100",
                "shared_group $queue/full declared=true", "shared_group $queue/paid declared=true")
 
     def test_only_the_time_outs_of_the_full_group_wait(self):

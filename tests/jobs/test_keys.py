@@ -100,6 +100,29 @@ class KeyTest(KeyCase):
                 wait_until(lambda: len(consumer.got) == 10, 10, "the healthy keys are served")
                 consumer.leave()
 
+    def test_a_declaration_warns_if_jobs_can_pass_a_failing_one(self):
+        def warns(scope, words):
+            done = ctl(self.nodes[0], "groups", "set", scope, *words.split())
+            return "set max_inflight_per_key=1" in done.stderr
+
+        self.assertFalse(warns("$queue/warned", "ordered=true"))
+        self.assertTrue(warns("$share/warned", "ordered=true strategy=hash_topic"))
+        self.assertTrue(warns("$share/warned/t", "declared=true"))
+        for remedy in ("max_inflight_per_key=1", "max_inflight_per_key=50", "prefetch=1"):
+            self.assertFalse(warns("$share/warned/t", remedy))
+
+    def test_a_large_group_keeps_each_key_with_one_member(self):
+        for prefix, name, size in (("$queue", "large", 40), ("$share/g", "larger", 260)):
+            group = f"{prefix}/{name}/#"
+            self.set_policy(group, strategy="hash_topic", declared=prefix == "$queue")
+            members = [self.crowd.join_group(self.nodes[0].mqtt, f"{name}{n}", group)
+                       for n in range(size)]
+            self.publish(name, numbered(b"job", 1000), 500)
+            wait_until(lambda: sum(len(m.got) for m in members) == 1000, 60, "all jobs")
+            keys = [{int(job.split()[1]) % 500 for job in m.got} for m in members]
+            self.assertEqual(sum(map(len, keys)), 500)
+            self.assertGreater(sum(map(bool, keys)), size / 2)
+
     def test_avocetctl_lists_every_blocked_key(self):
         group = "$queue/listed/#"
         self.set_policy(group, ordered=True, on_reject="retry", retry_min_s=600)

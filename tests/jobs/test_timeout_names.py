@@ -230,12 +230,14 @@ class NamesTest(NamesCase):
 
     def test_bad_declarations_are_refused(self):
         full = "users=" + ",".join(f"u{n}" for n in range(16))
-        self.control("tenants", "set", "full", full)
-        for word, text in (("topics=t/#", "topics"), ("max_disk=1GB", "max_disk"),
-                           ("users=dev-*", "prefix"), ("users=u3", 'tenant "full"'),
-                           (full + ",u16", "at most 16"), ("shared_names=maybe", "shared_names"),
+        self.control("tenants", "set", "full", full, "shared_names=true")
+        for word, text in (("topics=t/#/x", "topics"), ("max_disk=much", "max_disk"),
+                           ("users=dev-* shared_names=true", "prefix"),
+                           ("max_sessions=-1", "max_sessions"), ("users=u3", 'tenant "full"'),
+                           (full + ",u16 shared_names=true", "at most 16"),
+                           ("shared_names=maybe", "shared_names"),
                            ("users=" + "u" * 257, "256"), ("members=a", "members")):
-            self.assertIn(text, self.control("tenants", "set", "other", word, status=1))
+            self.assertIn(text, self.control("tenants", "set", "other", *word.split(), status=1))
         self.refused("at most 16", "POST", "/api_key", {"name": "k", "tenant": "full"})
         self.refused("publisher", "POST", "/api_key",
                      {"name": "k", "tenant": "full", "role": "administrator"})

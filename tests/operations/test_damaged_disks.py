@@ -32,8 +32,8 @@ def flip_bit(node, text, store="state"):
             os.pwrite(file.fileno(), bytes([text[0] ^ 1]), at)
 
 
-def zero_page_header(node, text):
-    with open(volume(node, "data/state/data.mdb"), "r+b", buffering=0) as file:
+def zero_page_header(node, text, store="state"):
+    with open(volume(node, f"data/{store}/data.mdb"), "r+b", buffering=0) as file:
         for found in re.finditer(re.escape(text), file.read()):
             os.pwrite(file.fileno(), bytes(512), found.start() // 4096 * 4096)
 
@@ -190,6 +190,82 @@ class DamageTest(unittest.TestCase):
             wait_until(lambda: not volume(node, "data/state/damaged").exists(), 30, "it is intact")
 
 
+class LogTest(unittest.TestCase):
+    def zero_journals(self, node):
+        """The first sector of those that are in use."""
+        for journal in volume(node, "data/log").glob("journal*"):
+            with journal.open("r+b", buffering=0) as file:
+                if b"job-" in file.read():
+                    os.pwrite(file.fileno(), bytes(512), 0)
+                    os.fsync(file.fileno())
+
+    def test_a_node_that_starts_with_a_damaged_log_is_repaired_once(self):
+        sent = jobs("job", 100)
+        with Cluster(3) as cluster:
+            node = cluster.followers()[0]
+            declare(node)
+            submit(node, sent)
+            checkpoint(node)
+            node.kill()
+            volume(node, "data/log/journal").write_bytes(b"")
+            node.start()
+            node.wait_serving(40)
+            self.assertEqual(consume(node), sent)
+            self.assertTrue(volume(node, "data/only-copy/state/data.mdb").exists())
+            node.kill()
+            volume(node, "data/log/data.mdb").write_bytes(bytes(8192))
+            node.start()
+            self.assertNotEqual(node.process.wait(30), 0)
+            self.assertIn("--rejoin", node.tail())
+
+    def assert_heals(self, sent, damage):
+        with Cluster(3) as cluster:
+            node = cluster.leader()
+            declare(node)
+            submit(node, sent)
+            damage(node)
+            wait_logged(node, "log is damaged")
+            submit(node, [b"last"])
+            since = int(time.time())
+            wait_until(lambda: verified_at(node) > since, 40, "a pass finds no damage")
+            node.kill()
+            node.start()
+            node.wait_serving()
+            self.assertFalse(volume(node, "data/only-copy").exists())
+            self.assertTrue(consume(node) == [*sent, b"last"])
+
+    @deep_only
+    def test_a_running_node_rewrites_its_journal(self):
+        self.assert_heals(jobs("job", 100), self.zero_journals)
+
+    @deep_only
+    def test_a_checkpoint_replaces_a_damaged_entry(self):
+        self.assert_heals(jobs("job", 1, 600_000), lambda n: flip_bit(n, b"job-00000;", "log"))
+
+    @deep_only
+    def test_a_restart_replaces_a_log_with_a_damaged_page(self):
+        sent = jobs("job", 2, 600_000)
+        with Cluster(3) as cluster:
+            node = cluster.leader()
+            declare(node)
+            submit(node, sent)
+            zero_page_header(node, sent[0][:20], "log")
+            wait_logged(node, "Restart this node")
+            node.kill()
+            node.start()
+            wait_logged(node, "copies the data")
+            wait_whole(cluster)
+            self.assertTrue(consume(node) == sent)
+
+
+def delete_volume(node):
+    """The node may create a file meanwhile."""
+    def is_gone():
+        shutil.rmtree(volume(node), ignore_errors=True)
+        return not volume(node).exists()
+    wait_until(is_gone, 20, "the directory is deleted")
+
+
 class DeletedTest(unittest.TestCase):
     def test_a_single_node_stops_acknowledging_and_can_be_backed_up(self):
         sent = jobs("job", 100)
@@ -198,7 +274,7 @@ class DeletedTest(unittest.TestCase):
             declare(node)
             submit(node, sent)
             producer = mqtt.Client(node.mqtt, "late", version=5, timeout=20)
-            shutil.rmtree(volume(node))
+            delete_volume(node)
             with contextlib.suppress(mqtt.Closed):
                 producer.publish("jobs", "late", 1, wait=False)
                 self.assertEqual(producer.receive(20).kind, mqtt.DISCONNECT)
@@ -218,7 +294,7 @@ class DeletedTest(unittest.TestCase):
         with Cluster(3) as cluster:
             leader, other = cluster.leader(), cluster.followers()[0]
             declare(leader)
-            shutil.rmtree(volume(leader))
+            delete_volume(leader)
             self.assertIn("was deleted", wait_alarm(other, "data_fault"))
             self.assertFalse(leader.serving())
             other.wait_serving()

@@ -18,7 +18,8 @@ sys.path.append(str(ROOT / "tests/bench"))
 import page as performance  # noqa: E402
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
-ALL_PAGES = [*PAGES, ROOT / "CONTRIBUTING.md", *ROOT.glob("tests/*/README.md")]
+ALL_PAGES = [*PAGES, ROOT / "CONTRIBUTING.md", *ROOT.glob("tests/*/README.md"),
+             *ROOT.glob("clients/*/README.md")]
 # Other tests in this folder run the commands of these pages, under a probe.
 RUNBOOKS = {"production.md", "troubleshooting.md"}
 PARALLEL_PAGES = 3

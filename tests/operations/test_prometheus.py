@@ -69,15 +69,15 @@ class MetricsTest(ApiCase):
 class AlertsTest(unittest.TestCase):
     rules = yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]
 
-    def expect_firing(self, alert, series, labels):
+    def expect_firing(self, alert, series, labels, minutes=20):
         """With these constant series, `alert` fires for exactly the label sets in `labels`."""
         test = {"interval": "1m",
-                "input_series": [{"series": name, "values": f"{value}+0x20"}
+                "input_series": [{"series": name, "values": f"{value}+0x{minutes}"}
                                  for name, value in series.items()],
                 "promql_expr_test": [{
                     "expr": f'count without (alertname, alertstate, severity) '
                             f'(ALERTS{{alertname="{alert}", alertstate="firing"}})',
-                    "eval_time": "20m",
+                    "eval_time": f"{minutes}m",
                     "exp_samples": [{"labels": each, "value": 1} for each in labels]}]}
         with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
             yaml.safe_dump({"rule_files": [str(ALERTS)], "tests": [test]}, file)
@@ -97,6 +97,14 @@ class AlertsTest(unittest.TestCase):
                  for word in re.findall(r"\b[a-z]+_\w+", rule["annotations"]["summary"])}
         self.assertIn("memory_limit", named)
         self.assertEqual(named - set(options), set())
+
+    @needs_promtool
+    def test_a_backup_is_missed_after_a_day(self):
+        hours = {"fresh": (5, 99), "stopped": (1, 1), "never": (0, 27), "new": (0, 1)}
+        series = {f'avocet_{name}_seconds{{job="{job}"}}': value * 3600
+                  for job, values in hours.items()
+                  for name, value in zip(("backup_verified_timestamp", "uptime"), values)}
+        self.expect_firing("AvocetBackupOld", series, ['{job="stopped"}', '{job="never"}'], 28 * 60)
 
     @needs_promtool
     def test_a_sink_is_not_a_group_without_consumers(self):

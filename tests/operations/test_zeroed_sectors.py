@@ -90,6 +90,7 @@ class SectorTest(unittest.TestCase):
         self.assert_costs(job, JOBS_IN_SECTOR)
         self.assert_costs(job // PAGE * PAGE, JOBS_IN_SECTOR)
         self.assert_costs(main_page(file), 0)
+        self.assert_costs(root_page(file, b"meta") + PAGE - 1, 0)  # the checkpoint's position
 
     @tier.deep_only
     def test_in_each_kind_of_page(self):

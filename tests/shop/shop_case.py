@@ -5,7 +5,7 @@ import time
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests" / folder) for folder in ("system", "deploy", "sinks")]
+sys.path[:0] = [str(ROOT / "tests" / folder) for folder in ("system", "deploy", "sinks", "clients")]
 
 import harness  # noqa: E402
 from stored_state import call, set_clock  # noqa: E402

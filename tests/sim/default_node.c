@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
+#include "tests/sim/recount.h"
 
 static void open_workers(struct mq_node *n)
 {
@@ -85,7 +86,8 @@ void default_node_install(void *m, struct bytes saved)
 
 uint64_t default_node_hash(const void *m)
 {
-    return machine_hash(replica_machine(((const struct mq_node *)m)->replica));
+    return recount_and_hash(
+        replica_machine(((const struct mq_node *)m)->replica));
 }
 
 void default_node_run(void *m, unsigned thread)

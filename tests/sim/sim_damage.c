@@ -113,6 +113,21 @@ static int spoil_log(struct rand *r, const char *path, const char *database)
     return env_error(rc);
 }
 
+/* A template for mkdtemp(). */
+static char *temporary_path(void)
+{
+    return mem_printf("%s/avocet-sim-XXXXXX",
+                      access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
+}
+
+static struct env_options log_options(const char *path)
+{
+    return (struct env_options){.path = path,
+                                .kind = "log",
+                                .version = LOG_VERSION,
+                                .map_bytes = 256u << 20};
+}
+
 void sim_damage(struct sim_node *n)
 {
     static const char *const databases[] = {"entries", "entries", "entries",
@@ -120,13 +135,8 @@ void sim_damage(struct sim_node *n)
     struct rand *r = &n->sim->disk_random;
     const char *database =
         databases[rand_below(r, sizeof databases / sizeof *databases)];
-    char *path =
-        mem_printf("%s/avocet-sim-XXXXXX",
-                   access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
-    const struct env_options env = {.path = path,
-                                    .kind = "log",
-                                    .version = LOG_VERSION,
-                                    .map_bytes = 256u << 20};
+    char *path = temporary_path();
+    const struct env_options env = log_options(path);
     char error[256] = "";
     int rc = mkdtemp(path) == NULL ? ERR_IO : write_log(&n->disk, &env, error);
     rc = rc != 0 ? rc : read_log(n->id, &env, error); /* it is sound so far */
@@ -139,6 +149,24 @@ void sim_damage(struct sim_node *n)
                  database, error);
     }
     sim_trace(n->sim, "node %d has damage in '%s'", (int)n->id, database);
+    (void)dir_remove(path);
+    mem_free(path);
+}
+
+void sim_swap(const struct sim_node *owner, const struct sim_node *other)
+{
+    char *path = temporary_path();
+    const struct env_options env = log_options(path);
+    char error[256] = "";
+    int rc =
+        mkdtemp(path) == NULL ? ERR_IO : write_log(&owner->disk, &env, error);
+    rc = rc != 0 ? rc : read_log(owner->id, &env, error);
+    if (rc == 0 && read_log(other->id, &env, error) != ERR_INVALID) {
+        sim_fail("node %d starts with the disk of node %d", (int)other->id,
+                 (int)owner->id);
+    } else if (rc != 0 || read_log(owner->id, &env, error) != 0) {
+        sim_fail("node %d cannot use its own disk: %s", (int)owner->id, error);
+    }
     (void)dir_remove(path);
     mem_free(path);
 }

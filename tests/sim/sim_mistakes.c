@@ -176,15 +176,37 @@ static void unreadable_disk(struct run *r, struct sim_node *n)
 
 /* ---- episodes */
 
+static void maybe_step_clocks(const struct run *r)
+{
+    int64_t step_ms = ((int64_t)sim_below(r->sim, 3) - 1) * 360 * DAY_MS;
+    for (unsigned i = 0; i < r->count; i++) {
+        r->order[i]->wall_offset_ms += step_ms;
+    }
+}
+
+/* Both nodes refuse to start. The operator swaps the disks back, and may have
+ * emptied one of them by then. */
+static void swapped_disks(struct run *r)
+{
+    stop_nodes(r, 0, 2);
+    sim_swap(r->order[0], r->order[1]);
+    sim_swap(r->order[1], r->order[0]);
+    sim_totals.mistakes++;
+    pass_ms(r->sim, sim_below(r->sim, 3000));
+    if (sim_below(r->sim, 2) == 0) {
+        empty_disk(r, r->order[0]);
+    }
+    start_nodes(r, 0, r->count);
+}
+
 /* Every node restarts after the copy, so the others can recognize it. */
 static void copy_all_and_restart(struct run *r)
 {
-    int64_t step_ms = ((int64_t)sim_below(r->sim, 3) - 1) * 360 * DAY_MS;
     stop_nodes(r, 0, r->count);
     for (unsigned i = 0; i < r->count; i++) {
         copy_disk(&r->old[r->order[i]->id], &r->order[i]->disk);
-        r->order[i]->wall_offset_ms += step_ms;
     }
+    maybe_step_clocks(r);
     start_nodes(r, 0, r->count);
     await_service(r, "after a full restart");
 }
@@ -328,7 +350,8 @@ void sim_mistakes_drive(struct sim *s)
 {
     static void (*const episodes[])(struct run *) = {
         mixed_mistakes,    mixed_mistakes,           mixed_mistakes,
-        old_copy_restarts, old_copy_is_unrecognized, copy_all_and_restart};
+        old_copy_restarts, old_copy_is_unrecognized, copy_all_and_restart,
+        swapped_disks};
     struct run r = {
         .sim = s, .count = s->opt.nodes, .minority = s->opt.nodes / 2};
     sim_begin(s);
@@ -345,6 +368,7 @@ void sim_mistakes_drive(struct sim *s)
         shuffle(&r);
         uint64_t episode = sim_below(s, sizeof episodes / sizeof *episodes);
         sim_trace(s, "episode %d", (int)episode);
+        maybe_step_clocks(&r);
         episodes[episode](&r);
         await_service(&r, "after the mistakes");
     }

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/model/backlog.h"
+#include "tests/sim/recount.h"
 
 enum { PROBE_MS = 500 };
 
@@ -96,7 +97,7 @@ static uint64_t mqtt_hash(const void *m)
 {
     struct mq_node *n = (struct mq_node *)(uintptr_t)m;
     if (n->hash == 0) {
-        n->hash = machine_hash(replica_machine(n->replica)) | 1;
+        n->hash = recount_and_hash(replica_machine(n->replica)) | 1;
     }
     return n->hash;
 }

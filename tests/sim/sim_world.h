@@ -265,6 +265,9 @@ void sim_heal(struct sim *s);
 /* Damages a copy of the node's log, which has entries. The run fails unless the
  * product refuses to start with it. */
 void sim_damage(struct sim_node *n);
+/* Starts `other` with a copy of the owner's log. The run fails unless the
+ * product refuses that, and the owner can still use the log. */
+void sim_swap(const struct sim_node *owner, const struct sim_node *other);
 
 /* ---- sim_check.c */
 void sim_check_role(struct sim_node *n, enum cluster_role role, uint64_t term);

@@ -17,8 +17,12 @@ class Server:
     """A subclass has `program`, and `configure()`, which returns the program's arguments."""
     program = None
 
+    @classmethod
+    def find(cls):
+        return shutil.which(cls.program) or shutil.which(cls.program, path="/usr/sbin")
+
     def __enter__(self):
-        path = shutil.which(self.program) or shutil.which(self.program, path="/usr/sbin")
+        path = self.find()
         assert path, f"{self.program} is not installed; run deploy/dependencies.sh test"
         with contextlib.ExitStack() as stack:
             self.dir = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))

@@ -101,6 +101,11 @@ class SmallHeadTest(ProgressCase):
     def test_more_blocked_topics_than_the_head_holds(self):
         self.block_topics(500, 3)
 
+    def test_a_policy_for_keys_warns_that_it_has_no_effect(self):
+        group = self.create(ordered=True)["group"]
+        self.assertNotIn("no effect", ctl(self.node, "groups", "set", group, "max_age_s=60").stderr)
+        self.assertIn("no effect", ctl(self.node, "groups", "set", group, "fair=true").stderr)
+
     def test_max_attempts(self):
         self.refused("from 2 to", "PUT", self.path, self.definition(max_attempts=1))
         self.service.status = 500

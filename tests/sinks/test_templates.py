@@ -244,6 +244,7 @@ class InfluxDbTest(RecipeCase, DestinationCase):
 
 
 @tier.deep_only
+@unittest.skipUnless(ClickHouse.find(), "ClickHouse is not installed; Debian 13 has no package")
 class ClickHouseTest(RecipeCase):
     def test_recipe(self):
         server = self.enterContext(ClickHouse())

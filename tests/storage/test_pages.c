@@ -18,6 +18,7 @@ enum { ROWS_IN_SECTOR = 24 };
 static char directory[] = "/tmp/avocet-pages-XXXXXX";
 static char *original, *copy;
 static struct rand random_source;
+static const uint8_t zeros[SECTOR];
 static uint8_t noise[4 * PAGE];
 static struct bytes model[TABLES][KEYS];
 
@@ -121,16 +122,22 @@ Test(pages, a_sound_file_passes_while_it_is_written)
     tables_close(t);
 }
 
+static uint64_t count_missing(const struct rebuild_report *report)
+{
+    uint64_t missing = 0;
+    for (unsigned table = 0; table < TABLES; table++) {
+        missing += report->missing[table];
+    }
+    return missing;
+}
+
 /* Returns whether the file had to be rebuilt. */
 static bool check_rebuild(off_t at)
 {
     const struct env_options to = options_of(copy);
     struct rebuild_report report;
     cr_assert_eq(storage_rebuild(original, &to, &report), 0, "at %ld", at);
-    uint64_t missing = 0;
-    for (unsigned table = 0; table < TABLES; table++) {
-        missing += report.missing[table];
-    }
+    uint64_t missing = count_missing(&report);
     struct tables *t = open_state(report.rebuilt ? copy : original);
     uint64_t corrupt = count_lost(t, ERR_CORRUPT);
     cr_assert_eq(count_lost(t, ERR_NOTFOUND), missing, "at %ld", at);
@@ -141,9 +148,9 @@ static bool check_rebuild(off_t at)
     return report.rebuilt;
 }
 
-static void zero_each_sector(void)
+/* Returns the descriptor of the data file. */
+static int open_history(void)
 {
-    static const uint8_t zeros[SECTOR];
     struct tables *t = open_state(original);
     for (int i = 0; i < 15; i++) {
         commit_random(t);
@@ -151,6 +158,13 @@ static void zero_each_sector(void)
     tables_close(t);
     char *file = mem_printf("%s/" ENV_DATA_FILE, original);
     int fd = open(file, O_RDWR | O_CLOEXEC);
+    mem_free(file);
+    return fd;
+}
+
+static void zero_each_sector(void)
+{
+    int fd = open_history();
     uint8_t saved[SECTOR];
     unsigned rebuilt = 0;
     for (off_t at = 0; pread(fd, saved, SECTOR, at) == SECTOR; at += SECTOR) {
@@ -160,7 +174,6 @@ static void zero_each_sector(void)
     }
     cr_assert_gt(rebuilt, 50);
     (void)close(fd);
-    mem_free(file);
 }
 
 Test(pages, any_zeroed_sector_costs_only_its_rows_and_they_are_counted)
@@ -173,4 +186,35 @@ Test(pages, no_row_is_taken_from_a_page_that_is_not_a_leaf)
 {
     use_seed(1001);
     zero_each_sector();
+}
+
+Test(pages, two_zeroed_sectors_bring_back_no_old_row_and_hide_no_loss)
+{
+    int fd = open_history();
+    uint64_t pages = (uint64_t)lseek(fd, 0, SEEK_END) / PAGE - 2;
+    const struct env_options to = options_of(copy);
+    unsigned rebuilt = 0;
+    for (int round = 0; round < 600; round++) {
+        off_t at[2];
+        uint8_t saved[2][SECTOR];
+        for (int i = 0; i < 2; i++) {
+            at[i] = (off_t)(2 + rand_below(&random_source, pages)) * PAGE;
+            at[i] += i == 1 && round % 2 == 0 ? PAGE - SECTOR : 0;
+            cr_assert_eq(pread(fd, saved[i], SECTOR, at[i]), SECTOR);
+            cr_assert_eq(pwrite(fd, zeros, SECTOR, at[i]), SECTOR);
+        }
+        struct rebuild_report report;
+        if (storage_rebuild(original, &to, &report) == 0 && report.rebuilt) {
+            struct tables *t = open_state(copy);
+            cr_assert_eq(count_lost(t, ERR_NOTFOUND), count_missing(&report));
+            tables_close(t);
+            rebuilt++;
+        }
+        cr_assert_eq(dir_remove(copy), 0);
+        for (int i = 1; i >= 0; i--) {
+            cr_assert_eq(pwrite(fd, saved[i], SECTOR, at[i]), SECTOR);
+        }
+    }
+    cr_assert_gt(rebuilt, 100);
+    (void)close(fd);
 }

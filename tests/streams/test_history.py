@@ -304,7 +304,7 @@ class ClusterRestartTest(RestartTest):
 
 @tier.deep_only
 class RetentionTest(HistoryCase):
-    options = ("max_queue_disk 20MiB",)
+    options = ("max_queue_disk 20MiB", "tenant_share 100")  # or the reserve keeps the timer
 
     def test_the_oldest_records_make_room(self):
         self.set_timer(3600, "oldest")

@@ -35,7 +35,7 @@ class HelpTest(unittest.TestCase):
     def test_examples_are_accepted(self):
         """Each gets as far as the request, which fails on the invalid URL."""
         for command in self.commands:
-            on_files = re.match("FILE|DIRECTORY", command["arguments"] or "")
+            on_files = re.match("FILE|DIRECTORY|BUNDLE|HOST", command["arguments"] or "")
             if on_files or "config" in command["options"] or command["name"] == "bench":
                 continue
             for example in command["examples"].splitlines():
@@ -184,6 +184,15 @@ class NodeTest(unittest.TestCase):
         self.out("timeouts", "cancel", "t1", "--username", "another", code=1)
         self.out("timeouts", "cancel", "t1")
         self.out("timeouts", "show", "t1", code=1)
+
+    def test_a_group_lists_the_jobs_that_members_hold(self):
+        member = mqtt.Client(self.node.mqtt, "holder")
+        self.addCleanup(member.disconnect)
+        member.subscribe("$queue/held", 1)
+        self.out("publish", "held", "slow", "--qos", "1")
+        self.addCleanup(member.ack, mqtt.PUBACK, member.message(ack=False).id)
+        self.assertRegex(self.out("groups", "inflight", "$queue/held"),
+                         r"\d+ +held +holder +sent +\d+ ?s +1 .*slow\n")
 
     def test_dead_letters_are_listed_replayed_and_deleted(self):
         group = "$share/g/letters"

@@ -350,7 +350,7 @@ class GroupsTest(unittest.TestCase):
         self.assertEqual(status("PUT", {"strategy": "random"}), 403)
         self.assertEqual(status("DELETE"), 403)
 
-    def test_a_file_that_differs_is_a_warning(self):
+    def test_an_edited_line_applies_after_a_restart(self):
         """The node that leads next has another policy in its file."""
         with Cluster(1, options=["shared_group $share/a/b grace_s=1"]) as c:
             node = c.nodes[0]
@@ -361,11 +361,8 @@ class GroupsTest(unittest.TestCase):
             node.write_config(c.nodes)
             node.start()
             node.wait_serving()
-            self.assertEqual(node.api(path)[1]["policy"]["grace_s"], 1)
-            with open(node.log) as f:
-                self.assertIn("shared_group/a/b is 'declared=true grace_s=1' in"
-                              " the cluster and 'declared=true grace_s=2'",
-                              f.read())
+            wait_until(lambda: node.api(path)[1]["policy"]["grace_s"] == 2, 30,
+                       "the line applies")
 
     # ---- beside other subscriptions
 

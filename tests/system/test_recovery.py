@@ -146,7 +146,7 @@ class BackupTest(unittest.TestCase):
 
             def answer(request):
                 request.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
-                if request.command == "POST":
+                if request.path.endswith("/data/export"):
                     time.sleep(25)
                     request.wfile.write(good)
                 raise ConnectionAbortedError

@@ -166,12 +166,16 @@ class PastTest(Storage):
                 wait_until(lambda: self.synced(node), 5, "it is on disk")
                 node.kill()
             self.damage(path, written)
-            node.start()
-            if place == "log":  # the leader repairs a state
+            if place == "log":  # no majority is there to repair it
+                other = next(n for n in self.cluster.nodes if n is not node)
+                other.kill()
+                node.start()
                 self.stops(node, "run avocetd --rejoin")
                 self.assertEqual(daemon(node, "--rejoin").returncode, 1)
+                other.start()
+                other.wait_serving()
                 self.succeeds(daemon(node, "--rejoin", "--yes"))
-                node.start()
+            node.start()
             self.is_back(node)
 
 

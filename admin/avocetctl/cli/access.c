@@ -125,11 +125,11 @@ const struct ctl_command commands_access[] = {
     },
     {
         .name = "users add",
-        .arguments = "NAME [role=ROLE]",
+        .arguments = "NAME [role=ROLE] [tenant=NAME]",
         .run = users_add,
         .summary = "Add an API user",
-        .details = "ROLE is administrator, viewer (read-only, the default) or "
-                   "publisher. " HELP_PASSWORD,
+        .details = "ROLE is administrator, viewer (read-only, the default), "
+                   "monitor or publisher. " HELP_PASSWORD,
         .examples = "avocetctl users add ann role=viewer",
     },
     {
@@ -159,11 +159,13 @@ const struct ctl_command commands_access[] = {
             "NAME [role=ROLE] [expired_at=TIME] [desc=TEXT] [tenant=NAME]",
         .run = keys_add,
         .summary = "Create an API key",
-        .details = "The secret is shown only once. ROLE is administrator (the "
-                   "default), viewer or publisher. With tenant, the key is a "
-                   "publisher and joins that tenant.\n" HELP_TIME
-                   " The default is 'never'.",
-        .examples = "avocetctl keys add grafana role=viewer expired_at=+30d",
+        .details =
+            "The secret is shown only once. ROLE is administrator (the "
+            "default), viewer, monitor, publisher or backup. With tenant, the "
+            "key "
+            "joins that tenant, is limited to its topics, and is a publisher "
+            "by default.\n" HELP_TIME " The default is 'never'.",
+        .examples = "avocetctl keys add grafana role=monitor expired_at=+30d",
     },
     {
         .name = "keys rotate",
@@ -192,8 +194,9 @@ const struct ctl_command commands_access[] = {
     },
     {
         .name = "tenants list",
+        .options = OPTION(LIMIT),
         .run = ctl_tenants_list,
-        .summary = "List the declared tenants",
+        .summary = "List what each tenant uses, the fullest first",
         .examples = "avocetctl tenants list",
     },
     {
@@ -203,10 +206,12 @@ const struct ctl_command commands_access[] = {
         .summary = "Declare or change a tenant, which joins several logins",
         .details =
             "users (MQTT), keys and api_users each take a list of names, "
-            "separated by commas. anonymous=true adds all MQTT clients without "
-            "a user name. A tenant has at most 16 members. With "
-            "shared_names=true, they have one set of time-out names and "
-            "deduplication keys. Keywords that you leave out keep their value.",
+            "separated by commas; NAME* is a prefix. anonymous=true adds all "
+            "MQTT clients without a user name. topics takes a list of topic "
+            "filters. max_sessions, max_memory and max_disk lower the tenant's "
+            "bounds; 0 removes a limit. With shared_names=true, up to 16 "
+            "members have one set of time-out names and deduplication keys. "
+            "Keywords that you leave out keep their value.",
         .examples = "avocetctl tenants set shop users=orders,payments "
                     "shared_names=true",
     },
@@ -216,6 +221,17 @@ const struct ctl_command commands_access[] = {
         .run = ctl_tenants_show,
         .summary = "Show a tenant",
         .examples = "avocetctl tenants show shop",
+    },
+    {
+        .name = "tenants purge",
+        .arguments = "NAME RESOURCE",
+        .options = OPTIONS_DELETION,
+        .run = ctl_tenants_purge,
+        .summary = "Delete a tenant's sessions or stored messages",
+        .details = "RESOURCE is sessions (also connected ones, with their "
+                   "backlogs), retained or delayed. NAME is a declared tenant, "
+                   "an MQTT user, key:NAME, user:NAME or '(anonymous)'.",
+        .examples = "avocetctl tenants purge fleet sessions --dry-run",
     },
     {
         .name = "tenants delete",

@@ -1,6 +1,7 @@
 /* avocetctl: inspects and manages a node or cluster through the HTTP API. */
 #include "admin/avocetctl/cli/commands.h"
 #include "admin/avocetctl/cli/help.h"
+#include "admin/avocetctl/deploy/deploy.h"
 
 #include <errno.h>
 #include <locale.h>
@@ -43,6 +44,7 @@ static int run(int argc, char **argv, char *password)
     if (c.help) {
         return help_show(c.words, c.count, false);
     }
+    deploy_use_local_node(&c);
     if (c.password_file != NULL) {
         c.api.password = password;
         if (read_password(c.password_file, password) != DONE) {

@@ -2,6 +2,7 @@
 #include "admin/avocetctl/cli/commands.h"
 
 #include "admin/avocetctl/cluster.h"
+#include "admin/avocetctl/deploy/deploy.h"
 #include "admin/avocetctl/membership.h"
 #include "admin/avocetctl/offline.h"
 #include "admin/avocetctl/operate.h"
@@ -12,6 +13,43 @@ const struct ctl_command commands_cluster[] = {
         .run = ctl_cluster_status,
         .summary = "Show the leader, the term and the members",
         .examples = "avocetctl cluster status",
+    },
+    {
+        .name = "cluster init",
+        .arguments = "HOST...",
+        .options = OPTION(NAME),
+        .run = deploy_init,
+        .summary = "Write a bundle for each host of a cluster",
+        .details = "HOST is the name or IP address at which the other nodes "
+                   "reach a node. Writes HOST.bundle for 'cluster install' "
+                   "into the current directory, with a CA, certificates and "
+                   "passwords. Each certificate is valid for all hosts and "
+                   "each --name. No running node is needed.\n"
+                   "Repeat it in the same directory with the new list of all "
+                   "hosts to add or replace a node. A new host takes the place "
+                   "of one that is no longer listed. Certificates that lack a "
+                   "name or expire within 90 days are renewed.",
+        .examples = "avocetctl cluster init 10.0.0.1 10.0.0.2 10.0.0.3",
+    },
+    {
+        .name = "cluster install",
+        .arguments = "BUNDLE",
+        .options = OPTION(FORCE) | OPTION(TIMEOUT),
+        .raw = true,
+        .run = deploy_install,
+        .summary = "Make this host a node, from its bundle",
+        .details = "Needs root and the Debian package. Writes the files in "
+                   "/etc/avocet, starts the service and creates the first MQTT "
+                   "user. BUNDLE may be - for standard input. A repeat updates "
+                   "the certificate and the list of nodes without a restart.\n"
+                   "Waits until the node serves clients: by default up to 1 "
+                   "minute, or 1 hour while it copies data. Without --timeout, "
+                   "it also succeeds if a new cluster only waits for hosts "
+                   "that are not installed yet.\n"
+                   "It refuses a host with files or data of another cluster or "
+                   "node. --force replaces those files and moves that data "
+                   "aside. No data is deleted.",
+        .examples = "sudo avocetctl cluster install 10.0.0.1.bundle",
     },
     {
         .name = "cluster join",

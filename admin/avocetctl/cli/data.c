@@ -1,15 +1,50 @@
-/* Command table: backup, restore, salvage, compaction and import. */
+/* Command table: definitions, backup, restore, salvage, compaction and import.
+ */
 #include "admin/avocetctl/cli/commands.h"
 
 #include "admin/avocetctl/backup.h"
+#include "admin/avocetctl/definitions/definitions.h"
 #include "admin/avocetctl/import/import.h"
 #include "admin/avocetctl/offline.h"
 
 const struct ctl_command commands_data[] = {
     {
+        .name = "definitions export",
+        .run = definitions_export,
+        .summary = "Print the cluster's definitions as JSON",
+        .details = "The sections are options, tenants, rules, streams, sinks "
+                   "and policies. A secret appears as ******, which keeps the "
+                   "stored secret when the file is applied.",
+        .examples = "avocetctl definitions export",
+    },
+    {
+        .name = "definitions diff",
+        .arguments = "FILE",
+        .options = OPTION(PRUNE),
+        .raw = true,
+        .run = definitions_diff,
+        .summary = "Check a definitions file and show what it changes",
+        .details = "The exit status is 5 if there are changes. If FILE is '-', "
+                   "it is read from standard input. Limit: 64 MiB.",
+        .examples = "avocetctl definitions diff --prune definitions.json",
+    },
+    {
+        .name = "definitions apply",
+        .arguments = "FILE",
+        .options = OPTION(PRUNE),
+        .raw = true,
+        .run = definitions_apply,
+        .summary = "Create and update the definitions in a file",
+        .details =
+            "If one entry is invalid, nothing is changed. An interrupted run "
+            "can be repeated. Nothing is removed without --prune, which "
+            "deletes a stream with its messages and does not ask.",
+        .examples = "avocetctl definitions apply definitions.json",
+    },
+    {
         .name = "backup",
         .arguments = "FILE",
-        .options = OPTION(FORCE),
+        .options = OPTION(FORCE) | OPTION(KEEP),
         .raw = true,
         .run = backup_make,
         .summary = "Write a backup of the cluster to a file",
@@ -20,9 +55,13 @@ const struct ctl_command commands_data[] = {
             "verified during the download and appears only when it is "
             "complete. An existing file is not overwritten without --force, "
             "and stays as it is after any failure.\n"
+            "If FILE is '-', the backup goes to standard output, and is "
+            "complete only if the exit status is 0.\n"
             "The file is not encrypted. It contains payloads and password "
             "hashes, so protect it like the data directory.",
-        .examples = "avocetctl backup \"avocet-$(date +%F).backup\"",
+        .examples = "avocetctl backup \"avocet-$(date +%F).backup\"\n"
+                    "avocetctl backup --keep 7 /srv/backups\n"
+                    "avocetctl backup - | gzip >avocet.backup.gz",
     },
     {
         .name = "restore",

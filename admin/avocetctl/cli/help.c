@@ -69,7 +69,7 @@ static void print_overview(void)
         "\nExit status: 0 success, 1 rejected or failed, 2 usage error, 3 node "
         "unreachable\n(for commands with --config: invalid "
         "configuration), 4 the time-out of\n--delayed-cancel is not "
-        "pending.\n\n"
+        "pending, 5 the definitions differ.\n\n"
         "Run 'avocetctl help COMMAND' for its arguments, options and "
         "examples.");
 }

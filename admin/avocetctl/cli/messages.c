@@ -179,6 +179,14 @@ const struct ctl_command commands_messages[] = {
         .examples = "avocetctl groups queue '$share/workers/jobs' --limit 10",
     },
     {
+        .name = "groups inflight",
+        .arguments = "SUBSCRIPTION",
+        .options = OPTIONS_PAGING,
+        .run = groups_inflight,
+        .summary = "List the jobs that a group's members hold",
+        .examples = "avocetctl groups inflight '$share/workers/jobs'",
+    },
+    {
         .name = "groups keys",
         .arguments = "SUBSCRIPTION",
         .options = OPTION(LIMIT),
@@ -199,7 +207,7 @@ const struct ctl_command commands_messages[] = {
             "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
             "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
             "prefetch, priority, rate_messages, rate_period_s, max_inflight, "
-            "max_inflight_per_key, fair, job_properties and history.",
+            "max_inflight_per_key, fair, tenant, job_properties and history.",
         .examples = "avocetctl groups set '$share/workers/jobs' "
                     "strategy=least_inflight\n"
                     "avocetctl groups set '$queue/jobs' max_deliveries=5 "

@@ -17,7 +17,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_URL] =
         {"url", 'u', "URL", AT(api.url),
          "HTTP API of any node. Default: AVOCET_URL, or " OPTIONS_URL_DEFAULT
-         "."},
+         ". After 'cluster install', the default uses HTTPS with this host's "
+         "CA and, for root, its password."},
     [OPTION_CAFILE] = {"cafile", 0, "FILE", AT(api.cafile),
                        "CA certificates (PEM) that verify the node. Default: "
                        "AVOCET_CAFILE, or the system trust store."},
@@ -48,7 +49,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                          "Select the messages of this MQTT user."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
                      "For delayed, dead-letters and history: only this "
-                     "name. For certs: a host name or IP address of the nodes; "
+                     "name. For certs and cluster init: a host name or IP "
+                     "address of the nodes; "
                      "may be repeated."},
     [OPTION_REASON] = {"reason", 0, "REASON", AT(reason),
                        "Only dead letters with this reason, such as rejected "
@@ -119,6 +121,12 @@ const struct option_spec option_specs[OPTION_COUNT] = {
          "Hash function of PBKDF2 (EMQX's mac_fun), such as sha256."},
     [OPTION_ITERATIONS] = {"iterations", 0, "N", AT(iterations),
                            "Iteration count of PBKDF2."},
+    [OPTION_PRUNE] =
+        {"prune", 0, NULL, AT(prune),
+         "Also remove the definitions that the file's sections do not list."},
+    [OPTION_KEEP] =
+        {"keep", 0, "N", AT(keep),
+         "FILE is a directory: add a backup, and keep the newest N."},
 };
 
 static const char *from_environment(const char *name, const char *otherwise)

@@ -50,6 +50,8 @@ enum option_id {
     OPTION_SALT_POSITION,
     OPTION_MAC,
     OPTION_ITERATIONS,
+    OPTION_PRUNE,
+    OPTION_KEEP,
     OPTION_COUNT
 };
 

@@ -4,7 +4,7 @@
 #define HELP_SETTINGS                                                          \
     "retention=DURATION is the age at which messages are deleted (default "    \
     "7d). max_bytes=SIZE is the size at which the oldest are deleted "         \
-    "(default 1GiB)."
+    "(default 1GiB). tenant=NAME assigns the stream to a tenant."
 #define HELP_OFFSET                                                            \
     "OFFSET is 'earliest', 'latest', the ts of a message, a date and time "    \
     "(2030-01-02T03:04:05Z), or a time before now (-2h)."

@@ -78,14 +78,14 @@ int streams_show(const struct control *c)
 static json_t *read_settings(const struct control *c, int first)
 {
     json_t *given = values_object(c->words + first, c->count - first,
-                                  "retention max_bytes");
+                                  "retention max_bytes tenant");
     if (given == NULL) {
         return NULL;
     }
-    json_t *body = json_pack("{s:O*,s:{s:O*}}", "data_retention_period",
-                             json_object_get(given, "retention"), "limits",
-                             "max_shard_message_bytes",
-                             json_object_get(given, "max_bytes"));
+    json_t *body = json_pack(
+        "{s:O*,s:O*,s:{s:O*}}", "tenant", json_object_get(given, "tenant"),
+        "data_retention_period", json_object_get(given, "retention"), "limits",
+        "max_shard_message_bytes", json_object_get(given, "max_bytes"));
     json_decref(given);
     return body;
 }

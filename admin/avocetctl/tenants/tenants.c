@@ -1,16 +1,63 @@
 #include "admin/avocetctl/tenants/tenants.h"
 
+#include "admin/avocetctl/deletion.h"
 #include "base/mem.h"
+#include "base/units.h"
 
+#include <stdio.h>
 #include <string.h>
+
+static void describe_row(json_t *row)
+{
+    if (json_string_length(json_object_get(row, "name")) == 0) {
+        json_object_set_new(row, "name", json_string("(anonymous)"));
+    }
+    const char *field =
+        json_string_value(json_object_get(row, "nearest_bound"));
+    const json_t *bound = json_object_get(json_object_get(row, "bound"), field);
+    if (field == NULL || !json_is_integer(bound)) {
+        return;
+    }
+    char amount[UNITS_TEXT_SIZE];
+    (void)snprintf(amount, sizeof amount, "%lld", json_integer_value(bound));
+    if (strstr(field, "_bytes") != NULL) {
+        (void)units_format_size((uint64_t)json_integer_value(bound), amount);
+    }
+    json_object_set_new(
+        row, "summary",
+        json_sprintf("%s: %lld %% of %s", field,
+                     json_integer_value(json_object_get(row, "percent")),
+                     amount));
+}
 
 int ctl_tenants_list(const struct control *c)
 {
     static const struct column columns[] = {
-        {"TENANT", "name"},         {"SHARED NAMES", "shared_names"},
-        {"ANONYMOUS", "anonymous"}, {"API USERS", "api_users"},
-        {"KEYS", "keys"},           {"MQTT USERS", "users"}};
-    return control_get_rows(c, "/tenants", columns, COUNT(columns));
+        {"TENANT", "name"},           {"KIND", "kind"},
+        {"SESSIONS", "use.sessions"}, {"MEMORY", "use.memory_bytes"},
+        {"DISK", "use.disk_bytes"},   {"DELAYED", "use.delayed"},
+        {"RETAINED", "use.retained"}, {"REFUSALS", "refusals"},
+        {"NEAREST BOUND", "summary"}};
+    struct api_reply r;
+    char *path = control_path(
+        "/tenant_usage?limit=", c->limit != NULL ? c->limit : "100", "");
+    int rc = control_call(c, "GET", path, NULL, &r);
+    const json_t *rows = json_object_get(r.body, "data");
+    for (size_t i = 0; !c->json && i < json_array_size(rows); i++) {
+        describe_row(json_array_get(rows, i));
+    }
+    if (rc == DONE) {
+        control_print_rows(c, r.body, columns, COUNT(columns));
+    }
+    long long omitted = json_integer_value(json_object_get(r.body, "omitted"));
+    if (omitted > 0 && !c->json) {
+        (void)fprintf(stderr,
+                      "%lld smaller tenants are not shown; see --limit\n",
+                      omitted);
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
 }
 
 int ctl_tenants_show(const struct control *c)
@@ -34,9 +81,9 @@ static bool add_field(json_t *body, const char *word)
 {
     size_t len = strcspn(word, "=");
     struct bytes name = bytes_of(word, len);
-    bool is_list = bytes_equal_str(name, "users") ||
-                   bytes_equal_str(name, "keys") ||
-                   bytes_equal_str(name, "api_users");
+    bool is_list =
+        bytes_equal_str(name, "users") || bytes_equal_str(name, "keys") ||
+        bytes_equal_str(name, "topics") || bytes_equal_str(name, "api_users");
     if (word[len] != '=' || (word[len + 1] == '\0' && !is_list) ||
         json_object_getn(body, word, len) != NULL) {
         return false;
@@ -67,4 +114,60 @@ int ctl_tenants_set(const struct control *c)
 int ctl_tenants_delete(const struct control *c)
 {
     return control_call_named(c, "DELETE", "/tenants/", "");
+}
+
+/* Follows the cursor, and adds up the counts. */
+static int purge_pages(const struct control *c, bool dry_run, json_int_t *count)
+{
+    char *tenant = control_path("/tenants/", c->words[0], "/");
+    char *base = control_path(tenant, c->words[1], "");
+    char *path = mem_printf("%s%s", base, dry_run ? "?dry_run=true" : "");
+    int rc = DONE;
+    while (path != NULL) {
+        struct api_reply r = {0};
+        rc = control_call(c, "DELETE", path, NULL, &r);
+        mem_free(path);
+        path = NULL;
+        if (rc == DONE) {
+            const char *cursor =
+                json_string_value(json_object_get(r.body, "cursor"));
+            json_int_t page =
+                json_integer_value(json_object_get(r.body, "count"));
+            *count += page;
+            if (cursor != NULL && page == 0 &&
+                strcmp(c->words[1], "retained") == 0) {
+                rc = control_error("the search ran out of time; delete the "
+                                   "remaining retained messages by topic");
+            } else if (cursor != NULL) {
+                path = mem_printf("%s?cursor=%s", base, cursor);
+            }
+        }
+        api_reply_close(&r);
+    }
+    mem_free(base);
+    mem_free(tenant);
+    return rc;
+}
+
+static int purge_count(const struct control *c, json_int_t *count)
+{
+    return purge_pages(c, true, count);
+}
+
+static int purge(const struct control *c)
+{
+    json_int_t count = 0;
+    int rc = purge_pages(c, false, &count);
+    if (rc == DONE) {
+        printf(c->json ? "{\"deleted\": %lld}\n" : "deleted: %lld\n",
+               (long long)count);
+    }
+    return rc;
+}
+
+int ctl_tenants_purge(const struct control *c)
+{
+    bool sessions = strcmp(c->words[1], "sessions") == 0;
+    return deletion_run_of(c, sessions ? "session" : "message", purge_count,
+                           purge);
 }

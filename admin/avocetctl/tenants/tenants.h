@@ -7,6 +7,7 @@
 int ctl_tenants_list(const struct control *c);
 int ctl_tenants_show(const struct control *c);
 int ctl_tenants_set(const struct control *c);
+int ctl_tenants_purge(const struct control *c);
 int ctl_tenants_delete(const struct control *c);
 
 #endif

@@ -236,6 +236,30 @@ function keysPanel(subscription) {
   return {element, refresh};
 }
 
+const errorColumn = {title: t("jobs.error"), kind: "long", show: (job) => job.error ?? "–"};
+
+const heldJobs = (subscription) => pagedTable({
+  label: t("jobs.held"),
+  none: t("jobs.held.none"),
+  limit: 10,
+  key: (job) => job.job_id,
+  read: (index, limit) => api.get(`${pathOf(subscription)}/inflight${api.query({page: index, limit})}`),
+  columns: [
+    topicColumn,
+    {
+      title: t("clientid"),
+      kind: "long",
+      show: (job) => [
+        link(`clients/${encodeURIComponent(job.clientid)}`, job.clientid),
+        job.state === "reserved" && [" ", badge(t("jobs.reserved"))],
+      ]
+    },
+    {title: t("jobs.age"), kind: "number", show: (job) => duration(job.age * 1000)},
+    {title: t("jobs.attempt"), kind: "number", show: (job) => number(job.attempt)},
+    errorColumn,
+  ],
+});
+
 function groupPage(page, subscription) {
   const about = h("div");
   let group;
@@ -270,7 +294,7 @@ function groupPage(page, subscription) {
   });
   const queue = pagedTable({
     label: t("groups.queue"),
-    none: t("queue.none"),
+    none: t("jobs.waiting.none"),
     limit: 10,
     key: (m) => m.msgid,
     read: (index, limit) => api.get(`${pathOf(subscription)}/messages${api.query({page: index, limit})}`),
@@ -278,6 +302,7 @@ function groupPage(page, subscription) {
       topicColumn,
       {title: t("published"), show: (m) => when(m.publish_at)},
       {title: t("jobs.retry_at"), show: (m) => m.retry_at ? when(m.retry_at) : "–"},
+      errorColumn,
       sizeColumn,
       {title: "", kind: "actions", show: (m) => api.mayChange() && jobActions(subscription, m, refresh)},
     ],
@@ -288,6 +313,8 @@ function groupPage(page, subscription) {
   const retryAll = button(t("jobs.retry.all"), () => changeJobs(() => post("retry"), "retried", refresh));
   pause.hidden = resume.hidden = retryAll.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
+  const held = heldJobs(subscription);
+  const heldPanel = section(t("jobs.held"), held.element);
   const charts = groupCharts(subscription);
   const keys = keysPanel(subscription);
   const refresh = async () => {
@@ -298,8 +325,8 @@ function groupPage(page, subscription) {
     pause.hidden = !group.durable || group.paused;
     resume.hidden = !group.paused;
     retryAll.hidden = !group.retrying;
-    queuePanel.hidden = charts.element.hidden = !group.durable;
-    if (group.durable) await Promise.all([queue.refresh(), keys.refresh()]);
+    queuePanel.hidden = heldPanel.hidden = charts.element.hidden = !group.durable;
+    if (group.durable) await Promise.all([queue.refresh(), held.refresh(), keys.refresh()]);
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);
   page.aside(api.mayChange() && [
@@ -310,7 +337,8 @@ function groupPage(page, subscription) {
     button(t("drain"), () => drain(group, refresh)),
   ]);
   page.root.append(
-    section("", about), charts.element, section(t("groups.members"), rows.element), keys.element, queuePanel);
+    section("", about), charts.element, section(t("groups.members"), rows.element), heldPanel, keys.element,
+    queuePanel);
   page.every(2, refresh);
   if (/^\$(queue|share\/[^/]+)\/./.test(subscription)) page.every(5, charts.refresh);  // not a policy scope
 }

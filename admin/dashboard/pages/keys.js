@@ -4,7 +4,7 @@ import {when} from "../lib/format.js";
 import {t} from "../lib/text.js";
 import {attempt, badge, button, code, confirm, dialog, facts, field, input, select, table} from "../lib/ui.js";
 
-const ROLES = ["administrator", "viewer", "publisher"];
+const ROLES = ["administrator", "viewer", "monitor", "publisher", "backup"];
 const LIFETIMES_D = [0, 7, 30, 90, 365];
 
 const pathOf = (key) => api.path`/api_key/${key.name}`;

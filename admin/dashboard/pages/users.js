@@ -3,7 +3,7 @@ import {h} from "../lib/dom.js";
 import {t} from "../lib/text.js";
 import {attempt, button, confirm, dialog, field, input, select, table} from "../lib/ui.js";
 
-const ROLES = ["administrator", "viewer", "publisher"];
+const ROLES = ["administrator", "viewer", "monitor", "publisher"];
 
 const pathOf = (user) => api.path`/users/${user.username}`;
 

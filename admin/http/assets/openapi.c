@@ -2,6 +2,7 @@
 
 #include "admin/http/assets/embed.h"
 #include "admin/json/reply.h"
+#include "admin/http/core/scope/open_routes.h"
 #include "base/log.h"
 #include "base/mem.h"
 
@@ -144,9 +145,13 @@ static const char *who_may(const struct route *r)
     case ROLE_NONE:
         return "No authentication required";
     case ROLE_VIEWER:
-        return "Viewers and administrators";
+    case ROLE_MONITOR:
+        return route_is_monitoring(r) ? "Monitors, viewers and administrators"
+                                      : "Viewers and administrators";
     case ROLE_PUBLISHER:
         return "Publishers and administrators";
+    case ROLE_BACKUP:
+        return "API keys with the role backup, and administrator users";
     case ROLE_ANY:
         return "Any authenticated user";
     case ROLE_ADMINISTRATOR:

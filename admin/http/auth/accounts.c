@@ -7,6 +7,7 @@
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/scope/scope.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/log.h"
@@ -26,6 +27,7 @@ struct check {
     uint64_t version;               /* of the settings that were read */
     struct account account;
     bool right;
+    bool key_scoped, user_scoped; /* the name is in a tenant with topics */
     struct list link; /* in http->checks while it is being hashed */
 };
 
@@ -67,6 +69,8 @@ static void check_run(void *owner, struct job *j)
     read_record(m, "user", buf_bytes(&c->name), &c->user);
     read_record(m, "password", buf_bytes(&c->name), &c->password);
     read_record(m, "api_key", buf_bytes(&c->name), &c->key);
+    c->key_scoped = scope_of(m, true, buf_bytes(&c->name)) != NULL;
+    c->user_scoped = scope_of(m, false, buf_bytes(&c->name)) != NULL;
 }
 
 static json_t *parse(const struct buf *text)
@@ -100,6 +104,8 @@ static void take_user(const struct http *h, struct check *c)
         bool admin = bytes_equal_str(a->name, ACCOUNT_ADMIN);
         a->role = admin ? ROLE_ADMINISTRATOR
                         : role_parse(json_get_bytes(user, "role"));
+        a->scoped = (!admin && c->user_scoped) ||
+                    json_is_true(json_object_get(user, SCOPE_FIELD));
         a->changed_ms = (uint64_t)json_integer_value(
             json_object_get(password, "changed_at"));
     } else {
@@ -242,6 +248,9 @@ static json_t *copy_key(struct http *h, const struct check *c)
         h->used_keys_version = c->version;
         (void)json_object_clear(h->used_keys);
     }
+    if (key != NULL && c->key_scoped) {
+        (void)json_object_set_new(key, SCOPE_FIELD, json_true());
+    }
     if (key != NULL) {
         (void)json_object_setn(h->used_keys, (const char *)c->name.data,
                                c->name.len, key);
@@ -267,6 +276,8 @@ static bool takes_key(struct request *q, struct check *c, json_t *key)
         struct account a = {.name = buf_bytes(&c->name),
                             .role = role_parse(json_get_bytes(key, "role")),
                             .by_key = true};
+        a.scoped = c->key_scoped ||
+                   json_is_true(json_object_get(key, SCOPE_FIELD));
         if (key == key_from_file(q->http, a.name)) {
             auth_note_right(q->http->auth, request_address(q), a.name);
         }

@@ -25,6 +25,7 @@ struct account {
     struct bytes name;
     enum role role; /* ROLE_NONE: there is none of this name */
     bool by_key;
+    bool scoped;         /* limited to a tenant */
     bool must_change;    /* its password, before anything else */
     uint64_t changed_ms; /* its password, UNIX ms */
 };

@@ -6,6 +6,7 @@
 
 #include "admin/http/auth/handlers.h"
 #include "admin/http/auth/login.h"
+#include "admin/http/core/definition.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "base/clock.h"
@@ -101,7 +102,8 @@ static json_t *row_json(const struct request *q, int status, struct bytes path)
 static bool is_change(const struct request *q)
 {
     return q->method != HTTP_GET && q->route != NULL && q->who.len > 0 &&
-           (q->route->flags & (ROUTE_LARGE | ROUTE_UNAUDITED)) == 0;
+           (q->route->flags & (ROUTE_LARGE | ROUTE_UNAUDITED)) == 0 &&
+           !definition_is_dry_run(q);
 }
 
 void audit_note(struct request *q, int status)

@@ -62,8 +62,8 @@ static const char *add_key(json_t *keys, struct bytes line)
         return "a key has at most 64 bytes, and a secret at most 256";
     }
     if (role == ROLE_NONE) {
-        return "the role must be administrator, viewer or publisher, and the "
-               "secret must not contain ':'";
+        return "the role must be administrator, viewer, monitor, publisher or "
+               "backup, and the secret must not contain ':'";
     }
     if (json_object_getn(keys, (const char *)name.p, name.len) != NULL) {
         return "the key is defined twice";

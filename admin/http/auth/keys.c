@@ -9,6 +9,7 @@
 #include "admin/http/core/caller.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/wipe.h"
+#include "admin/http/core/scope/scope.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/rand.h"
@@ -151,7 +152,7 @@ static const char *take_options(json_t *key, const json_t *body)
         return "role and desc must be strings";
     }
     if (role.p != NULL && role_parse(role) == ROLE_NONE) {
-        return "role must be administrator, viewer or publisher";
+        return "role must be administrator, viewer, monitor, publisher or backup";
     }
     if (desc.len > KEY_DESC_MAX) {
         return "desc must be at most 256 bytes long";
@@ -222,15 +223,19 @@ static void create(struct request *q, struct job *j)
     json_t *key = key_create(
         bytes_str(""), tenant.p != NULL ? ROLE_PUBLISHER : ROLE_ADMINISTRATOR);
     const char *wrong = take_options(key, q->body);
-    if (wrong == NULL && tenant.p != NULL &&
-        role_parse(json_get_bytes(key, "role")) != ROLE_PUBLISHER) {
-        wrong = "tenant requires the role publisher, because a tenant does not "
-                "restrict what a key may read or change";
+    if (tenants_has_topics((struct setting_rows *)j, tenant)) {
+        json_object_set_new(key, SCOPE_FIELD, json_true());
+    } else if (wrong == NULL && tenant.p != NULL &&
+                   role_parse(json_get_bytes(key, "role")) != ROLE_PUBLISHER) {
+        wrong = "a tenant without topics does not limit a key, so the role "
+                "must be publisher; set the tenant's topics first";
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
     } else if (tenant.p == NULL ||
-               tenants_add_key(q, (struct setting_rows *)j, tenant, name)) {
+               tenants_add_login(q, (struct setting_rows *)j, tenant,
+                                 (struct tenant_login){true, name},
+                                 record_changed)) {
         store_with_new_secret(q, name, key);
     }
     json_decref(key);

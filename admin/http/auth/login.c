@@ -38,6 +38,7 @@ static void enter(struct request *q, const struct account *a)
     buf_add(&q->who, a->name.p, a->name.len);
     q->role = a->role;
     q->by_key = a->by_key;
+    q->scoped = a->scoped;
     q->must_change = a->must_change;
     request_route(q);
 }

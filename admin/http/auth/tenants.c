@@ -1,9 +1,11 @@
 #include "admin/http/auth/tenants.h"
 
 #include "admin/http/auth/handlers.h"
+#include "admin/http/core/definition.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/tenant_json.h"
 #include "base/mem.h"
+#include "base/units.h"
 #include "broker/mqtt/topic.h"
 
 /* ---- reading */
@@ -85,7 +87,7 @@ void api_tenants_get(struct request *q)
 /* A tenant that owns the names of its new members. */
 struct draft {
     struct tenant tenant;
-    uint8_t names[TENANT_MEMBERS_MAX + 1][TENANT_LOGIN_MAX + sizeof "user:"];
+    uint8_t names[TENANT_LOGINS_MAX + 1][TENANT_LOGIN_MAX + sizeof "user:"];
 };
 
 static bool add_member(struct request *q, struct draft *d, const char *prefix,
@@ -101,11 +103,13 @@ static bool add_member(struct request *q, struct draft *d, const char *prefix,
     if (tenant_has_member(t, login)) {
         return true;
     }
-    if (t->member_count == TENANT_MEMBERS_MAX) {
+    if (t->member_count ==
+        (t->shared_names ? TENANT_MEMBERS_MAX : TENANT_LOGINS_MAX)) {
         request_error(q, 400, "EXCEED_LIMIT",
-                      "a tenant has at most %u members; remove those that are "
-                      "no longer in use, such as deleted keys",
-                      TENANT_MEMBERS_MAX);
+                      "a tenant has at most %u members, and at most %u with "
+                      "shared_names; remove those that are no longer in use, "
+                      "such as deleted keys",
+                      TENANT_LOGINS_MAX, TENANT_MEMBERS_MAX);
         return false;
     }
     t->members[t->member_count++] = login;
@@ -125,10 +129,10 @@ static bool add_list(struct request *q, struct draft *d,
                           kind->field, TENANT_LOGIN_MAX);
             return false;
         }
-        if (name.p[name.len - 1] == '*') {
+        if (d->tenant.shared_names && name.p[name.len - 1] == '*') {
             request_error(q, 400, "BAD_REQUEST",
-                          "%s: the prefix \"%s\" is not supported; list each "
-                          "member by name",
+                          "%s: the prefix \"%s\" cannot be combined with "
+                          "shared_names; list each member by name",
                           kind->field, BYTES_TEXT(name));
             return false;
         }
@@ -139,8 +143,58 @@ static bool add_list(struct request *q, struct draft *d,
     return true;
 }
 
+/* The filters point into `list`. */
+static bool parse_topics(struct request *q, struct tenant *t,
+                         const json_t *list)
+{
+    if (json_array_size(list) > TENANT_TOPICS_MAX) {
+        request_error(q, 400, "EXCEED_LIMIT", "a tenant has at most %u topics",
+                      TENANT_TOPICS_MAX);
+        return false;
+    }
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const json_t *item = json_array_get(list, i);
+        struct bytes filter =
+            bytes_of(json_string_value(item), json_string_length(item));
+        if (filter.len > TENANT_TOPIC_MAX || !utf8_valid(filter) ||
+            !topic_filter_valid(filter)) {
+            request_error(q, 400, "BAD_REQUEST",
+                          "topics: \"%s\" is not a valid topic filter of at "
+                          "most %u bytes",
+                          BYTES_TEXT(filter), TENANT_TOPIC_MAX);
+            return false;
+        }
+        t->topics[t->topic_count++] = filter;
+    }
+    return true;
+}
+
+static bool parse_limits(struct request *q, struct tenant *t,
+                         const json_t *fields)
+{
+    for (size_t i = 0; i < TENANT_LIMITS; i++) {
+        char error[UNITS_ERROR_SIZE] = "the value is out of range";
+        const char *field = tenant_limit_fields[i];
+        struct bytes text = json_get_bytes(fields, field);
+        t->limits[i] =
+            (uint64_t)json_integer_value(json_object_get(fields, field));
+        if ((text.p != NULL &&
+             units_parse_size(text, &t->limits[i], error) != 0) ||
+            t->limits[i] > INT64_MAX) {
+            request_error(q, 400, "BAD_REQUEST", "invalid %s: %s", field,
+                          error);
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool parse(struct request *q, struct draft *d, const json_t *fields)
 {
+    if (!parse_topics(q, &d->tenant, json_object_get(fields, "topics")) ||
+        !parse_limits(q, &d->tenant, fields)) {
+        return false;
+    }
     d->tenant.shared_names =
         json_is_true(json_object_get(fields, "shared_names"));
     for (size_t i = 0; i < LOGIN_KINDS; i++) {
@@ -193,7 +247,8 @@ static bool fits_beside_others(struct request *q,
 }
 
 /* NULL removes it. */
-static void store(struct request *q, struct bytes name, const struct tenant *t)
+static void store(struct request *q, struct bytes name, const struct tenant *t,
+                  job_done_fn *done)
 {
     struct buf setting = {0};
     struct buf value = {0};
@@ -202,13 +257,20 @@ static void store(struct request *q, struct bytes name, const struct tenant *t)
     if (t != NULL) {
         tenant_encode(&value, t);
     }
-    setting_set(q, buf_bytes(&setting), buf_bytes(&value), record_changed);
+    setting_set(q, buf_bytes(&setting), buf_bytes(&value), done);
     buf_close(&setting);
     buf_close(&value);
 }
 
-bool tenants_add_key(struct request *q, const struct setting_rows *all,
-                     struct bytes tenant, struct bytes key)
+bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant)
+{
+    struct tenant t;
+    return find(all, tenant, &t) && t.topic_count > 0;
+}
+
+bool tenants_add_login(struct request *q, const struct setting_rows *all,
+                       struct bytes tenant, struct tenant_login login,
+                       job_done_fn *done)
 {
     struct draft d;
     if (!find(all, tenant, &d.tenant)) {
@@ -218,11 +280,11 @@ bool tenants_add_key(struct request *q, const struct setting_rows *all,
                       BYTES_TEXT(tenant));
         return false;
     }
-    if (!add_member(q, &d, "key:", key) ||
+    if (!add_member(q, &d, login.is_key ? "key:" : "user:", login.name) ||
         !fits_beside_others(q, all, &d.tenant)) {
         return false;
     }
-    store(q, tenant, &d.tenant);
+    store(q, tenant, &d.tenant, done);
     return true;
 }
 
@@ -234,9 +296,12 @@ static void put_read(struct request *q, struct job *j)
     json_t *fields = tenant_json(&old);
     (void)json_object_update(fields, q->body);
     struct draft d = {.tenant.name = old.name};
-    if (parse(q, &d, fields) && fits_beside_others(q, all, &d.tenant)) {
+    bool valid = parse(q, &d, fields);
+    if (valid && definition_is_dry_run(q)) {
+        definition_preview(q, tenant_json(&d.tenant), NULL);
+    } else if (valid && fits_beside_others(q, all, &d.tenant)) {
         record_answer(q, tenant_json(&d.tenant));
-        store(q, old.name, &d.tenant);
+        store(q, old.name, &d.tenant, record_changed);
     }
     json_decref(fields);
 }
@@ -263,7 +328,7 @@ static void delete_read(struct request *q, struct job *j)
 {
     struct tenant t;
     if (find_addressed(q, j, &t)) {
-        store(q, t.name, NULL);
+        store(q, t.name, NULL, record_changed);
     }
 }
 

@@ -7,9 +7,16 @@
 
 /* `done` gets a struct setting_rows with all tenants. */
 void tenants_read(struct request *q, job_done_fn *done);
-/* Proposes the API key as a member of an existing tenant, with
- * record_changed() as its `done`. Returns false after answering. */
-bool tenants_add_key(struct request *q, const struct setting_rows *all,
-                     struct bytes tenant, struct bytes key);
+bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant);
+
+struct tenant_login {
+    bool is_key; /* else an API user */
+    struct bytes name;
+};
+/* Proposes the login as a member of an existing tenant. Returns false after
+ * answering. */
+bool tenants_add_login(struct request *q, const struct setting_rows *all,
+                       struct bytes tenant, struct tenant_login login,
+                       job_done_fn *done);
 
 #endif

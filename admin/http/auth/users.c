@@ -2,9 +2,11 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/tenants.h"
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/scope/scope.h"
 #include "base/clock.h"
 #include "base/mem.h"
 
@@ -103,8 +105,9 @@ static const char *take_options(json_t *user, struct bytes name,
     if (!json_are_texts(body, texts, 3)) {
         return "role, description and password must be strings";
     }
-    if (role.p != NULL && role_parse(role) == ROLE_NONE) {
-        return "role must be administrator, viewer or publisher";
+    if (role.p != NULL &&
+        (role_parse(role) == ROLE_NONE || role_parse(role) == ROLE_BACKUP)) {
+        return "role must be administrator, viewer, monitor or publisher";
     }
     if (role.p != NULL && is_admin(name) &&
         role_parse(role) != ROLE_ADMINISTRATOR) {
@@ -148,6 +151,30 @@ static void change(struct request *q, json_t *user, struct bytes name)
     record_set(q, "user", name, user, changed);
 }
 
+/* `j` has the tenants. */
+static void create(struct request *q, struct job *j)
+{
+    const struct setting_rows *all = (struct setting_rows *)j;
+    struct tenant_login login = {.name = json_get_bytes(q->body, "username")};
+    struct bytes tenant = json_get_bytes(q->body, "tenant");
+    json_t *user =
+        json_pack("{s:s,s:s,s:I}", "role", role_name(ROLE_VIEWER),
+                  "description", "", "created_at", (json_int_t)clock_wall_ms());
+    const char *wrong = take_options(user, login.name, q->body);
+    if (tenants_has_topics(all, tenant)) {
+        json_object_set_new(user, SCOPE_FIELD, json_true());
+    } else if (tenant.p != NULL) {
+        wrong = "tenant must name a declared tenant that has topics";
+    }
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else if (tenant.p == NULL ||
+               tenants_add_login(q, all, tenant, login, changed)) {
+        change(q, user, login.name);
+    }
+    json_decref(user);
+}
+
 static void create_read(struct request *q, struct job *j)
 {
     struct bytes wanted = json_get_bytes(q->body, "username");
@@ -160,11 +187,7 @@ static void create_read(struct request *q, struct job *j)
         request_error(q, 400, "EXCEED_LIMIT", "limit of %u users reached",
                       USERS_MAX);
     } else {
-        json_t *user = json_pack("{s:s,s:s,s:I}", "role",
-                                 role_name(ROLE_VIEWER), "description", "",
-                                 "created_at", (json_int_t)clock_wall_ms());
-        change(q, user, wanted);
-        json_decref(user);
+        tenants_read(q, create);
     }
 }
 

@@ -1,6 +1,28 @@
 #include "admin/http/core/definition.h"
 
 #include "admin/http/core/context.h"
+#include "base/mem.h"
+
+bool definition_is_dry_run(const struct request *q)
+{
+    if (!bytes_equal_str(query_get(&q->query, "dry_run"), "true")) {
+        return false;
+    }
+    char *name = mem_printf("%s %s", http_method_name(q->route->method),
+                            q->route->pattern);
+    const json_t *operation =
+        json_object_get(json_object_get(q->http->spec, "operations"), name);
+    const char *query = json_string_value(json_object_get(operation, "query"));
+    mem_free(name);
+    return query != NULL && strstr(query, "dry_run") != NULL;
+}
+
+void definition_preview(struct request *q, json_t *shown, json_t *more)
+{
+    json_t *o = more != NULL ? more : json_object();
+    json_object_set_new(o, "definition", shown);
+    request_reply(q, 200, o);
+}
 
 void definition_submit(struct request *q, struct bytes command,
                        job_done_fn *done)

@@ -3,6 +3,8 @@
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
+#include "admin/http/core/scope/open_routes.h"
+#include "admin/http/core/scope/scope.h"
 #include "admin/http/core/validate.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
@@ -169,13 +171,45 @@ static void to_fresh(struct request *q)
     fresh_wait(q, caught_up);
 }
 
+/* `scope` is NULL for a caller that no tenant limits. */
+static void dispatch(struct request *q, const struct tenant *scope)
+{
+    const struct route *route = q->route;
+    const json_t *operation = operation_of(q);
+    if (!take_body(q, operation) || !translate_body(q) ||
+        !validate(q, q->route == route ? operation : operation_of(q)) ||
+        (scope != NULL && !scope_authorize_body(q, scope))) {
+        return;
+    }
+    route = q->route;
+    if ((route->flags & ROUTE_DATABASE) != 0 && !database_is_used()) {
+        request_warn_unenforced(q);
+    }
+    if ((route->flags & ROUTE_LEADER) != 0) {
+        nodes_refresh(q, to_leader);
+    } else if ((route->flags & ROUTE_FRESH) != 0) {
+        nodes_refresh(q, to_fresh);
+    } else if ((route->flags & ROUTE_MEMBERS) != 0) {
+        nodes_refresh(q, route->handler);
+    } else {
+        route->handler(q);
+    }
+}
+
 void request_route(struct request *q)
 {
     const struct route *route = q->route;
-    if (!role_allows(q->role, route->role)) {
+    if (!role_allows(q->role, route->role) &&
+        !(q->role == ROLE_MONITOR && route_is_monitoring(route))) {
         request_error(q, 403, "UNAUTHORIZED_ROLE",
                       "the role %s is not permitted to use this endpoint",
                       role_name(q->role));
+        return;
+    }
+    if (q->by_key && route->role == ROLE_BACKUP && q->role != ROLE_BACKUP) {
+        request_error(q, 401, "API_KEY_NOT_ALLOW",
+                      "a backup contains all secrets, so an API key needs the "
+                      "role backup; use such a key, or authenticate as a user");
         return;
     }
     if (q->by_key && (route->flags & ROUTE_USER_ONLY) != 0) {
@@ -191,22 +225,9 @@ void request_route(struct request *q)
             "passwd admin, or POST /api/v5/users/admin/change_pwd");
         return;
     }
-    const json_t *operation = operation_of(q);
-    if (!take_body(q, operation) || !translate_body(q) ||
-        !validate(q, q->route == route ? operation : operation_of(q))) {
-        return;
-    }
-    route = q->route;
-    if ((route->flags & ROUTE_DATABASE) != 0 && !database_is_used()) {
-        request_warn_unenforced(q);
-    }
-    if ((route->flags & ROUTE_LEADER) != 0) {
-        nodes_refresh(q, to_leader);
-    } else if ((route->flags & ROUTE_FRESH) != 0) {
-        nodes_refresh(q, to_fresh);
-    } else if ((route->flags & ROUTE_MEMBERS) != 0) {
-        nodes_refresh(q, route->handler);
+    if (q->scoped) {
+        scope_authorize(q, dispatch);
     } else {
-        route->handler(q);
+        dispatch(q, NULL);
     }
 }

@@ -3,8 +3,10 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/hasher.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
+#include "broker/state/quota/refusals.h"
 
 #include <assert.h>
 #include <event2/event.h>
@@ -194,6 +196,7 @@ void job_returned(struct inbox_item *item)
 static void submit_close(struct submit *s)
 {
     buf_close(&s->command);
+    mem_free(s->cause);
     if (s->read != NULL) {
         job_free(s->read);
     }
@@ -224,6 +227,8 @@ static void submit_applied(void *ctx, int status,
     if (result != NULL) {
         s->reason = result->reason;
         s->refusal = result->refusal;
+        s->cause =
+            result->quota != NULL ? quota_refusal_text(result->quota) : NULL;
         s->timeout_state = result->timeout_state;
         s->ignored = result->ignored;
         s->duplicate = result->duplicate;
@@ -248,6 +253,10 @@ static void submit_run(void *owner, struct job *j)
     struct submit *s = (struct submit *)j;
     s->replica = owner;
     s->agent->submits++;
+    if (s->login != 0) {
+        holdings_note_login(machine_quotas(replica_machine(owner))->holdings,
+                          s->login);
+    }
     replica_submit(owner, buf_bytes(&s->command), submit_applied, s);
 }
 
@@ -263,6 +272,9 @@ static void submit(struct http *h, struct request *q, const struct command *c,
     struct submit *s = mem_zalloc(1, sizeof *s);
     s->number = number;
     s->read = read;
+    if (q != NULL && q->role != ROLE_ADMINISTRATOR && command_publishes(c)) {
+        s->login = hash_bytes(q->who.data, q->who.len);
+    }
     s->agent = h->agent;
     s->job.drop = submit_drop;
     command_encode(&s->command, c);

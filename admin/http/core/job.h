@@ -69,6 +69,8 @@ struct submit {
     uint8_t refusal; /* enum step_refusal */
     uint8_t timeout_state; /* enum timeout_state */
     bool ignored, duplicate;
+    char *cause;    /* names the tenant and bound of a refusal; may be NULL */
+    uint64_t login; /* hash of a publisher that is no administrator; else 0 */
     uint64_t id;
     uint64_t ticket;
     size_t number; /* the maker's, to tell several apart */

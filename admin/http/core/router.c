@@ -43,8 +43,12 @@ const char *role_name(enum role r)
     switch (r) {
     case ROLE_VIEWER:
         return "viewer";
+    case ROLE_MONITOR:
+        return "monitor";
     case ROLE_PUBLISHER:
         return "publisher";
+    case ROLE_BACKUP:
+        return "backup";
     case ROLE_ADMINISTRATOR:
         return "administrator";
     case ROLE_NONE:
@@ -57,8 +61,8 @@ const char *role_name(enum role r)
 
 enum role role_parse(struct bytes name)
 {
-    static const enum role all[] = {ROLE_VIEWER, ROLE_PUBLISHER,
-                                    ROLE_ADMINISTRATOR};
+    static const enum role all[] = {ROLE_VIEWER, ROLE_PUBLISHER, ROLE_BACKUP,
+                                    ROLE_MONITOR, ROLE_ADMINISTRATOR};
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         if (bytes_equal_str(name, role_name(all[i]))) {
             return all[i];

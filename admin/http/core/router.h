@@ -23,7 +23,9 @@ enum http_method http_method_parse(struct bytes name);
 enum role {
     ROLE_NONE,          /* open to everybody */
     ROLE_VIEWER,        /* reads */
+    ROLE_MONITOR,       /* reads metrics and alarms, and no payload */
     ROLE_PUBLISHER,     /* publishes, nothing else */
+    ROLE_BACKUP,        /* makes backups, nothing else; API keys only */
     ROLE_ADMINISTRATOR, /* everything */
     ROLE_ANY,           /* of a route: whoever has an account */
     ROLE_PEER,          /* routes between nodes only */

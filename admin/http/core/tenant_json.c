@@ -10,6 +10,12 @@ const struct login_kind login_kinds[LOGIN_KINDS] = {
     {"api_users", "user:", "API user"},
 };
 
+const char *const tenant_limit_fields[TENANT_LIMITS] = {
+    [TENANT_MAX_SESSIONS] = "max_sessions",
+    [TENANT_MAX_MEMORY] = "max_memory",
+    [TENANT_MAX_DISK] = "max_disk",
+};
+
 /* Removes the kind's prefix from the login. */
 static const struct login_kind *split(struct delayed_owner *login)
 {
@@ -51,5 +57,13 @@ json_t *tenant_json(const struct tenant *t)
     bool anonymous = tenant_has_member(t, (struct delayed_owner){0});
     json_object_set_new(o, "anonymous", json_boolean(anonymous));
     json_object_set_new(o, "shared_names", json_boolean(t->shared_names));
+    json_t *topics = json_array();
+    for (size_t i = 0; i < t->topic_count; i++) {
+        json_array_append_new(topics, json_bytes(t->topics[i]));
+    }
+    json_object_set_new(o, "topics", topics);
+    for (size_t i = 0; i < TENANT_LIMITS; i++) {
+        json_object_set_new(o, tenant_limit_fields[i], json_uint(t->limits[i]));
+    }
     return o;
 }

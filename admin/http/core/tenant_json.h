@@ -13,6 +13,7 @@ struct login_kind {
 };
 #define LOGIN_KINDS 3U
 extern const struct login_kind login_kinds[LOGIN_KINDS];
+extern const char *const tenant_limit_fields[TENANT_LIMITS];
 
 /* Such as `API key "shop"`, for a message. The caller frees it. */
 char *login_describe(struct delayed_owner login);

@@ -227,6 +227,9 @@ static void scheduled(struct request *q, struct job *j)
     const struct submit *s = (const struct submit *)j;
     if (s->status != 0 || s->ignored) {
         request_unconfirmed(q);
+    } else if (s->cause != NULL) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "the message was refused: %s", s->cause);
     } else if (s->duplicate || s->refusal != STEP_OK) {
         int http = 0;
         json_t *answer = api_step_answer((enum step_refusal)s->refusal, &http);

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/share.h"
+#include "broker/state/model/side_lanes.h"
 #include "broker/state/model/tickets.h"
 
 #define WAIT_MS      2000U
@@ -82,6 +83,53 @@ static void await_search(struct request *q, uint64_t ticket)
     check_search(q, &s->job);
 }
 
+/* ---- the slices of a retry of all jobs */
+
+struct release {
+    struct job job;
+    struct bytes group; /* points into the request */
+    uint64_t count;
+    uint64_t until_ms; /* boot time */
+    bool pending;
+};
+
+static void release_run(void *owner, struct job *j)
+{
+    struct release *r = (struct release *)j;
+    r->pending =
+        side_lanes_release_is_pending(replica_machine(owner), r->group);
+}
+
+static void release_done(struct request *q, struct job *j);
+
+static void check_release(struct request *q, struct job *j)
+{
+    job_cluster(q->http, q, j, release_run, release_done);
+}
+
+static void release_done(struct request *q, struct job *j)
+{
+    const struct release *r = (const struct release *)j;
+    if (r->pending && clock_boot_ms() < r->until_ms) {
+        job_pause(j, POLL_MS, check_release);
+        return;
+    }
+    /* Not 202: programs written for 0.3.0 expect 200 from this route. */
+    request_reply(q, 200,
+                  json_pack("{s:I,s:b}", "retried", (json_int_t)r->count,
+                            "pending", r->pending));
+}
+
+static void await_release(struct request *q, uint64_t count)
+{
+    struct release *r = mem_zalloc(1, sizeof *r);
+    r->group = request_parameter(q, 0);
+    r->count = count;
+    r->until_ms = clock_boot_ms() + WAIT_MS;
+    request_hurry(q, REQUEST_TIMEOUT_MS);
+    check_release(q, &r->job);
+}
+
 /* ---- the command */
 
 static void reply_refused(struct request *q, uint8_t reason)
@@ -123,6 +171,16 @@ static void committed(struct request *q, struct job *j)
     }
 }
 
+static void committed_all(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    if (s->status == 0 && !s->ignored && s->reason == 0) {
+        await_release(q, s->id);
+    } else {
+        committed(q, j);
+    }
+}
+
 /* A job-id is decimal and not padded. A msgid is hexadecimal, and starts with a
  * zero or has a letter. It is also the second half of the id that sinks and the
  * history show. False after answering. */
@@ -155,7 +213,9 @@ static void submit(struct request *q, enum command_jobs_action action)
         return;
     }
     if (job_may_submit(q->http, 1, c.jobs.group.len)) {
-        job_submit(q, &c, 0, committed);
+        job_submit(q, &c, 0,
+                   action == COMMAND_JOBS_RETRY_ALL ? committed_all
+                                                    : committed);
     } else {
         request_unconfirmed(q);
     }

@@ -12,6 +12,7 @@ static void put_policy(struct buf *out, const struct share_policy *p)
     buf_add(out, p, sizeof *p);
     buf_add_blob(out, p->key);
     buf_add_blob(out, p->dead_letter);
+    buf_add_blob(out, p->tenant);
 }
 
 static void put_counts(struct buf *out, const struct group_counts *c)
@@ -53,6 +54,7 @@ static void take_policy(struct reader *r, struct share_policy *p)
     memcpy(p, reader_bytes(r, sizeof *p).p, sizeof *p);
     p->key = reader_blob(r);
     p->dead_letter = reader_blob(r);
+    p->tenant = reader_blob(r);
 }
 
 static void take_counts(struct reader *r, struct group_counts *c)
@@ -167,6 +169,7 @@ json_t *group_policy_json(const struct share_policy *p)
     set(o, "max_age_s", json_uint(p->max_age_s));
     set(o, "max_deliveries", json_uint(p->max_deliveries));
     set(o, "dead_letter", json_bytes(p->dead_letter));
+    set(o, "tenant", json_bytes(p->tenant));
     set(o, "ack_timeout_s", json_uint(p->ack_timeout_s));
     set(o, "grace_s", json_uint(p->grace_s));
     set(o, "retry_min_s", json_uint(p->retry_min_s));
@@ -198,8 +201,9 @@ json_t *group_policy_json(const struct share_policy *p)
 static json_t *value_json(struct bytes name, struct bytes value)
 {
     uint64_t n;
-    bool text =
-        bytes_equal_str(name, "key") || bytes_equal_str(name, "dead_letter");
+    bool text = bytes_equal_str(name, "key") ||
+                bytes_equal_str(name, "dead_letter") ||
+                bytes_equal_str(name, "tenant");
     if (!text && text_number(value, &n)) {
         return json_uint(n);
     }

@@ -2,14 +2,17 @@
  * ones, the queue. What members of transient groups have in their hands only
  * their own node knows. Policies are settings of the cluster. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/definition.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/group_walk.h"
 #include "admin/http/messages/handlers.h"
 
+#include "admin/http/messages/policies.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_edit.h"
+#include "broker/mqtt/share_order.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
@@ -293,6 +296,24 @@ static void group_not_found(struct request *q)
                   PARAMETER_TEXT(q, 0));
 }
 
+/* `row` is NULL if the policy is for several groups. */
+static void warn_of_order(struct request *q, const struct group_row *row,
+                          struct bytes words)
+{
+    char error[256];
+    struct share_policy policy = share_policy_default();
+    (void)share_policy_apply(&policy, words, error);
+    if (share_order_is_loose(row != NULL ? &row->policy : &policy)) {
+        request_warn(q, SHARE_ORDER_WARNING);
+    } else if (row != NULL && row->policy.sink &&
+               (policy.ordered || policy.fair ||
+                policy.max_inflight_per_key != 0)) {
+        request_warn(q, "ordered, fair and max_inflight_per_key have no effect "
+                        "on a sink's group; for order, set ordered=true on the "
+                        "sink itself");
+    }
+}
+
 static void get_done(struct request *q, struct job *j)
 {
     const struct groups_job *g = (struct groups_job *)j;
@@ -303,6 +324,9 @@ static void get_done(struct request *q, struct job *j)
     if (!there && g->setting.len == 0 && g->letters == 0 && !resumed) {
         group_not_found(q);
         return;
+    }
+    if (q->method == HTTP_PUT) {
+        warn_of_order(q, there ? &row : NULL, buf_bytes(&g->setting));
     }
     if (g->mismatch[0] != '\0') {
         request_warn(q, "the group gets no messages: %s", g->mismatch);
@@ -538,7 +562,11 @@ void api_groups_configure(struct request *q)
                       "DELETE to remove it");
     } else if (is_supported(q, buf_bytes(&value))) {
         warn_of_ignored_fields(q);
-        replace(q, buf_bytes(&value));
+        if (definition_is_dry_run(q)) {
+            policies_preview(q, buf_bytes(&value));
+        } else {
+            replace(q, buf_bytes(&value));
+        }
     }
     buf_close(&words);
     buf_close(&value);

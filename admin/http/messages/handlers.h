@@ -45,6 +45,7 @@ void api_groups_pause(struct request *q);
 void api_groups_resume(struct request *q);
 void api_groups_drain(struct request *q);
 void api_groups_keys(struct request *q);
+void api_groups_inflight(struct request *q);
 
 /* history.c */
 void api_history_search(struct request *q);

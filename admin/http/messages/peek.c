@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/identity.h"
 #include "broker/replica/backlog.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/side_lanes.h"
@@ -54,15 +55,25 @@ static void add_message(struct peek *p, uint64_t id,
     p->count++;
 }
 
-/* When the back-off of a job on disk ends; 0 if it has none. */
-static uint64_t retry_ms_of(const struct peek *p, const struct lane_item *item)
+/* `retry_ms` is the end of the job's back-off, or 0. */
+static void add_attempts(struct peek *p, uint64_t retry_ms,
+                         struct group_attempts attempts)
 {
-    const struct lane *lane =
-        lanes_get(machine_lanes(replica_machine(p->replica)), p->lane);
+    buf_add_u64(&p->rows, retry_ms);
+    buf_add_u16(&p->rows, attempts.count);
+    buf_add_blob(&p->rows, attempts.last_error);
+}
+
+static void add_stored_attempts(struct peek *p, const struct lane_item *item)
+{
+    struct machine *m = replica_machine(p->replica);
+    const struct lane *lane = lanes_get(machine_lanes(m), p->lane);
     struct lane_job job;
-    return lane != NULL && lane_job_decode(&job, lane, item->record.note)
-               ? job.due_ms
-               : 0;
+    if (lane == NULL || !lane_job_decode(&job, lane, item->record.note)) {
+        job = (struct lane_job){0};
+    }
+    add_attempts(p, job.due_ms,
+                 groups_history_attempts(machine_groups(m), job.history));
 }
 
 static bool add_record(void *ctx, const struct lane_item *item)
@@ -80,7 +91,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         p->skip--;
     } else if (!p->letters) {
         add_message(p, item->record.id, &item->record.message);
-        buf_add_u64(&p->rows, retry_ms_of(p, item));
+        add_stored_attempts(p, item);
     } else if (letter_decode(&letter, p->lane, item)) {
         add_message(p, letter.id, &letter.message);
         buf_add_u8(&p->rows, (uint8_t)letter.reason);
@@ -109,7 +120,9 @@ static void add_entries(struct peek *p, const struct ordered *entries)
                                             .qos = e->qos,
                                             .published_ms = m->published_ms};
         add_message(p, e->body->row.key, &parts);
-        buf_add_u64(&p->rows, groups_is_in_backoff(e) ? e->assigned_ms : 0);
+        add_attempts(
+            p, groups_is_in_backoff(e) ? e->assigned_ms : 0,
+            (struct group_attempts){e->deliveries, groups_last_error(e)});
     }
 }
 
@@ -234,6 +247,9 @@ static json_t *next_row(void *ctx)
         }
     } else {
         set(o, "retry_at", json_deadline(reader_u64(in)));
+        set(o, "deliveries", json_uint(reader_u16(in)));
+        struct bytes error = reader_blob(in);
+        set(o, "error", error.len == 0 ? json_null() : json_bytes(error));
     }
     return o;
 }

@@ -443,6 +443,9 @@ static void published(struct request *q, struct job *j)
     if (s->ignored || s->status != 0) {
         api_step_mark_undecided(answer, message_of(q, s->number));
     }
+    if (s->cause != NULL) {
+        json_object_set_new(answer, "reason", json_string(s->cause));
+    }
     api_step_put_state(answer, (enum timeout_state)s->timeout_state);
     settle(q, s->number, http, answer);
 }
@@ -473,6 +476,9 @@ static void submit(struct request *q, struct api_message *m, size_t number)
         c->publish.listener = buf_bytes(&caller);
     } else {
         c->publish.client_id = buf_bytes(&q->who);
+        if (c->publish.message.retain) {
+            c->publish.retainer = holder_login(true, buf_bytes(&caller));
+        }
     }
     count_message(&c->publish);
     job_submit(q, c, number, published);

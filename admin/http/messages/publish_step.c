@@ -84,7 +84,8 @@ json_t *api_step_answer(enum step_refusal refusal, int *http)
     }
     const char *code = "SERVICE_UNAVAILABLE";
     *http = 503;
-    if (refusal == STEP_NOT_PENDING || refusal == STEP_READDRESSED) {
+    if (refusal == STEP_NOT_PENDING || refusal == STEP_READDRESSED ||
+        refusal == STEP_NO_GROUP) {
         code = "CONFLICT";
         *http = 409;
     } else if (refusal == STEP_SCHEDULE_OVER) {

@@ -59,6 +59,8 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_CONSUMER_SILENT] = "consumer_silent",
         [ALARM_BLOCKED_KEYS] = "blocked_keys_high",
         [ALARM_DEDUP_HIGH] = "dedup_keys_high",
+        [ALARM_TENANT_FULL] = "tenant_full",
+        [ALARM_HISTORY_FLOODED] = "history_flooded",
         [ALARM_ENDED_HORIZON] = "ended_names_horizon",
         [ALARM_TIMEOUT_OWNER] = "timeout_owner_mismatch",
     };

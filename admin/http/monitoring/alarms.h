@@ -58,6 +58,8 @@ enum alarm_kind {
     ALARM_LETTERS_AT_RISK,
     ALARM_DELAYED_HELD,
     ALARM_DATA_FAULT,
+    ALARM_TENANT_FULL,
+    ALARM_HISTORY_FLOODED,
     ALARM_KINDS
 };
 /* "no_quorum" … */

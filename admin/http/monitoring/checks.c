@@ -6,6 +6,7 @@
 #include "admin/http/monitoring/group_alarms.h"
 #include "admin/http/monitoring/node_health.h"
 #include "admin/http/monitoring/silence.h"
+#include "admin/http/monitoring/tenants.h"
 #include "admin/http/monitoring/timeout_checks.h"
 #include "admin/http/monitoring/undelivered.h"
 #include "base/budget.h"
@@ -46,6 +47,7 @@ struct event_watch {
 struct checks {
     struct event_watch authentication, memory;
     struct silence silence;
+    struct tenant_holders holders;
     struct timeout_checks timeouts;
     struct buf stalled; /* last sample: subscription, waiting, online, bound */
     struct buf groups;  /* see group_alarms_sample() */
@@ -68,6 +70,7 @@ void checks_destroy(struct checks *c)
     buf_close(&c->undelivered);
     buf_close(&c->delayed);
     silence_close(&c->silence);
+    tenant_holders_close(&c->holders);
     timeout_checks_close(&c->timeouts);
     mem_free(c);
 }
@@ -202,7 +205,7 @@ static const char *refusing_node(struct http *h, char scratch[32])
     return node_name(h, node != 0 ? node : http_self(h), scratch);
 }
 
-static void check_disk(struct http *h, struct alarms *alarms)
+static void check_disk(struct checks *c, struct http *h, struct alarms *alarms)
 {
     const struct cluster_disk *disk = &h->status.disk;
     const struct backlog_status *backlog = &h->backlog;
@@ -211,16 +214,19 @@ static void check_disk(struct http *h, struct alarms *alarms)
         alarms_see(alarms, ALARM_DISK_FULL, NULL,
                    "the disk of node %s is full, so messages that must be "
                    "stored are refused; consume or purge backlogs, "
-                   "free disk space, or raise storage_map_size",
-                   refusing_node(h, scratch));
+                   "remove delayed or retained messages, "
+                   "free disk space, or raise storage_map_size%s",
+                   refusing_node(h, scratch),
+                   tenant_holders_text(&c->holders, QUOTA_DISK));
     }
     if (disk->low ||
         disk->available < disk->capacity / 100 * DISK_LOW_PERCENT) {
         alarms_see(alarms, ALARM_DISK_LOW, NULL,
                    "only %s of %s is available for %s; free disk space, or "
-                   "raise storage_map_size",
+                   "raise storage_map_size%s",
                    SIZE_TEXT(disk->available), SIZE_TEXT(disk->capacity),
-                   broker_config(h->broker)->data_dir);
+                   broker_config(h->broker)->data_dir,
+                   tenant_holders_text(&c->holders, QUOTA_DISK));
     }
     if (backlog->disk_max != 0 &&
         backlog->disk_bytes >= backlog->disk_max / 100 * BACKLOG_HIGH_PERCENT) {
@@ -228,9 +234,9 @@ static void check_disk(struct http *h, struct alarms *alarms)
                    "backlogs use %s of max_queue_disk (%s); at the limit, "
                    "their publishers are refused and their time-outs wait; run "
                    "avocetctl slow and avocetctl groups to find the consumers "
-                   "that are behind",
-                   SIZE_TEXT(backlog->disk_bytes),
-                   SIZE_TEXT(backlog->disk_max));
+                   "that are behind%s",
+                   SIZE_TEXT(backlog->disk_bytes), SIZE_TEXT(backlog->disk_max),
+                   tenant_holders_text(&c->holders, QUOTA_BACKLOG));
     }
 }
 
@@ -248,18 +254,20 @@ static void check_memory(struct checks *c, struct http *h,
     if (refused || used >= limit / 100 * BUDGET_RELAXED_PERCENT) {
         alarms_see(alarms, ALARM_MEMORY, NULL,
                    "this node uses %s of its memory limit of %s%s; raise "
-                   "memory_limit, or remove retained messages and sessions",
+                   "memory_limit, or remove retained messages and sessions%s",
                    SIZE_TEXT(used), SIZE_TEXT(limit),
                    refused ? ", and refused work for lack of memory in the "
                              "last minute"
-                           : "");
+                           : "",
+                   tenant_holders_text(&c->holders, QUOTA_MEMORY));
     }
     if (h->status.refusal == CLUSTER_REFUSES_MEMORY) {
         alarms_see(alarms, ALARM_MEMORY_FULL, NULL,
                    "node %s is at its memory limit, so messages that must be "
                    "stored are refused; consumers continue; raise "
-                   "memory_limit on that node",
-                   refusing_node(h, scratch));
+                   "memory_limit on that node%s",
+                   refusing_node(h, scratch),
+                   tenant_holders_text(&c->holders, QUOTA_MEMORY));
     }
 }
 
@@ -396,7 +404,8 @@ static void check_blocked_keys(const struct http *h, struct alarms *alarms)
     }
 }
 
-static void check_dedup(const struct http *h, struct alarms *alarms)
+static void check_dedup(struct checks *c, const struct http *h,
+                        struct alarms *alarms)
 {
     const struct backlog_status *b = &h->backlog;
     if (b->dedup_keys > 0 &&
@@ -404,9 +413,10 @@ static void check_dedup(const struct http *h, struct alarms *alarms)
         alarms_see(alarms, ALARM_DEDUP_HIGH, NULL,
                    "%llu of %llu deduplication keys are in use, and new keys "
                    "are refused at the limit; raise max_dedup_keys or shorten "
-                   "duplicate_window",
+                   "duplicate_window%s",
                    (unsigned long long)b->dedup_keys,
-                   (unsigned long long)b->dedup_max);
+                   (unsigned long long)b->dedup_max,
+                   tenant_holders_text(&c->holders, QUOTA_KEYS));
     }
 }
 
@@ -530,6 +540,8 @@ static void sample_run(void *owner, struct job *j)
     buf_close(&s->members);
     sink_each(replica_machine(owner), sample_sink, s);
     undelivered_sample(&s->undelivered, replica_machine(owner));
+    tenant_alarms_sample(&s->undelivered.alarms, replica_machine(owner),
+                         replica_now_ms(owner));
     sample_delayed(s, replica_machine(owner));
     timeout_checks_sample(&s->timeouts, replica_machine(owner),
                           replica_now_ms(owner));
@@ -568,7 +580,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     data_health_check(h, alarms);
     check_clock(h, alarms);
     expiry_each(check_certificate, alarms);
-    check_disk(h, alarms);
+    check_disk(c, h, alarms);
     check_memory(c, h, alarms);
     check_files(alarms);
     check_discards(alarms);
@@ -579,9 +591,10 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     undelivered_check(buf_bytes(&c->undelivered), alarms);
     check_delayed(c, alarms);
     check_blocked_keys(h, alarms);
-    check_dedup(h, alarms);
+    check_dedup(c, h, alarms);
     timeout_checks_report(&c->timeouts, alarms);
     check_authentication(c, alarms);
+    tenant_holders_refresh(&c->holders, h);
     if (!c->sampling) {
         struct sample *s = mem_zalloc(1, sizeof *s);
         s->checks = c;

@@ -3,6 +3,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/monitoring/alarms.h"
 #include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/last_backup.h"
 #include "admin/http/monitoring/metric_help.h"
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/nodes.h"
@@ -10,6 +11,7 @@
 #include "admin/http/monitoring/prometheus_names.h"
 #include "admin/http/monitoring/prometheus_sinks.h"
 #include "admin/http/monitoring/prometheus_streams.h"
+#include "admin/http/monitoring/tenants.h"
 #include "admin/http/monitoring/watch.h"
 #include "base/budget.h"
 #include "base/clock.h"
@@ -234,9 +236,27 @@ static void reply(struct request *q)
     buf_close(&text);
 }
 
+static void put_backup(struct request *q, struct job *j)
+{
+    put(q->state, "gauge", "backup_verified_timestamp_seconds",
+        last_backup_time_s(j),
+        "Unix time of the cluster's last verified backup; 0 if there is none.");
+    reply(q);
+}
+
+static void add_backup(struct request *q)
+{
+    last_backup_read(q, put_backup);
+}
+
+static void add_tenants(struct request *q)
+{
+    prometheus_tenants(q, add_backup);
+}
+
 static void add_streams(struct request *q)
 {
-    prometheus_streams(q, reply);
+    prometheus_streams(q, add_tenants);
 }
 
 static void add_sinks(struct request *q)

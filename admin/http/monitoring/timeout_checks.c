@@ -93,7 +93,7 @@ static void put_command(struct buf *out, const struct machine *m,
     }
     size_t len = out->len;
     if (!join(&t, pair->owner) || !join(&t, pair->caller) ||
-        !put_members(out, &t)) {
+        !tenant_can_share_names(&t) || !put_members(out, &t)) {
         out->len = len;
         buf_add_str(out, " MEMBERS");
     }

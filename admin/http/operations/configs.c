@@ -4,6 +4,7 @@
 #include "admin/http/operations/config_text.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/definition.h"
 #include "admin/http/operations/handlers.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
@@ -78,6 +79,10 @@ static json_t *item_json(const struct configs_job *c,
                         json_string(is_shared ? "cluster"
                                     : is_said ? "file"
                                               : "default"));
+    bool is_files_limit =
+        item->none.len > 0 && bytes_equal(shared, item->value);
+    json_object_set_new(o, "overridden",
+                        json_boolean(is_shared && !is_files_limit));
     json_object_set_new(o, "file",
                         is_said ? json_bytes(item->file) : json_null());
     json_object_set_new(o, "line",
@@ -211,7 +216,8 @@ void api_configs_change(struct request *q)
     if (!request_wants_object(q) || !check_all(q)) {
         return;
     }
-    if (json_object_size(q->body) == 0) {
+    json_t *preview = definition_is_dry_run(q) ? json_object() : NULL;
+    if (preview == NULL && json_object_size(q->body) == 0) {
         api_configs_get(q);
         return;
     }
@@ -223,9 +229,17 @@ void api_configs_change(struct request *q)
         (void)find_item(q->http, bytes_str(name), &item); /* it was checked */
         struct buf plain = {0};
         config_normalize(bytes_str(name), buf_bytes(&text), &plain);
-        setting_set(q, item.setting, buf_bytes(&plain), changed);
+        if (preview != NULL) {
+            json_object_set_new(preview, name,
+                                value_json(&item, buf_bytes(&plain)));
+        } else {
+            setting_set(q, item.setting, buf_bytes(&plain), changed);
+        }
         buf_close(&plain);
         buf_close(&text);
+    }
+    if (preview != NULL) {
+        definition_preview(q, preview, NULL);
     }
 }
 

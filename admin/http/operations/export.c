@@ -90,7 +90,12 @@ static void on_client_gone(void *arg)
 static void on_taken(struct evhttp_connection *connection, void *arg)
 {
     const struct export *x = arg;
-    (void)event_add(x->readable, NULL);
+    /* With TLS, libevent defers this callback, so it may belong to an earlier
+     * write. Such a call would also end the reply before its last chunk. */
+    struct bufferevent *stream = evhttp_connection_get_bufferevent(connection);
+    if (evbuffer_get_length(bufferevent_get_output(stream)) == 0) {
+        (void)event_add(x->readable, NULL);
+    }
 }
 
 static void on_readable(evutil_socket_t fd, short what, void *arg)

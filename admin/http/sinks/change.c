@@ -5,6 +5,7 @@
 #include "admin/http/sinks/draft.h"
 #include "admin/http/sinks/handlers.h"
 #include "admin/http/sinks/leader.h"
+#include "broker/sinks/definition.h"
 #include "broker/sinks/level.h"
 #include "broker/state/model/presence_sinks.h"
 
@@ -108,6 +109,29 @@ static void warn_of_losses(struct request *q, const struct sink_sample *stored)
     }
 }
 
+/* The destination's settings, which include the secrets. */
+static bool same_settings(const struct sink_record *a,
+                          const struct sink_record *b)
+{
+    char error[SINK_ERROR_SIZE];
+    struct sink_definition x;
+    struct sink_definition y;
+    (void)sink_definition_load(&x, a->options, error);
+    (void)sink_definition_load(&y, b->options, error);
+    bool same = json_equal(x.settings, y.settings) != 0;
+    sink_definition_close(&x);
+    sink_definition_close(&y);
+    return same;
+}
+
+static void preview(struct request *q, const struct sink_record *record,
+                    const struct sink_sample *stored)
+{
+    bool changed = stored != NULL && !same_settings(record, &stored->record);
+    definition_preview(q, sink_definition_show(record),
+                       json_pack("{s:b}", "settings_changed", changed));
+}
+
 static void put(struct request *q, struct job *j)
 {
     const struct sink_sample *stored =
@@ -133,7 +157,11 @@ static void put(struct request *q, struct job *j)
     } else if (stored != NULL ||
                admits_filter(q, (struct sink_samples *)j, record.filter)) {
         warn_of_losses(q, stored);
-        store(q, &record);
+        if (definition_is_dry_run(q)) {
+            preview(q, &record, stored);
+        } else {
+            store(q, &record);
+        }
     }
     buf_close(&value);
 }

@@ -5,14 +5,16 @@
 #include "admin/http/core/routes_barrier.h"
 #include "admin/http/streams/draft.h"
 #include "admin/http/streams/handlers.h"
+#include "admin/http/streams/sample.h"
 #include "base/mem.h"
+#include "broker/mqtt/tenant_name.h"
 
 /* The request's state. The body is freed while a command is pending, so this
  * has copies of its strings. */
 struct change {
     struct buf name;
-    struct buf filter;
-    bool has_filter;
+    struct buf filter, tenant;
+    bool has_filter, has_tenant;
     uint64_t retention_ms, max_bytes; /* 0: not given */
 };
 
@@ -24,6 +26,7 @@ struct plan {
     enum stream_refusal refusal;
     uint64_t available_bytes;
     struct buf command;
+    struct stream_sample result; /* only the definition */
 };
 
 static void change_close(void *state)
@@ -31,11 +34,20 @@ static void change_close(void *state)
     struct change *c = state;
     buf_close(&c->name);
     buf_close(&c->filter);
+    buf_close(&c->tenant);
 }
 
 static void plan_drop(struct job *j)
 {
     buf_close(&((struct plan *)j)->command);
+    buf_close(&((struct plan *)j)->result.filter);
+}
+
+/* True if the definition is valid by itself, whether or not it fits. */
+static bool is_valid(const struct plan *p)
+{
+    return !p->deletes &&
+           (p->refusal == STREAM_ACCEPTED || p->refusal == STREAM_NO_DISK);
 }
 
 static void plan_run(void *owner, struct job *j)
@@ -52,6 +64,7 @@ static void plan_run(void *owner, struct job *j)
         record = stored.record;
     }
     record.filter = c->has_filter ? buf_bytes(&c->filter) : record.filter;
+    record.tenant = c->has_tenant ? buf_bytes(&c->tenant) : record.tenant;
     record.retention_ms =
         c->retention_ms != 0 ? c->retention_ms : record.retention_ms;
     record.max_bytes = c->max_bytes != 0 ? c->max_bytes : record.max_bytes;
@@ -60,6 +73,9 @@ static void plan_run(void *owner, struct job *j)
     } else if (!p->deletes) {
         p->refusal = stream_check(m, name, &record);
         p->available_bytes = stream_bytes_available(m, name);
+    }
+    if (is_valid(p)) {
+        stream_sample_define(&p->result, name, &record);
     }
     if (p->refusal == STREAM_ACCEPTED && (p->exists || !p->deletes)) {
         stream_propose_record(&p->command, name, p->deletes ? NULL : &record);
@@ -88,6 +104,10 @@ static void plan_done(struct request *q, struct job *j)
                       BYTES_TEXT(name));
     } else if (q->method != HTTP_POST && !p->exists) {
         streams_reply_missing(q, name);
+    } else if (definition_is_dry_run(q) && is_valid(p)) {
+        definition_preview(q, stream_json(&p->result),
+                           json_pack("{s:o}", "available_bytes",
+                                     json_uint(p->available_bytes)));
     } else if (p->refusal != STREAM_ACCEPTED) {
         stream_draft_refuse(q, name, p->refusal, p->available_bytes);
     } else {
@@ -108,6 +128,8 @@ static void begin(struct request *q, struct bytes name,
                   const struct stream_record *draft)
 {
     if (!request_has_level(q, STREAM_LEVEL, "a stream") ||
+        (draft->tenant.len > 0 &&
+         !request_has_level(q, TENANT_LEVEL, "tenant")) ||
         !request_is_on_leader(q)) {
         return;
     }
@@ -115,6 +137,8 @@ static void begin(struct request *q, struct bytes name,
     buf_add(&c->name, name.p, name.len);
     buf_add(&c->filter, draft->filter.p, draft->filter.len);
     c->has_filter = draft->filter.p != NULL;
+    buf_add(&c->tenant, draft->tenant.p, draft->tenant.len);
+    c->has_tenant = draft->tenant.p != NULL;
     c->retention_ms = draft->retention_ms;
     c->max_bytes = draft->max_bytes;
     turn_take(q, plan);

@@ -1,6 +1,7 @@
 #include "admin/http/streams/draft.h"
 
 #include "base/units.h"
+#include "broker/mqtt/tenant_name.h"
 
 #define RETENTION "data_retention_period"
 #define MAX_BYTES "max_shard_message_bytes"
@@ -70,6 +71,10 @@ bool stream_draft_read(struct request *q, struct stream_record *out)
         memchr(out->filter.p, '\0', out->filter.len) != NULL) {
         stream_draft_refuse(q, (struct bytes){0}, STREAM_BAD_FILTER, 0);
         return false;
+    }
+    out->tenant = json_get_bytes(q->body, "tenant");
+    if (!tenant_name_valid(out->tenant)) {
+        return refuse(q, "tenant", TENANT_NAME_HINT);
     }
     if (json_is_true(json_object_get(q->body, "is_lastvalue"))) {
         return refuse(q, "is_lastvalue",

@@ -4,13 +4,18 @@
 
 #include "base/bytes.h"
 
+#include <jansson.h>
+
 struct request;
+struct stream_sample;
 
 void api_streams_list(struct request *q);
 void api_streams_get(struct request *q);
 void api_streams_messages(struct request *q);
 void api_streams_seek(struct request *q);
 
+/* Returns a new object, without the readers. */
+json_t *stream_json(const struct stream_sample *s);
 /* Responds with this stream, as this node has it. */
 void streams_reply_one(struct request *q, struct bytes name);
 /* Responds with 404. */

@@ -24,23 +24,31 @@ static void add_reader(void *ctx, const struct stream_reader_info *info)
     buf_add(&r->client_id, info->client_id.p, info->client_id.len);
 }
 
+void stream_sample_define(struct stream_sample *s, struct bytes name,
+                          const struct stream_record *record)
+{
+    assert(name.len < sizeof s->name && record->tenant.len < sizeof s->tenant);
+    (void)bytes_put((uint8_t *)s->name, name);
+    (void)bytes_put((uint8_t *)s->tenant, record->tenant);
+    buf_add(&s->filter, record->filter.p, record->filter.len);
+    s->retention_ms = record->retention_ms;
+    s->max_bytes = record->max_bytes;
+}
+
 static void add_stream(void *ctx, const struct stream_info *info)
 {
     struct stream_samples *all = ctx;
     if (all->only.p != NULL && !bytes_equal(all->only, info->name)) {
         return;
     }
-    assert(all->count <= STREAMS_MAX && info->name.len <= STREAM_NAME_MAX);
+    assert(all->count <= STREAMS_MAX);
     struct stream_sample *s = &all->v[all->count++];
-    *s = (struct stream_sample){.retention_ms = info->record.retention_ms,
-                                .max_bytes = info->record.max_bytes,
-                                .built_in = info->built_in,
+    *s = (struct stream_sample){.built_in = info->built_in,
                                 .messages = info->messages,
                                 .bytes = info->bytes,
                                 .appended = info->next,
                                 .last_ts = info->last_ts};
-    memcpy(s->name, info->name.p, info->name.len);
-    buf_add(&s->filter, info->record.filter.p, info->record.filter.len);
+    stream_sample_define(s, info->name, &info->record);
     stream_each_reader(replica_machine(all->job.http->replica), info->name,
                        add_reader, s);
 }

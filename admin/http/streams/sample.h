@@ -4,6 +4,7 @@
 #define ADMIN_HTTP_STREAMS_SAMPLE_H
 
 #include "admin/http/core/context.h"
+#include "broker/mqtt/tenant_name.h"
 #include "broker/state/model/stream_gaps.h"
 
 struct stream_reader_sample {
@@ -17,6 +18,7 @@ struct stream_reader_sample {
 
 struct stream_sample {
     char name[STREAM_NAME_MAX + 1];
+    char tenant[TENANT_NAME_MAX + 1];
     struct buf filter;
     uint64_t retention_ms, max_bytes;
     bool built_in;
@@ -31,6 +33,11 @@ struct stream_samples {
     struct stream_sample v[STREAMS_MAX + 1];
     size_t count;
 };
+
+/* Copies a valid definition into a zeroed sample. The caller closes s->filter.
+ */
+void stream_sample_define(struct stream_sample *s, struct bytes name,
+                          const struct stream_record *record);
 
 /* `done` gets a struct stream_samples with all streams, or with at most one if
  * only.p is not NULL. `only` must live as long as the request. */

@@ -36,10 +36,13 @@ static json_t *status_json(const struct stream_sample *s)
     return o;
 }
 
-static json_t *stream_json(const struct stream_sample *s)
+json_t *stream_json(const struct stream_sample *s)
 {
     json_t *o = json_pack("{s:s}", "name", s->name);
     set(o, "topic_filter", json_bytes(buf_bytes(&s->filter)));
+    if (s->tenant[0] != '\0') {
+        set(o, "tenant", json_string(s->tenant));
+    }
     set(o, "is_lastvalue", json_false());
     set(o, "data_retention_period", json_uint(s->retention_ms));
     set(o, "limits",

@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/connect.h"
 #include "broker/session/control/subscribe.h"
@@ -99,6 +100,11 @@ static bool send_connack(struct session *s, bool present)
     size_t needed = list->len;
     if (s->version == MQTT_5_0) {
         put_response_info(s, list);
+    }
+    if (s->connecting->wants_job_requests &&
+        s->host->level >= JOB_REQUEST_LEVEL) {
+        property_put_pair(list, bytes_str(JOB_REQUESTS_PROPERTY),
+                          bytes_str("true"));
     }
     struct packet_connack p = {.session_present = present,
                                .properties = buf_bytes(list)};

@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
@@ -294,6 +295,7 @@ static void take_limits(struct session *s, const struct packet_connect *p)
     s->expiry_none = asked == 0;
     s->expiry_s = asked < l->session_expiry_max ? asked : l->session_expiry_max;
     s->connecting->wants_response_info = props->request_response_info != 0;
+    s->connecting->wants_job_requests = job_requests_are_wanted(props->raw);
     take_keep_alive(s, p);
     take_alias_out(s, p);
     mount_learn(s);

@@ -1,6 +1,7 @@
 #include "broker/session/core/memory.h"
 
 #include "base/counter.h"
+#include "base/mem.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/session.h"
@@ -57,8 +58,28 @@ bool memory_admits_publish(struct session *s, const struct packet_publish *p)
     return false;
 }
 
+static void drop_cause(struct session *s)
+{
+    if (s->extra->cause == s->extra->tenant_cause) {
+        s->extra->cause = NULL;
+    }
+    mem_free(s->extra->tenant_cause);
+    s->extra->tenant_cause = NULL;
+}
+
+const char *memory_keep_cause(struct session *s, const char *text)
+{
+    (void)session_extra(s);
+    drop_cause(s);
+    s->extra->tenant_cause = mem_strdup(text);
+    return s->extra->tenant_cause;
+}
+
 void memory_close(struct session *s)
 {
+    if (s->extra != NULL) {
+        drop_cause(s);
+    }
     if (s->extra != NULL && s->extra->reserve != NULL) {
         assert(*s->extra->reserve > 0);
         (*s->extra->reserve)--;

@@ -25,7 +25,10 @@ bool memory_admits_subscription(const struct session *s, struct bytes filter);
 /* False: the client is to be disconnected. */
 bool memory_admits_publish(struct session *s, const struct packet_publish *p);
 
-/* Returns the session's place in the reserve. */
+/* Keeps a copy of a reason string that names a tenant, and returns it. */
+const char *memory_keep_cause(struct session *s, const char *text);
+
+/* Returns the session's place in the reserve, and frees that copy. */
 void memory_close(struct session *s);
 
 #endif

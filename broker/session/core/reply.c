@@ -100,7 +100,7 @@ static const struct sentence sentences[] = {
     {PACKET_DISCONNECT, REASON_SESSION_TAKEN_OVER,
      "another connection has taken over this client identifier"},
     {PACKET_DISCONNECT, REASON_TOPIC_NAME_INVALID,
-     "the topic name is empty or contains a wildcard"},
+     "the topic name is empty, or has a wildcard or more than 200 levels"},
     {PACKET_DISCONNECT, REASON_RECEIVE_MAXIMUM_EXCEEDED,
      "more unacknowledged messages than Receive Maximum allows"},
     {PACKET_DISCONNECT, REASON_TOPIC_ALIAS_INVALID,

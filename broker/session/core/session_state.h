@@ -161,6 +161,7 @@ struct connecting {
     bool keep_alive_set;
     bool id_assigned;
     bool wants_response_info;
+    bool wants_job_requests;
     bool anonymous;
     bool will_asked;   /* the answer that is awaited is on the will */
     bool abandoned;    /* see session_abandon_login() */
@@ -219,6 +220,7 @@ struct session_extra {
     uint32_t *reserve; /* the count of memory.h that includes it, or NULL */
     const char
         *cause;      /* why it ends, if the reason code does not say; static */
+    char *tenant_cause; /* of the latest STEP_TENANT_FULL; owned */
     bool overflowed; /* it was disconnected for its backlog */
     uint16_t mount_len;
     uint16_t alias_out_max; /* 0: none are given */

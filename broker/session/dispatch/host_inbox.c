@@ -12,6 +12,7 @@
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
+#include "broker/session/core/memory.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/batch.h"
@@ -43,6 +44,10 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
     if (c->reason == REASON_SESSION_TAKEN_OVER) {
         counter_add(COUNTER_SESSION_TAKENOVER, 1);
         connect_taken_over(s);
+    }
+    if (c->cause != NULL) {
+        const char *cause = memory_keep_cause(s, c->cause);
+        s->extra->cause = cause;
     }
     if (s->id == 0) {
         s->id = c->session; /* what CLOSED has to name */

@@ -129,7 +129,10 @@ static __attribute__((noinline)) void send_explained(struct session *s,
                                                      const struct ack_slot *a)
 {
     if (a->refusal != STEP_OK) {
-        const char *text = step_refusal_text((enum step_refusal)a->refusal);
+        const char *text =
+            a->refusal == STEP_TENANT_FULL
+                ? s->extra->tenant_cause
+                : step_refusal_text((enum step_refusal)a->refusal);
         if (s->version != MQTT_5_0) {
             session_extra(s)->cause = text;
         }

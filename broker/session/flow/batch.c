@@ -7,6 +7,7 @@
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
+#include "broker/session/core/memory.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/forward.h"
@@ -42,6 +43,7 @@ void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
     }
     struct exchange_batch *b = h->batch;
     command_encode(&b->commands, c);
+    b->stores |= command_publishes(c) && command_stores_message(&c->publish);
     b->waiters =
         mem_grow(b->waiters, &b->waiter_cap, b->count + 1, sizeof(*b->waiters));
     b->waiters[b->count++] = (struct exchange_waiter){
@@ -154,6 +156,18 @@ static void answer(struct session *s, uint64_t index,
     }
 }
 
+static __attribute__((noinline)) void
+name_tenant(struct session *s, const struct exchange_batch *b, uint32_t i)
+{
+    struct exchange_result *r = &b->results[i];
+    if (b->waiters[i].kind == BATCH_PUBLISH &&
+        (r->missed || reason_of(s, r) == REASON_QUOTA_EXCEEDED)) {
+        (void)memory_keep_cause(s, (const char *)b->causes.data + r->cause - 1);
+        acks_explain(s, b->waiters[i].slot, STEP_TENANT_FULL);
+        r->refusal = STEP_OK;
+    }
+}
+
 void batch_back(struct session_host *h, struct exchange_batch *b)
 {
     assert(h->batch_bytes_in_flight >= b->commands.len);
@@ -166,6 +180,9 @@ void batch_back(struct session_host *h, struct exchange_batch *b)
         for (uint32_t i = 0; i < b->count; i++) {
             struct session *s = session_by_conn(h, b->waiters[i].conn);
             if (s != NULL && s->state == SESSION_CONNECTED) {
+                if (b->results[i].cause != 0) {
+                    name_tenant(s, b, i);
+                }
                 answer(s, b->index, &b->waiters[i], &b->results[i]);
             }
         }

@@ -92,6 +92,7 @@ struct job_list *job_list_durable(struct session *s,
     }
     l->ordered = job->ordered;
     l->gated = job->gated;
+    l->redeliver_qos2 = job->redeliver_qos2;
     set_policy(l, job->prefetch, job->priority);
     return l;
 }

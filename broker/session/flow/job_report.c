@@ -109,7 +109,7 @@ void job_report_session_pace(struct session *s)
                    false);
 }
 
-/* ---- RETURN, TIMED_OUT */
+/* ---- RETURN, TIMED_OUT, FAILED */
 
 void job_report_return(struct job_list *l)
 {
@@ -142,6 +142,21 @@ void job_report_timed_out(const struct held_job *job, bool excused)
                                             .number = job->number,
                                             .job = job->id,
                                             .excused = excused},
+                   true);
+}
+
+void job_report_failed(const struct held_job *job,
+                       const struct job_failure *failure)
+{
+    if (job->list->ordered) {
+        job_report_return(job->list); /* later jobs may have the same key */
+    }
+    returns_report(job->list->consumer->session,
+                   &(struct command_report){.kind = REPORT_FAILED,
+                                            .member = job->list->member,
+                                            .number = job->number,
+                                            .job = job->id,
+                                            .failure = *failure},
                    true);
 }
 

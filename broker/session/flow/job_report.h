@@ -25,6 +25,8 @@ void job_report_session_pace(struct session *s);
 /* Gives the membership's reservations back, at most once per epoch. */
 void job_report_return(struct job_list *l);
 void job_report_timed_out(const struct held_job *job, bool excused);
+void job_report_failed(const struct held_job *job,
+                       const struct job_failure *failure);
 
 /* The session has refused a job of a durable group. */
 void job_report_refused(struct session *s);

@@ -1,7 +1,7 @@
 /* The jobs that a connection has from shared groups. A job is reserved (in its
- * membership's list, unsent), sent, or revoked (timed out, but the client still
- * holds its packet id). jobs.h describes how jobs move.
- * Private to broker/session. Owner: the worker. */
+ * membership's list, unsent), sent, or revoked (timed out or failed, but the
+ * client still holds its packet id). jobs.h describes how jobs move. Private to
+ * broker/session. Owner: the worker. */
 #ifndef BROKER_SESSION_FLOW_JOB_STATE_H
 #define BROKER_SESSION_FLOW_JOB_STATE_H
 
@@ -29,10 +29,13 @@ struct held_job {
     };
     uint32_t subscription_id;
     uint16_t packet_id;
+    uint16_t attempt;
     uint8_t qos;
+    uint8_t refusal; /* enum step_refusal of a report that it has failed */
     bool retain : 1, dup : 1;
     bool begun : 1;  /* see struct machine_delivery */
     bool resent : 1; /* see struct share_job */
+    bool failed : 1; /* revoked; its acknowledgement only frees the packet id */
 };
 
 /* The numbers of a REPORT_PACE. */
@@ -66,7 +69,7 @@ struct job_list {
     uint32_t epoch, returned_epoch;
     struct job_pace reported;
     bool stalled;
-    bool ordered, gated;
+    bool ordered, gated, redeliver_qos2;
     bool refused;         /* it is ordered, and its last job was refused */
     uint32_t interval_ms; /* of its last job; see struct share_job */
     bool qos2;            /* its last job needed a second commit */

@@ -14,6 +14,7 @@
 #include "broker/session/flow/returns.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/window.h"
+#include "broker/session/session.h"
 
 #include <assert.h>
 
@@ -354,6 +355,7 @@ void jobs_deliver(struct session *s, struct exchange_delivery *x)
         .message = message_ref(x->message),
         .id = x->job.id,
         .number = x->job.number,
+        .attempt = x->job.attempt,
         .seq = queued ? x->seq : 0,
         .subscription_id = x->subscription_id,
         .qos = x->qos < x->message->qos ? x->qos : x->message->qos,
@@ -385,6 +387,7 @@ void jobs_resume_released(struct session *s, const struct exchange_delivery *x)
     *job = (struct held_job){.list = job_list_durable(s, &x->job),
                              .id = x->job.id,
                              .number = x->job.number,
+                             .attempt = x->job.attempt,
                              .seq = x->seq,
                              .packet_id = packet_id,
                              .qos = 2,
@@ -472,6 +475,31 @@ void jobs_revoke_sent(struct held_job *job)
     job_clock_revoke(job);
     job->list->revoked_count++;
     handback_count_revoked(s, e);
+}
+
+void jobs_fail_sent(struct held_job *job)
+{
+    struct job_list *l = job->list;
+    struct consumer *c = l->consumer;
+    struct session *s = c->session;
+    struct inflight_entry *e = window_find(s, job->packet_id);
+    assert(e != NULL && e->job == job && job->id != 0);
+    leave_window(e);
+    job_window_acked(&c->window, s->host->now_ms, e->id, consumer_in_flight(c),
+                     c->sent.next == &job->link);
+    c->progress_ms = job->restart_ms = s->host->now_ms;
+    job_clock_revoke(job);
+    job->failed = true;
+    e->revoked = true;
+    l->revoked_count++;
+    if (++s->receiver->revoked >= JOB_FAILED_MAX) {
+        session_extra(s)->cause = "too many failed jobs were not acknowledged";
+        counter_add(COUNTER_CLIENT_CLOSED_UNACKNOWLEDGED, 1);
+        session_end(s, REASON_QUOTA_EXCEEDED);
+        return;
+    }
+    window_pump(s);
+    job_tick_progress(l);
 }
 
 static struct held_job *find_revoked(const struct list *jobs,

@@ -33,6 +33,9 @@
 #define JOB_PACED_INTERVAL_MAX_MS 1000U
 /* A job that has waited so long takes that place. */
 #define JOB_PACED_WAIT_MAX_MS 10000U
+/* A client is disconnected when it owes so many acknowledgements of failed
+ * jobs. It is more than a member can fail during one commit. */
+#define JOB_FAILED_MAX 8192U
 
 /* A message of a transient group that the client is authorized to receive. It
  * is numbered here. */
@@ -63,6 +66,9 @@ static inline uint32_t jobs_window(const struct consumer *c)
 void jobs_acked(struct session *s, struct inflight_entry *e);
 /* Frees the job's place in the window; see handback.h. */
 void jobs_revoke_sent(struct held_job *job);
+/* The same for a job whose failure the caller has reported. Sends what waits.
+ */
+void jobs_fail_sent(struct held_job *job);
 /* Handles an EXCHANGE_REVOKE. False if it names no sent or reserved job. */
 bool jobs_revoke(struct session *s, const struct exchange_delivery *x);
 /* Drops the expired reservations of transient groups. */

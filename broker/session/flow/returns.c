@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/list.h"
+#include "broker/mqtt/step.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/reply.h"
@@ -179,6 +180,19 @@ void returns_post_now(struct session *s)
     }
 }
 
+void returns_post_awaited(struct session *s, uint32_t slot)
+{
+    struct host_state *st = host_state(s->host);
+    struct buf reports = st->ranges;
+    const struct command c = {.type = COMMAND_ACK,
+                              .ack = {buf_bytes(&reports), st->range_count}};
+    st->ranges = (struct buf){0};
+    st->range_count = 0;
+    batch_add(s->host, s->conn, &c, BATCH_PUBLISH, slot);
+    batch_post(s->host); /* later acknowledgements must not overtake it */
+    buf_close(&reports);
+}
+
 /* The estimate rises faster than it falls: too small an allowance leaves the
  * consumer idle, while too large a one costs little. */
 static void note_commit_time(struct host_state *st, uint64_t elapsed_ms)
@@ -241,10 +255,30 @@ INLINED void add_weight(struct session *s, const struct inflight_entry *e,
     s->host->acks_weight += weight + e->bytes / WEIGHT_BYTES;
 }
 
+/* Many libraries hide a refusal, so this acknowledgement means no success. */
+static void retry_after_refusal(struct session *s, const struct held_job *job)
+{
+    const struct job_failure failure = {
+        .action = JOB_RETRY,
+        .error = bytes_str(step_refusal_text(job->refusal))};
+    job_report_failed(job, &failure);
+    returns_post_now(s); /* in one command, the next range would apply first */
+}
+
 static __attribute__((noinline)) void
 report_job(struct session *s, const struct inflight_entry *e, bool rejected)
 {
     const struct held_job *job = e->job;
+    bool retries = job->refusal != STEP_OK && !job->failed && !rejected;
+    if (retries) {
+        retry_after_refusal(s, job);
+    }
+    if (job->failed || retries) {
+        if (job->seq != 0) {
+            returns_add(s, job->seq, COMMAND_ACK_REFUSED); /* frees it */
+        }
+        return;
+    }
     if (rejected && job->list->ordered && !e->revoked) {
         job_report_return(job->list); /* later jobs may have the same key */
     }

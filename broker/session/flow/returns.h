@@ -45,6 +45,9 @@ void returns_close(struct session *s);
 void returns_post(struct session_host *h);
 /* Proposes the session's acknowledgements, ahead of its next command. */
 void returns_post_now(struct session *s);
+/* Proposes the session's reports since returns_post_now() as one command. Its
+ * result answers this slot of acks.h. If it is lost, the connection ends. */
+void returns_post_awaited(struct session *s, uint32_t slot);
 /* What gathered, for the caller to post along with other commands. NULL:
  * nothing, or it waits for an earlier batch to come back. */
 struct exchange_batch *returns_take_batch(struct session_host *h);

@@ -44,6 +44,8 @@ static struct command publish_command(const struct publishing *w)
     };
     if (delayed) {
         delayed_describe(s, &w->topic, &c.publish);
+    } else if (p->retain) {
+        c.publish.retainer = holder_login(false, session_username(s));
     }
     if (w->address_error != NULL) {
         c.publish.address = misaddressed_excerpt(w->address);

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/discard.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/alias.h"
 #include "broker/session/containers/inflight.h"
@@ -23,6 +24,7 @@
 #include "broker/session/flow/job_clock.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/publish/durable.h"
+#include "broker/session/publish/job_failure.h"
 #include "broker/session/publish/misaddressed.h"
 #include "broker/session/publish/publishing.h"
 #include "broker/session/publish/step_request.h"
@@ -305,6 +307,7 @@ static int not_admitted(struct publishing *w, int taken)
         return taken;
     }
     counter_add(COUNTER_DROPPED_NO_QUORUM, 1);
+    host_state(s->host)->refusal = "this node has no quorum; use another node";
     return reject(w, REASON_QUOTA_EXCEEDED);
 }
 
@@ -452,11 +455,16 @@ static int take(struct session *s, const struct packet_header *h,
     enum step_refusal refusal =
         step_request_is_possible(&w) ? step_request_read(&w) : STEP_OK;
     if (refusal != STEP_OK) {
+        job_failure_note_refusal(&w, refusal);
         return step_request_refuse(&w, refusal);
     }
-    if (!w.same_topic && w.packet.topic.p[0] == '$' &&
-        bytes_equal_str(w.packet.topic, JOB_EXTEND_TOPIC)) {
-        return extend_jobs(&w);
+    if (!w.same_topic && w.packet.topic.p[0] == '$') {
+        if (bytes_equal_str(w.packet.topic, JOB_EXTEND_TOPIC)) {
+            return extend_jobs(&w);
+        }
+        if (job_request_is_topic(w.packet.topic)) {
+            return job_failure_handle(&w);
+        }
     }
     if (hooked(s, SESSION_HOOK_PUBLISH)) {
         uint8_t reason = apply_hooks(&w);

@@ -13,6 +13,7 @@ void step_describe(struct command *c, const struct step *step,
                                             .cancel = step->cancel,
                                             .owner = user.name,
                                             .api = user.api,
+                                            .needs_group = step->needs_group,
                                             .has_owner = true};
     if (step->key.len > 0) {
         c->publish.step.digest =

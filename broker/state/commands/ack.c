@@ -3,6 +3,7 @@
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
+#include "broker/state/routing/reports.h"
 
 /* The numbers of a range that can be in flight. */
 static void clip(const struct queue *q, const struct command_ack_range *r,
@@ -88,6 +89,9 @@ void machine_do_ack(struct machine *m, const struct command_ack *a,
             continue;
         }
         if (range.kind == COMMAND_ACK_REPORT) {
+            if (reports_is_late_failure(m, range.report)) {
+                result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
+            }
             machine_group_report(m, range.report);
             used = true;
             continue;

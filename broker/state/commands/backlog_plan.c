@@ -7,8 +7,10 @@
 #include "broker/state/commands/backlog_refill.h"
 #include "broker/state/commands/backlog_side.h"
 #include "broker/state/commands/stream_copy.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -223,6 +225,11 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
             (read != NULL && read->count == ROUND_LANES)) {
             break;
         }
+        if (lane_discarded_by(lane) != NULL) {
+            it = it->prev;
+            list_remove(&lane->work); /* it wakes as an orphan */
+            continue;
+        }
         if (waits_for_fanouts(m, lane)) {
             continue;
         }
@@ -240,9 +247,11 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
         read = read != NULL ? read : lane_read_begin(m->lanes);
         lane_read_add(read, &range);
     }
-    /* An empty read makes the caller come back for the rest of the list. */
-    return read == NULL && looks > ROUND_LOOKS ? lane_read_begin(m->lanes)
-                                               : read;
+    /* An empty read brings the caller back, for the other lanes or a sweep. */
+    if (read == NULL && (looks > ROUND_LOOKS || side_lanes_can_sweep(m))) {
+        read = lane_read_begin(m->lanes);
+    }
+    return read;
 }
 
 struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
@@ -284,6 +293,7 @@ struct building {
     uint64_t cutoff_ms;  /* REFILL_TRIM: a record with this time goes too */
     bool met_live;       /* REFILL_TRIM: it stopped at a record that stays */
     uint64_t live_ms;    /* the time of that record */
+    struct letter_flood flood;
 };
 
 static bool is_trimmed(const struct building *b, const struct lane_item *item)
@@ -371,7 +381,11 @@ static bool add_record(void *ctx, const struct lane_item *item)
         return true;
     }
     struct shelf_use *use = u64map_get(&b->shelves, item->record.shelf);
-    struct bytes value = b->with_values ? item->value : (struct bytes){0};
+    bool moves = b->run.action == REFILL_TRIM &&
+                 item->record.time_ms > b->cutoff_ms &&
+                 letter_flood_spares(&b->flood, item);
+    struct bytes value =
+        b->with_values || moves ? item->value : (struct bytes){0};
     size_t bytes = value.len + sizeof item->receipt;
     if (b->with_values && (use == NULL || use->value.len == 0)) {
         bytes += item->shelf_value.len;
@@ -389,7 +403,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
     }
     refill_put_record(&b->runs, &item->receipt, value);
     b->bytes += bytes;
-    b->bytes_left -= min_u64(b->bytes_left, item->receipt.size);
+    b->bytes_left -= moves ? 0 : min_u64(b->bytes_left, item->receipt.size);
     b->run.count++;
     return true;
 }
@@ -406,6 +420,7 @@ static void begin_run(struct building *b, const struct machine *m,
     b->run_offset = b->runs.len;
     refill_put_run(&b->runs, &b->run);
     b->met_live = false;
+    b->flood = letter_flood_of(m, lane);
     b->with_values = true;
     b->bytes_left = range->max_bytes;
     if (lane->kind == LANE_ORPHAN) {
@@ -473,7 +488,7 @@ static void encode_refill(const struct building *b, uint64_t epoch,
                                          .wanted = buf_bytes(&b->wanted),
                                          .allowed = buf_bytes(&b->allowed),
                                          .copies = buf_bytes(&b->copies)}};
-    if (b->runs.len > 0 || b->copies.len > 0) {
+    if (b->runs.len > 0 || b->copies.len > 0 || side_lanes_can_sweep(b->m)) {
         command_encode(out, &c);
     }
     buf_close(&shelves);

@@ -8,9 +8,11 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/stream_copy.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 
 #include <assert.h>
@@ -170,34 +172,39 @@ bool refill_is_sought(const struct lane *lane, const struct lane_record *record,
                                     search->id == job.id));
 }
 
-/* Ends a search on all lanes of its group. */
-static void end_search(struct machine *m, const struct group *g,
-                       struct lane_request found)
-{
-    ticket_count(m, found.ticket);
-    for (struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
-        for (uint32_t i = 0; i < l->request_count; i++) {
-            if (l->requests[i].id == found.id &&
-                l->requests[i].replay == found.replay) {
-                lane_request_spend(l, i);
-            }
-        }
-    }
-}
-
-/* Does an operator's request to retry or to delete wait for this record? A job
- * may leave its lane before the search reaches it. */
-static bool claim_search(struct machine *m, const struct lane *lane,
-                         const struct lane_record *record, bool retry)
+static const struct lane_request *search_for(const struct lane *lane,
+                                             const struct lane_record *record,
+                                             bool retry)
 {
     for (uint32_t i = 0; i < lane->request_count; i++) {
         const struct lane_request *search = &lane->requests[i];
         if (search->replay == retry && refill_is_sought(lane, record, search)) {
-            end_search(m, groups_get(m->groups, lane->owner), *search);
-            return true;
+            return search;
         }
     }
-    return false;
+    const struct lane_sweep *s = NULL;
+    while ((s = lane_sweeps_next_search(lane->lanes, lane->owner, s)) != NULL) {
+        if (s->search.replay == retry &&
+            refill_is_sought(lane, record, &s->search)) {
+            return &s->search;
+        }
+    }
+    return NULL;
+}
+
+/* Does an operator's request to retry or to delete wait for this record? A job
+ * may leave its lane before the search reaches it. */
+static bool claim_search(struct machine *m, struct lane *lane,
+                         const struct lane_record *record, bool retry)
+{
+    const struct lane_request *search = search_for(lane, record, retry);
+    if (search == NULL) {
+        return false;
+    }
+    const struct group *g = groups_get(m->groups, lane->owner);
+    ticket_count(m, search->ticket);
+    lane_search_end(lane, g->sides, g->lane, *search);
+    return true;
 }
 
 /* The jobs that are still in the side lane come after this one. */
@@ -279,7 +286,8 @@ static bool restore(struct machine *m, struct lane *lane,
  * have become an orphan since. */
 static bool run_fits(const struct lane *lane, const struct refill_run *run)
 {
-    if (lane == NULL || run->count > run->span || run->count > lane->count) {
+    if (lane == NULL || run->count > run->span || run->count > lane->count ||
+        lane_discarded_by(lane) != NULL) {
         return false;
     }
     uint64_t end = (uint64_t)(run->from - lane->front) + run->span;
@@ -306,6 +314,7 @@ static bool run_fits(const struct lane *lane, const struct refill_run *run)
 enum verdict {
     RECORD_MALFORMED,
     RECORD_LEAVES,
+    RECORD_MOVES, /* a trimmed letter with a value; see letter_flood.h */
     RECORD_STAYS,
     RECORD_ENDS_RUN, /* it stays, and so do the rest */
 };
@@ -337,6 +346,10 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
         [LETTER_STAYS] = RECORD_STAYS,
         [LETTER_NO_ROOM] = RECORD_ENDS_RUN};
     struct lane_record record;
+    if (run->action == REFILL_TRIM && value.len > 0 &&
+        decode(f, value, &record) && letter_flood_move(f->m, lane, &record)) {
+        return RECORD_MOVES;
+    }
     if (lane->kind == LANE_ORPHAN || run->action == REFILL_TRIM ||
         (run->action == REFILL_REQUEST && !lane->requests[0].replay)) {
         return RECORD_LEAVES;
@@ -388,7 +401,7 @@ static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
         enum verdict verdict =
             valid ? consume(f, lane, run, value) : RECORD_MALFORMED;
         offset = at + 1;
-        if (verdict != RECORD_LEAVES) {
+        if (verdict != RECORD_LEAVES && verdict != RECORD_MOVES) {
             out.cleared = at < out.cleared ? at : out.cleared;
             out.ended = verdict == RECORD_ENDS_RUN;
             out.malformed = verdict == RECORD_MALFORMED;
@@ -399,7 +412,7 @@ static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
             shelf->used = true;
         }
         lane_remove(lane, &receipt);
-        out.removed++;
+        out.removed += verdict == RECORD_LEAVES;
     }
     return out;
 }
@@ -517,6 +530,7 @@ void machine_do_refill(struct machine *m, const struct command_refill *c,
         struct reader r = reader_of(c->runs);
         while (reader_left(&r) > 0 && apply_run(&f, &r)) {
         }
+        side_lanes_sweep(m);
     }
     release_shelves(&f);
 }

@@ -122,12 +122,28 @@ static bool plan_move(void *ctx, const struct delayed_view *v)
     return true;
 }
 
+/* A held message has already been due, so it keeps its turn. Only a schedule
+ * that moves into the future gives it up, or it would fire again at that date.
+ */
+static void move_delayed(struct machine *m, uint64_t id, uint64_t due_ms)
+{
+    struct delayed_view v;
+    struct delayed_hold hold;
+    bool held = delayed_get(m->delayed, id, &v) &&
+                delayed_hold_decode(&hold, v.hold) &&
+                (!delayed_repeats(&v) || due_ms <= m->at.stamp_ms);
+    delayed_move(m->delayed, id, due_ms);
+    if (held) {
+        delayed_hold(m->delayed, id, &hold);
+    }
+}
+
 static void sweep_delayed(struct machine *m)
 {
     struct slice slice = {.machine = m, .after = m->clock.sweep.last};
     delayed_list(m->delayed, m->clock.sweep.after, plan_move, &slice);
     for (size_t i = 0; i < slice.count; i++) {
-        delayed_move(m->delayed, slice.moves[i].id, slice.moves[i].due_ms);
+        move_delayed(m, slice.moves[i].id, slice.moves[i].due_ms);
     }
     m->clock.sweep.after = slice.after;
 }
@@ -185,12 +201,17 @@ static void step(struct machine *m, int64_t step_ms)
     }
 }
 
-/* A step back that goes beyond the recent steps forward is not their
- * correction, so all of it may be undone later. */
+/* Steps forward of up to this much in all are adjustments, not mistakes. */
+#define ADJUSTMENT_MAX_MS 60000
+
+/* A step back that goes beyond recent adjustments is not their correction, so
+ * all of it may be undone later. After a larger step forward, the clocks may
+ * return to either time: the sum has the older one, last_step_ms the other. */
 static int64_t add_step(int64_t recent_ms, int64_t step_ms)
 {
     int64_t sum_ms = recent_ms + step_ms;
-    return recent_ms > 0 && sum_ms < -CALENDAR_STEP_MIN_MS ? step_ms : sum_ms;
+    bool adjusted = recent_ms > 0 && recent_ms <= ADJUSTMENT_MAX_MS;
+    return adjusted && sum_ms < -CALENDAR_STEP_MIN_MS ? step_ms : sum_ms;
 }
 
 static void observe(struct machine *m, const struct command_clock *seen)

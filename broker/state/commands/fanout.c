@@ -3,6 +3,7 @@
 
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/quota/disk.h"
 #include "broker/state/routing/deliver.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
@@ -45,10 +46,17 @@ static bool serve(struct routing *r, struct fanout *f, size_t *budget)
     }
     filter_index_match(m->subs.index, message_topic(r->msg), &m->matches);
     struct receivers receivers = receivers_begin(m, f->session_next);
+    bool seeks_full = machine_level(m) >= 4 && quota_disk_is_tight(m->quotas);
     while (*budget > 0 && !receivers_done(&receivers)) {
         size_t count = receivers_next(&receivers);
         f->session_next = m->hits[0]->session->row.key + 1;
+        const struct session *s = m->hits[0]->session;
+        bool checks = seeks_full && deliver_queues(r, count);
         deliver_to_session(r, count);
+        if (checks && backlog_blocks_session(m, s)) {
+            fanouts_note_full_session(m->fanouts, s->row.key);
+            seeks_full = false;
+        }
         spend(budget, count);
     }
     spend(budget,
@@ -61,7 +69,8 @@ static void finish(struct machine *m, struct fanout *f)
     bool matched = (f->flags & FANOUT_MATCHED) != 0;
     bool streamed = (f->flags & FANOUT_STREAMED) != 0;
     if (!matched && (f->flags & FANOUT_LETTER) != 0) {
-        letters_keep_unmatched(m, f->body->row.key, f->body->message, streamed);
+        letters_keep_unmatched(m, f->body->row.key, f->body->message, streamed,
+                               (struct holder_id){0});
     }
     if (m->opt.events->fanout_done != NULL) {
         m->opt.events->fanout_done(m->opt.ctx, f->row.key, matched || streamed,

@@ -15,6 +15,7 @@
 #include "broker/state/model/identities.h"
 #include "broker/state/model/timeout_names.h"
 #include "broker/state/routing/holds.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
@@ -227,6 +228,20 @@ static bool is_full(const struct machine *m)
            delayed_count(m->delayed) >= m->limits.delayed_max;
 }
 
+/* `old` is the message that this one replaces; its id is 0 without one. */
+static bool has_room(const struct machine *m, const struct command_publish *p,
+                     const struct delayed_view *old)
+{
+    if (old->id == 0 && is_full(m)) {
+        return false;
+    }
+    return !quota_applies(m->quotas) || !command_stores_message(p) ||
+           !quota_refuses_message(
+               m->quotas, machine_publisher_of(m, p), QUOTA_DELAYED,
+               message_parts_size(&p->message),
+               old->id != 0 ? message_parts_size(&old->message) : 0, NULL);
+}
+
 bool machine_publish_later(struct machine *m, const struct command_publish *p,
                            struct machine_result *result)
 {
@@ -281,7 +296,7 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         result->reason = REASON_IMPLEMENTATION_SPECIFIC;
         return true;
     }
-    if (later && old.id == 0 && is_full(m)) {
+    if (later && !has_room(m, p, &old)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         result->reason = REASON_QUOTA_EXCEEDED;
         return true;
@@ -329,11 +344,12 @@ static uint64_t next_time(const struct machine *m, const struct delayed_view *v)
 }
 
 /* It stays for its next time, or goes. */
-static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
+static void go_on(struct machine *m, const struct delayed_view *v,
+                  const struct timeout_ending *ending, bool expired)
 {
     uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
     if (next == 0 || (v->until_ms != 0 && date_of(m, next) > v->until_ms)) {
-        timeout_name_record_end(m, v, TIMEOUT_FIRED);
+        timeout_ending_finish(m, ending, TIMEOUT_FIRED, NULL);
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);
@@ -361,6 +377,7 @@ static void keep_denied(struct machine *m, const struct delayed_view *v)
     letter.message.publisher = history_tag(m, tag, v);
     letter.message.published_ms = m->at.stamp_ms;
     identities_fire(m, &letter.message, v, tags);
+    letter.tenant = letter_tenant_of(m, delayed_owner_id(delayed_owner_of(v)));
     letters_keep(m, bytes_str(LETTERS_UNMATCHED), &letter);
 }
 
@@ -396,6 +413,7 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
         .publisher = v->client_id,
         .adds_publisher = true,
         .username = v->username,
+        .login = delayed_owner_id(delayed_owner_of(v)),
         .delayed = true,
         .due_ms = date_of(m, v->due_ms),
         .keep_unmatched = !machine_is_wanted(wanted, v->id) && !msg->retain &&
@@ -412,6 +430,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
         machine_cancel_delayed(m, v, "revoked", NULL);
         return;
     }
+    const struct timeout_ending ending = timeout_ending_begin(m, v);
     struct message_parts parts = v->message;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = expires_of(m, v);
@@ -422,7 +441,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
     } else {
         drop_due(m, v, expired);
     }
-    go_on(m, v, expired);
+    go_on(m, v, &ending, expired);
 }
 
 /* Skips those that have been cancelled or moved, or must still wait. */

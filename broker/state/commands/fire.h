@@ -32,4 +32,8 @@ void machine_settle_delayed(struct machine *m, const struct delayed_view *v,
 /* For a message that was due when it was published, and has been routed. */
 void machine_fired_at_once(struct machine *m, const struct command_publish *p);
 
+/* The login that a delayed or retained message is charged to. */
+struct holder_id machine_publisher_of(const struct machine *m,
+                                      const struct command_publish *p);
+
 #endif

@@ -75,7 +75,8 @@ static enum import_status apply_retained(struct machine *m,
         return IMPORT_FULL;
     }
     struct body *body = add_body(m, r->message);
-    retained_set(m->retained, body->row.key, body, m->at.index);
+    retained_set(m->retained, body->row.key, body, m->at.index,
+                 (struct holder_id){0});
     body_unref(m->bodies, body);
     return IMPORT_DONE;
 }

@@ -3,21 +3,32 @@
 #include "broker/mqtt/identity.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/side_lanes.h"
 
-#include <assert.h>
-
-static bool may_hold(const struct lane *lane, bool retry)
+/* REASON_SUCCESS, or why the group's lanes cannot be searched. */
+static uint8_t check_search(const struct machine *m, const struct group *g,
+                            bool retry)
 {
-    return !retry || (lane->kind == LANE_SIDE &&
-                      (!lane->side->has_key || lane->side->backoffs > 0));
-}
-
-/* Retrying a job from the middle of a key lane would break its key's order. */
-static uint32_t span_to_search(const struct lane *lane, bool retry)
-{
-    return retry && lane->side->has_key ? 1 : lane_span(lane);
+    size_t sweeps = 0;
+    const struct lane_sweep *s = NULL;
+    while ((s = lane_sweeps_next_search(m->lanes, g->row.key, s)) != NULL) {
+        sweeps++;
+    }
+    bool many = lane_sides_need_sweep(g->sides);
+    uint8_t reason = many ? REASON_SUCCESS : COMMAND_JOBS_NOT_FOUND;
+    for (const struct lane *lane = many ? g->lane : group_next_lane(g, NULL);
+         lane != NULL; lane = group_next_lane(g, lane)) {
+        if (!lane_is_searchable(lane, retry)) {
+            continue;
+        }
+        if (lane->request_count >= LANE_SEARCHES_MAX) {
+            return COMMAND_JOBS_BUSY;
+        }
+        reason = REASON_SUCCESS;
+    }
+    return sweeps >= LANE_SEARCHES_MAX ? COMMAND_JOBS_BUSY : reason;
 }
 
 static void request_search(struct machine *m, const struct group *g,
@@ -25,30 +36,12 @@ static void request_search(struct machine *m, const struct group *g,
                            struct machine_result *result)
 {
     bool retry = c->action == COMMAND_JOBS_RETRY;
-    struct lane *lane = NULL;
-    result->reason = COMMAND_JOBS_NOT_FOUND;
-    while ((lane = group_next_lane(g, lane)) != NULL) {
-        if (may_hold(lane, retry) && lane->request_count >= LANE_SEARCHES_MAX) {
-            result->reason = COMMAND_JOBS_BUSY;
-            return;
-        }
-    }
-    while ((lane = group_next_lane(g, lane)) != NULL) {
-        if (!may_hold(lane, retry)) {
-            continue;
-        }
-        if (result->ticket == 0) {
-            result->ticket = ticket_issue(m);
-            result->reason = REASON_SUCCESS;
-        }
-        const struct lane_request request = {.from = lane->front,
-                                             .span =
-                                                 span_to_search(lane, retry),
-                                             .replay = retry,
-                                             .id = c->id,
-                                             .ticket = result->ticket};
-        bool added = lane_request_add(lane, &request);
-        assert(added);
+    result->reason = check_search(m, g, retry);
+    if (result->reason == REASON_SUCCESS) {
+        result->ticket = ticket_issue(m);
+        const struct lane_request search = {
+            .replay = retry, .id = c->id, .ticket = result->ticket};
+        lane_sides_search(g->sides, g->lane, &search);
     }
 }
 

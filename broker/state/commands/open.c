@@ -393,7 +393,9 @@ void machine_do_open(struct machine *m, const struct command_open *c,
         .will_id = machine_new_id(m),
     };
     struct session *s = machine_logged_session(m, c->client_id);
-    if (s == NULL && sessions_full(m, m->volatile_apply)) {
+    if (s == NULL && (sessions_full(m, m->volatile_apply) ||
+                      quota_refuses(m->quotas, holder_login(false, c->username),
+                                    QUOTA_SESSIONS, 1, NULL))) {
         machine_counted(m, COUNTER_CLIENT_REFUSED_LIMIT);
         open_refuse(m, &o, REASON_QUOTA_EXCEEDED, result);
         return;

@@ -4,6 +4,7 @@
 
 #include "broker/state/commands/fire.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/quota/disk.h"
 #include "broker/state/routing/holds.h"
 #include "broker/state/routing/route.h"
 
@@ -137,7 +138,7 @@ static void add_released(struct draft *d, uint64_t now_ms)
     struct fire_cursor *c = &d->m->fire_cursor;
     const struct delayed_holds *holds = delayed_holds(d->m->delayed);
     if (delayed_holds_count(holds) == 0 ||
-        (now_ms < c->review_ms && backlog_disk_is_full(d->m))) {
+        (now_ms < c->review_ms && quota_disk_is_tight(d->m->quotas))) {
         return;
     }
     struct review r = {.draft = d, .holds = holds};

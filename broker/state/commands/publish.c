@@ -1,6 +1,7 @@
 /* PUBLISH, STEP, PASS and RELEASE. */
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
@@ -9,8 +10,20 @@
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
+
+struct holder_id machine_publisher_of(const struct machine *m,
+                                      const struct command_publish *p)
+{
+    const struct delayed_view v = {.name = p->delayed_id,
+                                   .client_id = p->client_id,
+                                   .username = p->username,
+                                   .listener = p->listener,
+                                   .for_anonymous = machine_level(m) >= 3};
+    return p->delayed ? delayed_owner_id(delayed_owner_of(&v)) : p->retainer;
+}
 
 static uint8_t keep_misaddressed(struct machine *m,
                                  const struct command_publish *p)
@@ -30,6 +43,7 @@ static uint8_t keep_misaddressed(struct machine *m,
                                           p->listener, p->external_login},
                             .message = p->message};
     letter.message.published_ms = m->at.stamp_ms;
+    letter.tenant = letter_tenant_of(m, machine_publisher_of(m, p));
     machine_counted(m, COUNTER_MESSAGES_MISADDRESSED);
     letters_keep(m, bytes_str(LETTERS_MISADDRESSED), &letter);
     return REASON_SUCCESS;
@@ -68,9 +82,16 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct route_context context = {.publisher = p->client_id,
                                     .step = command_step_is_set(&p->step),
                                     .completes_job = p->step.job != 0};
+    if (parts.retain || p->delayed) {
+        context.login = machine_publisher_of(m, p);
+    } else if (p->step.has_owner) {
+        context.login = holder_login(p->step.api, p->step.owner);
+    }
     context.conditional = command_step_has_condition(&p->step);
     context.keep_unmatched = is_kept_if_unmatched(m, p);
     context.settles = p->step.cancel.len > 0 && machine_level(m) >= 4;
+    context.needs_group =
+        p->step.needs_group && machine_level(m) >= JOB_REQUEST_LEVEL;
     context.needs_no_queue =
         p->step.subscribed && !command_step_has_condition(&p->step);
     if (p->delayed) { /* it is due already */
@@ -90,6 +111,10 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     /* Whether only full queues matched depends on the node, so it must not
      * decide whether a packet id is stored. */
     result->reason = r.reason;
+    if (r.lacks_group) {
+        result->refusal = STEP_NO_GROUP;
+        result->reason = step_refusal_code(STEP_NO_GROUP);
+    }
     result->fanout_bytes = r.fanout_bytes;
     bool accepts_miss = context.step || context.keep_unmatched;
     result->on_miss = accepts_miss        ? MACHINE_MISS_ACCEPT

@@ -41,9 +41,17 @@ bool machine_is_subscribed(struct machine *m, const struct command_publish *p)
     return machine_route_is_subscribed(m, p->message.topic);
 }
 
-static bool keys_are_full(const struct machine *m)
+static struct holder_id user_of(const struct command_step *step)
 {
-    return dedup_count(m->dedup) >= machine_dedup_max(m);
+    return step->has_owner ? holder_login(step->api, step->owner)
+                           : (struct holder_id){0};
+}
+
+static bool keys_are_full(const struct machine *m,
+                          const struct command_step *step)
+{
+    return dedup_count(m->dedup) >= machine_dedup_max(m) ||
+           quota_exceeds(m->quotas, user_of(step), QUOTA_KEYS, 1, NULL);
 }
 
 /* ---- the conditions */
@@ -132,7 +140,8 @@ static enum step_refusal check(struct machine *m,
         machine_counted(m, COUNTER_STEPS_CONDITION_FAILED);
         return refusal;
     }
-    if (keys_are_full(m) && needs_key_stored(m, p)) {
+    if (keys_are_full(m, step) && needs_key_stored(m, p)) {
+        (void)quota_refuses(m->quotas, user_of(step), QUOTA_KEYS, 1, NULL);
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         machine_counted(m, COUNTER_DEDUP_REFUSED);
         return STEP_KEYS_FULL;
@@ -174,17 +183,19 @@ bool step_begin(struct machine *m, const struct command_publish *p,
 
 /* ---- the effects */
 
-static void remember(struct machine *m, struct pair digest)
+static void remember(struct machine *m, const struct command_step *step,
+                     struct pair digest)
 {
-    dedup_add(m->dedup, digest, machine_new_id(m), m->at.stamp_ms);
+    dedup_add(m->dedup, digest, machine_new_id(m), m->at.stamp_ms,
+              user_of(step));
 }
 
 static void remember_key(struct machine *m, const struct command_publish *p)
 {
     const struct pair digest = step_key_digest(m, p);
     if (needs_key_stored(m, p) ||
-        (!keys_are_full(m) && !dedup_contains(m->dedup, digest))) {
-        remember(m, digest);
+        (!keys_are_full(m, &p->step) && !dedup_contains(m->dedup, digest))) {
+        remember(m, &p->step, digest);
     }
 }
 
@@ -195,7 +206,7 @@ static bool wants_tombstone(const struct machine *m,
                             const struct command_step *step, bool is_shared)
 {
     if (is_shared) {
-        return !keys_are_full(m);
+        return !keys_are_full(m, step);
     }
     return !command_step_has_key(step) && lanes_to_guess(m) > 0 &&
            dedup_count(m->dedup) < machine_dedup_max(m) / 2;
@@ -210,7 +221,7 @@ static void complete_job(struct machine *m, const struct command_publish *p,
     machine_counted(m, COUNTER_STEPS_JOBS_COMPLETED);
     if (wants_tombstone(m, step, is_shared) &&
         !dedup_contains(m->dedup, tombstone_of(job))) {
-        remember(m, tombstone_of(job));
+        remember(m, step, tombstone_of(job));
     }
 }
 

@@ -51,6 +51,7 @@ static void end_subscriptions(struct machine *m, struct group *g)
             s->lost_stream = true;
         }
         s->membership_count -= !member->leaving;
+        machine_recharge(m, s);
         groups_leave(m->groups, member);
     }
 }
@@ -141,9 +142,23 @@ static bool has_position(const struct group *g)
            !(g->policy.private_reader && g->leaving > 0);
 }
 
+static bool admits_reader(struct machine *m, struct holder_id user)
+{
+    const struct quotas *q = m->quotas;
+    if (quota_exceeds(q, user, QUOTA_READERS, 1, NULL)) {
+        const struct holder *tenant =
+            holdings_find(q->holdings, q->tenant_of(m, user));
+        bool has_readers = tenant != NULL &&
+                           holdings_use(q->holdings, tenant, USE_READERS) > 0;
+        groups_linger_evict_reader(m->groups, has_readers ? tenant : NULL);
+    }
+    return !quota_refuses(q, user, QUOTA_READERS, 1, NULL);
+}
+
 uint8_t stream_prepare_join(struct machine *m, const struct session *s,
                             const struct topic_filter *t,
-                            const struct command_filter *options)
+                            const struct command_filter *options,
+                            struct holder_id user)
 {
     struct stream_filter wanted;
     struct stream_info stream;
@@ -159,11 +174,12 @@ uint8_t stream_prepare_join(struct machine *m, const struct session *s,
     struct group *g = groups_find(m->groups, t->group, t->filter);
     bool is_member =
         g != NULL && groups_member_find(m->groups, g, s->row.key) != NULL;
-    if (!is_member && readers_of(s) >= STREAM_SESSION_READERS_MAX) {
+    if ((!is_member && readers_of(s) >= STREAM_SESSION_READERS_MAX) ||
+        (g == NULL && !admits_reader(m, user))) {
         return REASON_QUOTA_EXCEEDED;
     }
     if (stream_readers_are_full(m, t->group, t->filter)) {
-        groups_linger_evict_reader(m->groups);
+        groups_linger_evict_reader(m->groups, NULL);
     }
     if (stream_readers_are_full(m, t->group, t->filter)) {
         return REASON_QUOTA_EXCEEDED;

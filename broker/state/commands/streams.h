@@ -2,6 +2,7 @@
 #ifndef BROKER_STATE_COMMANDS_STREAMS_H
 #define BROKER_STATE_COMMANDS_STREAMS_H
 
+#include "broker/state/ground/store/holdings.h"
 #include "broker/state/model/machine_internal.h"
 
 /* False if the setting is a stream's, and must be ignored. */
@@ -30,6 +31,7 @@ void stream_name_reader(struct topic_filter *t, const struct session *s,
  * unless it exists. Returns 0, or the reason code of a refusal. */
 uint8_t stream_prepare_join(struct machine *m, const struct session *s,
                             const struct topic_filter *t,
-                            const struct command_filter *options);
+                            const struct command_filter *options,
+                            struct holder_id user);
 
 #endif

@@ -3,6 +3,7 @@
 #include "broker/state/commands/subscribe.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/streams.h"
 #include "broker/state/ground/groups/jobs.h"
@@ -28,6 +29,14 @@ static uint64_t identity_of(const struct session *s, struct bytes client_id)
     bool told = (s->row.key & MACHINE_VOLATILE_BIT) != 0;
     return machine_identity(told ? client_id
                                  : session_text(s, SESSION_CLIENT_ID));
+}
+
+static struct holder_id user_of(const struct session *s,
+                                const struct command_subscribe *request)
+{
+    bool told = (s->row.key & MACHINE_VOLATILE_BIT) != 0;
+    return holder_login(false, told ? request->username
+                                    : session_text(s, SESSION_USERNAME));
 }
 
 /* NULL if the session is not subscribed to the group. */
@@ -58,7 +67,8 @@ static void scatter_packet_ids(struct machine *m, struct session *s,
 
 static uint8_t join(struct machine *m, struct session *s,
                     const struct topic_filter *t,
-                    const struct command_filter *c, struct bytes client_id)
+                    const struct command_filter *c,
+                    const struct command_subscribe *request)
 {
     struct group_member options = {
         .session = s->row.key,
@@ -69,11 +79,14 @@ static uint8_t join(struct machine *m, struct session *s,
         .retain_as_published = c->retain_as_published,
         .subscription_id = c->subscription_id,
         .receive_max = s->receive_max,
-        .identity = identity_of(s, client_id),
+        .identity = identity_of(s, request->client_id),
     };
     if ((s->row.key & MACHINE_VOLATILE_BIT) != 0) {
         /* A replay of the log knows nothing of its OPEN. */
         options.receive_max = UINT16_MAX;
+    }
+    if (machine_level(m) >= JOB_REQUEST_LEVEL) {
+        options.jobs = c->jobs;
     }
     options.row.volatile_row = session_volatile(s) || m->volatile_apply;
     /* Both are taken always: which ids follow must not depend on groups of
@@ -85,6 +98,8 @@ static uint8_t join(struct machine *m, struct session *s,
     struct group_member *gm =
         groups_join(m->groups, group_id, id, t->group, t->filter, &options);
     filter_group_add(filter_make(m, t->filter), gm->group);
+    group_set_creator(gm->group, user_of(s, request));
+    machine_recharge(m, s);
     if (list_empty(&gm->session_link)) {
         list_push_back(&s->memberships, &gm->session_link);
     }
@@ -209,7 +224,7 @@ static uint8_t subscribe_plain(struct machine *m, struct session *s,
 
 static uint8_t subscribe_one(struct machine *m, struct session *s,
                              const struct command_filter *c,
-                             struct bytes client_id,
+                             const struct command_subscribe *request,
                              struct machine_result *result)
 {
     struct topic_filter t;
@@ -223,11 +238,11 @@ static uint8_t subscribe_one(struct machine *m, struct session *s,
     if (stream_is_subscription(m, &t)) {
         struct stream_reader_name name;
         stream_name_reader(&t, s, &name);
-        uint8_t refusal = stream_prepare_join(m, s, &t, c);
-        return refusal != 0 ? refusal : join(m, s, &t, c, client_id);
+        uint8_t refusal = stream_prepare_join(m, s, &t, c, user_of(s, request));
+        return refusal != 0 ? refusal : join(m, s, &t, c, request);
     }
     if (t.group.len > 0) {
-        return join(m, s, &t, c, client_id);
+        return join(m, s, &t, c, request);
     }
     if (s->durable == NULL) {
         result->ignored = true;
@@ -285,7 +300,7 @@ void machine_do_subscribe(struct machine *m, const struct command_subscribe *c,
     struct reader r = reader_of(c->filters);
     struct command_filter f;
     while (command_filter_next(&r, &f)) {
-        buf_add_u8(&m->reasons, subscribe_one(m, s, &f, c->client_id, result));
+        buf_add_u8(&m->reasons, subscribe_one(m, s, &f, c, result));
         result->reason_count++;
     }
 }
@@ -308,6 +323,7 @@ static uint8_t unsubscribe_one(struct machine *m, struct session *s,
     if (gm != NULL) {
         groups_unsubscribe(m->groups, gm);
         s->membership_count--;
+        machine_recharge(m, s);
         return REASON_SUCCESS;
     }
     struct filter *f = filter_find(m, full);

@@ -1,6 +1,7 @@
 #include "broker/state/ground/command.h"
 
 #include "base/error.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/state/ground/command_backlog.h"
 #include "broker/state/ground/command_extras.h"
 
@@ -32,7 +33,8 @@ enum {
     FILTER_RETAIN_AS_PUBLISHED = 1u << 3,
     FILTER_HANDLING_SHIFT = 4,
     FILTER_OFFSET = 1u << 6,
-    FILTER_MASK = 0x7f,
+    FILTER_JOBS = 1u << 7,
+    FILTER_MASK = 0xff,
 
     PUBLISH_QOS_MASK = 0x03,
     PUBLISH_RETAIN = 1u << 2,
@@ -298,12 +300,16 @@ void command_filter_put(struct buf *out, const struct command_filter *f)
     unsigned flags = f->qos & FILTER_QOS_MASK;
     flags |= flag(f->no_local, FILTER_NO_LOCAL) |
              flag(f->retain_as_published, FILTER_RETAIN_AS_PUBLISHED) |
+             flag(job_options_are_set(f->jobs), FILTER_JOBS) |
              (unsigned)f->retain_handling << FILTER_HANDLING_SHIFT;
     buf_add_u8(out, (uint8_t)(flags | flag(f->offset != 0, FILTER_OFFSET)));
     buf_add_blob(out, f->full);
     buf_add_uvarint(out, f->subscription_id);
     if (f->offset != 0) {
         buf_add_uvarint(out, f->offset);
+    }
+    if (job_options_are_set(f->jobs)) {
+        job_options_encode(out, f->jobs);
     }
 }
 
@@ -321,6 +327,9 @@ bool command_filter_next(struct reader *r, struct command_filter *out)
     out->full = reader_blob(r);
     out->subscription_id = take_u32(r);
     out->offset = (flags & FILTER_OFFSET) != 0 ? reader_uvarint(r) : 0;
+    if ((flags & FILTER_JOBS) != 0) {
+        out->jobs = job_options_decode(r);
+    }
     return !r->failed;
 }
 
@@ -363,6 +372,7 @@ static void subscribe_put(struct buf *out, const struct command_subscribe *s)
     buf_add_uvarint(out, s->session);
     buf_add_uvarint(out, s->conn);
     buf_add_blob(out, s->client_id);
+    command_section_encode(out, 0, s->username);
     list_put(out, s->filters, s->count);
 }
 
@@ -371,6 +381,9 @@ static void subscribe_take(struct reader *r, struct command_subscribe *s)
     s->session = reader_uvarint(r);
     s->conn = reader_uvarint(r);
     s->client_id = reader_blob(r);
+    if (reader_left(r) > 1) { /* the tag alone is an empty list */
+        s->username = command_section_decode(r, 0);
+    }
     s->filters = list_take(r, &s->count);
     r->failed = r->failed || !filters_valid(s->filters, s->count);
 }

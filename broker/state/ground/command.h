@@ -14,6 +14,7 @@
 #include "broker/state/ground/command_report.h"
 #include "broker/state/ground/command_step.h"
 #include "broker/state/ground/command_table.h"
+#include "broker/state/ground/store/holdings.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -141,6 +142,7 @@ struct command_filter {
     uint8_t retain_handling;
     uint32_t subscription_id; /* 0: none */
     uint64_t offset; /* of a stream; needs machine level 3 unless it is 0 */
+    struct job_options jobs; /* need machine level 4 */
 };
 struct command_subscribe {
     uint64_t session;
@@ -149,6 +151,7 @@ struct command_subscribe {
                                (a transient one on a cluster of one) */
     struct bytes filters;   /* encoded list: command_filter_next() */
     uint32_t count;
+    struct bytes username; /* as the client id; needs machine level 4 */
 };
 struct command_unsubscribe {
     uint64_t session;
@@ -200,7 +203,19 @@ struct command_publish {
     /* The invalid topic of a misaddressed message, which is only kept for a
      * replay. Such a command is `delayed`, so that it names its publisher. */
     struct bytes address, address_error;
+    struct holder_id
+        retainer; /* publisher of a retained message, unless delayed */
 };
+
+/* Is it a delayed or retained message that counts for its publisher? A payment
+ * is never refused for that. */
+static inline bool command_stores_message(const struct command_publish *p)
+{
+    bool has_payload = p->message.payload.len > 0;
+    return (p->delayed ? has_payload || p->delayed_id.len == 0
+                       : p->message.retain && has_payload) &&
+           p->step.cancel.len == 0 && p->address.len == 0;
+}
 
 /* A time-out, or the result of a step: it is kept if no subscriber gets it. */
 static inline bool command_needs_subscriber(const struct command_publish *p)

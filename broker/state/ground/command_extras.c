@@ -5,6 +5,7 @@ enum {
     MISADDRESSED = 1U << 1,
     ONCE = 1U << 2,
     HAS_MOUNT = 1U << 3,
+    HAS_RETAINER = 1U << 7,
 };
 
 static unsigned flags_of(const struct command_publish *p)
@@ -12,6 +13,7 @@ static unsigned flags_of(const struct command_publish *p)
     return (p->wanted ? WANTED : 0U) |
            (p->address.len > 0 ? MISADDRESSED : 0U) |
            (p->naming.once ? ONCE : 0U) |
+           (p->retainer.kind != HOLDER_UNKNOWN ? HAS_RETAINER : 0U) |
            (p->naming.has_mount ? HAS_MOUNT : 0U);
 }
 
@@ -24,6 +26,9 @@ void command_extras_encode(struct buf *out, const struct command_publish *p)
     if ((flags & MISADDRESSED) != 0) {
         buf_add_blob(out, p->address);
         buf_add_blob(out, p->address_error);
+    }
+    if ((flags & HAS_RETAINER) != 0) {
+        holder_id_encode(out, p->retainer);
     }
     if ((flags & HAS_MOUNT) != 0) {
         buf_add_uvarint(out, p->naming.mount_len);
@@ -40,6 +45,9 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
     if ((flags & MISADDRESSED) != 0) {
         p->address = reader_blob(r);
         p->address_error = reader_blob(r);
+    }
+    if ((flags & HAS_RETAINER) != 0) {
+        p->retainer = holder_id_decode(r);
     }
     p->naming.once = (flags & ONCE) != 0;
     p->naming.has_mount = (flags & HAS_MOUNT) != 0;

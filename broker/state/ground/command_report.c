@@ -1,12 +1,14 @@
 #include "broker/state/ground/command_report.h"
 
+#include "broker/mqtt/job_request.h"
+#include "broker/mqtt/topic.h"
 #include "broker/state/ground/command.h"
 
 #include <assert.h>
 
 void command_report_put(struct buf *out, const struct command_report *report)
 {
-    assert(report->kind <= REPORT_RIGHTS);
+    assert(report->kind <= REPORT_FAILED);
     buf_add_u8(out, COMMAND_ACK_REPORT);
     buf_add_u8(out, (uint8_t)report->kind);
     buf_add_uvarint(out, report->session);
@@ -31,6 +33,14 @@ void command_report_put(struct buf *out, const struct command_report *report)
         buf_add_uvarint(out, report->number);
         buf_add_u8(out, report->excused);
         break;
+    case REPORT_FAILED:
+        buf_add_uvarint(out, report->member);
+        buf_add_uvarint(out, report->job);
+        buf_add_uvarint(out, report->number);
+        buf_add_u8(out, (uint8_t)report->failure.action);
+        buf_add_uvarint(out, report->failure.delay_ms);
+        buf_add_blob(out, report->failure.error);
+        break;
     case REPORT_RIGHTS:
         break;
     }
@@ -50,11 +60,21 @@ static bool read_bool(struct reader *r)
     return value == 1;
 }
 
+static void read_failure(struct reader *r, struct job_failure *out)
+{
+    uint8_t action = reader_u8(r);
+    out->action = action <= JOB_FAIL ? (enum job_action)action : JOB_FAIL;
+    out->delay_ms = read_u32(r);
+    out->error = reader_blob(r);
+    r->failed |= action > JOB_FAIL || out->delay_ms > JOB_DELAY_MAX_MS ||
+                 out->error.len > JOB_ERROR_MAX || !utf8_valid(out->error);
+}
+
 void command_report_take(struct reader *r, struct command_report *out)
 {
     *out = (struct command_report){0};
     uint8_t kind = reader_u8(r);
-    if (kind > REPORT_RIGHTS) {
+    if (kind > REPORT_FAILED) {
         r->failed = true;
         return;
     }
@@ -80,6 +100,12 @@ void command_report_take(struct reader *r, struct command_report *out)
         out->job = reader_uvarint(r);
         out->number = reader_uvarint(r);
         out->excused = read_bool(r);
+        break;
+    case REPORT_FAILED:
+        out->member = reader_uvarint(r);
+        out->job = reader_uvarint(r);
+        out->number = reader_uvarint(r);
+        read_failure(r, &out->failure);
         break;
     case REPORT_RIGHTS:
         break;

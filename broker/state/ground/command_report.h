@@ -9,6 +9,7 @@
 #define BROKER_STATE_GROUND_COMMAND_REPORT_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/share_job.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -30,6 +31,10 @@ enum report_kind {
     REPORT_TIMED_OUT,
     /* Access rules have changed since the session refused a job. */
     REPORT_RIGHTS,
+    /* The client has reported a `failure` of assignment `number` of `member`,
+     * which is `job`. The command's reason is 0x10 if that assignment has
+     * ended. Workers send this only from feature level 4 on. */
+    REPORT_FAILED,
 };
 
 /* Fields that the kind does not use are not encoded. */
@@ -54,6 +59,8 @@ struct command_report {
      */
     bool stalled;
     bool excused; /* TIMED_OUT: it waited behind a stuck job */
+    struct job_failure
+        failure; /* FAILED; a decoded error points into the list */
 };
 
 /* Appends one element to the list of a COMMAND_ACK. It counts as one range. */

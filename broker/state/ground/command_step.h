@@ -19,6 +19,7 @@ struct command_step {
     /* The proposer knew a connected subscriber of the topic; needs a key. Apply
      * cannot tell, because a cluster of one does not log all of them. */
     bool subscribed;
+    bool needs_group; /* job-required; needs a key, and machine level 4 */
 };
 
 static inline bool command_step_has_key(const struct command_step *step)

@@ -16,6 +16,8 @@
 /* Pages expire at multiples of this, so that they share a command. */
 #define EXPIRY_STEP_MS 100U
 #define TIME_MAX_MS    (UINT64_C(1) << 62)
+/* With first_ms in a row, from machine level 4 on: the users follow. */
+#define HAS_USERS (UINT64_C(1) << 63)
 
 _Static_assert(DEDUP_PAGE_KEYS <= 1U << SLOT_BITS, "a slot fits its bits");
 
@@ -23,6 +25,11 @@ struct page {
     struct row row;
     uint64_t first_ms, last_ms; /* when its first and last key were added */
     uint32_t count;
+    uint32_t user_count;
+    struct page_user {
+        struct holder *holder; /* a reference */
+        uint32_t keys;
+    } * users;
     struct pair digests[DEDUP_PAGE_KEYS];
 };
 
@@ -53,8 +60,16 @@ static uint64_t hash_of(struct pair digest)
 static void encode(void *ctx, const struct row *row, struct buf *out)
 {
     const struct page *page = container_of(row, const struct page, row);
-    buf_add_uvarint(out, page->first_ms);
+    buf_add_uvarint(out,
+                    page->first_ms | (page->user_count > 0 ? HAS_USERS : 0));
     buf_add_uvarint(out, page->last_ms);
+    if (page->user_count > 0) {
+        buf_add_u8(out, (uint8_t)page->user_count);
+    }
+    for (uint32_t i = 0; i < page->user_count; i++) {
+        holder_id_encode(out, holder_id_of(page->users[i].holder));
+        buf_add_u8(out, (uint8_t)page->users[i].keys);
+    }
     for (uint32_t i = 0; i < page->count; i++) {
         buf_add_u64(out, page->digests[i].high);
         buf_add_u64(out, page->digests[i].low);
@@ -73,6 +88,7 @@ struct dedup *dedup_create(struct rows *rs)
 void dedup_destroy(struct dedup *d)
 {
     for (uint32_t i = 0; i < d->pages; i++) {
+        mem_free(page_at(d, d->first + i)->users);
         mem_free(page_at(d, d->first + i));
     }
     mem_free(d->ring);
@@ -179,10 +195,36 @@ static void append_digest(struct dedup *d, struct pair digest)
                        number << SLOT_BITS | page->count);
     page->digests[page->count++] = digest;
     d->count++;
+    holdings_add(rows_holdings(d->rows), NULL, USE_KEYS, 1);
+}
+
+/* Moves keys from the unknown user to this one. */
+static void attribute(struct dedup *d, struct holder *h, int64_t keys)
+{
+    holdings_add(rows_holdings(d->rows), NULL, USE_KEYS, -keys);
+    holdings_add(rows_holdings(d->rows), h, USE_KEYS, keys);
+}
+
+static void add_user(struct dedup *d, struct page *page, struct holder_id user,
+                     uint8_t keys)
+{
+    struct holder *h = holdings_acquire(rows_holdings(d->rows), user);
+    uint32_t at = 0;
+    while (at < page->user_count && page->users[at].holder != h) {
+        at++;
+    }
+    if (at == page->user_count) {
+        page->users =
+            mem_realloc(page->users, ++page->user_count * sizeof *page->users);
+        page->users[at] = (struct page_user){holder_ref(h), 0};
+    }
+    page->users[at].keys += keys;
+    attribute(d, h, keys);
+    holdings_release(rows_holdings(d->rows), h);
 }
 
 void dedup_add(struct dedup *d, struct pair digest, uint64_t id,
-               uint64_t now_ms)
+               uint64_t now_ms, struct holder_id user)
 {
     struct page *page =
         d->pages > 0 ? page_at(d, d->first + d->pages - 1) : NULL;
@@ -197,6 +239,10 @@ void dedup_add(struct dedup *d, struct pair digest, uint64_t id,
     }
     page->last_ms = now_ms > page->last_ms ? now_ms : page->last_ms;
     append_digest(d, digest);
+    if (user.kind != HOLDER_UNKNOWN &&
+        holdings_is_stored(rows_holdings(d->rows))) {
+        add_user(d, page, user, 1);
+    }
 }
 
 /* ---- expiry */
@@ -218,6 +264,12 @@ static void remove_first_page(struct dedup *d)
     d->pages--;
     position_index_expire(&d->index, d->first << SLOT_BITS, page->count);
     rows_remove(d->rows, &page->row);
+    for (uint32_t i = 0; i < page->user_count; i++) {
+        attribute(d, page->users[i].holder, -(int64_t)page->users[i].keys);
+        holdings_release(rows_holdings(d->rows), page->users[i].holder);
+    }
+    holdings_add(rows_holdings(d->rows), NULL, USE_KEYS, -(int64_t)page->count);
+    mem_free(page->users);
     mem_free(page);
 }
 
@@ -237,14 +289,23 @@ int dedup_load(struct dedup *d, uint64_t key, struct bytes value)
     struct reader r = reader_of(value);
     uint64_t first_ms = reader_uvarint(&r);
     uint64_t last_ms = reader_uvarint(&r);
-    size_t count = reader_left(&r) / sizeof(struct pair);
-    if (r.failed || first_ms > last_ms || last_ms > TIME_MAX_MS || count == 0 ||
-        count > DEDUP_PAGE_KEYS || d->pages == PAGES_MAX) {
+    unsigned users = (first_ms & HAS_USERS) != 0 ? reader_u8(&r) : 0;
+    first_ms &= ~HAS_USERS;
+    if (r.failed || first_ms > last_ms || last_ms > TIME_MAX_MS ||
+        d->pages == PAGES_MAX) {
         return ERR_CORRUPT;
     }
     struct page *page = append_page(d, first_ms);
     page->last_ms = last_ms;
     rows_adopt(d->rows, &page->row, ROW_DEDUP, key);
+    for (unsigned i = 0; i < users; i++) {
+        const struct holder_id user = holder_id_decode(&r);
+        add_user(d, page, user, reader_u8(&r));
+    }
+    size_t count = reader_left(&r) / sizeof(struct pair);
+    if (r.failed || count == 0 || count > DEDUP_PAGE_KEYS) {
+        return ERR_CORRUPT;
+    }
     for (size_t i = 0; i < count; i++) {
         struct pair digest;
         digest.high = reader_u64(&r);

@@ -7,6 +7,7 @@
 #ifndef BROKER_STATE_GROUND_DEDUP_H
 #define BROKER_STATE_GROUND_DEDUP_H
 
+#include "broker/state/ground/store/holdings.h"
 #include "broker/state/ground/store/pairs.h"
 #include "broker/state/ground/store/rows.h"
 
@@ -45,7 +46,7 @@ void dedup_prefetch(const struct dedup *d, const struct pair *digests,
 /* Adds a digest that is not there. `id` is for a new page, and rises from one
  * call to the next. The caller limits the count to DEDUP_KEYS_MAX. */
 void dedup_add(struct dedup *d, struct pair digest, uint64_t id,
-               uint64_t now_ms);
+               uint64_t now_ms, struct holder_id user);
 /* When dedup_expire() has something to do; UINT64_MAX: never. */
 uint64_t dedup_next_expiry(const struct dedup *d);
 void dedup_expire(struct dedup *d, uint64_t now_ms);

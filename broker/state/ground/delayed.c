@@ -68,28 +68,6 @@ static void encode_row(void *ctx, const struct row *row, struct buf *out)
 
 /* ---- names */
 
-struct bytes delayed_short_name(struct bytes name)
-{
-    size_t at = name.len;
-    while (at > 0 && name.p[at - 1] != '/') {
-        at--;
-    }
-    return at == 0 ? name : bytes_of(name.p + at, name.len - at);
-}
-
-struct delayed_owner delayed_owner_of(const struct delayed_view *v)
-{
-    if (v->client_id.len > 0 || v->username.len > 0) {
-        return (struct delayed_owner){.name = v->username};
-    }
-    size_t prefix = v->name.len - delayed_short_name(v->name).len;
-    if (prefix > 0) {
-        return (struct delayed_owner){true, bytes_of(v->name.p, prefix - 1)};
-    }
-    return (struct delayed_owner){v->listener.len > 0 || !v->for_anonymous,
-                                  v->listener};
-}
-
 /* The user's part of the hash. Equal names are neighbours in the index. */
 #define USER_BITS UINT64_C(0xffffff)
 
@@ -301,13 +279,22 @@ struct pair delayed_upcoming(const struct delayed *d, struct pair after)
 bool delayed_first(struct delayed *d, uint64_t until_ms,
                    struct delayed_view *out)
 {
-    const struct wheel_item *timer = wheel_first(d->wheel, until_ms);
+    struct wheel_item *timer = wheel_first(d->wheel, until_ms);
     if (timer == NULL &&
         delayed_upcoming(d, (struct pair){0}).high <= until_ms) {
         (void)approach(d, until_ms);
         timer = wheel_first(d->wheel, until_ms);
     }
-    return timer != NULL && view_of(d, timer->order, out);
+    if (timer == NULL) {
+        return false;
+    }
+    /* Removing the message will need its slot, which is seldom cached. */
+    u64map_prefetch(&d->items, timer->order);
+    const struct item *item = container_of(timer, struct item, timer);
+    int rc = delayed_value_decode(bytes_of(item->value, item->len),
+                                  timer->order, out);
+    assert(rc == 0);
+    return true;
 }
 
 /* Those that a checkpoint has, unless they are near; true when more wait. */
@@ -415,6 +402,7 @@ static void add_id(struct delayed *d, const struct delayed_view *v)
                                           .client_id = v->client_id,
                                           .username = v->username};
     delayed_ids_add(&d->ids, v->id, &fields);
+    delayed_value_charge(d->rows, v, 1);
 }
 
 void delayed_add(struct delayed *d, const struct delayed_view *v)
@@ -509,6 +497,7 @@ void delayed_remove(struct delayed *d, uint64_t id)
     assert(there);
     delayed_owners_remove(&d->owners, delayed_owner_of(&v), id,
                           delayed_repeats(&v));
+    delayed_value_charge(d->rows, &v, -1);
     d->bytes -= item->len;
     if (defers_deletion(d, item)) {
         delayed_gone_add(d->gone, id, item->len);

@@ -7,7 +7,7 @@
 #include <assert.h>
 
 /* An owner with at least one message. */
-struct holder {
+struct owner_entry {
     struct hashmap_node node;
     struct list link; /* in by_class */
     uint64_t number;  /* local to this node */
@@ -17,7 +17,7 @@ struct holder {
     uint8_t name[];
 };
 
-static struct delayed_owner owner_of(const struct holder *h)
+static struct delayed_owner owner_of(const struct owner_entry *h)
 {
     return (struct delayed_owner){h->api, bytes_of(h->name, h->len)};
 }
@@ -30,20 +30,20 @@ static uint64_t hash_of(struct delayed_owner owner)
 static bool matches(const struct hashmap_node *node, const void *key)
 {
     return delayed_owner_equal(
-        owner_of(container_of(node, const struct holder, node)),
+        owner_of(container_of(node, const struct owner_entry, node)),
         *(const struct delayed_owner *)key);
 }
 
-static struct holder *find(const struct delayed_owners *all,
-                           struct delayed_owner owner)
+static struct owner_entry *find(const struct delayed_owners *all,
+                                struct delayed_owner owner)
 {
     struct hashmap_node *node =
         hashmap_get(&all->by_name, hash_of(owner), matches, &owner);
-    return node == NULL ? NULL : container_of(node, struct holder, node);
+    return node == NULL ? NULL : container_of(node, struct owner_entry, node);
 }
 
-/* Moves the holder to the list for its new count; to none if that is 0. */
-static void set_count(struct delayed_owners *all, struct holder *h,
+/* Moves the entry to the list for its new count; to none if that is 0. */
+static void set_count(struct delayed_owners *all, struct owner_entry *h,
                       uint64_t count)
 {
     h->count = count;
@@ -61,7 +61,7 @@ static void set_count(struct delayed_owners *all, struct holder *h,
 void delayed_owners_add(struct delayed_owners *all, struct delayed_owner owner,
                         uint64_t id, bool repeats)
 {
-    struct holder *h = find(all, owner);
+    struct owner_entry *h = find(all, owner);
     if (h == NULL) {
         h = mem_zalloc(1, sizeof *h + owner.name.len);
         list_init(&h->link);
@@ -81,7 +81,7 @@ void delayed_owners_remove(struct delayed_owners *all,
                            struct delayed_owner owner, uint64_t id,
                            bool repeats)
 {
-    struct holder *h = find(all, owner);
+    struct owner_entry *h = find(all, owner);
     assert(h != NULL);
     if (repeats) {
         bool found =
@@ -98,7 +98,7 @@ void delayed_owners_remove(struct delayed_owners *all,
 uint64_t delayed_owners_first_repeating(const struct delayed_owners *all,
                                         struct delayed_owner owner)
 {
-    const struct holder *h = find(all, owner);
+    const struct owner_entry *h = find(all, owner);
     if (h == NULL) {
         return 0;
     }
@@ -108,8 +108,8 @@ uint64_t delayed_owners_first_repeating(const struct delayed_owners *all,
     return first != NULL && first->high == h->number ? first->low : 0;
 }
 
-/* Inserts the holder into the sorted array, and returns the new length. */
-static size_t rank(const struct holder *h, struct delayed_share *out,
+/* Inserts the entry into the sorted array, and returns the new length. */
+static size_t rank(const struct owner_entry *h, struct delayed_share *out,
                    size_t found, size_t max)
 {
     size_t at = found;
@@ -133,7 +133,7 @@ size_t delayed_owners_top(const struct delayed_owners *all,
         const struct list *owners = &all->by_class[n];
         for (const struct list *it = owners->next;
              it != NULL && it != owners && left > 0; it = it->next, left--) {
-            found = rank(container_of(it, const struct holder, link), out,
+            found = rank(container_of(it, const struct owner_entry, link), out,
                          found, max);
         }
     }
@@ -145,7 +145,7 @@ void delayed_owners_close(struct delayed_owners *all)
     size_t cursor = 0;
     struct hashmap_node *node = NULL;
     while ((node = hashmap_next(&all->by_name, &cursor)) != NULL) {
-        mem_free(container_of(node, struct holder, node));
+        mem_free(container_of(node, struct owner_entry, node));
     }
     hashmap_close(&all->by_name);
     pairs_close(&all->repeating);

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/hashmap.h"
 #include "base/list.h"
+#include "broker/state/ground/store/holdings.h"
 #include "broker/state/ground/store/pairs.h"
 
 #define DELAYED_OWNERS_CLASSES    64U
@@ -24,6 +25,13 @@ static inline bool delayed_owner_equal(struct delayed_owner a,
                                        struct delayed_owner b)
 {
     return a.api == b.api && bytes_equal(a.name, b.name);
+}
+
+static inline struct holder_id delayed_owner_id(struct delayed_owner owner)
+{
+    return owner.api && owner.name.len == 0
+               ? (struct holder_id){0}
+               : holder_login(owner.api, owner.name);
 }
 
 /* Zero-initialised is empty and valid. It must not move once it is in use. */

@@ -75,3 +75,40 @@ int delayed_value_decode(struct bytes value, uint64_t id,
     valid = valid && reader_done(&r) && every_s <= UINT32_MAX;
     return valid ? 0 : ERR_CORRUPT;
 }
+
+struct bytes delayed_short_name(struct bytes name)
+{
+    size_t at = name.len;
+    while (at > 0 && name.p[at - 1] != '/') {
+        at--;
+    }
+    return at == 0 ? name : bytes_of(name.p + at, name.len - at);
+}
+
+struct delayed_owner delayed_owner_of(const struct delayed_view *v)
+{
+    if (v->client_id.len > 0 || v->username.len > 0) {
+        return (struct delayed_owner){.name = v->username};
+    }
+    size_t prefix = v->name.len - delayed_short_name(v->name).len;
+    if (prefix > 0) {
+        return (struct delayed_owner){true, bytes_of(v->name.p, prefix - 1)};
+    }
+    return (struct delayed_owner){v->listener.len > 0 || !v->for_anonymous,
+                                  v->listener};
+}
+
+void delayed_value_charge(struct rows *rs, const struct delayed_view *v,
+                          int64_t sign)
+{
+    struct holdings *hs = rows_holdings(rs);
+    const struct holder_id id = delayed_owner_id(delayed_owner_of(v));
+    struct holder *h =
+        sign > 0 ? holdings_acquire(hs, id) : holdings_find(hs, id);
+    holdings_add(hs, h, USE_DELAYED, sign);
+    holdings_add(hs, h, USE_DELAYED_BYTES,
+                 sign * (int64_t)message_parts_size(&v->message));
+    if (sign < 0) {
+        holdings_release(hs, h);
+    }
+}

@@ -23,4 +23,8 @@ void delayed_value_encode(struct buf *out, const struct delayed_view *v);
 int delayed_value_decode(struct bytes value, uint64_t id,
                          struct delayed_view *out);
 
+/* Adds the message to the holdings, or with a sign of -1 takes it out. */
+void delayed_value_charge(struct rows *rs, const struct delayed_view *v,
+                          int64_t sign);
+
 #endif

@@ -22,6 +22,7 @@ struct fanouts {
     uint64_t debt, debt_ms; /* the credit that was used, as of that time */
     uint64_t last_ticket;
     uint8_t first_source; /* of the current slice */
+    uint64_t full[FANOUT_FULL_SESSIONS];
 
     struct u64map by_id;
     struct u64map last_of_publisher;
@@ -40,6 +41,9 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
         buf_add_uvarint(out, fs->debt_ms);
         buf_add_uvarint(out, fs->last_ticket);
         buf_add_u8(out, fs->first_source);
+        for (size_t i = 0; i < FANOUT_FULL_SESSIONS && fs->full[i] != 0; i++) {
+            buf_add_uvarint(out, fs->full[i]);
+        }
         return;
     }
     const struct fanout *f = container_of(row, const struct fanout, row);
@@ -125,6 +129,24 @@ void fanouts_credit_charge(struct fanouts *fs, uint64_t now_ms,
     fs->debt_ms = now_ms;
 }
 
+/* ---- full sessions */
+
+const uint64_t *fanouts_full_sessions(const struct fanouts *fs)
+{
+    return fs->full;
+}
+
+void fanouts_note_full_session(struct fanouts *fs, uint64_t session)
+{
+    size_t at = 0;
+    while (at < FANOUT_FULL_SESSIONS - 1 && fs->full[at] != session) {
+        at++;
+    }
+    touch(fs);
+    memmove(fs->full + 1, fs->full, at * sizeof *fs->full);
+    fs->full[0] = session;
+}
+
 /* ---- order */
 
 static uint64_t topic_key(struct bytes topic)
@@ -138,6 +160,16 @@ bool fanouts_precede(const struct fanouts *fs, uint64_t publisher,
     return fs->by_id.count > 0 &&
            (u64map_get(&fs->last_of_publisher, publisher) != NULL ||
             u64map_get(&fs->last_of_topic, topic_key(topic)) != NULL);
+}
+
+uint64_t fanouts_bytes_ahead(const struct fanouts *fs, uint64_t publisher,
+                             struct bytes topic)
+{
+    const struct fanout *last = u64map_get(&fs->last_of_publisher, publisher);
+    uint64_t bytes = last != NULL ? last->publisher_bytes : 0;
+    last = u64map_get(&fs->last_of_topic, topic_key(topic));
+    return last != NULL && last->topic_bytes > bytes ? last->topic_bytes
+                                                     : bytes;
 }
 
 static enum fanout_source source_of(const struct fanout *f)
@@ -201,7 +233,9 @@ static struct fanout *enter(struct fanouts *fs, const struct fanout *model,
                          .flags = model->flags,
                          .group_count = model->group_count,
                          .group_next = model->group_next,
-                         .session_next = model->session_next};
+                         .session_next = model->session_next,
+                         .publisher_bytes = fanout_bytes(model),
+                         .topic_bytes = fanout_bytes(model)};
     if (f->group_count > 0) {
         f->groups = mem_dup(model->groups, f->group_count * sizeof *f->groups);
     }
@@ -210,12 +244,14 @@ static struct fanout *enter(struct fanouts *fs, const struct fanout *model,
     struct fanout *last = u64map_put(&fs->last_of_publisher, f->publisher, f);
     if (last != NULL) {
         last->next_of_publisher = f;
+        f->publisher_bytes += last->publisher_bytes;
         f->blockers++;
     }
     last = u64map_put(&fs->last_of_topic,
                       topic_key(message_topic(f->body->message)), f);
     if (last != NULL) {
         last->next_of_topic = f;
+        f->topic_bytes += last->topic_bytes;
         f->blockers++;
     }
     review(fs, f);
@@ -316,10 +352,14 @@ static void release(struct fanouts *fs, struct fanout *next,
 
 void fanouts_remove(struct fanouts *fs, struct fanout *f)
 {
+    uint64_t topic = topic_key(message_topic(f->body->message));
+    struct fanout *last = u64map_get(&fs->last_of_publisher, f->publisher);
+    last->publisher_bytes -= fanout_bytes(f);
+    last = u64map_get(&fs->last_of_topic, topic);
+    last->topic_bytes -= fanout_bytes(f);
     leave_line(fs, f);
     release(fs, f->next_of_publisher, &fs->last_of_publisher, f->publisher);
-    release(fs, f->next_of_topic, &fs->last_of_topic,
-            topic_key(message_topic(f->body->message)));
+    release(fs, f->next_of_topic, &fs->last_of_topic, topic);
     (void)u64map_remove(&fs->by_id, f->row.key);
     fs->bytes[source_of(f)] -= fanout_bytes(f);
     fs->results -= (f->flags & FANOUT_RESULT) != 0;
@@ -359,6 +399,10 @@ static int load_credit(struct fanouts *fs, struct reader *r)
     fs->debt_ms = reader_uvarint(r);
     fs->last_ticket = reader_uvarint(r);
     fs->first_source = reader_u8(r);
+    for (size_t i = 0; i < FANOUT_FULL_SESSIONS && reader_left(r) > 0; i++) {
+        fs->full[i] = reader_uvarint(r);
+        r->failed |= fs->full[i] == 0;
+    }
     rows_adopt(fs->rows, &fs->row, ROW_FANOUT, 0);
     fs->has_row = true;
     return reader_done(r) && fs->debt <= DEBT_MAX ? 0 : ERR_CORRUPT;

@@ -24,6 +24,8 @@
 #define FANOUT_CREDIT_PER_MS 100u
 /* So many copies in memory cost as much as one on disk. */
 #define FANOUT_MEMORY_COPIES 16u
+/* See fanouts_full_sessions(). */
+#define FANOUT_FULL_SESSIONS 64U
 
 enum fanout_flag {
     FANOUT_ACCEPTED = 1u << 0, /* no publisher waits for the result */
@@ -62,6 +64,8 @@ struct fanout {
     /* Derived from the rows. */
     struct fanout *next_of_publisher, *next_of_topic;
     uint8_t blockers; /* how many of those two links point to this one */
+    /* In the last of a publisher or topic: fanout_bytes() of all of these. */
+    uint64_t publisher_bytes, topic_bytes;
 };
 
 /* The progress of one FANOUT command. It is not stored. Sizes are in copies. */
@@ -82,6 +86,14 @@ void fanouts_destroy(struct fanouts *fs);
 /* Would a new message have to wait for an earlier one? Publisher 0: none. */
 bool fanouts_precede(const struct fanouts *fs, uint64_t publisher,
                      struct bytes topic);
+/* The bytes of this publisher's fan-outs, or of this topic's if that is more.
+ */
+uint64_t fanouts_bytes_ahead(const struct fanouts *fs, uint64_t publisher,
+                             struct bytes topic);
+/* The last FANOUT_FULL_SESSIONS sessions that a fan-out found at their share of
+ * the disk, the latest first; unused places are 0. Noting needs level 4. */
+const uint64_t *fanouts_full_sessions(const struct fanouts *fs);
+void fanouts_note_full_session(struct fanouts *fs, uint64_t session);
 /* Does the credit cover copies on disk for so many receivers? */
 bool fanouts_credit_covers(const struct fanouts *fs, uint64_t now_ms,
                            uint64_t receivers);

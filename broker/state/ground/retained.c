@@ -34,6 +34,9 @@ static void encode_retained(void *ctx, const struct row *row, struct buf *out)
         container_of(row, const struct retained_item, row);
     buf_add_u64(out, item->body->row.key);
     buf_add_u64(out, item->set_index);
+    if (item->holder != NULL) {
+        holder_id_encode(out, holder_id_of(item->holder));
+    }
 }
 
 struct retained *retained_create(struct rows *rs, struct bodies *bodies)
@@ -191,11 +194,32 @@ static struct retained_item *find(const struct retained *r, struct bytes topic)
     return node == NULL ? NULL : container_of(node, struct retained_item, node);
 }
 
+static void item_charge(struct retained *r, const struct retained_item *item,
+                        int64_t sign)
+{
+    struct holdings *hs = rows_holdings(r->rows);
+    holdings_add(hs, item->holder, USE_RETAINED, sign);
+    holdings_add(hs, item->holder, USE_RETAINED_BYTES,
+               sign * (int64_t)message_size(item->body->message));
+}
+
+static void item_release(struct retained *r, const struct retained_item *item)
+{
+    item_charge(r, item, -1);
+    holdings_release(rows_holdings(r->rows), item->holder);
+    r->bytes -= message_size(item->body->message);
+    body_unref(r->bodies, item->body);
+}
+
 /* Takes a reference on body. */
 static void item_fill(struct retained *r, struct retained_item *item,
-                      struct body *body, uint64_t index)
+                      struct body *body, uint64_t index,
+                      struct holder_id publisher)
 {
     item->body = body_ref(body);
+    struct holdings *hs = rows_holdings(r->rows);
+    item->holder = holdings_is_stored(hs) ? holdings_acquire(hs, publisher) : NULL;
+    item_charge(r, item, 1);
     item->set_index = index;
     r->bytes += message_size(body->message);
     expiry_watch(r, item);
@@ -204,8 +228,7 @@ static void item_fill(struct retained *r, struct retained_item *item,
 static void item_empty(struct retained *r, struct retained_item *item)
 {
     expiry_forget(r, item);
-    r->bytes -= message_size(item->body->message);
-    body_unref(r->bodies, item->body);
+    item_release(r, item);
 }
 
 /* A new item for a new topic; its row is set up by the caller before. */
@@ -218,30 +241,28 @@ static void item_link(struct retained *r, struct retained_item *item)
 }
 
 void retained_set(struct retained *r, uint64_t id, struct body *body,
-                  uint64_t index)
+                  uint64_t index, struct holder_id publisher)
 {
     struct retained_item *item = find(r, message_topic(body->message));
     if (item == NULL) {
         item = mem_alloc(sizeof *item);
         rows_add(r->rows, &item->row, ROW_RETAINED, id);
-        item_fill(r, item, body, index);
+        item_fill(r, item, body, index, publisher);
         item_link(r, item);
         return;
     }
     rows_touch(r->rows, &item->row);
     struct retained_item old = *item;
     expiry_forget(r, item);
-    item_fill(r, item, body, index);
-    r->bytes -= message_size(old.body->message);
-    body_unref(r->bodies, old.body);
+    item_fill(r, item, body, index, publisher);
+    item_release(r, &old);
 }
 
 static void item_remove(struct retained *r, struct retained_item *item)
 {
     struct bytes topic = topic_of(item);
-    struct ordered_pos pos = ordered_seek(&r->topics, before_topic, &topic);
-    assert(ordered_at(&r->topics, pos) == item);
-    ordered_remove(&r->topics, pos);
+    ordered_remove(&r->topics,
+                   ordered_find(&r->topics, before_topic, &topic, item));
     hashmap_remove(&r->by_topic, &item->node);
     rows_remove(r->rows, &item->row);
     item_empty(r, item);
@@ -269,13 +290,16 @@ int retained_load(struct retained *r, uint64_t id, struct bytes value)
     struct reader reader = reader_of(value);
     struct body *body = bodies_get(r->bodies, reader_u64(&reader));
     uint64_t index = reader_u64(&reader);
+    const struct holder_id publisher = reader_left(&reader) > 0
+                                           ? holder_id_decode(&reader)
+                                           : (struct holder_id){0};
     if (!reader_done(&reader) || body == NULL ||
         find(r, message_topic(body->message)) != NULL) {
         return ERR_CORRUPT;
     }
     struct retained_item *item = mem_alloc(sizeof *item);
     rows_adopt(r->rows, &item->row, ROW_RETAINED, id);
-    item_fill(r, item, body, index);
+    item_fill(r, item, body, index, publisher);
     item_link(r, item);
     return 0;
 }

@@ -6,6 +6,7 @@
 #define BROKER_STATE_GROUND_RETAINED_H
 
 #include "broker/state/ground/store/bodies.h"
+#include "broker/state/ground/store/holdings.h"
 
 struct retained;
 
@@ -13,6 +14,7 @@ struct retained_item {
     struct row row;
     struct hashmap_node node;
     struct body *body;
+    struct holder *holder; /* its publisher; stored from machine level 4 on */
     uint64_t set_index; /* log index of the PUBLISH that set it */
     size_t expiry_at;   /* own place among those that expire + 1, or 0 */
 };
@@ -23,7 +25,7 @@ void retained_destroy(struct retained *r);
 /* Replaces what the topic had; takes its own reference on body. `id` is the
  * row key when new. */
 void retained_set(struct retained *r, uint64_t id, struct body *body,
-                  uint64_t index);
+                  uint64_t index, struct holder_id publisher);
 /* True if there was one. */
 bool retained_clear(struct retained *r, struct bytes topic);
 const struct retained_item *retained_get(const struct retained *r,

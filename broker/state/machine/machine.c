@@ -11,6 +11,7 @@
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/tenants.h"
+#include "broker/state/quota/refusals.h"
 #include "broker/state/routing/group_queue.h"
 
 #include <assert.h>
@@ -40,6 +41,7 @@ struct machine *machine_create(const struct machine_options *opt)
     m->dedup = dedup_create(m->rows);
     m->ended = ended_create(m->rows);
     m->tenants = tenants_create();
+    tenants_open_quotas(m);
     m->history = history_recorder_create();
     backlog_review_limits(m);
     list_init(&m->idle_queues);
@@ -70,6 +72,7 @@ void machine_destroy(struct machine *m)
     fanouts_destroy(m->fanouts);
     dedup_destroy(m->dedup);
     ended_destroy(m->ended);
+    tenants_close_quotas(m);
     tenants_destroy(m->tenants);
     history_recorder_destroy(m->history);
     delayed_destroy(m->delayed);
@@ -111,6 +114,8 @@ static void enter(struct machine *m, const struct machine_at *at)
     }
     rows_touch(m->rows, &m->row);
     m->level = at->level;
+    settings_review_quotas(m);
+    tenants_review(m);
     groups_set_level(m->groups, m->level);
 }
 
@@ -204,7 +209,12 @@ static void apply_one(struct machine *m, const struct command *c,
         m->concerned = UINT64_MAX;
     }
     history_begin_command(m);
+    m->quotas->refusals->latest = NULL;
     dispatch(m, c, result);
+    if (result->reason == REASON_QUOTA_EXCEEDED || result->missed ||
+        c->type == COMMAND_SUBSCRIBE) {
+        result->quota = m->quotas->refusals->latest;
+    }
     do {
         machine_groups_finish(m);
     } while (history_flush(m));

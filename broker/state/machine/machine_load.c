@@ -7,10 +7,15 @@
 #include "broker/state/ground/delayed_gone.h"
 #include "broker/state/ground/ended.h"
 #include "broker/state/ground/store/lane_stubs.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/model/streams_private.h"
+#include "broker/state/model/tenants.h"
+#include "broker/state/quota/history_budget.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,6 +42,9 @@ void machine_row_encode(void *ctx, const struct row *row, struct buf *out)
             buf_add_uvarint(out, m->nodes[node].incarnation);
         }
     }
+    if (m->history != NULL) {
+        history_budget_encode(out, history_budget_of(m));
+    }
 }
 
 static int load_machine(struct machine *m, uint64_t id, struct bytes value)
@@ -60,6 +68,7 @@ static int load_machine(struct machine *m, uint64_t id, struct bytes value)
             m->nodes[node].incarnation = reader_uvarint(&r);
         }
     }
+    history_budget_decode(&r, history_budget_of(m));
     return reader_done(&r) && (m->live & 1) == 0 && id == 1 ? 0 : ERR_CORRUPT;
 }
 
@@ -170,6 +179,52 @@ static int load_row(void *ctx, uint64_t key, struct bytes value)
 
 /* ---- what the rows imply */
 
+static struct lane **slot_of(const struct machine *m, const struct lane *lane)
+{
+    if (lane->kind == LANE_GROUP) {
+        struct group *g = groups_get(m->groups, lane->owner);
+        return g != NULL ? &g->lane : NULL;
+    }
+    if (lane->kind == LANE_STREAM) {
+        struct group *g = groups_get(m->groups, lane->owner);
+        bool fits = g != NULL && !g->stream.reads &&
+                    g->stream.at.next >= lane_span(lane) &&
+                    stream_owns_group(m, g->name, g->filter);
+        return fits ? &g->stream.lane : NULL;
+    }
+    struct session *s = session_by_id(m, lane->owner);
+    return s != NULL && s->durable != NULL && !s->ended
+               ? &s->durable->queue.lane
+               : NULL;
+}
+
+/* Connects each lane to its owner. */
+static int link_lanes(struct machine *m)
+{
+    size_t cursor = 0;
+    struct lane *lane = NULL;
+    while ((lane = lanes_next(m->lanes, &cursor)) != NULL) {
+        if (!lane_is_queue(lane) && lane->kind != LANE_STREAM) {
+            continue;
+        }
+        if (lane->kind == LANE_SIDE) {
+            struct group *g = groups_get(m->groups, lane->owner);
+            struct lane_sweep *s = lane_discarded_by(lane);
+            if ((g == NULL && s == NULL) || machine_level(m) < 3 ||
+                !lane_side_link(lane, s != NULL ? &s->discarded : &g->sides)) {
+                return ERR_CORRUPT;
+            }
+            continue;
+        }
+        lane->slot = slot_of(m, lane);
+        if (lane->slot == NULL || *lane->slot != NULL) {
+            return ERR_CORRUPT;
+        }
+        *lane->slot = lane;
+    }
+    return 0;
+}
+
 /* Sessions stand in their node's list in the order of attachment. */
 static int attached_compare(const void *a, const void *b)
 {
@@ -256,6 +311,7 @@ static void link_queues(struct machine *m)
     LIST_FOREACH_LINK (it, &m->sessions.all) {
         struct session *s = container_of(it, struct session, all);
         session_review(m, s);
+        machine_recharge(m, s);
         if (s->durable != NULL) {
             backlog_note_idle(m, s);
         }
@@ -281,7 +337,7 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
         }
     }
     bool has_lanes = lanes_enabled_ms(m->lanes) != 0;
-    int status = has_lanes == (m->level >= 2) ? backlog_link(m) : ERR_CORRUPT;
+    int status = has_lanes == (m->level >= 2) ? link_lanes(m) : ERR_CORRUPT;
     status = status != 0 ? status : lanes_load_tails(m->lanes, v);
     status = status != 0 ? status : streams_link(m);
     if (status != 0) {
@@ -302,6 +358,8 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
     }
     (void)filter_index_foreach(m->subs.index, link_filter, m);
     link_queues(m);
+    settings_review_quotas(m);
+    tenants_review(m);
     presence_sinks_review(m);
     return 0;
 }
@@ -363,6 +421,7 @@ uint64_t machine_hash(struct machine *m)
     fanouts_rows(m->fanouts, hash_row, &h);
     dedup_rows(m->dedup, hash_row, &h);
     ended_rows(m->ended, hash_row, &h);
+    h.sum += m->level >= TENANT_LEVEL ? holdings_hash(m->quotas->holdings) : 0;
     buf_close(&h.text);
     return h.sum;
 }

@@ -7,11 +7,13 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/ground/ended.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/quota/disk.h"
 
 /* The sizes of one head, from an idle cluster to one under memory pressure. */
 static const struct head_size large_head = {UINT64_MAX, 16u << 20};
@@ -59,7 +61,8 @@ static uint64_t memory_used(const struct machine *m)
     uint64_t lanes =
         machine_level(m) >= GROUP_KEYS_LEVEL ? lanes_side_count(m->lanes) : 0;
     return bodies_queued_bytes(m->bodies) + lanes * LANE_SIDE_BYTES +
-           lane_stubs_count(m->lanes) * LANE_STUB_BYTES;
+           lane_stubs_count(m->lanes) * LANE_STUB_BYTES +
+           groups_error_bytes(m->groups);
 }
 
 uint64_t backlog_key_lanes_max(const struct machine *m)
@@ -77,14 +80,19 @@ bool backlog_wants_shelving(const struct machine *m)
     return machine_level(m) >= 2 && memory_used(m) > memory_max(m) / 8 * 5;
 }
 
-bool backlog_fanouts_are_full(const struct machine *m,
-                              enum fanout_source source)
+uint64_t backlog_fanouts_max(const struct machine *m, enum fanout_source source)
 {
     static const unsigned divisors[FANOUT_SOURCES] = {
         [FANOUT_OF_PUBLISHER] = 8,
         [FANOUT_OF_DELAYED] = 16,
         [FANOUT_OF_WILL_OR_LETTER] = 4};
-    return fanouts_bytes(m->fanouts, source) > memory_max(m) / divisors[source];
+    return memory_max(m) / divisors[source];
+}
+
+bool backlog_fanouts_are_full(const struct machine *m,
+                              enum fanout_source source)
+{
+    return fanouts_bytes(m->fanouts, source) > backlog_fanouts_max(m, source);
 }
 
 bool backlog_holds_group(const struct machine *m, const struct group *g)
@@ -361,6 +369,7 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
 /* ---- the decision */
 
 struct queue_view {
+    struct quota_backlog quota;
     struct head_size head;
     struct head_size stored; /* the positions and bytes of its lanes */
     bool has_lane;           /* new messages must follow others on disk */
@@ -377,6 +386,17 @@ static void add_stored(struct head_size *sum, const struct lane *lane)
     }
 }
 
+static struct quota_backlog quota_of_session(const struct session *s)
+{
+    return (struct quota_backlog){s->charge.holder, s->durable->queue.lane,
+                                  NULL};
+}
+
+static struct quota_backlog quota_of_group(const struct group *g)
+{
+    return (struct quota_backlog){g->charge.holder, g->lane, g};
+}
+
 static struct queue_view view_session(const struct machine *m,
                                       const struct session *s)
 {
@@ -384,7 +404,8 @@ static struct queue_view view_session(const struct machine *m,
     const struct lane *lane = s->durable->queue.lane;
     struct head_size stored = {0};
     add_stored(&stored, lane);
-    return (struct queue_view){.head = backlog_session_head(m, s),
+    return (struct queue_view){.quota = quota_of_session(s),
+                               .head = backlog_session_head(m, s),
                                .stored = stored,
                                .has_lane = lane != NULL,
                                .served = online,
@@ -414,7 +435,8 @@ static struct queue_view view_group(const struct machine *m,
     struct head_size stored = {sides.span, sides.bytes};
     add_stored(&stored, g->lane);
     bool has_lane = g->lane != NULL || side_lane_count(g, true) > 0;
-    return (struct queue_view){.head = backlog_group_head(m, g),
+    return (struct queue_view){.quota = quota_of_group(g),
+                               .head = backlog_group_head(m, g),
                                .stored = stored,
                                .has_lane = has_lane,
                                .served = is_consumed(g),
@@ -445,10 +467,10 @@ static enum backlog_route route(const struct machine *m,
     if (!needs_lane(m, q)) {
         return BACKLOG_TO_HEAD;
     }
-    bool out_of_share = disk_is_at(m, count > SHORT_BACKLOG ? DISK_SHARE_LONG
-                                                            : DISK_SHARE_SHORT);
-    return out_of_share && !q->reserved && !accepted ? BACKLOG_DROP
-                                                     : BACKLOG_TO_LANE;
+    unsigned share = count > SHORT_BACKLOG ? DISK_SHARE_LONG : DISK_SHARE_SHORT;
+    bool misses = !q->reserved && !accepted &&
+                  quota_disk_is_short(m->quotas, q->quota, share, true);
+    return misses ? BACKLOG_DROP : BACKLOG_TO_LANE;
 }
 
 void backlog_append(struct machine *m, struct lane *lane,
@@ -500,14 +522,25 @@ enum backlog_route backlog_route_session(const struct machine *m,
 bool backlog_blocks_session(const struct machine *m, const struct session *s)
 {
     const struct queue_view q = view_session(m, s);
-    return q.reserved && needs_lane(m, &q);
+    return q.reserved && needs_lane(m, &q) &&
+           quota_disk_is_full(m->quotas, q.quota, 100, true);
+}
+
+bool backlog_session_has_reserve(const struct machine *m,
+                                 const struct session *s)
+{
+    return !quota_disk_is_full(m->quotas, quota_of_session(s),
+                               DISK_SHARE_RESULTS, false);
 }
 
 struct lane *backlog_session_lane(struct machine *m, struct session *s)
 {
     struct lane **slot = &s->durable->queue.lane;
-    return *slot != NULL ? *slot
-                         : lanes_open(m->lanes, LANE_SESSION, s->row.key, slot);
+    if (*slot == NULL) {
+        lane_set_holder(lanes_open(m->lanes, LANE_SESSION, s->row.key, slot),
+                        s->charge.holder);
+    }
+    return *slot;
 }
 
 struct lane_record backlog_session_record(struct machine *m,
@@ -574,9 +607,11 @@ const struct lane *backlog_of_session(const struct machine *m, uint64_t session)
 
 struct lane *backlog_group_lane(struct machine *m, struct group *g)
 {
-    return g->lane != NULL
-               ? g->lane
-               : lanes_open(m->lanes, LANE_GROUP, g->row.key, &g->lane);
+    if (g->lane == NULL) {
+        lane_set_holder(lanes_open(m->lanes, LANE_GROUP, g->row.key, &g->lane),
+                        g->charge.holder);
+    }
+    return g->lane;
 }
 
 struct lane_record backlog_group_record(struct machine *m,
@@ -593,9 +628,22 @@ struct lane_record backlog_group_record(struct machine *m,
     return record_of(m, body);
 }
 
+static bool is_full_at(const struct machine *m, const struct group *g,
+                       unsigned percent)
+{
+    return quota_disk_is_full(m->quotas, quota_of_group(g), percent, false);
+}
+
+bool backlog_group_has_reserve(const struct machine *m, const struct group *g)
+{
+    return !is_full_at(m, g, DISK_SHARE_RESULTS);
+}
+
 bool backlog_group_may_shelve(const struct machine *m, const struct group *g)
 {
-    return !disk_is_at(m, may_fill_disk(g) ? 100 : DISK_SHARE_LONG);
+    return may_fill_disk(g) ? !disk_is_at(m, 100)
+                            : !quota_disk_is_short(m->quotas, quota_of_group(g),
+                                                   DISK_SHARE_LONG, false);
 }
 
 enum backlog_fit backlog_group_fit(const struct machine *m,
@@ -641,20 +689,31 @@ static bool needs_reserved_lane(const struct machine *m, const struct group *g)
     return g->durable && !g->policy.stream && q.reserved && needs_lane(m, &q);
 }
 
-bool backlog_blocks_group(const struct machine *m, const struct group *g)
+static bool blocks_at(const struct machine *m, const struct group *g,
+                      unsigned percent)
 {
     /* Its dead letters would pass the bounds of the queues that get them. */
-    bool has_letters = g->durable && g->policy.dead_letter.len > 0;
-    if (g->policy.stream || (machine_level(m) >= 3 && has_letters)) {
-        return true;
-    }
-    return needs_reserved_lane(m, g);
+    bool has_letters =
+        machine_level(m) >= 3 && g->durable && g->policy.dead_letter.len > 0;
+    return is_full_at(m, g, percent) &&
+           (g->policy.stream || has_letters || needs_reserved_lane(m, g)) &&
+           quota_disk_is_full(m->quotas, quota_of_group(g), percent, true);
+}
+
+bool backlog_blocks_group(const struct machine *m, const struct group *g)
+{
+    return blocks_at(m, g, 100);
+}
+
+bool backlog_blocks_payment(const struct machine *m, const struct group *g)
+{
+    return blocks_at(m, g, DISK_SHARE_RESULTS);
 }
 
 bool backlog_blocks_result(const struct machine *m, const struct group *g)
 {
-    return backlog_is_full_for_results(m) ? backlog_blocks_group(m, g)
-                                          : needs_reserved_lane(m, g);
+    return blocks_at(m, g,
+                     needs_reserved_lane(m, g) ? 100 : DISK_SHARE_RESULTS);
 }
 
 bool backlog_blocks_timer(const struct machine *m, const struct group *g)
@@ -662,8 +721,9 @@ bool backlog_blocks_timer(const struct machine *m, const struct group *g)
     const struct queue_view q = view_group(m, g);
     /* Offline members may never return, but a group without any ends. */
     bool awaited = q.reserved || groups_is_served(g) || g->member_count == 0;
-    return (awaited && !g->policy.stream && needs_lane(m, &q)) ||
-           (backlog_is_full_for_timers(m) && backlog_blocks_group(m, g));
+    return (awaited && !g->policy.stream && needs_lane(m, &q) &&
+            is_full_at(m, g, 100)) ||
+           blocks_at(m, g, DISK_SHARE_TIMERS);
 }
 
 static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,
@@ -735,50 +795,4 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
         m->crowded_group = g->row.key;
     }
     return outcome;
-}
-
-/* ---- loading */
-
-static struct lane **slot_of(const struct machine *m, const struct lane *lane)
-{
-    if (lane->kind == LANE_GROUP) {
-        struct group *g = groups_get(m->groups, lane->owner);
-        return g != NULL ? &g->lane : NULL;
-    }
-    if (lane->kind == LANE_STREAM) {
-        struct group *g = groups_get(m->groups, lane->owner);
-        bool fits = g != NULL && !g->stream.reads &&
-                    g->stream.at.next >= lane_span(lane) &&
-                    stream_owns_group(m, g->name, g->filter);
-        return fits ? &g->stream.lane : NULL;
-    }
-    struct session *s = session_by_id(m, lane->owner);
-    return s != NULL && s->durable != NULL && !s->ended
-               ? &s->durable->queue.lane
-               : NULL;
-}
-
-int backlog_link(struct machine *m)
-{
-    size_t cursor = 0;
-    struct lane *lane = NULL;
-    while ((lane = lanes_next(m->lanes, &cursor)) != NULL) {
-        if (!lane_is_queue(lane) && lane->kind != LANE_STREAM) {
-            continue;
-        }
-        if (lane->kind == LANE_SIDE) {
-            struct group *g = groups_get(m->groups, lane->owner);
-            if (g == NULL || machine_level(m) < 3 ||
-                !lane_side_link(lane, &g->sides)) {
-                return ERR_CORRUPT;
-            }
-            continue;
-        }
-        lane->slot = slot_of(m, lane);
-        if (lane->slot == NULL || *lane->slot != NULL) {
-            return ERR_CORRUPT;
-        }
-        *lane->slot = lane;
-    }
-    return 0;
 }

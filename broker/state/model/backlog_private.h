@@ -66,19 +66,25 @@ bool backlog_group_refuses(const struct machine *m, const struct group *g,
 void backlog_append(struct machine *m, struct lane *lane,
                     const struct lane_record *record);
 
-/* With a full disk: would a message for this queue need a lane that the queue
- * is entitled to? Then the publisher is refused. */
+/* Is the disk, or this queue's share of it, full, and would a message need a
+ * lane that the queue is entitled to? Then the publisher is refused. */
 bool backlog_blocks_session(const struct machine *m, const struct session *s);
 bool backlog_blocks_group(const struct machine *m, const struct group *g);
 /* The same for the message of a step that completes a job. Such steps free the
  * disk, so they pass a dead_letter topic, up to a tenth above the bound. */
 bool backlog_blocks_result(const struct machine *m, const struct group *g);
+/* The same for a step that cancels a time-out, and whether a queue has some of
+ * its own share of that tenth left. */
+bool backlog_blocks_payment(const struct machine *m, const struct group *g);
+bool backlog_group_has_reserve(const struct machine *m, const struct group *g);
+bool backlog_session_has_reserve(const struct machine *m,
+                                 const struct session *s);
 /* Is that tenth used up? */
 bool backlog_is_full_for_results(const struct machine *m);
 /* Is the disk short, with some of that tenth left? A step that cancels a
  * time-out then passes the built-in bounds of its queues. */
 bool backlog_offers_reserve(const struct machine *m);
-/* With a full disk: must a due delayed message wait for this group? Streams,
+/* Must a due delayed message wait for this group? Streams,
  * dead_letter topics and fan-outs may use half of that tenth for them. */
 bool backlog_blocks_timer(const struct machine *m, const struct group *g);
 bool backlog_is_full_for_timers(const struct machine *m);
@@ -86,7 +92,9 @@ bool backlog_is_full_for_timers(const struct machine *m);
  * they use that tenth too: the result may be behind any of the others. */
 bool backlog_blocks_fanouts(const struct machine *m);
 
-/* Do this source's fan-outs hold its share of the heads' memory bound? */
+/* This source's share of the heads' memory bound, in bytes. */
+uint64_t backlog_fanouts_max(const struct machine *m,
+                             enum fanout_source source);
 bool backlog_fanouts_are_full(const struct machine *m,
                               enum fanout_source source);
 /* Would its dead letters add to fan-outs that are full? It then refuses
@@ -143,8 +151,5 @@ struct lane_record backlog_group_record(struct machine *m,
                                         const struct group_origin *origin);
 struct lane *backlog_session_lane(struct machine *m, struct session *s);
 struct lane *backlog_group_lane(struct machine *m, struct group *g);
-
-/* After loading: connects each lane to its owner. Returns 0 or ERR_CORRUPT. */
-int backlog_link(struct machine *m);
 
 #endif

@@ -180,6 +180,9 @@ struct machine_result {
      * result is provisional until fanout_done(). */
     uint32_t fanout_bytes;
     enum machine_miss on_miss;
+    /* The bound of a tenant that explains 0x97, or NULL. Valid until the next
+     * apply. */
+    const struct quota_refusal *quota;
 };
 /* Completes the result of a PUBLISH with what happened at its durable
  * receivers: one has it (`matched`), or one was at its bound (`missed`). */

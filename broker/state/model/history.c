@@ -7,19 +7,27 @@
 #include "broker/mqtt/topic.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/model/streams_private.h"
+#include "broker/state/quota/history_budget.h"
+#include "broker/state/quota/refusals.h"
 
 #define PENDING_KEEP_BYTES (1U << 20)
+#define FLOOD_RECENT_MS    60000U
 
 struct pending_header {
     size_t length; /* of the encoded record, which follows */
     struct history_keys keys;
+    uint32_t slot; /* of its tenant, in the budget */
 };
 
 struct history_recorder {
     bool recording;
     struct buf pending; /* for each record: a header, and its encoding */
     struct buf group;   /* scratch */
-    struct history_index index;
+    struct history_index index, reserve_index;
+    struct history_budget budget;
+    char flooder[QUOTA_LABEL_SIZE];
+    uint64_t flooded_ms;
 };
 
 struct history_recorder *history_recorder_create(void)
@@ -32,15 +40,41 @@ void history_recorder_destroy(struct history_recorder *history)
     buf_close(&history->pending);
     buf_close(&history->group);
     history_index_close(&history->index);
+    history_index_close(&history->reserve_index);
     mem_free(history);
 }
 
 /* ---- noting */
 
-static void note(struct machine *m, struct history_record *record)
+struct history_budget *history_budget_of(const struct machine *m)
+{
+    return &m->history->budget;
+}
+
+const char *history_flooder(const struct machine *m, uint64_t now_ms)
+{
+    uint64_t at_ms = m->history->flooded_ms;
+    return at_ms != 0 && now_ms < at_ms + FLOOD_RECENT_MS ? m->history->flooder
+                                                          : NULL;
+}
+
+static uint32_t slot_of(struct machine *m, struct holder_id tenant)
+{
+    struct history_recorder *history = m->history;
+    uint32_t slot = history_budget_slot(tenant.name);
+    if (quota_is_shared(m->quotas) && history->flooded_ms != m->at.stamp_ms &&
+        history->budget.written_bytes[slot] > stream_history_max_bytes(m)) {
+        history->flooded_ms = m->at.stamp_ms;
+        (void)quota_label(tenant, history->flooder);
+    }
+    return slot;
+}
+
+static void note(struct machine *m, struct history_record *record,
+                 struct holder_id tenant)
 {
     struct buf *out = &m->history->pending;
-    struct pending_header header = {0};
+    struct pending_header header = {.slot = slot_of(m, tenant)};
     size_t start = out->len;
     record->ended_ms = m->at.stamp_ms;
     record->skew_ms = m->clock.calendar.skew_ms;
@@ -75,7 +109,8 @@ void history_note_timer(struct machine *m, const struct delayed_view *timer,
     record.owner = delayed_owner_of(timer).name;
     record.published_ms = timer->message.published_ms;
     record.due_ms = timer->due_ms;
-    note(m, &record);
+    note(m, &record,
+         m->quotas->tenant_of(m, delayed_owner_id(delayed_owner_of(timer))));
 }
 
 static bool names_history(struct bytes filter)
@@ -131,7 +166,7 @@ static void note_in_group(struct machine *m, const struct group *g,
     buf_clear(&m->history->group);
     groups_full(&m->history->group, g);
     record->group = buf_bytes(&m->history->group);
-    note(m, record);
+    note(m, record, holder_id_of(holder_tenant(g->charge.holder)));
 }
 
 static void describe(struct history_record *record, uint64_t id,
@@ -189,7 +224,7 @@ void history_note_unmatched(struct machine *m, uint64_t id,
     describe(&record, id, msg);
     if (record.name.len > 0 && m->history->recording &&
         !m->limits.no_delayed_history) {
-        note(m, &record);
+        note(m, &record, (struct holder_id){0});
     }
 }
 
@@ -237,22 +272,50 @@ bool history_read(const struct lane_record *stored, uint64_t *ts,
     return valid;
 }
 
-static struct history_index *index_of(struct machine *m,
-                                      const struct lane *lane)
+const struct lane *history_reserve_lane(const struct machine *m)
 {
-    history_index_follow(&m->history->index, (uint32_t)lane->row.key,
-                         lane->front);
-    return &m->history->index;
+    const struct group *g = stream_group(m, bytes_str(STREAM_HISTORY_RESERVE));
+    return g != NULL ? g->stream.lane : NULL;
 }
 
-struct history_index *history_index_of(struct machine *m)
+uint64_t history_deleted(const struct machine *m)
 {
-    return index_of(m, history_lane(m));
+    struct stream_info stream;
+    return stream_find(m, bytes_str(STREAM_HISTORY), &stream) ? stream.first
+                                                              : 0;
+}
+
+static struct history_index *follow(struct history_index *index,
+                                    const struct lane *lane)
+{
+    history_index_follow(index, (uint32_t)lane->row.key, lane->front);
+    return index;
+}
+
+struct history_index *history_index_of(struct machine *m,
+                                       const struct lane *lane)
+{
+    struct history_recorder *history = m->history;
+    bool is_main = bytes_equal_str(groups_get(m->groups, lane->owner)->name,
+                                   STREAM_GROUP_PREFIX STREAM_HISTORY);
+    return follow(is_main ? &history->index : &history->reserve_index, lane);
+}
+
+static bool is_reserved(struct machine *m, const struct pending_header *header)
+{
+    if (m->quotas->share == 100) {
+        return false;
+    }
+    rows_touch(m->rows, &m->row);
+    return history_budget_admit(
+        &m->history->budget, header->slot, header->length + LANE_RECORD_BYTES,
+        stream_history_max_bytes(m) / STREAM_RESERVE_DIVISOR, m->quotas->share,
+        m->at.stamp_ms);
 }
 
 /* `*stream` is the history's group, or NULL if it has not been looked up. */
 static void append(struct machine *m, struct group **stream,
-                   struct bytes encoded, const struct history_keys *keys)
+                   struct bytes encoded, const struct pending_header *header)
 {
     uint64_t ts = stream_append_history(m, stream, encoded);
     if (ts == 0) {
@@ -260,7 +323,13 @@ static void append(struct machine *m, struct group **stream,
         return;
     }
     const struct lane *lane = (*stream)->stream.lane;
-    history_index_add(index_of(m, lane), lane->back - 1, ts / 1000, keys);
+    history_index_add(follow(&m->history->index, lane), lane->back - 1,
+                      ts / 1000, &header->keys);
+    if (is_reserved(m, header)) {
+        lane = stream_reserve_history(m, *stream, encoded);
+        history_index_add(follow(&m->history->reserve_index, lane),
+                          lane->back - 1, ts / 1000, &header->keys);
+    }
     machine_counted(m, COUNTER_HISTORY_RECORDED);
 }
 
@@ -285,8 +354,7 @@ bool history_flush(struct machine *m)
     for (size_t at = 0; at < records.len; at += header.length) {
         memcpy(&header, records.data + at, sizeof header);
         at += sizeof header;
-        append(m, &stream, bytes_of(records.data + at, header.length),
-               &header.keys);
+        append(m, &stream, bytes_of(records.data + at, header.length), &header);
     }
     if (history->pending.cap == 0 && records.cap <= PENDING_KEEP_BYTES) {
         history->pending = records;

@@ -58,12 +58,23 @@ void history_rewind(struct machine *m, size_t mark);
 struct bytes history_tag(const struct machine *m, uint8_t *out,
                          const struct delayed_view *timer);
 
+/* It is a part of the machine's row. */
+struct history_budget *history_budget_of(const struct machine *m);
+/* The label of a tenant that is displacing the others' records, or NULL. Not
+ * replicated. */
+const char *history_flooder(const struct machine *m, uint64_t now_ms);
+
 /* ---- searching */
 
 /* NULL while the history is empty. */
 const struct lane *history_lane(const struct machine *m);
-/* The index of that lane, which must exist. */
-struct history_index *history_index_of(struct machine *m);
+/* Likewise for the reserve (quota/history_budget.h). */
+const struct lane *history_reserve_lane(const struct machine *m);
+/* The number of records that the history has deleted. */
+uint64_t history_deleted(const struct machine *m);
+/* The index of one of those two lanes. */
+struct history_index *history_index_of(struct machine *m,
+                                       const struct lane *lane);
 /* Decodes a record of that lane into views. Its `ts` is a UNIX time in
  * microseconds. False if it is malformed. */
 bool history_read(const struct lane_record *stored, uint64_t *ts,

@@ -159,3 +159,54 @@ void machine_group_report(struct machine *m, struct bytes report)
 {
     finished_add(m, &(struct machine_finished){.report = report});
 }
+
+/* ---- what a session is charged */
+
+void machine_recharge(struct machine *m, struct session *s)
+{
+    struct holdings *hs = m->quotas->holdings;
+    const struct durable *d = s->durable;
+    uint64_t bytes = SESSION_PRICE_BYTES +
+                     (uint64_t)s->text_len[SESSION_CLIENT_ID] +
+                     (uint64_t)s->membership_count * MEMBER_PRICE_BYTES +
+                     (s->will != NULL ? message_size(s->will->message) : 0) +
+                     (d != NULL ? d->subscription_bytes : 0);
+    struct session_charge next = {
+        .bytes = (bytes < SESSION_CHARGE_MAX ? bytes : SESSION_CHARGE_MAX) &
+                 SESSION_CHARGE_MAX,
+        .counts = !s->ended,
+        .receives = d != NULL && d->subscription_count > 0,
+        .unlogged = (s->row.key & MACHINE_VOLATILE_BIT) != 0,
+        .local_bytes = s->charge.local_bytes};
+    /* A replay of the log knows nothing of an unlogged session's OPEN. */
+    if (!next.unlogged || s->version != 0) {
+        next.holder = holdings_acquire(
+            hs, holder_login(false, session_text(s, SESSION_USERNAME)));
+    }
+    session_charge_set(hs, &s->charge, next);
+    if (d != NULL && d->queue.lane != NULL) {
+        lane_set_holder(d->queue.lane, next.holder);
+    }
+    holdings_release(hs, next.holder);
+}
+
+const struct session_charge *machine_session_charge(const struct machine *m,
+                                                    uint64_t session)
+{
+    const struct session *s = session_by_id(m, session);
+    return s != NULL ? &s->charge : NULL;
+}
+
+/* A snapshot forgets these charges, so more may be taken back than is there. */
+void machine_charge_locally(struct machine *m, uint64_t session, int64_t bytes)
+{
+    struct session *s = bytes != 0 ? session_by_id(m, session) : NULL;
+    if (s == NULL) {
+        return;
+    }
+    struct session_charge next = s->charge;
+    int64_t sum = bytes + next.local_bytes > 0 ? bytes + next.local_bytes : 0;
+    next.local_bytes =
+        sum < SESSION_CHARGE_MAX ? (uint32_t)sum : SESSION_CHARGE_MAX;
+    session_charge_set(m->quotas->holdings, &s->charge, next);
+}

@@ -35,6 +35,7 @@
 #include "broker/state/model/sessions.h"
 #include "broker/state/model/subs.h"
 #include "broker/state/model/tickets.h"
+#include "broker/state/quota/quota.h"
 
 #define MACHINE_NODES        64u
 #define MACHINE_NEVER        UINT64_MAX
@@ -128,6 +129,7 @@ struct machine {
     struct dedup *dedup;
     struct ended *ended;
     struct tenants *tenants;
+    struct quotas *quotas;
     struct history_recorder *history;
     struct sessions sessions;
     struct subs subs;
@@ -173,7 +175,12 @@ struct machine {
     bool readers_are_starved;
     struct ticket tickets[TICKETS_MAX];
     /* See letters_review_space(). */
-    uint64_t letters_scan_ms, letters_threshold, letters_cap;
+    uint64_t letters_scan_ms, letters_threshold;
+    uint64_t letters_cap, spared_letters_cap;
+    struct letter_flood { /* see routing/letter_flood.h */
+        uint32_t tenant;
+        uint64_t lead_bytes;
+    } unmatched_flood, misaddressed_flood;
     struct fire_cursor fire_cursor;
 
     uint64_t sink_generation; /* not replicated; see sink_generation() */
@@ -215,6 +222,8 @@ void machine_session_dropped(struct machine *m, struct session *s, int counter,
 void machine_group_dropped(struct machine *m, const struct group *g,
                            int counter, uint64_t n);
 void machine_counted(struct machine *m, int counter);
+/* Call after a change of its user, will, subscriptions or memberships. */
+void machine_recharge(struct machine *m, struct session *s);
 /* stamp + seconds, in ms; 0 when it never expires. */
 uint64_t machine_expires(const struct machine *m, uint32_t expiry_s);
 /* Room for `max` sessions, until the next call. */

@@ -210,6 +210,7 @@ void session_set(struct machine *m, struct session *s,
     s->version = o->version & (uint8_t)~VERSION_ANNOUNCED;
     s->keep_alive = o->keep_alive;
     s->port = o->port;
+    machine_recharge(m, s);
 }
 
 void session_attach(struct machine *m, struct session *s,
@@ -349,6 +350,8 @@ void pending_free(struct session *s)
 
 static void session_free(struct machine *m, struct session *s)
 {
+    session_charge_set(m->quotas->holdings, &s->charge,
+                       (struct session_charge){0});
     pending_free(s);
     if (s->durable != NULL) {
         mem_free(s->durable->received);
@@ -369,6 +372,7 @@ static void memberships_end(struct machine *m, struct session *s)
                                   session_link));
     }
     s->membership_count = 0;
+    machine_recharge(m, s);
 }
 
 bool session_sweep(struct machine *m, struct session *s, size_t max,

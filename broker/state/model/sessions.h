@@ -14,6 +14,7 @@
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/store/rows.h"
 #include "broker/state/model/queue.h"
+#include "broker/state/quota/session_charge.h"
 
 struct machine;
 struct machine_owner;
@@ -39,6 +40,7 @@ struct durable {
     struct queue queue;
     struct list subscriptions; /* struct subscription.link, by id */
     size_t subscription_count;
+    uint64_t subscription_bytes; /* sum of subscription_price() */
     struct list replays; /* struct replay.link, by id */
     struct wheel_item timer;
     enum session_wheel wheel; /* where `timer` is */
@@ -65,6 +67,7 @@ struct session {
     struct list memberships;  /* struct group_member.session_link, by id */
     struct durable *durable;  /* NULL: transient */
     struct pending_open *pending;
+    struct session_charge charge;
     struct body *will; /* NULL: none */
     uint64_t incarnation, conn;
     uint64_t attached;        /* rises with each attachment */

@@ -130,6 +130,32 @@ static uint64_t ended_limit(const struct machine *m)
     return max < ENDED_NAMES_DEFAULT ? max : ENDED_NAMES_DEFAULT;
 }
 
+static unsigned tenant_share(const struct machine *m)
+{
+    uint64_t share = limit(m, QUOTA_SHARE_SETTING);
+    if (share == 0 && founding_switch(m, QUOTA_SHARE_SETTING, TENANT_LEVEL)) {
+        return QUOTA_SHARE_DEFAULT;
+    }
+    return share != 0 && share < 100 && m->level >= TENANT_LEVEL
+               ? (unsigned)share
+               : 100;
+}
+
+void settings_review_quotas(struct machine *m)
+{
+    struct quotas *q = m->quotas;
+    q->share = tenant_share(m);
+    q->shared_until_ms = limit(m, QUOTA_SHARED_SETTING);
+    q->page_percent = backlog_page_bytes(m, 100);
+    q->max[QUOTA_SESSIONS] = m->limits.clients_max;
+    q->max[QUOTA_BACKLOG] = m->limits.queue_disk_max;
+    q->max[QUOTA_DELAYED] = m->limits.delayed_max;
+    q->max[QUOTA_RETAINED] = m->limits.retained_max;
+    q->max[QUOTA_RETAINED_BYTES] = m->limits.retained_bytes_max;
+    q->max[QUOTA_KEYS] = machine_dedup_max(m);
+    q->max[QUOTA_READERS] = STREAM_READERS_MAX;
+}
+
 static void limits_review(struct machine *m)
 {
     m->limits = (struct machine_limits){
@@ -158,6 +184,7 @@ static void limits_review(struct machine *m)
     dedup_set_window(m->dedup, limit(m, "dedup_window"));
     ended_set_limit(m->ended, ended_limit(m));
     backlog_review_limits(m);
+    settings_review_quotas(m);
 }
 
 /* ---- policies of groups, see broker/mqtt/share.h */
@@ -193,6 +220,9 @@ void settings_policy(const struct machine *m, struct bytes name,
     buf_close(&key);
     out->sink = sink_owns_group(m, name, filter);
     out->declared |= out->sink;
+    if (out->sink && sink_tenant(m, name).len > 0) {
+        out->tenant = sink_tenant(m, name);
+    }
     /* Sinks have their own retries, and a stream keeps its readers' messages. */
     if (founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL) &&
         !sink_reserves_group(m, name) && !stream_is_named_by(filter)) {
@@ -260,7 +290,7 @@ void settings_tell(const struct machine *m, struct bytes name,
 
 void settings_store(struct machine *m, const struct command_setting *c)
 {
-    tenants_setting_changed(m->tenants, c->name);
+    bool is_tenant = tenants_setting_changed(m->tenants, c->name);
     struct setting *s = setting_find(m, c->name);
     if (s == NULL) {
         s = setting_new(m, c->name, c->value);
@@ -270,6 +300,9 @@ void settings_store(struct machine *m, const struct command_setting *c)
         texts_set(s, c->name, c->value);
     } else {
         setting_remove(m, s);
+    }
+    if (is_tenant) {
+        tenants_review(m);
     }
     limits_review(m);
 }
@@ -312,7 +345,7 @@ int settings_load(struct machine *m, uint64_t id, struct bytes value)
     }
     struct setting *s = setting_new(m, name, text);
     rows_adopt(m->rows, &s->row, ROW_SETTING, id);
-    tenants_setting_changed(m->tenants, name);
+    (void)tenants_setting_changed(m->tenants, name);
     limits_review(m);
     return 0;
 }

@@ -21,5 +21,7 @@ void settings_set_encoder(struct machine *m);
 int settings_load(struct machine *m, uint64_t id, struct bytes value);
 void settings_announce(struct machine *m);
 void settings_rows(const struct machine *m, rows_visit_fn *fn, void *ctx);
+/* Call when the feature level has risen. */
+void settings_review_quotas(struct machine *m);
 
 #endif

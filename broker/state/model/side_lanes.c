@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_stubs.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/sinks.h"
@@ -172,6 +173,7 @@ static struct lane *open_retry_lane(struct machine *m, struct group *g,
 {
     struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides, NULL);
     lane->side->front_due_ms = due_ms;
+    lane_set_holder(lane, g->charge.holder);
     return lane;
 }
 
@@ -193,6 +195,7 @@ static struct lane *open_key_lane(struct machine *m,
     const struct message *msg = e->body->message;
     uint64_t key = move->exact ? move->key : groups_bucket(g, move->key);
     struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides, &key);
+    lane_set_holder(lane, g->charge.holder);
     lane->side->is_exact = move->exact;
     if (move->exact) {
         lane->side->label = label_of(g->policy.sink ? message_topic(msg)
@@ -306,13 +309,66 @@ bool side_lane_drop_finished(struct machine *m, const struct lane *lane,
     return consumer != 0;
 }
 
+/* ---- all lanes of a group */
+
 uint64_t side_lanes_release(struct group *g)
 {
-    for (struct lane *l = NULL; (l = group_next_lane(g, l)) != g->lane;) {
-        if (l->side->released_ms != l->side->last_due_ms) {
-            lane_side_change(l)->released_ms = l->side->last_due_ms;
-            lane_wake(l);
+    lane_sides_release(g->sides);
+    return lane_sides_sums(g->sides).backoffs;
+}
+
+bool side_lanes_release_is_pending(const struct machine *m, struct bytes name)
+{
+    const struct group *g = groups_named(m->groups, name);
+    if (g == NULL) {
+        return false;
+    }
+    for (const struct lane_sweep *s = lane_sweeps_first(m->lanes); s != NULL;
+         s = s->next) {
+        if (s->kind == LANE_SWEEP_RELEASE && s->owner == g->row.key) {
+            return true;
         }
     }
-    return lane_sides_sums(g->sides).backoffs;
+    return g->gate.release_ms != 0;
+}
+
+void side_lanes_discard(struct group *g)
+{
+    if (lane_sides_need_sweep(g->sides)) {
+        lane_queue_flush(&g->refills);
+        LIST_FOREACH_LINK (it, &g->members) {
+            lane_queue_flush(
+                &container_of(it, struct group_member, link)->refills);
+        }
+    }
+    lane_sides_discard(g->sides);
+}
+
+static const struct lane_sides *sides_of(const struct machine *m,
+                                         const struct lane_sweep *s)
+{
+    const struct group *g = groups_get(m->groups, s->owner);
+    return g != NULL ? g->sides : NULL;
+}
+
+static struct lane_sweep *ready_sweep(const struct machine *m)
+{
+    struct lane_sweep *s = lane_sweeps_first(m->lanes);
+    while (s != NULL && !lane_sweep_is_ready(s, sides_of(m, s))) {
+        s = s->next;
+    }
+    return s;
+}
+
+bool side_lanes_can_sweep(const struct machine *m)
+{
+    return ready_sweep(m) != NULL;
+}
+
+void side_lanes_sweep(struct machine *m)
+{
+    struct lane_sweep *s = ready_sweep(m);
+    if (s != NULL) {
+        lane_sweep_advance(m->lanes, s, sides_of(m, s));
+    }
 }

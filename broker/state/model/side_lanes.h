@@ -86,8 +86,19 @@ bool side_lane_drop_finished(struct machine *m, const struct lane *lane,
  * its back-off. A job whose id or history is unusable starts anew. */
 void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
                        const struct lane_job *job, bool early);
+
+/* ---- all lanes of a group; see broker/state/ground/store/lane_sweeps.h */
+
 /* Ends the back-off of all jobs in the group's side lanes. Returns their
  * number. */
 uint64_t side_lanes_release(struct group *g);
+/* Whether COMMAND_JOBS_RETRY_ALL has slices left in the side lanes or the head
+ * of the group with this subscription. False if there is no such group. */
+bool side_lanes_release_is_pending(const struct machine *m, struct bytes name);
+/* Drops the group's side lanes, and counts nothing. */
+void side_lanes_discard(struct group *g);
+/* Whether side_lanes_sweep(), which is part of REFILL, has a slice to do. */
+bool side_lanes_can_sweep(const struct machine *m);
+void side_lanes_sweep(struct machine *m);
 
 #endif

@@ -1,6 +1,7 @@
 #include "broker/state/model/sinks.h"
 
 #include "base/hash.h"
+#include "broker/mqtt/tenant_name.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings.h"
 
@@ -15,6 +16,9 @@ void sink_record_encode(struct buf *out, const struct sink_record *record)
                               (record->from_file ? FLAG_FROM_FILE : 0)));
     buf_add_blob(out, record->filter);
     buf_add_blob(out, record->options);
+    if (record->tenant.len > 0) {
+        buf_add_blob(out, record->tenant);
+    }
 }
 
 bool sink_record_decode(struct sink_record *out, struct bytes value)
@@ -25,8 +29,9 @@ bool sink_record_decode(struct sink_record *out, struct bytes value)
     out->from_file = (flags & FLAG_FROM_FILE) != 0;
     out->filter = reader_blob(&r);
     out->options = reader_blob(&r);
+    out->tenant = reader_left(&r) > 0 ? reader_blob(&r) : (struct bytes){0};
     return reader_done(&r) && flags <= (FLAG_PAUSED | FLAG_FROM_FILE) &&
-           sink_filter_valid(out->filter);
+           sink_filter_valid(out->filter) && tenant_name_valid(out->tenant);
 }
 
 bool sink_name_valid(struct bytes name)
@@ -140,6 +145,16 @@ bool sink_owns_group(const struct machine *m, struct bytes group,
     struct sink_record record;
     return strip_prefix(group, SINK_GROUP_PREFIX, &name) &&
            sink_find(m, name, &record) && bytes_equal(record.filter, filter);
+}
+
+struct bytes sink_tenant(const struct machine *m, struct bytes group)
+{
+    struct bytes name;
+    struct sink_record record;
+    return strip_prefix(group, SINK_GROUP_PREFIX, &name) &&
+                   sink_find(m, name, &record)
+               ? record.tenant
+               : (struct bytes){0};
 }
 
 bool sink_name_of_setting(struct bytes setting, struct bytes *name)

@@ -26,6 +26,7 @@ struct sink_record {
     bool from_file; /* a configuration file has set it, and may change it */
     struct bytes filter;
     struct bytes options; /* JSON, with secrets; opaque to the machine */
+    struct bytes tenant;  /* empty: none; otherwise it needs machine level 4 */
 };
 void sink_record_encode(struct buf *out, const struct sink_record *record);
 /* The views point into `value`. False if it is empty or malformed. */
@@ -57,6 +58,8 @@ bool sink_reserves_group(const struct machine *m, struct bytes group);
 /* Is this the group of an existing sink? */
 bool sink_owns_group(const struct machine *m, struct bytes group,
                      struct bytes filter);
+/* The tenant of the sink that has this group; empty if there is none. */
+struct bytes sink_tenant(const struct machine *m, struct bytes group);
 /* False if the setting is not a sink's. */
 bool sink_name_of_setting(struct bytes setting, struct bytes *name);
 /* Changes whenever a sink's setting does. It is not replicated. */

@@ -206,7 +206,9 @@ static uint64_t append(struct machine *m, struct group *stream,
         record.time_ms = m->at.stamp_ms; /* retention counts elapsed time */
     }
     if (*slot == NULL) {
-        (void)lanes_open(m->lanes, LANE_STREAM, stream->row.key, slot);
+        lane_set_holder(
+            lanes_open(m->lanes, LANE_STREAM, stream->row.key, slot),
+            stream->charge.holder);
     }
     backlog_append(m, *slot, &record);
     offer_to_readers(m, stream, message);
@@ -242,6 +244,24 @@ uint64_t stream_append_history(struct machine *m, struct group **stream,
     uint8_t dated[IDENTITY_PUBLISHER_MAX];
     identities_date(m, &stored.message, dated);
     return append(m, *stream, &stored);
+}
+
+struct lane *stream_reserve_history(struct machine *m,
+                                    const struct group *history,
+                                    struct bytes record)
+{
+    struct group *reserve =
+        stream_declare(m, bytes_str(STREAM_HISTORY_RESERVE));
+    struct stream_message stored = {
+        .id = machine_new_id(m),
+        .is_history = true,
+        .message = {.topic = history_record_topic(record),
+                    .payload = record,
+                    .qos = 1,
+                    .origin = history->stream.at.next - 1}};
+    change_position(m, reserve)->ts = history->stream.at.ts - 1;
+    (void)append(m, reserve, &stored);
+    return reserve->stream.lane;
 }
 
 /* ---- the switch to live delivery */
@@ -331,9 +351,9 @@ void stream_missed(struct machine *m, const struct group *stream,
 
 static void remove_lanes(struct group *g)
 {
-    struct lane *lane = NULL;
-    while ((lane = group_next_lane(g, NULL)) != NULL) {
-        lane_orphan(lane);
+    side_lanes_discard(g);
+    if (g->lane != NULL) {
+        lane_orphan(g->lane);
     }
 }
 

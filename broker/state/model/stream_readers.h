@@ -15,6 +15,10 @@
 uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
                        const struct message_parts *message,
                        const struct group_origin *origin);
+/* Copies the record that `history` has just got to STREAM_HISTORY_RESERVE. */
+struct lane *stream_reserve_history(struct machine *m,
+                                    const struct group *history,
+                                    struct bytes record);
 /* Appends an encoded history_record to STREAM_HISTORY. It also returns 0 below
  * STREAM_LEVEL, outside the log, and on a full disk; the caller counts that. It
  * assigns jobs, so call it from the loop of machine_groups_finish(), not from a

@@ -1,4 +1,5 @@
 #include "broker/mqtt/share_defaults.h"
+#include "broker/mqtt/tenant_name.h"
 #include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/model/founding.h"
 #include "broker/state/model/streams_private.h"
@@ -71,7 +72,8 @@ bool stream_record_decode(struct stream_record *out, struct bytes value)
     out->filter = reader_blob(&r);
     out->retention_ms = reader_uvarint(&r);
     out->max_bytes = reader_uvarint(&r);
-    return reader_done(&r);
+    out->tenant = reader_left(&r) > 0 ? reader_blob(&r) : (struct bytes){0};
+    return reader_done(&r) && tenant_name_valid(out->tenant);
 }
 
 void stream_propose_record(struct buf *out, struct bytes name,
@@ -85,6 +87,9 @@ void stream_propose_record(struct buf *out, struct bytes name,
         buf_add_blob(&value, record->filter);
         buf_add_uvarint(&value, record->retention_ms);
         buf_add_uvarint(&value, record->max_bytes);
+        if (record->tenant.len > 0) {
+            buf_add_blob(&value, record->tenant);
+        }
     }
     command_encode(out, &(struct command){.type = COMMAND_SETTING,
                                           .setting = {buf_bytes(&setting),
@@ -103,10 +108,21 @@ static struct stream_record history_record(const struct machine *m)
                                       min_u64(STREAM_BYTES_DEFAULT, share)};
 }
 
+uint64_t stream_history_max_bytes(const struct machine *m)
+{
+    return history_record(m).max_bytes;
+}
+
 static bool find_record(const struct machine *m, struct bytes name,
                         struct stream_record *out)
 {
     struct prefixed setting;
+    if (machine_level(m) >= TENANT_LEVEL &&
+        bytes_equal_str(name, STREAM_HISTORY_RESERVE)) {
+        *out = history_record(m);
+        out->max_bytes /= STREAM_RESERVE_DIVISOR;
+        return true;
+    }
     if (machine_level(m) < STREAM_LEVEL || !stream_name_valid(name)) {
         return false;
     }
@@ -217,7 +233,9 @@ struct group *stream_declare(struct machine *m, struct bytes name)
     struct prefixed group;
     struct stream_record record;
     struct group *g = stream_group(m, name);
-    if ((g != NULL && g->policy.stream) || !find_record(m, name, &record)) {
+    if (!find_record(m, name, &record) ||
+        (g != NULL && g->policy.stream &&
+         bytes_equal(g->policy.tenant, record.tenant))) {
         return g;
     }
     g = groups_declare(m->groups, machine_new_id(m),
@@ -256,6 +274,10 @@ void stream_adjust_policy(const struct machine *m, struct bytes group,
         *p = share_policy_default();
         p->stream = stream_owns_group(m, group, filter);
         p->declared = p->stream;
+        struct stream_record record;
+        if (p->stream && find_record(m, name, &record)) {
+            p->tenant = record.tenant;
+        }
     } else if (strip_prefix(group, STREAM_READER_PREFIX, &name) &&
                stream_is_named_by(filter)) {
         *p = share_policy_default();
@@ -300,8 +322,8 @@ void stream_describe(const struct group *stream, struct stream_info *out)
     }
 }
 
-bool stream_find(const struct machine *m, struct bytes name,
-                 struct stream_info *out)
+static bool find_any(const struct machine *m, struct bytes name,
+                     struct stream_info *out)
 {
     struct stream_record record;
     if (!find_record(m, name, &record)) {
@@ -313,8 +335,14 @@ bool stream_find(const struct machine *m, struct bytes name,
         stream_describe(g, out);
     }
     out->record = record;
-    out->built_in = bytes_equal_str(name, STREAM_HISTORY);
+    out->built_in = stream_is_named_by(record.filter);
     return true;
+}
+
+bool stream_find(const struct machine *m, struct bytes name,
+                 struct stream_info *out)
+{
+    return stream_name_valid(name) && find_any(m, name, out);
 }
 
 uint64_t stream_deleted_since(const struct stream_info *s, uint64_t offset)
@@ -406,7 +434,7 @@ static bool find_by_lane(const struct machine *m, const struct lane *lane,
                          struct stream_info *out)
 {
     assert(lane->kind == LANE_STREAM);
-    return stream_find(m, name_of(groups_get(m->groups, lane->owner)), out);
+    return find_any(m, name_of(groups_get(m->groups, lane->owner)), out);
 }
 
 static uint64_t trim_target(uint64_t max_bytes)

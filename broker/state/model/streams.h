@@ -45,11 +45,16 @@
 
 /* ---- definitions */
 
+/* The hidden stream of quota/history_budget.h. No client can write its name.
+ * The `origin` of each message is its number in the history. */
+#define STREAM_HISTORY_RESERVE "avocet:reserve"
+
 /* The value of the setting. */
 struct stream_record {
     struct bytes filter;
     uint64_t retention_ms;
-    uint64_t max_bytes; /* of message_size() */
+    uint64_t max_bytes;  /* of message_size() */
+    struct bytes tenant; /* empty: none; otherwise it needs machine level 4 */
 };
 
 enum stream_refusal {

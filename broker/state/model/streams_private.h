@@ -5,7 +5,10 @@
 #include "broker/state/model/streams.h"
 
 /* The filter of the built-in stream's group. No client can publish to it. */
-#define STREAM_HISTORY_FILTER STREAM_TOPIC "/" STREAM_HISTORY
+#define STREAM_HISTORY_FILTER  STREAM_TOPIC "/" STREAM_HISTORY
+#define STREAM_RESERVE_DIVISOR 5U /* of the history's size */
+
+uint64_t stream_history_max_bytes(const struct machine *m);
 
 /* False if the setting is not a stream's. */
 bool stream_name_of_setting(struct bytes setting, struct bytes *name);

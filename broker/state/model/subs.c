@@ -117,6 +117,8 @@ subscription_enter(struct machine *m, struct session *s, struct filter *f)
     ordered_insert(&f->subs, subscription_seek(f, s->row.key), sub);
     list_push_back(&s->durable->subscriptions, &sub->link);
     s->durable->subscription_count++;
+    s->durable->subscription_bytes += subscription_price(filter_text(f));
+    machine_recharge(m, s);
     m->subs.subscriptions++;
     return sub;
 }
@@ -164,6 +166,9 @@ void subscription_remove(struct machine *m, struct subscription *sub)
     f->durable -= sub->qos > 0;
     list_remove(&sub->link);
     sub->session->durable->subscription_count--;
+    sub->session->durable->subscription_bytes -=
+        subscription_price(filter_text(f));
+    machine_recharge(m, sub->session);
     m->subs.subscriptions--;
     mem_free(sub);
     filter_changed(m, f);

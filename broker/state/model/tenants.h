@@ -7,14 +7,24 @@
 #ifndef BROKER_STATE_MODEL_TENANTS_H
 #define BROKER_STATE_MODEL_TENANTS_H
 
+#include "broker/mqtt/tenant_name.h"
 #include "broker/state/ground/delayed_owners.h"
 
 #define TENANT_SETTING     "tenant/"
-#define TENANT_LEVEL       4U
 #define TENANTS_MAX        1000U
-#define TENANT_NAME_MAX    64U  /* bytes */
 #define TENANT_LOGIN_MAX   256U /* bytes */
-#define TENANT_MEMBERS_MAX 16U
+#define TENANT_LOGINS_MAX  64U  /* names and prefixes */
+#define TENANT_MEMBERS_MAX 16U  /* with shared_names */
+#define TENANT_TOPICS_MAX  32U
+#define TENANT_TOPIC_MAX   1024U /* bytes */
+
+/* Stored by number. The last two count bytes. */
+enum tenant_limit {
+    TENANT_MAX_SESSIONS,
+    TENANT_MAX_MEMORY,
+    TENANT_MAX_DISK,
+    TENANT_LIMITS
+};
 
 struct machine;
 
@@ -23,23 +33,45 @@ struct tenant {
     /* Its members have one set of time-out names and deduplication keys. */
     bool shared_names;
     size_t member_count;
-    struct delayed_owner members[TENANT_MEMBERS_MAX];
+    struct delayed_owner members[TENANT_LOGINS_MAX];
+    size_t topic_count;
+    struct bytes topics[TENANT_TOPICS_MAX]; /* filters */
+    uint64_t limits[TENANT_LIMITS];         /* 0: none */
 };
+
+/* A member whose name ends in '*' stands for all logins with that prefix. */
+static inline bool tenant_is_prefix(struct delayed_owner member)
+{
+    return member.name.len > 0 && member.name.p[member.name.len - 1] == '*';
+}
+/* Has it at most TENANT_MEMBERS_MAX members, and no prefix? */
+bool tenant_can_share_names(const struct tenant *t);
 
 void tenant_encode(struct buf *out, const struct tenant *t);
 /* The result points into `value`. False if that is malformed. */
 bool tenant_decode(struct bytes value, struct tenant *out);
+/* Compares literally: a prefix matches only itself. */
 bool tenant_has_member(const struct tenant *t, struct delayed_owner login);
 
 /* The index from logins to tenants. It follows from the settings. */
 struct tenants;
 struct tenants *tenants_create(void);
 void tenants_destroy(struct tenants *index);
-/* Call whenever a setting is stored, loaded or removed. */
-void tenants_setting_changed(struct tenants *index, struct bytes setting);
+/* Call whenever a setting is stored, loaded or removed. True if it is a tenant.
+ */
+bool tenants_setting_changed(struct tenants *index, struct bytes setting);
 
-/* NULL if no tenant lists the login; if several do, the first by name. Valid
- * until a tenant changes. */
+/* Sets up and frees the machine's quotas. */
+void tenants_open_quotas(struct machine *m);
+void tenants_close_quotas(struct machine *m);
+/* Call after a load, and when a tenant or the feature level has changed. */
+void tenants_review(struct machine *m);
+
+/* These two return NULL if there is none. A result is valid until a tenant
+ * changes. */
+const struct tenant *tenant_named(const struct machine *m, struct bytes name);
+/* An exact name wins, then the longest prefix, then the first tenant by name.
+ * No prefix matches the anonymous user. */
 const struct tenant *tenant_of(const struct machine *m,
                                struct delayed_owner login);
 /* Writes the login, and then all that share its names and keys, in the order

@@ -1,5 +1,6 @@
 #include "broker/state/model/tickets.h"
 
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/machine_internal.h"
 
 #include <assert.h>
@@ -70,22 +71,33 @@ static bool has_request(const struct lane *lane, uint64_t ticket)
     return false;
 }
 
+static bool is_searching(const struct machine *m, const struct group *g,
+                         uint64_t ticket)
+{
+    const struct lane_sweep *s = NULL;
+    while ((s = lane_sweeps_next_search(m->lanes, g->row.key, s)) != NULL) {
+        if (s->search.ticket == ticket || s->search.ticket == 0) {
+            return true;
+        }
+    }
+    /* A search without a sweep is in the first slice. */
+    const struct lane *lane = lane_sides_next(g->sides, NULL);
+    for (size_t n = 0; n < LANE_SWEEP_SLICE && lane != NULL; n++) {
+        if (has_request(lane, ticket)) {
+            return true;
+        }
+        lane = lane_sides_next(g->sides, lane);
+    }
+    return has_request(g->lane, ticket);
+}
+
 struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
                                      uint64_t ticket)
 {
     struct ticket_outcome outcome = {
         .pending = has_request(lanes_find(m->lanes, name), ticket)};
     const struct group *g = groups_named(m->groups, name);
-    /* Lanes can be many, and the last ones are searched last. */
-    if (g != NULL) {
-        outcome.pending |= has_request(g->lane, ticket) ||
-                           (g->sides != NULL &&
-                            has_request(ordered_last(&g->sides->all), ticket));
-    }
-    for (const struct lane *lane = g != NULL ? group_next_lane(g, NULL) : NULL;
-         lane != NULL && !outcome.pending; lane = group_next_lane(g, lane)) {
-        outcome.pending |= has_request(lane, ticket);
-    }
+    outcome.pending |= g != NULL && is_searching(m, g, ticket);
     size_t i = index_of(m, ticket);
     if (i < TICKETS_MAX) {
         outcome.known = true;

@@ -99,8 +99,7 @@ static void route_qos0_to_sink(struct routing *r, struct group *g,
                                const struct group_origin *origin)
 {
     struct machine *m = r->m;
-    if (!is_accepted(r) && backlog_disk_is_full(m) &&
-        backlog_blocks_group(m, g)) {
+    if (!is_accepted(r) && backlog_blocks_group(m, g)) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
         return;
@@ -165,7 +164,7 @@ static void route_to_stream(struct routing *r, struct group *g,
         return; /* only the state machine writes to a built-in stream */
     }
     const struct message_parts parts = message_parts_of(r->msg);
-    bool fits = parts.qos > 0 || is_accepted(r) || !backlog_disk_is_full(m);
+    bool fits = parts.qos > 0 || is_accepted(r) || !backlog_blocks_group(m, g);
     if (fits && !stream_can_hold(m, g, message_size(r->msg))) {
         keep_oversized(r, g, origin);
         r->streamed = true;
@@ -224,7 +223,8 @@ static void route_group(struct routing *r, struct group *g,
     }
     if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
         bool promised = g->row.key == r->promised ||
-                        (r->in_reserve && !groups_drops_newest(g, r->msg));
+                        (r->in_reserve && backlog_group_has_reserve(m, g) &&
+                         !groups_drops_newest(g, r->msg));
         enum backlog_admission admission =
             promised ? BACKLOG_PROMISED : r->admission;
         enum backlog_outcome outcome =
@@ -284,7 +284,7 @@ enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count)
     struct session *s = m->hits[0]->session;
     const struct queue_new n = {.body = routing_body(r)};
     return queue_make_room(m, s, &n) &&
-                   (r->in_reserve ||
+                   ((r->in_reserve && backlog_session_has_reserve(m, s)) ||
                     backlog_route_session(m, s, &n) != BACKLOG_DROP)
                ? DELIVER_QUEUED
                : DELIVER_NO_ROOM;
@@ -296,7 +296,8 @@ enum deliver_outlook deliver_group_outlook(const struct routing *r,
     if (g == NULL || !deliver_is_durable(r, g)) {
         return DELIVER_NOT_QUEUED;
     }
-    bool fits = r->in_reserve ? !groups_drops_newest(g, r->msg)
-                              : backlog_group_has_room(r->m, g, r->msg);
+    bool fits = r->in_reserve && backlog_group_has_reserve(r->m, g)
+                    ? !groups_drops_newest(g, r->msg)
+                    : backlog_group_has_room(r->m, g, r->msg);
     return fits ? DELIVER_QUEUED : DELIVER_NO_ROOM;
 }

@@ -9,6 +9,7 @@
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/store/lane_stubs.h"
@@ -192,6 +193,9 @@ static void on_failed(void *ctx, const struct group_entry *e, uint64_t session,
         record.outcome = HISTORY_TIMED_OUT;
     } else if (how == GROUP_FAILURE_REJECTED) {
         record.outcome = HISTORY_REJECTED;
+    } else if (how == GROUP_FAILURE_REPORTED) {
+        record.outcome = HISTORY_REJECTED;
+        record.error = groups_last_error(e);
     } else {
         record.reason = bytes_str(how == GROUP_FAILURE_LOST ? "disconnected"
                                                             : "withdrawn");
@@ -224,6 +228,7 @@ static void note_finished(struct machine *m, const struct group_entry *e,
 #define LETTER_TOPIC      "dead-letter-topic"
 #define LETTER_DELIVERIES "dead-letter-deliveries"
 #define LETTER_REASON     "dead-letter-reason"
+#define LETTER_ERROR      "dead-letter-error" /* from level 4 on */
 /* From level 4 on: one for each topic before LETTER_TOPIC in a chain. */
 #define LETTER_VIA      "dead-letter-via"
 #define LETTER_HOPS_MAX 16U
@@ -312,7 +317,8 @@ static void letter_properties(struct buf *out, const struct group_entry *e,
     struct reader r = reader_of(message_properties(msg));
     struct property p;
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
-        if (!is_mark(&p) && !(chains && is_named(&p, LETTER_VIA))) {
+        bool is_newer = is_named(&p, LETTER_VIA) || is_named(&p, LETTER_ERROR);
+        if (!is_mark(&p) && !(chains && is_newer)) {
             buf_add(out, p.raw.p, p.raw.len);
         }
     }
@@ -328,6 +334,9 @@ static void letter_properties(struct buf *out, const struct group_entry *e,
     mark(out, LETTER_TOPIC, message_topic(msg));
     mark(out, LETTER_DELIVERIES, bytes_str(deliveries));
     mark(out, LETTER_REASON, bytes_str(letter_reason_name(reason)));
+    if (e->error != NULL) {
+        mark(out, LETTER_ERROR, groups_last_error(e));
+    }
     buf_close(&full);
 }
 

@@ -2,6 +2,8 @@
 
 #include "base/counter.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/quota/disk.h"
+#include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 #include "broker/state/routing/route.h"
 
@@ -37,7 +39,9 @@ static void survey_groups(struct survey *s, const struct machine *m,
             bool observes =
                 g->policy.stream ||
                 (matches_everything(g->filter) && !g->policy.ordered);
-            add_receiver(s, g->row.key, observes, backlog_blocks_timer(m, g));
+            add_receiver(s, g->row.key, observes,
+                         backlog_blocks_timer(m, g) ||
+                             letters_topic_is_full(m, g, true));
         }
     }
 }
@@ -87,7 +91,7 @@ static struct survey survey_of(struct machine *m, const struct delayed_view *v)
 bool holds_detain(struct machine *m, const struct delayed_view *v)
 {
     const struct delayed_holds *holds = delayed_holds(m->delayed);
-    bool full = backlog_disk_is_full(m);
+    bool full = quota_disk_is_tight(m->quotas);
     if (machine_level(m) < 4 || (!full && delayed_holds_count(holds) == 0)) {
         return false;
     }
@@ -106,7 +110,7 @@ bool holds_detain(struct machine *m, const struct delayed_view *v)
 
 bool holds_have_room(struct machine *m, const struct delayed_view *v)
 {
-    return !backlog_disk_is_full(m) || survey_of(m, v).blocker == 0;
+    return !quota_disk_is_tight(m->quotas) || survey_of(m, v).blocker == 0;
 }
 
 bool holds_may_release(struct machine *m, const struct delayed_view *v)
@@ -125,7 +129,7 @@ bool holds_may_release(struct machine *m, const struct delayed_view *v)
 bool holds_name_blocker(struct machine *m, struct buf *out)
 {
     struct delayed_view v;
-    if (!backlog_disk_is_full(m) ||
+    if (!quota_disk_is_tight(m->quotas) ||
         !delayed_get(m->delayed,
                      delayed_holds_oldest(delayed_holds(m->delayed)), &v)) {
         return false;

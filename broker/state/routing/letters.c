@@ -7,6 +7,8 @@
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/quota/disk.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -41,12 +43,14 @@ enum {
     NOTE_STREAMED = 1U << 0,
     NOTE_PUBLISHER = 1U << 1,
     NOTE_EXTERNAL_LOGIN = 1U << 2,
+    NOTE_TENANT = 1U << 3,
 };
 
 static void encode_details(struct buf *note, const struct letter *letter)
 {
     const struct letter_publisher *p = &letter->publisher;
     unsigned flags = (letter->streamed ? NOTE_STREAMED : 0U) |
+                     (letter->tenant != 0 ? NOTE_TENANT : 0U) |
                      (p->client_id.len > 0 ? NOTE_PUBLISHER : 0U) |
                      (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U);
     if (letter->error.len > 0 || flags != 0) {
@@ -60,6 +64,9 @@ static void encode_details(struct buf *note, const struct letter *letter)
         buf_add_blob(note, p->username);
         buf_add_blob(note, p->listener);
         buf_add_blob(note, letter->address);
+    }
+    if ((flags & NOTE_TENANT) != 0) {
+        buf_add_u32(note, letter->tenant);
     }
 }
 
@@ -77,6 +84,7 @@ static void decode_details(struct letter *out, struct reader *r)
         out->publisher.listener = reader_blob(r);
         out->address = reader_blob(r);
     }
+    out->tenant = (flags & NOTE_TENANT) != 0 ? reader_u32(r) : 0;
 }
 
 static bool decode(struct letter *out, const struct lane_record *record)
@@ -128,11 +136,18 @@ void letters_keep(struct machine *m, struct bytes name,
     }
     lane = lane != NULL ? lane : lanes_open_named(m->lanes, name);
     lane->letter_ms = m->at.stamp_ms;
+    const struct group *g = groups_named(m->groups, name);
+    if (g != NULL) {
+        lane_set_holder(lane, g->charge.holder);
+    }
     lane_append(lane, &record);
+    letter_flood_note(m, lane, letter->tenant,
+                      message_parts_size(&record.message));
 }
 
 void letters_keep_unmatched(struct machine *m, uint64_t id,
-                            const struct message *msg, bool streamed)
+                            const struct message *msg, bool streamed,
+                            struct holder_id login)
 {
     history_note_unmatched(m, id, msg, LETTERS_UNMATCHED);
     machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
@@ -140,6 +155,7 @@ void letters_keep_unmatched(struct machine *m, uint64_t id,
     letters_keep(m, bytes_str(LETTERS_UNMATCHED),
                  &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
                                   .streamed = streamed,
+                                  .tenant = letter_tenant_of(m, login),
                                   .body = id,
                                   .message = message_parts_of(msg)});
 }
@@ -206,6 +222,16 @@ static uint64_t pages_of(const struct machine *m, const struct lane *lane)
     return backlog_page_bytes(m, lane_disk_bytes(lane));
 }
 
+static bool is_spared(const struct machine *m, const struct lane *lane)
+{
+    const struct quotas *q = m->quotas;
+    const struct holder *tenant = holder_tenant(lane->meter.holder);
+    return quota_is_shared(q) &&
+           (quota_use(q, tenant, QUOTA_BACKLOG, NULL) <=
+                quota_percent(q->max[QUOTA_BACKLOG], LETTERS_DISK_SPARED) ||
+            quota_disk_spares(q, tenant, LETTERS_DISK_SHARE));
+}
+
 /* The highest cap on each size at which their sum is within `allowed`. It is
  * between 1 and `allowed`. */
 static uint64_t fair_cap(const uint64_t *sizes, size_t count, uint64_t allowed)
@@ -227,6 +253,35 @@ static uint64_t fair_cap(const uint64_t *sizes, size_t count, uint64_t allowed)
     return low;
 }
 
+/* Returns the cap for the spared lanes, or for the others, and wakes those
+ * above it. Lowers *excess by the space that this frees. */
+static uint64_t share_space(struct machine *m, bool spared, uint64_t *excess)
+{
+    size_t count = lanes_named_count(m->lanes);
+    uint64_t *sizes = mem_zalloc(count, sizeof *sizes);
+    uint64_t total = 0;
+    struct ordered_pos pos = ordered_first();
+    for (size_t i = 0; i < count; i++) {
+        const struct lane *lane = lanes_named_next(m->lanes, &pos);
+        sizes[i] = is_spared(m, lane) == spared ? pages_of(m, lane) : 0;
+        total += sizes[i];
+    }
+    uint64_t least = m->limits.queue_disk_max / 100 *
+                     (spared ? LETTERS_DISK_SPARED : LETTERS_DISK_FLOOR);
+    uint64_t allowed = total > least + *excess ? total - *excess : least;
+    uint64_t cap = total > 0 ? fair_cap(sizes, count, allowed) : 0;
+    *excess -= quota_left(total, allowed);
+    pos = ordered_first();
+    for (size_t i = 0; i < count; i++) {
+        struct lane *lane = lanes_named_next(m->lanes, &pos);
+        if (sizes[i] > cap) {
+            lane_wake(lane);
+        }
+    }
+    mem_free(sizes);
+    return cap;
+}
+
 void letters_review_space(struct machine *m, uint64_t now_ms)
 {
     review_threshold(m);
@@ -236,35 +291,20 @@ void letters_review_space(struct machine *m, uint64_t now_ms)
         return;
     }
     m->letters_scan_ms = now_ms + SPACE_SCAN_MS + count / SPACE_LANES_PER_MS;
-    uint64_t *sizes = mem_zalloc(count, sizeof *sizes);
-    uint64_t total = 0;
-    struct ordered_pos pos = ordered_first();
-    for (size_t i = 0; i < count; i++) {
-        sizes[i] = pages_of(m, lanes_named_next(m->lanes, &pos));
-        total += sizes[i];
-    }
-    uint64_t least = m->limits.queue_disk_max / 100 * LETTERS_DISK_FLOOR;
-    uint64_t allowed = total > least + excess ? total - excess : least;
-    m->letters_cap = fair_cap(sizes, count, allowed);
-    pos = ordered_first();
-    for (size_t i = 0; i < count; i++) {
-        struct lane *lane = lanes_named_next(m->lanes, &pos);
-        if (sizes[i] > m->letters_cap) {
-            lane_wake(lane);
-        }
-    }
-    mem_free(sizes);
+    m->letters_cap = share_space(m, false, &excess);
+    m->spared_letters_cap = share_space(m, true, &excess);
 }
 
 static uint64_t excess_of_space(const struct machine *m,
                                 const struct lane *lane)
 {
     uint64_t pages = pages_of(m, lane);
-    if (m->letters_cap == 0 || pages <= m->letters_cap || disk_excess(m) == 0) {
+    uint64_t cap = is_spared(m, lane) ? m->spared_letters_cap : m->letters_cap;
+    if (cap == 0 || pages <= cap || disk_excess(m) == 0) {
         return 0;
     }
     uint64_t each = (pages + lane->count - 1) / lane->count;
-    uint64_t kept = m->letters_cap / each;
+    uint64_t kept = cap / each;
     return (lane->count - kept) * (lane->bytes / lane->count);
 }
 
@@ -287,6 +327,28 @@ uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
     }
     uint64_t age_ms = policy_of(m, lane).dead_letter_max_age_s * UINT64_C(1000);
     return age_ms != 0 && age_ms < now_ms ? now_ms - age_ms : 0;
+}
+
+bool letters_topic_is_full(const struct machine *m, const struct group *g,
+                           bool uses_reserve)
+{
+    if (machine_level(m) < 4 || !g->durable || g->policy.dead_letter.len == 0) {
+        return false;
+    }
+    struct filter_matches matches = {0};
+    filter_index_match(m->subs.index, g->policy.dead_letter, &matches);
+    bool full = false;
+    for (size_t i = 0; i < matches.count && !full; i++) {
+        const struct filter *f = filter_node_value(matches.nodes[i]);
+        for (uint32_t k = 0; k < f->group_count && !full; k++) {
+            const struct group *to = groups_get(m->groups, f->groups[k]);
+            full = to != NULL && !presence_owns_group(m, f->groups[k]) &&
+                   (uses_reserve ? backlog_blocks_payment(m, to)
+                                 : backlog_blocks_group(m, to));
+        }
+    }
+    filter_matches_close(&matches);
+    return full;
 }
 
 /* ---- replaying and deleting */

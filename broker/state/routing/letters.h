@@ -9,7 +9,8 @@
  * The group's policy bounds their age and bytes; the oldest go first. So does
  * queue_disk_max: while all lanes together exceed LETTERS_DISK_SHARE percent of
  * it, the largest lanes of dead letters are trimmed, but all of them together
- * keep LETTERS_DISK_FLOOR percent.
+ * keep LETTERS_DISK_FLOOR percent. In a shared cluster, the tenants that are
+ * small, or well within their share, keep LETTERS_DISK_SPARED percent besides.
  * COMMAND_LETTERS records a request to replay or delete some, and the leader
  * carries it out with REFILL commands. From level 3 on, a replay ends at the
  * first letter for which its group has no room. That letter and the rest keep
@@ -24,6 +25,7 @@
 #define LETTERS_UNMATCHED_BYTES (UINT64_C(256) << 20)
 #define LETTERS_DISK_SHARE      60u
 #define LETTERS_DISK_FLOOR      10u
+#define LETTERS_DISK_SPARED     20u
 
 #define LETTERS_MISADDRESSED            "$misaddressed"
 #define LETTERS_MISADDRESSED_BYTES      (UINT64_C(64) << 20)
@@ -53,7 +55,8 @@ struct letter {
     uint64_t body; /* for letters_keep(): its number, or 0 if it had none */
     struct message_parts message;
     /* The rest needs machine level 4. */
-    bool streamed; /* the streams have it, so a replay leaves them out */
+    bool streamed;   /* the streams have it, so a replay leaves them out */
+    uint32_t tenant; /* without a group: a hash of its tenant; 0: unknown */
     struct letter_publisher publisher;
     struct bytes address; /* with a publisher: its invalid topic, or empty */
 };

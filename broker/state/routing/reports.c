@@ -1,5 +1,7 @@
 #include "broker/state/routing/reports.h"
 
+#include "broker/mqtt/job_request.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/jobs.h"
 
 #include <assert.h>
@@ -46,14 +48,33 @@ static void return_unsent(struct machine *m, struct session *s,
     }
 }
 
-static void time_out(struct machine *m, const struct group_member *gm,
-                     const struct command_report *report)
+/* NULL if the assignment has ended. */
+static struct group_entry *assignment_of(const struct machine *m,
+                                         const struct command_report *report)
 {
     struct group_entry *e = groups_entry(m->groups, report->job);
-    if (e != NULL && e->member == gm && e->number == report->number &&
-        e->number != 0) {
+    bool holds = e != NULL && e->member != NULL &&
+                 e->member->row.key == report->member &&
+                 e->number == report->number && e->number != 0;
+    return holds ? e : NULL;
+}
+
+static void time_out(struct machine *m, const struct command_report *report)
+{
+    struct group_entry *e = assignment_of(m, report);
+    if (e != NULL) {
         groups_time_out(m->groups, e, report->excused);
     }
+}
+
+static void fail(struct machine *m, const struct group_member *gm,
+                 const struct command_report *report)
+{
+    struct group_entry *e = assignment_of(m, report);
+    if (e != NULL) {
+        groups_fail(m->groups, e, &report->failure);
+    }
+    machine_group_heard(m, gm);
 }
 
 static void rights_changed(struct machine *m, struct session *s)
@@ -66,17 +87,33 @@ static void rights_changed(struct machine *m, struct session *s)
     }
 }
 
-void reports_apply(struct machine *m, struct bytes encoded)
+/* Returns the report's session, or NULL if its connection has lost that. */
+static struct session *decode(const struct machine *m, struct bytes encoded,
+                              struct command_report *out)
 {
     struct reader reader = reader_of(encoded);
-    struct command_report report;
-    command_report_take(&reader, &report);
+    command_report_take(&reader, out);
     assert(reader_done(&reader));
     const struct machine_owner owner = {.node = m->at.node,
                                         .incarnation = m->at.incarnation,
-                                        .conn = report.conn};
-    struct session *s = session_by_id(m, report.session);
-    if (!session_owned_by(m, s, &owner)) {
+                                        .conn = out->conn};
+    struct session *s = session_by_id(m, out->session);
+    return session_owned_by(m, s, &owner) ? s : NULL;
+}
+
+bool reports_is_late_failure(const struct machine *m, struct bytes encoded)
+{
+    struct command_report report;
+    const struct session *s = decode(m, encoded, &report);
+    return report.kind == REPORT_FAILED &&
+           (s == NULL || assignment_of(m, &report) == NULL);
+}
+
+void reports_apply(struct machine *m, struct bytes encoded)
+{
+    struct command_report report;
+    struct session *s = decode(m, encoded, &report);
+    if (s == NULL) {
         return;
     }
     if (report.kind == REPORT_RIGHTS) {
@@ -95,8 +132,10 @@ void reports_apply(struct machine *m, struct bytes encoded)
         pace_member(m, gm, &report);
     } else if (report.kind == REPORT_RETURN) {
         return_unsent(m, s, gm, &report);
-    } else {
-        time_out(m, gm, &report);
+    } else if (report.kind == REPORT_TIMED_OUT) {
+        time_out(m, &report);
+    } else if (machine_level(m) >= JOB_REQUEST_LEVEL) {
+        fail(m, gm, &report);
     }
     machine_group_resume(m, gm);
 }

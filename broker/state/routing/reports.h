@@ -8,6 +8,8 @@
 /* `encoded` is a valid report. Call it from machine_groups_finish(), in order
  * with the acknowledgements. */
 void reports_apply(struct machine *m, struct bytes encoded);
+/* Is this valid report a REPORT_FAILED that would end no assignment? */
+bool reports_is_late_failure(const struct machine *m, struct bytes encoded);
 /* Call before the session is detached: takes back the jobs that its connection
  * has not sent. */
 void reports_apply_closed(struct machine *m, struct session *s,

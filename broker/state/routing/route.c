@@ -6,11 +6,15 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/state/model/identities.h"
+#include "broker/state/quota/disk.h"
 #include "broker/state/routing/deliver.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 
 #include <stdlib.h>
+
+/* Sessions of a fan-out that are checked against their tenant's bound. */
+#define FANOUT_SESSIONS_CHECKED 64U
 
 struct message *machine_restamp(const struct machine *m,
                                 const struct message *msg, uint32_t expiry_s)
@@ -40,7 +44,30 @@ static bool retained_full(const struct machine *m, const struct message *msg)
                l->retained_bytes_max;
 }
 
-static void route_retained(struct routing *r)
+uint64_t machine_retained_size(const struct machine *m, struct bytes topic,
+                               struct holder_id login)
+{
+    const struct retained_item *old = retained_get(m->retained, topic);
+    bool is_own = old != NULL &&
+                  (old->holder == NULL ||
+                   holder_id_equal(holder_id_of(holder_tenant(old->holder)),
+                                   m->quotas->tenant_of(m, login)));
+    return is_own ? message_size(old->body->message) : 0;
+}
+
+static bool may_retain(const struct machine *m, const struct message *msg,
+                       const struct route_context *context)
+{
+    return !retained_full(m, msg) &&
+           (!quota_applies(m->quotas) || context->settles ||
+            !quota_refuses_message(
+                m->quotas, context->login, QUOTA_RETAINED, message_size(msg),
+                machine_retained_size(m, message_topic(msg), context->login),
+                NULL));
+}
+
+static void route_retained(struct routing *r,
+                           const struct route_context *context)
 {
     struct machine *m = r->m;
     if (!r->msg->retain) {
@@ -51,13 +78,14 @@ static void route_retained(struct routing *r)
         (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
         return;
     }
-    if (retained_full(m, r->msg)) {
+    if (!may_retain(m, r->msg, context)) {
         machine_discarded(m, bytes_str("retained messages"),
                           COUNTER_DROPPED_QUOTA, 1);
         r->reason = REASON_QUOTA_EXCEEDED;
         return;
     }
-    retained_set(m->retained, r->id, routing_body(r), m->at.index);
+    retained_set(m->retained, r->id, routing_body(r), m->at.index,
+                 context->login);
 }
 
 /* ---- groups */
@@ -266,7 +294,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     uint64_t on_disk = lanes_totals(m->lanes)->queued;
     struct fanout rest = {.publisher = plan->publisher,
                           .promised = r->promised};
-    route_retained(r);
+    route_retained(r, &plan->context);
     uint64_t interested = interested_nodes(m);
     m->concerned |= r->msg->retain ? UINT64_MAX : interested;
     r->matched = interested != 0;
@@ -313,7 +341,7 @@ static bool keep_unmatched(const struct routing *r, const struct plan *plan,
         (plan->context.replay && !r->streamed)) {
         return false;
     }
-    letters_keep_unmatched(r->m, r->id, msg, r->streamed);
+    letters_keep_unmatched(r->m, r->id, msg, r->streamed, plan->context.login);
     return true;
 }
 
@@ -402,35 +430,80 @@ bool machine_is_wanted(struct bytes *wanted, uint64_t id)
 
 /* ---- a message whose publisher waits for the result */
 
-static bool session_needs_full_disk(const struct routing *r, size_t count)
+static bool session_needs_full_disk(const struct routing *r,
+                                    const struct plan *plan, size_t count)
 {
+    const struct session *s = r->m->hits[0]->session;
     return deliver_queues(r, count) &&
-           backlog_blocks_session(r->m, r->m->hits[0]->session);
+           !(plan->context.settles && backlog_session_has_reserve(r->m, s)) &&
+           backlog_blocks_session(r->m, s);
 }
 
-/* Is the disk full, and would a queue that may use all of it need a lane? For a
- * fan-out that is assumed, because looking is unbounded work. A step that
- * completes a job frees the disk, so it has a higher bound for its fan-out. */
+static bool group_needs_full_disk(const struct machine *m,
+                                  const struct plan *plan,
+                                  const struct group *g)
+{
+    if (letters_topic_is_full(m, g, uses_reserve(plan))) {
+        return true;
+    }
+    if (plan->context.settles) {
+        return backlog_blocks_payment(m, g);
+    }
+    return plan->context.completes_job ? backlog_blocks_result(m, g)
+                                       : backlog_blocks_group(m, g);
+}
+
+/* Beyond its first sessions, a fan-out looks at those that were found full. */
+static bool reaches_full_session(struct routing *r, const struct plan *plan)
+{
+    const uint64_t *ids = fanouts_full_sessions(r->m->fanouts);
+    bool full = false;
+    for (size_t i = 0; i < FANOUT_FULL_SESSIONS && ids[i] != 0 && !full; i++) {
+        struct receivers receivers = receivers_begin(r->m, ids[i]);
+        full = !receivers_done(&receivers) &&
+               session_needs_full_disk(r, plan, receivers_next(&receivers));
+    }
+    return full;
+}
+
+/* Would a queue need a lane although the disk, or its share, is full? For a
+ * fan-out on a full disk that is assumed, because looking is unbounded work. A
+ * step that completes a job frees the disk, so it has a higher bound. */
 static bool needs_full_disk(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
-    if (!backlog_disk_is_full(m) ||
-        (plan->context.settles && backlog_offers_reserve(m))) {
+    if (!quota_disk_is_tight(m->quotas)) {
         return false;
     }
-    bool needs = plan->deferred && (!plan->context.completes_job ||
-                                    backlog_is_full_for_results(m));
+    bool is_full = backlog_disk_is_full(m);
+    uint64_t looks = is_full ? 0 : FANOUT_SESSIONS_CHECKED;
+    bool needs = plan->deferred &&
+                 (is_full
+                      ? !uses_reserve(plan) || backlog_is_full_for_results(m)
+                      : reaches_full_session(r, plan));
     struct receivers receivers = receivers_begin(m, 0);
-    while (!needs && !plan->deferred && !receivers_done(&receivers)) {
-        needs = session_needs_full_disk(r, receivers_next(&receivers));
+    while (!needs && !receivers_done(&receivers) &&
+           (!plan->deferred || looks-- > 0)) {
+        needs = session_needs_full_disk(r, plan, receivers_next(&receivers));
     }
     for (size_t i = 0; i < plan->groups && !needs; i++) {
         const struct group *g = planned_group(m, plan, i);
-        needs = g != NULL &&
-                (plan->context.completes_job ? backlog_blocks_result(m, g)
-                                             : backlog_blocks_group(m, g));
+        needs = g != NULL && group_needs_full_disk(m, plan, g);
     }
     return needs;
+}
+
+/* A shared cluster has half as much again for fan-outs. A publisher or a topic
+ * may hold as much as is left, so a flood leaves that reserve to the others. */
+static bool fits_fanout_reserve(const struct routing *r,
+                                const struct plan *plan)
+{
+    const struct machine *m = r->m;
+    uint64_t max = backlog_fanouts_max(m, FANOUT_OF_PUBLISHER) / 2 * 3;
+    return quota_is_shared(m->quotas) &&
+           fanouts_bytes_ahead(m->fanouts, plan->publisher,
+                               message_topic(r->msg)) <
+               quota_left(max, fanouts_bytes(m->fanouts, FANOUT_OF_PUBLISHER));
 }
 
 /* Fan-outs that wait for the disk never free their share of memory. One result
@@ -454,13 +527,13 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return true;
     }
-    if (exceeds_fanout_share(m, plan)) {
+    if (exceeds_fanout_share(m, plan) && !fits_fanout_reserve(r, plan)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
     }
-    bool met =
-        whole && msg->retain && msg->payload_len > 0 && retained_full(m, msg);
+    bool met = whole && msg->retain && msg->payload_len > 0 &&
+               !may_retain(m, msg, &plan->context);
     size_t n = whole || queued ? plan->groups : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
@@ -518,6 +591,30 @@ static bool promise_queue(struct routing *r, const struct plan *plan)
     return true;
 }
 
+/* The same for job-required, for which sessions do not count. */
+static bool promise_group(struct routing *r, const struct plan *plan,
+                          struct route_result *refusal)
+{
+    refusal->lacks_group = true;
+    for (size_t i = 0; i < plan->groups; i++) {
+        const struct group *g = planned_group(r->m, plan, i);
+        enum deliver_outlook outlook = deliver_group_outlook(r, g);
+        if (outlook == DELIVER_NOT_QUEUED ||
+            (g->policy.stream && g->stream.readers.count == 0)) {
+            continue;
+        }
+        refusal->lacks_group = false;
+        if (outlook == DELIVER_QUEUED) {
+            r->promised = g->row.key;
+            return true;
+        }
+    }
+    if (!refusal->lacks_group) {
+        machine_dropped(r->m, COUNTER_DROPPED_QUOTA, 1);
+    }
+    return false;
+}
+
 struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       uint64_t id, struct route_context context,
                                       bool whole)
@@ -528,6 +625,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
     struct message *copy = add_publisher(&r, &plan);
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (meets_limit(&r, &plan, whole) ||
+        (context.needs_group && !promise_group(&r, &plan, &result)) ||
         (context.step && !promise_queue(&r, &plan))) {
         charge(m, &plan, 0);
         routing_close(&r);

@@ -19,6 +19,7 @@ struct route_context {
     bool step;
     /* With `step`: a connected subscriber may get the message instead. */
     bool needs_no_queue;
+    bool needs_group;   /* with `step`: that queue must be a durable group */
     bool completes_job; /* with `step` */
     bool settles;       /* it cancels a time-out, and may use the reserve */
     bool conditional;   /* with `step`: it has job-ack or delayed-cancel */
@@ -26,12 +27,14 @@ struct route_context {
      * reaches a sink. */
     bool adds_publisher;
     struct bytes username;
+    struct holder_id login; /* owns it if it is retained or unmatched */
 };
 
 struct route_result {
     uint8_t reason;        /* for the publisher */
     bool routed;           /* false: refused as a whole */
     bool missed;           /* a queue was at its bound */
+    bool lacks_group;      /* refused because of `needs_group` */
     uint32_t fanout_bytes; /* see struct machine_result */
 };
 
@@ -50,6 +53,10 @@ uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
  * replicas know has it, or a fan-out, or whether it was kept. */
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context);
+/* The size of the topic's retained message, if the login's tenant holds it or
+ * its publisher is unknown; else 0. */
+uint64_t machine_retained_size(const struct machine *m, struct bytes topic,
+                               struct holder_id login);
 /* Fills m->matches and m->group_ids. Returns the number of groups. */
 size_t machine_route_match(struct machine *m, struct bytes topic);
 /* Has every durable group that matches the message room for it? */

@@ -26,6 +26,7 @@ void will_set(struct machine *m, struct session *s,
     session_touch(m, s);
     struct message *msg = message_create(&parts);
     s->will = body_add(m->bodies, id, msg);
+    machine_recharge(m, s);
     message_unref(msg);
     s->will_delay_s = PLANTED(will_at_once) ? 0 : w->delay_s;
     s->will_expiry_s = w->expiry_s;
@@ -39,6 +40,7 @@ void will_drop(struct machine *m, struct session *s)
     session_touch(m, s);
     body_unref(m->bodies, s->will);
     s->will = NULL;
+    machine_recharge(m, s);
     if (s->durable != NULL) {
         s->durable->will_due_ms = 0;
     }
@@ -59,10 +61,12 @@ static void machine_will_publish(struct machine *m, struct body *will,
     struct message *msg = machine_restamp(m, will->message, expiry_s);
     body_unref(m->bodies, will);
     machine_counted(m, COUNTER_WILL_PUBLISHED);
-    (void)machine_route(m, msg, machine_new_id(m),
-                        (struct route_context){.publisher = client_id,
-                                               .adds_publisher = true,
-                                               .username = username});
+    (void)machine_route(
+        m, msg, machine_new_id(m),
+        (struct route_context){.publisher = client_id,
+                               .adds_publisher = true,
+                               .username = username,
+                               .login = holder_login(false, username)});
     message_unref(msg);
 }
 
@@ -74,6 +78,7 @@ void will_fire(struct machine *m, struct session *s)
     }
     session_touch(m, s);
     s->will = NULL;
+    machine_recharge(m, s);
     if (s->durable != NULL) {
         s->durable->will_due_ms = 0;
     }

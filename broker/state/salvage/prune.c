@@ -1,5 +1,6 @@
 /* Removes the placeholders from a machine, and records who has lost them. */
 #include "base/mem.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/group_queue.h"
 #include "broker/state/routing/will.h"
@@ -230,6 +231,9 @@ static bool is_lost(void *ctx, const struct message_parts *message)
 static void on_lane_loss(void *ctx, const struct lane *lane, uint64_t count)
 {
     struct salvage *s = ctx;
+    if (lane_discarded_by(lane) != NULL) {
+        return;
+    }
     if (lane->kind == LANE_SESSION) {
         const struct session *owner = session_by_id(s->machine, lane->owner);
         salvage_add_loss(s, SALVAGE_SESSION,

@@ -11,8 +11,14 @@ nodes: 3
 # Number of additional pods that hold all data and serve clients, but do not vote.
 replicas: 0
 
+# Installs a ValidatingAdmissionPolicy that delays restarts while a pod is not ready, and refuses
+# "kubectl scale". It needs Kubernetes 1.30, and the permission to create that cluster-wide object.
+quorumGuard: true
+
 # Name of the Secret that make-secret.sh creates. Nodes reload it when it changes.
 secret: avocet
+# Name of another Secret, whose keys the secret_files of sinks can name.
+sinkSecret: ""
 
 # Size and storage class of each pod's volume. An empty class is the cluster's default.
 # Kubernetes does not allow an upgrade to change either.
@@ -30,6 +36,23 @@ auxiliaryResources:
 
 # Additional lines for avocet.conf, for example limits. A change restarts the pods.
 config: ""
+
+# Applied by a hook after each installation, upgrade and rollback; see docs/definitions.md.
+# Write the sections here, or use "--set-file definitions=FILE".
+definitions:
+# Also removes what those sections do not list, including streams with their messages.
+pruneDefinitions: false
+
+# A CronJob keeps the newest backups on the volume RELEASE-backup, which needs room for one more.
+backup:
+  enabled: false
+  schedule: "0 4 * * *"
+  keep: 7
+  storage: 50Gi
+  storageClass: ""
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+    limits: {memory: 256Mi}
 
 # "port" is the port of the Services. "config" holds lines of avocet.conf for that listener,
 # for example "enable_proxy_protocol 2".

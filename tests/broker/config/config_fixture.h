@@ -184,6 +184,7 @@ static const struct number {
     QUANTITY("duplicate_window", dedup_window_s, 0, 2592000, "seconds"),
     NUMBER("max_dedup_keys", dedup_max, 0, 1000000000),
     NUMBER("max_ended_names", ended_max, 0, 1000000000),
+    NUMBER("tenant_share", tenant_share, 0, 100),
     NUMBER("max_delayed_messages", delayed_max, 0, UINT64_MAX),
     NUMBER("max_filters_per_subscribe", limits.packet_filters_max, 0,
            UINT32_MAX),

@@ -374,12 +374,10 @@ Test(config_compare, what_was_aligned_is_the_same)
                   running.listeners[0].tls.names);
 }
 
-Test(config_compare, changed_policies_of_groups_are_for_the_first_start)
+Test(config_compare, changed_policies_of_groups_need_no_restart)
 {
     expect_warnings("shared_group $share/a/b\n", "shared_group $share/a/b\n",
                     "");
     expect_warnings("shared_group $share/a/b\n",
-                    "shared_group $share/a/b grace_s=1\n",
-                    "shared_group lines have changed, but they apply only to a "
-                    "new cluster; use 'avocetctl groups set'\n");
+                    "shared_group $share/a/b grace_s=1\n", "");
 }

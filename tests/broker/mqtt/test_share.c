@@ -202,3 +202,12 @@ Test(share, an_error_states_the_allowed_values)
         cr_assert_not_null(strstr(error, rows[i].hint), "%s", error);
     }
 }
+
+Test(share, a_tenant_needs_a_valid_name_and_level_4)
+{
+    struct share_policy p = share_policy_default();
+    cr_assert_neq(share_policy_apply(&p, bytes_str("tenant=a/b"), error), 0);
+    cr_assert_not_null(strstr(error, "letters, digits"));
+    cr_assert_eq(share_policy_apply(&p, bytes_str("tenant=shop"), error), 0);
+    cr_assert(bytes_equal_str(p.tenant, "shop") && p.level == 4);
+}

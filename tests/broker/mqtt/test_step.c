@@ -180,3 +180,16 @@ Test(step, the_key_is_found_by_its_exact_name)
     key = step_key_of(LIST("dedup_id", "k", "origin-dedup-id", "k"));
     cr_assert_eq(key.len, 0);
 }
+
+Test(step, job_required_needs_a_key_and_is_not_forwarded)
+{
+    cr_assert_eq(parse(LIST("job-required", "yes")), STEP_BAD_REQUIRED);
+    cr_assert_eq(parse(LIST("job-required", "true")), STEP_OK);
+    cr_assert_eq(step_check(&step, bytes_str("a"), 1), STEP_BAD_REQUIRED);
+    cr_assert_eq(parse(LIST("job-required", "true", "dedup-id", "k")), STEP_OK);
+    cr_assert_eq(step_check(&step, bytes_str("a"), 1), STEP_OK);
+    cr_assert_eq(step_check(&step, bytes_str("$delayed/1/a"), 1),
+                 STEP_BAD_REQUIRED);
+    step_put_forwarded(&out, &step, buf_bytes(&list));
+    cr_assert(bytes_equal(buf_bytes(&out), LIST("dedup-id", "k")));
+}

@@ -28,7 +28,8 @@ static void check(uint64_t due_ms, const char *due)
                                                .payload = bytes_str("work"),
                                                .qos = 2,
                                                .expires_ms = 77});
-    struct message *copy = job_properties_add(message, UINT64_MAX, 3, due_ms);
+    struct message *copy =
+        job_properties_add(message, UINT64_MAX, 3, due_ms, 0);
     cr_assert(bytes_equal(message_properties(copy), buf_bytes(&expected)));
     cr_assert(bytes_equal_str(message_payload(copy), "work"));
     cr_assert(copy->qos == 2 && copy->expires_ms == 77);

@@ -1,4 +1,5 @@
 #include "broker/state/model/clock.h"
+#include "broker/state/model/machine_internal.h"
 #include "tests/broker/state/machine_fixture.h"
 
 #define HOUR_MS INT64_C(3600000)
@@ -101,4 +102,22 @@ Test(clock, the_end_of_a_freeze_serves_each_session_once)
     apply_clock(CLOCK_CONTINUE, 0);
     cr_assert_eq(delivered + effects_of(f, EFFECT_DELIVER), MANY / 2);
     cr_assert_not(machine_clock(f->m[0])->frozen);
+}
+
+Test(clock, held_messages_keep_their_turn_and_their_date_through_steps)
+{
+    uint64_t date_ms = f->at.stamp_ms + 10;
+    uint64_t id = schedule(date_ms);
+    f->at.stamp_ms += 20;
+    const struct delayed_hold hold = {.turn = id, .count = 1, .receivers = {7}};
+    for (size_t i = 0; i < sizeof f->m / sizeof f->m[0]; i++) {
+        delayed_hold(f->m[i]->delayed, id, &hold);
+    }
+    for (int64_t skew_ms = -HOUR_MS; skew_ms <= HOUR_MS; skew_ms += HOUR_MS) {
+        apply_clock(CLOCK_OBSERVE, skew_ms);
+        fixture_reload(f, 0);
+        const struct delayed_holds *holds = delayed_holds(f->m[0]->delayed);
+        cr_assert_eq(delayed_holds_next_turn(holds, 7, 0), hold.turn);
+        cr_assert_eq(date_of(id), date_ms);
+    }
 }

@@ -3,6 +3,7 @@
 #include "tests/broker/state/side_world.h"
 
 #include "broker/mqtt/share_key.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 
 #define HASHED  "declared=true strategy=hash_topic ordered=true"
 #define RETRIES " on_reject=retry retry_min_s=60"
@@ -181,6 +182,19 @@ Test(key_lanes, a_purge_takes_the_lanes_in_slices)
     expect_all_to_finish();
 }
 
+Test(key_lanes, ordered_alone_lets_no_job_pass_a_failing_one)
+{
+    set_policy("declared=true ordered=true" RETRIES);
+    publish_range(0, 0, "t/0", 1);
+    publish_range(GOOD, GOOD + 9, "t/0", 1);
+    start(0, reject_bad);
+    pass_ms(60000);
+    cr_assert(jobs[0].deliveries == 2 && arrival_count == 0);
+    broken = false;
+    pass_ms(120000);
+    cr_assert_eq(arrival_count, 11);
+}
+
 Test(key_lanes, a_key_does_not_wait_for_another_of_its_bucket)
 {
     unsigned twin = 1;
@@ -257,7 +271,9 @@ Test(key_lanes, busy_keys_move_to_members_that_join)
 
 Test(key_lanes, without_a_hash_each_member_gets_a_key)
 {
-    expect_keys_to_move("declared=true ordered=true prefetch=16", CONSUMERS);
+    expect_keys_to_move(
+        "declared=true ordered=true prefetch=16 max_inflight_per_key=99",
+        CONSUMERS);
 }
 
 Test(key_lanes, jobs_that_a_member_may_not_read_go_to_the_others)
@@ -370,4 +386,168 @@ Test(key_lanes, these_policies_need_level_4)
     for (size_t i = 0; i < sizeof policies / sizeof *policies; i++) {
         cr_assert(fixture_setting(f, "shared_group", policies[i]).ignored);
     }
+}
+
+/* ---- groups without a back-off */
+
+static bool holds_a_good_job(void)
+{
+    take_census();
+    return census[GOOD].place == IN_MEMBER;
+}
+
+/* Each attempt takes 50 ms. */
+static void expect_failing_jobs_to_yield(const char *policy, unsigned keys)
+{
+    set_policy(policy);
+    publish_keys(0, keys, keys);
+    publish_keys(GOOD, 1, 1);
+    start(0, hold_all);
+    for (unsigned n = 0; !holds_a_good_job(); n++) {
+        cr_assert_lt(n, 20 * keys, "the healthy job starves");
+        (void)answer_oldest(0, ANSWER_REJECT);
+        pass_ms(50);
+    }
+    fixture_check(f);
+}
+
+Test(key_lanes, failing_keys_yield)
+{
+    expect_failing_jobs_to_yield("declared=true ordered=true on_reject=retry",
+                                 20);
+}
+
+Test(key_lanes, failing_keys_yield_to_a_key_on_disk)
+{
+    expect_failing_jobs_to_yield(HASHED " on_reject=retry", 150);
+}
+
+Test(key_lanes, failing_jobs_without_keys_yield)
+{
+    expect_failing_jobs_to_yield("declared=true on_reject=retry", 20);
+}
+
+Test(key_lanes, a_key_that_holds_up_no_other_is_retried_at_once)
+{
+    set_policy("declared=true ordered=true on_reject=retry");
+    publish_keys(0, 10, 1);
+    start(0, hold_all);
+    for (unsigned n = 0; n < 20; n++) {
+        cr_assert(answer_oldest(0, ANSWER_REJECT));
+    }
+}
+
+/* ---- more lanes than one command visits */
+
+#define MANY 2300U
+
+static void fail_many_keys(void)
+{
+    set_policy(HASHED RETRIES);
+    publish_keys(0, MANY, MANY);
+    start(0, reject_bad);
+    settle();
+    broken = false;
+    cr_assert_gt(side_lane_count(the_group(), true), 2 * LANE_SWEEP_SLICE);
+}
+
+static unsigned job_in_the_last_slice(void)
+{
+    return job_in(IN_KEY_LANE, 2 * LANE_SWEEP_SLICE + 100);
+}
+
+/* A machine that loads the state in the middle of a sweep must go on alike. */
+static void sweep_one_slice(void)
+{
+    note_effects();
+    cr_assert(fixture_refill_once(f));
+    note_effects();
+    cr_assert_not_null(lane_sweeps_first(f->m[0]->lanes));
+    fixture_check(f);
+}
+
+Test(key_lanes, searches_go_slice_by_slice)
+{
+    fail_many_keys();
+    unsigned job = job_in_the_last_slice();
+    struct machine_result retry =
+        operate(COMMAND_JOBS_RETRY, census[job].job_id);
+    sweep_one_slice();
+    unsigned requests = 0;
+    for (struct lane *l = NULL;
+         (l = group_next_lane(the_group(), l)) != NULL;) {
+        requests += l->request_count;
+    }
+    cr_assert_eq(requests, LANE_SWEEP_SLICE);
+    fixture_again(f);
+    settle();
+    expect_acknowledged(job, job);
+    cr_assert_eq(outcome_of(GROUP, retry).done, 1);
+
+    uint64_t id = census[job_in_the_last_slice()].job_id;
+    for (unsigned again = 0; again < 2; again++) {
+        struct machine_result deletion = operate(COMMAND_JOBS_DELETE, id);
+        cr_assert(outcome_of(GROUP, deletion).pending);
+        settle();
+        cr_assert_not(outcome_of(GROUP, deletion).pending);
+        cr_assert_eq(outcome_of(GROUP, deletion).done, 1 - again);
+    }
+    cr_assert_eq(group_waiting(the_group()), MANY - 2);
+    for (unsigned n = 0; n < LANE_SEARCHES_MAX; n++) {
+        cr_assert_eq(operate(COMMAND_JOBS_DELETE, id).reason, 0);
+    }
+    cr_assert_eq(operate(COMMAND_JOBS_DELETE, id).reason, COMMAND_JOBS_BUSY);
+}
+
+Test(key_lanes, a_job_is_deleted_although_it_returns_before_its_slice)
+{
+    fail_many_keys();
+    unsigned job = job_in_the_last_slice();
+    for (struct lane *l = NULL;
+         (l = group_next_lane(groups_named(f->m[1]->groups, bytes_str(GROUP)),
+                              l)) != NULL;) {
+        if (l->side->after_id == census[job].job_id) {
+            lane_wake(l); /* so it is read first */
+        }
+    }
+    struct machine_result deletion =
+        operate(COMMAND_JOBS_DELETE, census[job].job_id);
+    f->at.stamp_ms += 60000;
+    pass_ms(0);
+    cr_assert_eq(outcome_of(GROUP, deletion).done, 1);
+    cr_assert_eq(jobs[job].acknowledged, 0);
+    expect_all_to_finish();
+}
+
+Test(key_lanes, retry_all_goes_slice_by_slice)
+{
+    fail_many_keys();
+    cr_assert_eq(operate(COMMAND_JOBS_RETRY_ALL, 0).id, MANY);
+    sweep_one_slice();
+    const struct lane *last = ordered_last(&the_group()->sides->all);
+    cr_assert_eq(last->side->released_ms, 0);
+    expect_all_to_finish();
+    expect_acknowledged(0, MANY - 1);
+}
+
+Test(key_lanes, discarded_lanes_leave_their_group_at_once)
+{
+    fail_many_keys();
+    unsigned job = job_in_the_last_slice();
+    for (size_t i = 0; i < 2; i++) {
+        side_lanes_discard(groups_named(f->m[i]->groups, bytes_str(GROUP)));
+    }
+    cr_assert_null(the_group()->sides);
+    sweep_one_slice();
+    fixture_again(f);
+    char topic[16];
+    (void)snprintf(topic, sizeof topic, "t/%u", job);
+    key_of[GOOD] = job;
+    publish_range(GOOD, GOOD, topic, 1);
+    f->at.stamp_ms += 60000;
+    pass_ms(0);
+    expect_acknowledged(GOOD, GOOD);
+    cr_assert_eq(jobs[job].acknowledged, 0);
+    expect_all_to_finish();
+    cr_assert_null(lane_sweeps_first(f->m[0]->lanes));
 }

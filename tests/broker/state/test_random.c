@@ -1,6 +1,7 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
 #include "tests/broker/state/random_groups.h"
+#include "tests/broker/state/random_tenants.h"
 #include "tests/broker/state/random_world.h"
 
 #include "base/time/calendar.h"
@@ -125,16 +126,19 @@ static void do_subscribe(void)
         return;
     }
     struct buf list = {0};
-    const struct command_filter filter = {.full = any_filter(),
-                                          .qos = (uint8_t)below(3),
-                                          .no_local = below(4) == 0,
-                                          .retain_as_published = below(2) == 0,
-                                          .retain_handling = (uint8_t)below(3),
-                                          .subscription_id =
-                                              (uint32_t)below(3),
-                                          .offset = w->f->at.level >= 3
-                                                        ? any_offset()
-                                                        : 0};
+    struct job_options jobs = {0};
+    if (w->f->at.level >= 4 && below(4) == 0) {
+        jobs = (struct job_options){(uint16_t)below(4), true};
+    }
+    const struct command_filter filter = {
+        .full = any_filter(),
+        .jobs = jobs,
+        .qos = (uint8_t)below(3),
+        .no_local = below(4) == 0,
+        .retain_as_published = below(2) == 0,
+        .retain_handling = (uint8_t)below(3),
+        .subscription_id = (uint32_t)below(3),
+        .offset = w->f->at.level >= 3 ? any_offset() : 0};
     command_filter_put(&list, &filter);
     struct buf names = {0};
     buf_add_blob(&names, any_filter());
@@ -285,7 +289,9 @@ static void do_report(void)
     uint32_t count = 1 + (uint32_t)below(3);
     for (uint32_t i = 0; i < count; i++) {
         const struct command_report report = {
-            .kind = (enum report_kind)below(REPORT_RIGHTS + 1),
+            .kind = (enum report_kind)below(REPORT_FAILED + 1),
+            .failure = {(enum job_action)below(JOB_FAIL + 1),
+                        (uint32_t)below(4) * 700, bytes_of("why", below(4))},
             .session = job->session,
             .conn = job->conn,
             .member = below(10) == 0 ? 0 : job->member,
@@ -361,8 +367,8 @@ static void do_clock(void)
 /* Moves a reader; or else defines the stream, and seldom deletes it. */
 static void do_stream(void)
 {
-    const struct stream_record record = {bytes_str("s/#"), 1000 + below(30000),
-                                         1024 + below(2000)};
+    const struct stream_record record = {
+        bytes_str("s/#"), 1000 + below(30000), 1024 + below(2000), {0}};
     struct buf encoded = {0};
     struct command c = {.type = COMMAND_SEEK,
                         .seek = {bytes_str(filters[8]), any_offset()}};
@@ -703,6 +709,7 @@ static void run(uint64_t seed, size_t steps, size_t again)
             flush();
             (void)fixture_setting(w->f, "durable_queues",
                                   below(4) == 0 ? "false" : "true");
+            vary_tenants(w->f, seed + i / 200);
         }
         if (seed >= FULL_DISK_SEED && i % 100 == 0) {
             set_disk_full(below(3) != 0);

@@ -114,7 +114,7 @@ static void live(void)
 {
     f->at.level = 3;
     (void)fixture_setting(f, "queue_head_max", "4");
-    set_stream(&(struct stream_record){bytes_str("t"), 1000000, 1U << 20});
+    set_stream(&(struct stream_record){bytes_str("t"), 1000000, 1U << 20, {0}});
     for (unsigned i = 0; i < SESSIONS; i++) {
         w.sessions[i] = open_session(i);
         (void)SUBSCRIBE(f, .node = 1, .conn = i + 1, .session = w.sessions[i],

@@ -27,9 +27,8 @@ static const struct scenario {
      "overflow=drop_oldest",
      true, true},
     /* These need level 4. */
-    {"retry_min_s=2 ordered=true", true, false},
-    {"retry_min_s=1 ordered=true fair=true max_inflight_per_key=1", true,
-     false},
+    {"retry_min_s=2 ordered=true max_inflight_per_key=99", true, false},
+    {"retry_min_s=1 ordered=true fair=true", true, false},
     {"retry_min_s=2 strategy=hash_topic ordered=true fair=true", true, false},
     {"retry_min_s=1 strategy=hash_topic", false, false},
     {"retry_min_s=1 fair=true max_inflight_per_key=2", false, false},

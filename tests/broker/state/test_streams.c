@@ -38,8 +38,8 @@ static bool store(const char *name, const struct stream_record *definition)
 
 static bool define(uint64_t retention_ms, uint64_t max_bytes)
 {
-    return store("s", &(struct stream_record){bytes_str("t/#"), retention_ms,
-                                              max_bytes});
+    return store("s", &(struct stream_record){
+                          bytes_str("t/#"), retention_ms, max_bytes, {0}});
 }
 
 static void open_stream(void)
@@ -450,8 +450,8 @@ Test(streams, large_messages_are_shared_with_other_lanes)
     char payload[2000];
     memset(payload, ' ', sizeof payload);
     payload[sizeof payload - 1] = '\0';
-    cr_assert(
-        store("a", &(struct stream_record){bytes_str("t/+"), 1000, 1U << 20}));
+    cr_assert(store(
+        "a", &(struct stream_record){bytes_str("t/+"), 1000, 1U << 20, {0}}));
     cr_assert(store("s", NULL));
     cr_assert(define(DAY_MS, 1U << 20));
     for (unsigned job = 0; job < 10; job++) {
@@ -547,7 +547,8 @@ Test(streams, definitions_are_checked)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const struct stream_record r = {bytes_str(cases[i].filter),
                                         cases[i].retention_ms,
-                                        cases[i].max_bytes};
+                                        cases[i].max_bytes,
+                                        {0}};
         cr_assert_eq(stream_check(f->m[0], bytes_str(cases[i].name), &r),
                      cases[i].refusal, "case %zu", i);
         cr_assert_eq(store(cases[i].name, &r),
@@ -558,7 +559,8 @@ Test(streams, definitions_are_checked)
         char name[8];
         (void)snprintf(name, sizeof name, "n%u", i);
         cr_assert_eq(
-            store(name, &(struct stream_record){bytes_str("u"), DAY_MS, 4096}),
+            store(name,
+                  &(struct stream_record){bytes_str("u"), DAY_MS, 4096, {0}}),
             i < STREAMS_MAX);
     }
 }

@@ -388,6 +388,48 @@ Test(core, a_barrier_waits_until_all_have_published)
     cluster_end();
 }
 
+Test(core, a_barrier_does_not_wait_for_a_returned_lease)
+{
+    cluster_start();
+    uint64_t leader = leader_id();
+    uint64_t other = follower_id();
+    uint64_t id = third_id();
+    core_return_lease(nodes[id].core);
+    deliver();
+    link_set(id, leader, false);
+    link_set(id, other, false);
+    cr_assert_eq(core_lease_until(nodes[id].core), 0);
+    core_barrier(nodes[other].core, core_applied(nodes[other].core), 1);
+    run(100);
+    cr_assert_eq(nodes[other].barriers, 1);
+
+    link_set(id, leader, true);
+    link_set(id, other, true);
+    run(3000);
+    cr_assert_gt(core_lease_until(nodes[id].core), now);
+    cluster_end();
+}
+
+Test(core, a_returning_node_goes_live_once_it_has_published)
+{
+    cluster_start();
+    uint64_t leader = leader_id();
+    uint64_t other = follower_id();
+    uint64_t id = third_id();
+    const struct roster *roster = &nodes[leader].core->roster;
+    nodes[id].publishes = false;
+    for (int up = 0; up < 2; up++) {
+        link_set(id, leader, up);
+        link_set(id, other, up);
+        run(10000);
+        cr_assert_eq(roster->live & CLUSTER_NODE_BIT(id), 0);
+    }
+    nodes[id].publishes = true;
+    run(1000);
+    cr_assert_neq(roster->live & CLUSTER_NODE_BIT(id), 0);
+    cluster_end();
+}
+
 /* Who knows of nobody else, since it lags, asks the leader; without one it has
  * to wait, its lease or not. */
 Test(core, a_barrier_waits_for_a_leader)

@@ -182,6 +182,36 @@ static void maybe_crash_one(struct sim *s)
     }
 }
 
+/* Every third seed pairs the steps with a lost or an unreadable disk. */
+static void maybe_spoil_disk(struct sim *s)
+{
+    if (s->opt.seed % 3 != 0 || s->opt.nodes < 3) {
+        return;
+    }
+    struct sim_node *n = &s->nodes[1 + sim_below(s, s->opt.nodes)];
+    if (n->alive) {
+        sim_node_crash(n, false);
+    }
+    if (sim_below(s, 2) == 0) {
+        sim_node_wipe(n, true);
+    } else {
+        n->disk.fault = CLUSTER_DATA_UNREADABLE;
+    }
+    sim_totals.mistakes++;
+}
+
+/* Whether all nodes vote, so that the cluster can repair any of them. */
+static bool all_vote(struct sim *s)
+{
+    struct cluster_status status;
+    core_status(sim_leader(s)->core, &status);
+    unsigned voters = 0;
+    for (size_t i = 0; i < status.member_count; i++) {
+        voters += status.members[i].voter;
+    }
+    return voters == s->opt.nodes;
+}
+
 /* One node may get a time of its own. */
 static void set_clocks(struct run *run, int64_t wrong_ms, uint64_t odd_node)
 {
@@ -206,12 +236,16 @@ static bool step_clocks(struct run *run, int64_t wrong_ms)
     bool restarts = !plausible && sim_below(s, 2) == 0;
     int64_t begin_ms = true_ms(run) - (int64_t)(cluster_ms(sim_leader(s)) -
                                                 sim_leader(s)->last_stamp);
+    bool repairable = all_vote(s);
     if (restarts) {
         run->excused_ms += run->hidden_ms;
         crash_all(s);
     }
     set_clocks(run, wrong_ms, sim_below(s, UINT64_C(2) * s->opt.nodes));
     maybe_crash_one(s);
+    if (repairable) {
+        maybe_spoil_disk(s);
+    }
     bool ok = check(run);
     run->hidden_ms = restarts && wrong_ms < 0 ? true_ms(run) - begin_ms : 0;
     return ok;

@@ -72,12 +72,25 @@ void consumer_hang_up(struct jobs *j, struct job_consumer *c)
     c->returns_at = j->sim->now + (1 + sim_below(j->sim, 500)) * JOBS_MS;
 }
 
+/* Every second consumer of such a run uses $job/retry and $job/fail. */
+static bool reports_failures(const struct jobs *j, const struct job_consumer *c)
+{
+    return j->scenario.trouble == TROUBLE_FAILING &&
+           (c - j->consumers) % 2 == 0;
+}
+
 static void subscribe(const struct jobs *j, struct job_consumer *c)
 {
     const struct packet_filter filter = {.filter = bytes_str(JOBS_GROUP),
                                          .qos = j->scenario.qos};
+    struct buf properties = {0};
+    if (reports_failures(j, c) && c->kind == CONSUMER_POOLED) {
+        property_put_pair(&properties, bytes_str("job-concurrency"),
+                          bytes_str("6"));
+    }
     packet_subscribe_encode(&c->conn->up, MQTT_5_0, 1, &filter, 1,
-                            (struct bytes){0});
+                            buf_bytes(&properties));
+    buf_close(&properties);
     mq_wake(c->conn);
     c->state = CONSUMER_CONNECTING;
 }
@@ -137,6 +150,41 @@ static void write_step(struct job_consumer *c, struct task *t)
     mq_wake(c->conn);
 }
 
+static void write_failure(struct job_consumer *c, const struct task *t)
+{
+    char topic[40];
+    struct buf properties = {0};
+    bool is_final = t->job % 16 == 0;
+    (void)snprintf(topic, sizeof topic, "$job/%s/%" PRIu64,
+                   is_final ? "fail" : "retry", t->job_id);
+    if (!is_final && t->job % 3 == 0) {
+        property_put_pair(&properties, bytes_str("job-delay-ms"),
+                          bytes_str("7500"));
+    }
+    c->last_step_id = c->last_step_id % UINT16_MAX + 1;
+    const struct packet_publish p = {.qos = t->job % 5 != 0,
+                                     .id = c->last_step_id,
+                                     .topic = bytes_str(topic),
+                                     .payload = bytes_str(JOBS_ERROR)};
+    packet_publish_encode(&c->conn->up, MQTT_5_0, &p, buf_bytes(&properties));
+    buf_close(&properties);
+}
+
+/* J1 fails if the repeat or the PUBACK completes the job. */
+static void reject(const struct jobs *j, struct job_consumer *c,
+                   const struct task *t)
+{
+    if (!reports_failures(j, c)) {
+        mq_write_rejection(c->conn, t->packet_id);
+        return;
+    }
+    write_failure(c, t);
+    if (t->job % 7 == 0) {
+        write_failure(c, t);
+    }
+    mq_write_ack(c->conn, PACKET_PUBACK, t->packet_id);
+}
+
 static void on_step_answer(struct job_consumer *c, const struct mq_packet *p)
 {
     for (size_t i = 0; i < c->task_count; i++) {
@@ -161,7 +209,7 @@ static bool acknowledge(struct jobs *j, struct job_consumer *c, struct task *t)
     }
     if (suffers(j, TROUBLE_FAILING) && j->jobs[t->job].topic % 4 != 3) {
         j->jobs[t->job].holders--;
-        mq_write_rejection(c->conn, t->packet_id);
+        reject(j, c, t);
         return true;
     }
     j->jobs[t->job].acknowledged_by |= 1U << (size_t)(c - j->consumers);

@@ -21,6 +21,7 @@
 #define JOBS_SETTING "shared_group/g/j/#"
 #define JOBS_TOPIC   "j/%u"
 #define JOBS_CLIENT  "worker-%zu"
+#define JOBS_ERROR   "the database is down"
 #define JOBS_MS      UINT64_C(1000)
 #define JOBS_SECOND  (1000 * JOBS_MS)
 enum {

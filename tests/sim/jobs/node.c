@@ -3,6 +3,7 @@
 #include "tests/sim/jobs/jobs.h"
 
 #include "base/mem.h"
+#include "tests/sim/recount.h"
 
 #include <inttypes.h>
 
@@ -15,7 +16,8 @@ static struct jobs *jobs_of(const struct mq_node *n)
 
 static uint64_t node_hash(const void *m)
 {
-    return machine_hash(replica_machine(((const struct mq_node *)m)->replica));
+    return recount_and_hash(
+        replica_machine(((const struct mq_node *)m)->replica));
 }
 
 static void *open_node(struct sim_node *node, struct bytes rows)

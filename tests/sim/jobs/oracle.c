@@ -133,6 +133,7 @@ static void note_report(struct jobs *j, uint64_t node, struct bytes encoded)
     const struct command_report *report = &slot->report;
     slot->node = node;
     command_report_take(&r, &slot->report);
+    slot->report.failure.error = bytes_str(JOBS_ERROR); /* outlives `encoded` */
     sim_trace(j->sim,
               "report %d of member %" PRIx64 ": number %" PRIu64 ", window %u, "
               "allowance %u, stalled %d, excused %d",
@@ -233,6 +234,9 @@ static bool note_letter(void *ctx, const struct lane_item *item)
     } else if (!may_be_a_letter(s, number)) {
         sim_fail("J6: job %u is a dead letter (%s)", number,
                  letter_reason_name(letter.reason));
+    } else if (letter.reason == LETTER_REJECTED &&
+               !bytes_equal_str(letter.error, JOBS_ERROR)) {
+        sim_fail("J6: the dead letter of job %u lacks its error", number);
     } else if (letter.deliveries > job->written && !unknown &&
                s->trouble != TROUBLE_UPGRADE) {
         sim_fail("J2: job %u is buried after %u attempts and %u packets",

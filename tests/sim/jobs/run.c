@@ -155,8 +155,12 @@ static bool set_policy(struct jobs *j, uint64_t node)
                    s->prefetch, j->paused_at != 0 ? "true" : "false");
         buf_printf(&text, " max_inflight=%u rate_messages=%u", s->max_inflight,
                    s->rate_messages);
+        /* In an ordered group, 0 can stand for a limit of 1. */
+        uint32_t per_key = s->ordered && s->max_inflight_per_key == 0
+                               ? UINT32_MAX
+                               : s->max_inflight_per_key;
         buf_printf(&text, " fair=%s max_inflight_per_key=%u",
-                   s->fair ? "true" : "false", s->max_inflight_per_key);
+                   s->fair ? "true" : "false", per_key);
     }
     if (jobs_run_late(s)) {
         buf_add_str(&text,

@@ -203,7 +203,7 @@ static struct work measure_group(const struct progress *p,
 static void prepare_replay(struct progress *p)
 {
     const struct stream_record record = {
-        bytes_str("events"), STREAM_RETENTION_DEFAULT_MS, 64U << 20};
+        bytes_str("events"), STREAM_RETENTION_DEFAULT_MS, 64U << 20, {0}};
     struct sim_node *leader = sim_leader(p->sim);
     struct buf command = {0};
     stream_propose_record(&command, bytes_str("s"), &record);

@@ -100,8 +100,10 @@ static void define_stream(const struct streams_run *run, struct mq_node *n,
                                  bytes_str(heads[rand_below(random, 3)])}});
     stream_propose_record(
         &command, bytes_str(STREAMS_NAME),
-        &(struct stream_record){bytes_str("t/#"), STREAM_RETENTION_DEFAULT_MS,
-                                run->trims ? SMALL_MAX : 1U << 20});
+        &(struct stream_record){bytes_str("t/#"),
+                                STREAM_RETENTION_DEFAULT_MS,
+                                run->trims ? SMALL_MAX : 1U << 20,
+                                {0}});
     replica_submit(n->replica, buf_bytes(&command), NULL, NULL);
     buf_close(&command);
 }

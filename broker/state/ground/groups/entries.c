@@ -1,6 +1,7 @@
 /* The queue of a durable group: what waits, and what is with members. */
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/stream_job.h"
 
@@ -69,6 +70,27 @@ bool groups_ever_refused_by(const struct group_entry *e, uint64_t session)
     return remembers(e->refused, session);
 }
 
+/* ---- the last error */
+
+void groups_set_error(struct groups *gs, struct group_entry *e,
+                      struct bytes error)
+{
+    if (e->error != NULL) {
+        gs->error_bytes -= groups_last_error(e).len;
+        mem_free(e->error);
+        e->error = NULL;
+    }
+    if (error.len > 0) {
+        e->error = mem_strndup((const char *)error.p, error.len);
+        gs->error_bytes += groups_last_error(e).len;
+    }
+}
+
+uint64_t groups_error_bytes(const struct groups *gs)
+{
+    return gs->error_bytes;
+}
+
 /* ---- life */
 
 struct group_entry *groups_entry_new(struct groups *gs, struct group *g,
@@ -96,6 +118,7 @@ void groups_entry_free(struct groups *gs, struct group_entry *e)
     body_unref_queued(gs->bodies, e->body);
     mem_free(e->seen);
     mem_free(e->refused);
+    groups_set_error(gs, e, (struct bytes){0});
     mem_free(e);
 }
 

@@ -38,6 +38,7 @@ static void group_free(struct group *g)
     ordered_close(&g->stream.readers);
     mem_free(g->stream.marks);
     mem_free(g->rotors);
+    mem_free((void *)(uintptr_t)g->policy.tenant.p);
     mem_free((void *)(uintptr_t)g->policy.key.p); /* both texts */
     mem_free((void *)(uintptr_t)g->name.p);       /* both texts */
     mem_free(g);
@@ -58,6 +59,7 @@ void groups_destroy(struct groups *gs)
     struct group_entry *e = NULL;
     while ((e = id_index_next(&gs->entries, &cursor)) != NULL) {
         mem_free(e->seen);
+        mem_free(e->error);
         mem_free(e->refused);
         mem_free(e);
     }
@@ -295,6 +297,7 @@ void groups_group_review(struct groups *gs, struct group *g)
     (void)u64map_remove(&gs->by_id, g->row.key);
     groups_group_disarm(gs, g);
     rows_remove(gs->rows, &g->row);
+    group_charge_close(g);
     group_free(g);
 }
 
@@ -336,14 +339,20 @@ void groups_take_policy(struct groups *gs, struct group *g)
     if (gs->events.policy != NULL) {
         gs->events.policy(gs->events.ctx, g->name, g->filter, &p);
     }
+    if (g->is_job_queue && !p.sink && !p.stream && !p.private_reader) {
+        share_defaults_apply(&p, bytes_str("$queue"));
+    }
     void *old = (void *)(uintptr_t)g->policy.key.p;
     bool rekey = keys_differ(&g->policy, &p);
     if (rekey && g->keys != NULL) {
         groups_keys_close(g);
     }
     texts_copy(&p.key, &p.dead_letter);
+    texts_copy(&p.tenant, &(struct bytes){0});
+    mem_free((void *)(uintptr_t)g->policy.tenant.p);
     g->policy = p;
     mem_free(old);
+    group_charge_review(g);
     u64map_close(&g->homes);
     if (needs_keys(g) && g->keys == NULL) {
         groups_keys_open(g);
@@ -522,6 +531,7 @@ void groups_member_set(struct group_member *m, const struct group_member *o)
     m->subscription_id = o->subscription_id;
     m->receive_max = o->receive_max;
     m->identity = o->identity;
+    m->jobs = o->jobs;
 }
 
 void groups_member_link(struct groups *gs, struct group *g,
@@ -578,6 +588,11 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     bool stored = !options->row.volatile_row;
     struct group_name key = {.name = name, .filter = filter};
     struct group *g = group_make(gs, group_id, &key, stored);
+    if (job_options_are_set(options->jobs) && !g->is_job_queue) {
+        rows_touch(gs->rows, &g->row);
+        g->is_job_queue = true;
+        groups_take_policy(gs, g);
+    }
     struct group_member *m = groups_member_find(gs, g, options->session);
     if (m != NULL) {
         rows_touch(gs->rows, &m->row);
@@ -590,7 +605,7 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (stored) {
         rows_persist(gs->rows, &m->row);
     }
-    if (m->durable || g->policy.linger_s != 0) {
+    if (m->durable || g->policy.linger_s != 0 || job_options_are_set(m->jobs)) {
         durable_set(gs, g);
     }
     groups_linger_cancel(gs, g);

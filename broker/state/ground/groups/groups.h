@@ -17,6 +17,8 @@
 
 #include "base/wheel.h"
 #include "broker/mqtt/share.h"
+#include "broker/mqtt/share_job.h"
+#include "broker/state/ground/groups/charge.h"
 #include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
@@ -70,7 +72,7 @@ enum letter_reason {
 struct letter_cause {
     enum letter_reason reason;
     uint64_t session;   /* had the entry last; 0: none */
-    struct bytes error; /* of a sink's destination; may be empty */
+    struct bytes error; /* of a consumer or a destination; may be empty */
 };
 
 /* Of this node's life: in no row, so that replicas may differ. */
@@ -121,6 +123,7 @@ struct group_member {
     uint64_t assigned_bytes;         /* message_size() of `assigned` */
     uint32_t subscription_id;
     uint32_t receive_max;
+    struct job_options jobs;
     uint32_t assigned; /* unacknowledged messages of a durable group */
     uint32_t offers;   /* of those, the ones that its node has not claimed */
     uint8_t qos;       /* granted */
@@ -179,6 +182,7 @@ struct group_entry {
     struct group_key *key;       /* see key.h; not once it is stuck */
     struct group_seen *seen;     /* who may have had it; NULL: nobody */
     struct group_seen *refused;  /* who has no right to it; NULL: nobody */
+    char *error;                 /* see groups_last_error(); may be NULL */
     uint64_t assigned_ms;        /* to `member`; if deferred, until when */
     uint64_t number;             /* see share_job; 0: the groups time it */
     uint64_t due_ms;             /* see struct group_origin */
@@ -260,8 +264,11 @@ struct group {
     /* From level 4 on: see linger.c. */
     uint64_t vacant_ms; /* its key among the vacant groups; 0: it is none */
     bool keeps_backlog; /* after the default linger, until that is consumed */
+    /* A member has had job options, so it has the defaults of a $queue. */
+    bool is_job_queue;
 
     struct group_stream stream;
+    struct group_charge charge;
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)
@@ -375,6 +382,7 @@ enum group_notice {
 enum group_failure {
     GROUP_FAILURE_TIMED_OUT,
     GROUP_FAILURE_REJECTED,
+    GROUP_FAILURE_REPORTED,  /* with groups_last_error() */
     GROUP_FAILURE_LOST,      /* with its connection */
     GROUP_FAILURE_WITHDRAWN, /* for any other reason */
 };

@@ -53,6 +53,7 @@ struct groups {
     struct ordered readers; /* of streams, by id */
     struct ordered vacant;  /* these two: see linger.c */
     size_t vacant_bytes;
+    uint64_t error_bytes; /* see failures.h */
     struct group_incident incidents[GROUP_INCIDENT_KINDS][GROUP_INCIDENTS_MAX];
 };
 

@@ -8,7 +8,7 @@
  * only that member may take it, or else the group's pool. So a member without
  * room holds up only its own keys. All of this follows from the rows.
  *
- * Private to those two files and probe.c. Owner: the machine's thread. */
+ * Private to this folder. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_KEY_H
 #define BROKER_STATE_GROUND_GROUPS_KEY_H
 
@@ -42,11 +42,20 @@ struct group_key {
     struct lane_queue *supplies;
 };
 
+struct key_home {
+    uint64_t identity;
+    struct group_member *member;
+};
+
 struct group_keys {
     struct u64map by_hash;
     struct ordered pool; /* keys by rank */
     /* Members with room and keys, by `runnable_rank` and id. */
     struct ordered runnable;
+    /* The serving members by id, packed so that ranking them all is fast.
+     * Valid while group.homes is not empty. */
+    struct key_home *homes;
+    size_t home_count, home_cap;
 };
 
 static inline struct group_entry *key_first(const struct group_key *k)

@@ -3,6 +3,8 @@
 #include "broker/state/ground/groups/key.h"
 
 #include "base/mem.h"
+#include "base/planted.h"
+#include "broker/mqtt/share_order.h"
 
 #include <assert.h>
 
@@ -51,8 +53,8 @@ static void set_home(struct group_key *k, struct group_member *home)
 
 static bool is_at_limit(const struct group_key *k)
 {
-    uint32_t max = k->group->policy.max_inflight_per_key;
-    return max != 0 && k->inflight >= max;
+    uint32_t max = share_key_limit(&k->group->policy);
+    return max != 0 && k->inflight >= max && !PLANTED(ignore_key_limit);
 }
 
 static bool is_held(const struct group_key *k)
@@ -303,7 +305,8 @@ static struct key_load load_of(const struct group_key *k)
         .bytes = k->waiting_bytes,
         .inflight = k->inflight,
         .supplied = k->supplies != NULL ? k->refilled_count : 0,
-        .is_at_limit = is_at_limit(k),
+        .is_at_limit =
+            k->group->policy.max_inflight_per_key != 0 && is_at_limit(k),
         .member = is_held(k) ? k->holder : k->home,
         .first = k->waiting_count > 0 ? key_first(k) : NULL,
         .last = k->waiting_count > 0 ? entry_of(k->waiting.prev) : NULL};
@@ -454,6 +457,7 @@ void groups_keys_close(struct group *g)
     forget_supply(g, &g->refills);
     ordered_close(&g->keys->pool);
     ordered_close(&g->keys->runnable);
+    mem_free(g->keys->homes);
     mem_free(g->keys);
     g->keys = NULL;
 }

@@ -3,6 +3,7 @@
 #include "broker/state/ground/groups/internal.h"
 
 #include <assert.h>
+#include <limits.h>
 
 /* So many of the first vacant groups are searched for an empty one. */
 #define EVICTION_LOOKS 64U
@@ -58,17 +59,31 @@ static void set_left(struct groups *gs, struct group *g, uint64_t left_ms)
     }
 }
 
+/* A user who has flooded the vacant groups loses its own first. */
+static bool is_of_flood(const struct groups *gs, const struct group *g)
+{
+    return holdings_use(rows_holdings(gs->rows),
+                        holder_tenant(g->charge.holder),
+                        USE_RECEIVERS) > gs->vacant.count / 2;
+}
+
 static struct group *least_needed(const struct groups *gs)
 {
     struct ordered_pos pos = ordered_first();
-    for (size_t i = 0; i < EVICTION_LOOKS && i < gs->vacant.count; i++) {
+    struct group *least = ordered_at(&gs->vacant, pos);
+    unsigned least_need = UINT_MAX;
+    for (size_t i = 0;
+         i < EVICTION_LOOKS && i < gs->vacant.count && least_need > 0; i++) {
         struct group *g = ordered_at(&gs->vacant, pos);
-        if (group_unfinished(g) == 0) {
-            return g;
+        unsigned need =
+            (is_of_flood(gs, g) ? 0U : 2U) + (group_unfinished(g) > 0);
+        if (need < least_need) {
+            least = g;
+            least_need = need;
         }
         pos = ordered_next(&gs->vacant, pos);
     }
-    return ordered_at(&gs->vacant, ordered_first());
+    return least;
 }
 
 void groups_linger_end_vacant(struct groups *gs, struct group *g)
@@ -102,13 +117,14 @@ static bool reader_goes_before(const struct group *a, const struct group *b)
                : left_before(a, b);
 }
 
-void groups_linger_evict_reader(struct groups *gs)
+void groups_linger_evict_reader(struct groups *gs, const struct holder *tenant)
 {
     const struct ordered *readers = groups_readers(gs);
     struct group *first = NULL;
     for (size_t i = 0; i < readers->count; i++) {
         struct group *g = ordered_nth(readers, i);
         if (group_is_vacant(g) &&
+            (tenant == NULL || holder_tenant(g->charge.creator) == tenant) &&
             (first == NULL || reader_goes_before(g, first))) {
             first = g;
         }

@@ -5,6 +5,7 @@
 #define BROKER_STATE_GROUND_GROUPS_LINGER_H
 
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/store/holdings.h"
 
 /* Beyond either bound, one of the oldest vacant groups ends early. */
 #define GROUP_VACANT_MAX        10000U
@@ -28,6 +29,7 @@ void groups_linger_end(struct groups *gs, struct group *g);
 void groups_linger_end_vacant(struct groups *gs, struct group *g);
 /* Ends the least needed vacant group that reads a stream, if there is one, so
  * that it does not keep a new reader out. */
-void groups_linger_evict_reader(struct groups *gs);
+void groups_linger_evict_reader(struct groups *gs,
+                                const struct holder *tenant /* NULL: any */);
 
 #endif

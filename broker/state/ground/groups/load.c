@@ -1,5 +1,8 @@
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/mqtt/job_request.h"
+#include "broker/mqtt/topic.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/ground/groups/substitute.h"
@@ -37,6 +40,8 @@
 #define GROUP_TAG_KEEPS    72u /* the same: group.keeps_backlog; level 4 */
 #define GROUP_TAG_MARKS    76u /* the same: group.stream.marks; level 4 */
 #define GROUP_TAG_LAST_KEY 80u /* the same, from level 4 on */
+#define GROUP_TAG_JOBS     96u /* the same: group.is_job_queue; level 4 */
+#define GROUP_TAG_CREATOR  100u /* the same: group.charge.creator */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -46,12 +51,13 @@ enum {
     JOBS_RECALLED = 0x10,
     JOBS_LEAVING = 0x20,
     JOBS_HAS_LAST_KEY = 0x40, /* from level 4 on */
-    JOBS_MASK = 0x7f,
+    JOBS_HAS_OPTIONS = 0x80,  /* the same */
 
     JOB_LOSSES_MASK = 0x03,
     JOB_PARKED = 0x04,
-    JOB_ANSWERED = 0x08, /* from level 4 on */
-    JOB_MASK = 0x0f,
+    JOB_ANSWERED = 0x08,  /* from level 4 on */
+    JOB_HAS_ERROR = 0x10, /* the same */
+    JOB_MASK = 0x1f,
 };
 
 static unsigned member_job_flags(const struct group_member *m)
@@ -60,6 +66,7 @@ static unsigned member_job_flags(const struct group_member *m)
            (m->has_reserved ? JOBS_HAS_RESERVED : 0u) |
            (m->recalled ? JOBS_RECALLED : 0u) |
            (m->leaving ? JOBS_LEAVING : 0u) |
+           (job_options_are_set(m->jobs) ? JOBS_HAS_OPTIONS : 0u) |
            (m->last_key != 0 ? JOBS_HAS_LAST_KEY : 0u);
 }
 
@@ -84,6 +91,9 @@ static void member_put_level_3(const struct group_member *m, struct buf *out)
     buf_add_uvarint(out, m->refusal_generation);
     if (m->last_key != 0) {
         buf_add_u64(out, m->last_key);
+    }
+    if (job_options_are_set(m->jobs)) {
+        job_options_encode(out, m->jobs);
     }
 }
 
@@ -113,7 +123,9 @@ static void member_take_level_3(struct reader *r, struct group_member *m)
     m->returns = read_u32(r);
     m->refusal_generation = read_u32(r);
     m->last_key = (flags & JOBS_HAS_LAST_KEY) != 0 ? reader_u64(r) : 0;
-    r->failed |= (flags & ~(unsigned)JOBS_MASK) != 0;
+    if ((flags & JOBS_HAS_OPTIONS) != 0) {
+        m->jobs = job_options_decode(r);
+    }
 }
 
 static uint32_t entry_generation(const struct group_entry *e)
@@ -124,7 +136,7 @@ static uint32_t entry_generation(const struct group_entry *e)
 static bool entry_has_level_3(const struct group_entry *e)
 {
     return e->losses != 0 || e->parked || e->answered || e->number != 0 ||
-           e->due_ms != 0 || entry_generation(e) != 0;
+           e->due_ms != 0 || entry_generation(e) != 0 || e->error != NULL;
 }
 
 static void encode_group(void *ctx, const struct row *row, struct buf *out)
@@ -150,6 +162,13 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     if (g->stream.marks != NULL) {
         buf_add_u8(out, GROUP_TAG_MARKS);
         stream_marks_encode(out, g->stream.marks);
+    }
+    if (g->is_job_queue) {
+        buf_add_u8(out, GROUP_TAG_JOBS);
+    }
+    if (g->charge.creator != NULL) {
+        buf_add_u8(out, GROUP_TAG_CREATOR);
+        holder_id_encode(out, holder_id_of(g->charge.creator));
     }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
@@ -221,10 +240,14 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
     buf_add_uvarint(out, e->member != NULL || e->deferred ? e->assigned_ms : 0);
     if (entry_has_level_3(e)) {
         buf_add_u8(out, (uint8_t)(e->losses | (e->parked ? JOB_PARKED : 0) |
+                                  (e->error != NULL ? JOB_HAS_ERROR : 0) |
                                   (e->answered ? JOB_ANSWERED : 0)));
         buf_add_uvarint(out, e->number);
         buf_add_uvarint(out, e->due_ms);
         buf_add_uvarint(out, entry_generation(e));
+    }
+    if (e->error != NULL) {
+        buf_add_blob(out, groups_last_error(e));
     }
     for (size_t i = 0; e->seen != NULL && i < e->seen->count; i++) {
         buf_add_uvarint(out, e->seen->sessions[i]);
@@ -243,13 +266,22 @@ void groups_set_encoders(struct rows *rs)
 
 /* ---- loading */
 
-static void rotors_take(struct reader *r, struct group *g)
+static void rotors_take(struct reader *r, struct group *g,
+                        struct holder_id *creator)
 {
     while (!r->failed && reader_left(r) > 0) {
         uint8_t node = reader_u8(r);
         if (node == GROUP_TAG_REFUSALS) {
             g->lapses = read_u32(r);
             g->lapse_ms = reader_uvarint(r);
+            continue;
+        }
+        if (node == GROUP_TAG_JOBS) {
+            g->is_job_queue = true;
+            continue;
+        }
+        if (node == GROUP_TAG_CREATOR) {
+            *creator = holder_id_decode(r);
             continue;
         }
         if (node == GROUP_TAG_KEEPS) {
@@ -300,7 +332,8 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     uint8_t durable = reader_u8(&r);
     uint64_t rotor = reader_uvarint(&r);
     struct group rotors = {0};
-    rotors_take(&r, &rotors);
+    struct holder_id creator = {0};
+    rotors_take(&r, &rotors, &creator);
     if (r.failed || key.filter.len == 0 || durable > 1 ||
         groups_get(gs, id) != NULL ||
         groups_find(gs, key.name, key.filter) != NULL) {
@@ -313,10 +346,12 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->durable = durable != 0;
     g->rotor = rotor;
     g->rotors = rotors.rotors;
+    g->charge.creator = holdings_acquire(rows_holdings(gs->rows), creator);
     g->gate = rotors.gate;
     g->last_key = rotors.last_key;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
     g->keeps_backlog = rotors.keeps_backlog;
+    g->is_job_queue = rotors.is_job_queue;
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;
     g->stream.at = rotors.stream.at;
@@ -401,16 +436,14 @@ struct entry_value {
     uint8_t job_flags;
     uint32_t generation;
     uint64_t number, due_ms;
+    struct bytes error;
     struct reader seen;
 };
 
-static bool entry_decode(const struct groups *gs, struct bytes value,
-                         struct entry_value *out)
+/* Reads what follows the ids of the group, the message and the member. */
+static bool history_decode(const struct groups *gs, struct reader r,
+                           struct entry_value *out)
 {
-    struct reader r = reader_of(value);
-    out->group = groups_get(gs, reader_uvarint(&r));
-    out->body = bodies_get(gs->bodies, reader_uvarint(&r));
-    out->member = reader_uvarint(&r);
     out->qos = reader_u8(&r);
     uint8_t state = reader_u8(&r);
     out->volatile_member = (state & ENTRY_VOLATILE) != 0;
@@ -431,11 +464,35 @@ static bool entry_decode(const struct groups *gs, struct bytes value,
                     (out->job_flags & JOB_LOSSES_MASK) > GROUP_SUSPECT ||
                     (assigned && (out->member == 0 || out->offered));
     }
+    if ((out->job_flags & JOB_HAS_ERROR) != 0) {
+        out->error = reader_blob(&r);
+        r.failed |= out->error.len == 0 || out->error.len > JOB_ERROR_MAX ||
+                    !utf8_valid(out->error);
+    }
     out->seen = r;
     while (!r.failed && reader_left(&r) > 0) {
         (void)reader_uvarint(&r);
     }
-    return !r.failed && out->group != NULL &&
+    return !r.failed;
+}
+
+struct group_attempts groups_history_attempts(const struct groups *gs,
+                                              struct bytes history)
+{
+    struct entry_value v = {0};
+    return history_decode(gs, reader_of(history), &v)
+               ? (struct group_attempts){(uint16_t)v.deliveries, v.error}
+               : (struct group_attempts){0};
+}
+
+static bool entry_decode(const struct groups *gs, struct bytes value,
+                         struct entry_value *out)
+{
+    struct reader r = reader_of(value);
+    out->group = groups_get(gs, reader_uvarint(&r));
+    out->body = bodies_get(gs->bodies, reader_uvarint(&r));
+    out->member = reader_uvarint(&r);
+    return history_decode(gs, r, out) && out->group != NULL &&
            (out->group->durable || gs->level >= 2) &&
            (!out->offered || out->state == GROUP_ENTRY_ASSIGNED) &&
            out->body != NULL && out->qos == out->body->message->qos &&
@@ -529,6 +586,7 @@ int groups_load_entry(struct groups *gs, uint64_t id, struct bytes value)
     struct group_entry *e = groups_entry_new(gs, v.group, id, v.body);
     rows_adopt(gs->rows, &e->row, ROW_GROUP_ENTRY, id);
     entry_fill(e, &v);
+    groups_set_error(gs, e, v.error);
     if (v.member == 0) {
         groups_entry_wait(gs, e);
         e->handed = e->deferred && v.handed == 2 ? 2 : 0; /* in doubt */

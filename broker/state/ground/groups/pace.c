@@ -47,12 +47,20 @@ static uint32_t affinity_jobs(const struct group_member *m)
                : 0;
 }
 
+/* The member's fixed window; 0 if it adapts. */
+static uint32_t prefetch_of(const struct group_member *m)
+{
+    uint32_t limit = m->group->policy.prefetch;
+    uint32_t stated = m->jobs.concurrency;
+    return stated != 0 && (limit == 0 || stated < limit) ? stated : limit;
+}
+
 uint32_t group_member_window(const struct group_member *m)
 {
     if (!is_paced(m)) {
         return lower(m->receive_max, GROUP_MEMBER_WINDOW);
     }
-    uint32_t prefetch = m->group->policy.prefetch;
+    uint32_t prefetch = prefetch_of(m);
     if (m->pace.serial == 0) {
         return lower(prefetch != 0 ? prefetch : SHARE_JOB_WINDOW,
                      m->receive_max);
@@ -79,15 +87,15 @@ static uint32_t allowance(const struct group_member *m)
     uint32_t window = group_member_window(m);
     uint32_t jobs = 0;
     if (is_gated(p)) {
-        jobs = p->prefetch != 0 ? window : higher(window, m->pace.limit);
+        jobs = prefetch_of(m) != 0 ? window : higher(window, m->pace.limit);
     } else {
         jobs = m->pace.serial != 0 ? m->pace.allowance : window + 1;
         jobs = higher(higher(jobs, window), affinity_jobs(m));
     }
-    if (p->prefetch == 0 && holds_unnumbered(m)) {
+    if (prefetch_of(m) == 0 && holds_unnumbered(m)) {
         jobs = higher(jobs, lower(m->receive_max, GROUP_MEMBER_WINDOW));
     }
-    if (p->max_deliveries == 1 && p->prefetch == 0) {
+    if (p->max_deliveries == 1 && prefetch_of(m) == 0) {
         jobs = lower(jobs, GROUP_FRAGILE_JOBS);
     }
     if (m->pace.stalled && !is_pinned(m->group)) {
@@ -100,7 +108,7 @@ static uint32_t allowance(const struct group_member *m)
 static bool is_at_qos2_limit(const struct group_member *m)
 {
     const struct share_policy *p = &m->group->policy;
-    return m->assigned_qos2 >= GROUP_FRAGILE_JOBS && p->prefetch == 0 &&
+    return m->assigned_qos2 >= GROUP_FRAGILE_JOBS && prefetch_of(m) == 0 &&
            !p->redeliver_qos2 && (!m->durable || p->ack_timeout_s != 0);
 }
 
@@ -125,7 +133,8 @@ bool groups_member_takes_burst(const struct group_member *m)
     bool is_slow =
         (is_new ? m->receive_max : group_member_window(m)) < SHARE_BURST_WINDOW;
     if (!groups_member_serves(m) || !is_paced(m) || is_slow ||
-        m->pace.stalled || m->recalled || m->parked > 0 || m->assigned == 0) {
+        prefetch_of(m) != 0 || m->pace.stalled || m->recalled ||
+        m->parked > 0 || m->assigned == 0) {
         return false;
     }
     const struct group_entry *oldest =
@@ -218,8 +227,9 @@ struct share_job groups_job_terms(const struct group_member *m)
     return (struct share_job){.member = m->row.key,
                               .epoch = m->returns + 1,
                               .ack_timeout_s = p->ack_timeout_s,
-                              .prefetch = (uint16_t)p->prefetch,
+                              .prefetch = (uint16_t)prefetch_of(m),
                               .priority = (uint8_t)p->priority,
+                              .redeliver_qos2 = p->redeliver_qos2,
                               .ordered = p->ordered,
                               .gated = is_gated(p)};
 }
@@ -235,6 +245,7 @@ struct share_job groups_job_of(const struct group_entry *e)
                   !p->redeliver_qos2;
     job.id = e->row.key;
     job.number = e->number;
+    job.attempt = e->deliveries;
     job.interval_ms = groups_gate_interval_ms(e->group);
     job.resent = e->number <= e->member->resent_upto;
     return job;

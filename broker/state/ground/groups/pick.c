@@ -1,6 +1,6 @@
 /* The strategies: which member gets a message. Each is a score, the lowest
  * wins, and of equal ones the next behind the member served last. */
-#include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/key.h"
 
 #include "base/hash.h"
 #include "base/mem.h"
@@ -72,11 +72,50 @@ bool groups_prefers(uint64_t key, const struct group_member *a,
     return x != y ? x < y : a->row.key < b->row.key;
 }
 
+static void pack_homes(const struct group *g)
+{
+    struct group_keys *keys = g->keys;
+    keys->homes = mem_grow(keys->homes, &keys->home_cap, g->member_count,
+                           sizeof *keys->homes);
+    keys->home_count = 0;
+    LIST_FOREACH_LINK (it, &g->members) {
+        struct group_member *m = container_of(it, struct group_member, link);
+        if (groups_member_serves(m)) {
+            keys->homes[keys->home_count++] = (struct key_home){m->identity, m};
+        }
+    }
+}
+
+static struct group_member *cache_home(struct group *g, uint64_t bucket)
+{
+    if (g->homes.count == 0 || g->keys->homes == NULL) {
+        pack_homes(g);
+    }
+    if (g->keys->home_count == 0) {
+        return NULL;
+    }
+    const struct key_home *best = g->keys->homes;
+    const struct key_home *end = best + g->keys->home_count;
+    uint64_t lowest = UINT64_MAX;
+    for (const struct key_home *h = best; h < end; h++) {
+        uint64_t r = share_rank(bucket, h->identity);
+        if (r < lowest) {
+            best = h;
+            lowest = r;
+        }
+    }
+    (void)u64map_put(&g->homes, bucket, best->member);
+    return best->member;
+}
+
 struct group_member *groups_home(struct group *g, uint64_t bucket)
 {
     struct group_member *best = u64map_get(&g->homes, bucket);
     if (best != NULL || !group_hashes(g)) {
         return best;
+    }
+    if (g->member_count >= HOMES_MEMBERS_MIN && g->keys != NULL) {
+        return cache_home(g, bucket);
     }
     uint64_t lowest = 0;
     LIST_FOREACH_LINK (it, &g->members) {
@@ -86,9 +125,6 @@ struct group_member *groups_home(struct group *g, uint64_t bucket)
             best = m;
             lowest = r;
         }
-    }
-    if (best != NULL && g->member_count >= HOMES_MEMBERS_MIN) {
-        (void)u64map_put(&g->homes, bucket, best);
     }
     return best;
 }

@@ -1,6 +1,9 @@
 /* What comes back from members unacknowledged: it is retried, or it ends as a
  * dead letter. */
+#include "broker/mqtt/job_request.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/yield.h"
 
 static void bury(struct groups *gs, struct group_entry *e,
                  const struct letter_cause *cause)
@@ -41,7 +44,7 @@ void groups_entry_bury(struct groups *gs, struct group_entry *e,
     } else if (reason == LETTER_UNCONFIRMED) {
         groups_incident_note(e->group, GROUP_INCIDENT_UNCONFIRMED);
     }
-    bury(gs, e, &(struct letter_cause){.reason = reason, .session = session});
+    bury(gs, e, &(struct letter_cause){reason, session, groups_last_error(e)});
 }
 
 void groups_entry_defer(struct groups *gs, struct group_entry *e,
@@ -95,6 +98,9 @@ static void entry_return(struct groups *gs, struct group_entry *e,
     } else if (groups_retry_min_s(e->group) != 0) {
         e->group->counts.retried++;
         groups_entry_defer(gs, e, backoff_ms(e));
+    } else if (cause == GROUP_CAUSE_FAILED && groups_yield_ms(e) != 0) {
+        e->group->counts.retried++;
+        groups_entry_defer(gs, e, groups_yield_ms(e));
     } else {
         groups_entry_wait(gs, e);
     }
@@ -296,6 +302,62 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
         groups_entry_bury(gs, e, LETTER_REJECTED, session);
     }
     go_on(gs, m);
+}
+
+/* Each length of delay may need a retry lane, and a group has few. The jobs
+ * that wait when its first one opens move in order, so their delays can be
+ * exact. */
+static uint64_t fit_delay_ms(const struct group *g, uint32_t delay_ms)
+{
+    static const uint32_t steps_s[] = {
+        1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10800, 21600, 43200};
+    if (g->sides == NULL || g->sides->retries.count == 0) {
+        return delay_ms;
+    }
+    for (size_t i = 0; i < sizeof steps_s / sizeof *steps_s; i++) {
+        if (delay_ms <= steps_s[i] * 1000) {
+            return steps_s[i] * UINT64_C(1000);
+        }
+    }
+    return JOB_DELAY_MAX_MS;
+}
+
+static void retry_after(struct groups *gs, struct group_entry *e,
+                        uint64_t session, uint32_t delay_ms)
+{
+    groups_seen_add(e, session);
+    if (delay_ms == 0) {
+        groups_entry_wait(gs, e);
+        return;
+    }
+    e->group->counts.retried++;
+    groups_entry_defer(gs, e, fit_delay_ms(e->group, delay_ms));
+}
+
+void groups_fail(struct groups *gs, struct group_entry *e,
+                 const struct job_failure *failure)
+{
+    struct group_member *m = e->member;
+    uint32_t max = groups_max_deliveries(e->group);
+    rows_touch(gs->rows, &e->row);
+    groups_set_error(gs, e, failure->error);
+    bool is_qos2 = may_return(gs, e, GROUP_CAUSE_FAILED) == GROUP_RETURN_NOT;
+    if (is_qos2) {
+        gs->events.detach(gs->events.ctx, e);
+    }
+    groups_entry_ungive(e);
+    report_failure(gs, e, m->session, GROUP_FAILURE_REPORTED);
+    e->answered |= e->seen == NULL;
+    if (failure->action == JOB_FAIL ||
+        (is_qos2 && !e->group->policy.redeliver_qos2)) {
+        groups_entry_bury(gs, e, LETTER_REJECTED, m->session);
+    } else if (failure->action == JOB_RETRY_AFTER &&
+               (max == 0 || e->deliveries < max)) {
+        retry_after(gs, e, m->session, failure->delay_ms);
+    } else {
+        entry_return(gs, e, m->session, GROUP_CAUSE_FAILED, NULL);
+    }
+    groups_member_review(m);
 }
 
 void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session)

@@ -152,6 +152,9 @@ static bool count_record(struct rewriting *w, struct lane *lane,
     lane->count++;
     lane->timed += record.time_ms != 0;
     lane->bytes += size;
+    lane_meter_add(lane,
+                   (struct metered_record){lanes_disk_charge(value.len, false),
+                                           size, record.shelf != 0});
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
     w->lanes->totals.disk_bytes += lanes_disk_charge(value.len, false);
     return true;
@@ -187,6 +190,7 @@ static int rewrite_records(struct rewriting *w, struct lane *lane)
     lane->count = 0;
     lane->timed = 0;
     lane->bytes = 0;
+    lane_meter_clear(lane);
     lane->crc_sum = 0;
     int rc = 0;
     for (uint32_t at = lane->front; rc == 0 && at != lane->back; at++) {

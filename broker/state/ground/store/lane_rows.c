@@ -3,6 +3,9 @@
 #include "base/mem.h"
 #include "broker/state/ground/store/lanes_private.h"
 
+#define FLAG_PINNED  1U
+#define FLAG_METERED 2U /* needs machine level 4 */
+
 static void encode_totals(const struct lanes *ls, struct buf *out)
 {
     buf_add_uvarint(out, ls->enabled_ms);
@@ -11,6 +14,7 @@ static void encode_totals(const struct lanes *ls, struct buf *out)
     buf_add_uvarint(out, ls->last_shelf);
     buf_add_uvarint(out, ls->shelf_crc_sum);
     buf_add_uvarint(out, ls->totals.disk_bytes);
+    lane_sweeps_encode(ls, out);
 }
 
 static void encode_lane(const struct lane *lane, struct buf *out)
@@ -24,8 +28,10 @@ static void encode_lane(const struct lane *lane, struct buf *out)
     buf_add_u32(out, lane->timed);
     buf_add_uvarint(out, lane->bytes);
     buf_add_uvarint(out, lane->crc_sum);
-    buf_add_u8(out, lane->pinned);
+    buf_add_u8(out, (uint8_t)((lane->pinned ? FLAG_PINNED : 0) |
+                              (lane->meter.exact ? FLAG_METERED : 0)));
     buf_add_u32(out, lane->pin);
+    lane_meter_encode(lane, out);
     if (lane->kind == LANE_SIDE) {
         lane_side_encode(lane->side, out);
     }
@@ -63,6 +69,7 @@ void lanes_decode_totals(struct lanes *ls, struct reader *r)
 static int load_totals(struct lanes *ls, struct reader *r)
 {
     lanes_decode_totals(ls, r);
+    lane_sweeps_decode(ls, r);
     rows_adopt(ls->rows, &ls->row, ROW_LANE, 0);
     return reader_done(r) && ls->enabled_ms != 0 ? 0 : ERR_CORRUPT;
 }
@@ -127,8 +134,11 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
         lanes_insert(ls, (uint32_t)key, (enum lane_kind)kind, name);
     rows_adopt(ls->rows, &lane->row, ROW_LANE, key);
     lane_decode_counters(lane, &r);
-    lane->pinned = reader_u8(&r) != 0;
+    unsigned flags = reader_u8(&r);
+    lane->pinned = (flags & FLAG_PINNED) != 0;
+    lane->meter.exact = (flags & FLAG_METERED) != 0;
     lane->pin = reader_u32(&r);
+    lane_meter_decode(lane, &r);
     if (lane->kind == LANE_SIDE) {
         lane_side_decode(lane->side, &r);
     }

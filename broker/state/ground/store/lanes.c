@@ -16,6 +16,7 @@ struct lanes *lanes_create(struct rows *rs)
 {
     struct lanes *ls = mem_zalloc(1, sizeof *ls);
     ls->rows = rs;
+    ls->holdings = rows_holdings(rs);
     row_cache_init(&ls->cache, rs);
     lane_buffers_init(&ls->buffers);
     list_init(&ls->awake);
@@ -45,6 +46,7 @@ void lanes_destroy(struct lanes *ls)
         lane_free(lane);
     }
     lane_stubs_close(ls);
+    lane_sweeps_close(ls);
     row_cache_close(&ls->cache);
     lane_buffers_close(&ls->buffers);
     u64map_close(&ls->by_number);
@@ -184,6 +186,7 @@ static struct lane *open_lane(struct lanes *ls, enum lane_kind kind,
     rows_add(ls->rows, &lane->row, ROW_LANE, ls->last_number);
     lane->front = FIRST_POSITION;
     lane->back = FIRST_POSITION;
+    lane->meter.exact = holdings_is_stored(ls->holdings);
     return lane;
 }
 
@@ -237,6 +240,7 @@ void lane_orphan(struct lane *lane)
         buf_clear(&lane->name);
     }
     ls->totals.queued -= lane_is_queue(lane) ? lane->count : 0;
+    lane_set_holder(lane, NULL);
     lane->kind = LANE_ORPHAN;
     lane->owner = 0;
     lane->slot = NULL;
@@ -253,6 +257,7 @@ static void lane_close(struct lane *lane)
     if (lane->timer_runs) {
         wheel_remove(ls->timers, &lane->timer);
     }
+    lane_meter_clear(lane);
     rows_remove(ls->rows, &lane->row);
     (void)u64map_remove(&ls->by_number, lane->row.key);
     ls->totals.lanes--;
@@ -379,6 +384,10 @@ static void put(struct lane *lane, uint32_t position,
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
     ls->totals.queued += lane_is_queue(lane);
     ls->totals.disk_bytes += disk_bytes_of(value.len);
+    lane_meter_add(lane,
+                   (struct metered_record){disk_bytes_of(value.len),
+                                           message_parts_size(&record->message),
+                                           stored.shelf != 0});
     lane->timed += record->time_ms != 0;
     if (lane->kind == LANE_SIDE) {
         lane_side_recount(lane);
@@ -486,6 +495,9 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     lane->crc_sum -= receipt->crc;
     ls->totals.queued -= lane_is_queue(lane);
     release_disk(ls, disk_bytes_of(receipt->length));
+    lane_meter_remove(
+        lane, (struct metered_record){disk_bytes_of(receipt->length),
+                                      receipt->size, receipt->shelf != 0});
     if (lane->kind == LANE_SIDE) {
         lane_stubs_remove(lane, position, position);
         lane_side_recount(lane);

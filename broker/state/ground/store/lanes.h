@@ -19,6 +19,7 @@
 
 #include "base/wheel.h"
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/store/lane_meter.h"
 #include "broker/state/ground/store/lane_side.h"
 #include "broker/state/ground/store/rows.h"
 
@@ -87,6 +88,7 @@ struct lane {
     struct list pinned_rows;
     struct lane_request *requests; /* the oldest first */
     uint32_t request_count;
+    struct lane_meter meter;
 
     /* Not replicated: when the leader looks at this lane. */
     struct list work;

@@ -1,10 +1,11 @@
 /* Private to lanes.c, lane_buffer.c, lane_rows.c, lane_read.c,
- * lane_measure.c, lane_repair.c, lane_side.c and lane_stubs.c. */
+ * lane_measure.c, lane_repair.c, lane_side.c, lane_stubs.c, lane_sweeps.c. */
 #ifndef BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 #define BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 
 #include "broker/state/ground/store/lane_buffer.h"
 #include "broker/state/ground/store/lane_stubs.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/ground/store/ordered.h"
 #include "broker/state/ground/store/row_cache.h"
@@ -19,8 +20,10 @@ struct lanes {
     uint64_t last_shelf;
     uint64_t shelf_crc_sum;
     struct lanes_totals totals;
+    struct lane_sweep *sweeps; /* the oldest first */
 
     struct rows *rows;
+    struct holdings *holdings;
     struct row_cache cache;
     struct lane_buffers buffers;
     struct u64map by_number;

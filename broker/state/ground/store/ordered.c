@@ -59,10 +59,10 @@ struct ordered_pos ordered_next(const struct ordered *o, struct ordered_pos pos)
     return normal(o, pos);
 }
 
-struct ordered_pos ordered_seek(const struct ordered *o,
-                                ordered_before_fn *before, const void *key)
+/* The first chunk whose last element is not before the key. */
+static size_t chunk_seek(const struct ordered *o, ordered_before_fn *before,
+                         const void *key)
 {
-    /* The first chunk whose last element is not before the key. */
     size_t low = 0;
     size_t high = o->chunk_count;
     while (low < high) {
@@ -74,11 +74,31 @@ struct ordered_pos ordered_seek(const struct ordered *o,
             high = middle;
         }
     }
-    struct ordered_pos pos = {.chunk = low};
-    if (low == o->chunk_count) {
+    return low;
+}
+
+struct ordered_pos ordered_find(const struct ordered *o,
+                                ordered_before_fn *before, const void *key,
+                                const void *element)
+{
+    struct ordered_pos pos = {.chunk = chunk_seek(o, before, key)};
+    assert(pos.chunk < o->chunk_count);
+    const struct ordered_chunk *c = o->chunks[pos.chunk];
+    while (c->elements[pos.at] != element) {
+        pos.at++;
+        assert(pos.at < c->len);
+    }
+    return pos;
+}
+
+struct ordered_pos ordered_seek(const struct ordered *o,
+                                ordered_before_fn *before, const void *key)
+{
+    struct ordered_pos pos = {.chunk = chunk_seek(o, before, key)};
+    if (pos.chunk == o->chunk_count) {
         return pos;
     }
-    const struct ordered_chunk *c = o->chunks[low];
+    const struct ordered_chunk *c = o->chunks[pos.chunk];
     size_t end = c->len - 1u;
     while (pos.at < end) {
         size_t middle = pos.at + (end - pos.at) / 2;

@@ -28,6 +28,11 @@ typedef bool ordered_before_fn(const void *element, const void *key);
 /* The first position whose element is not before `key`. */
 struct ordered_pos ordered_seek(const struct ordered *o,
                                 ordered_before_fn *before, const void *key);
+/* The position of `element`, which must be the one with `key`. It reads fewer
+ * elements than ordered_seek(), so a large set costs fewer cache misses. */
+struct ordered_pos ordered_find(const struct ordered *o,
+                                ordered_before_fn *before, const void *key,
+                                const void *element);
 struct ordered_pos ordered_first(void);
 struct ordered_pos ordered_end(const struct ordered *o);
 /* The element at a position; NULL at the end. */

@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/state/ground/store/holdings.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -68,12 +69,14 @@ struct rows {
     struct buf scratch;
     struct frozen frozen;
     struct page_estimate pages;
+    struct holdings *holdings;
 };
 
 struct rows *rows_create(void)
 {
     struct rows *rs = mem_zalloc(1, sizeof *rs);
     rs->generation = 1;
+    rs->holdings = holdings_create();
     list_init(&rs->current);
     list_init(&rs->frozen.rows);
     return rs;
@@ -99,7 +102,13 @@ void rows_destroy(struct rows *rs)
     frozen_close(&rs->frozen);
     mem_free(rs->gone.items);
     buf_close(&rs->scratch);
+    holdings_destroy(rs->holdings);
     mem_free(rs);
+}
+
+struct holdings *rows_holdings(const struct rows *rs)
+{
+    return rs->holdings;
 }
 
 void rows_set_encoder(struct rows *rs, enum row_table table, rows_encode_fn *fn,

@@ -1,7 +1,12 @@
 #!/bin/sh
 # Runs before an upgrade or rollback to AVOCET_PODS pods, of which the first AVOCET_VOTERS vote.
 # It changes the membership while all pods still run, so the cluster keeps its quorum.
+# It refuses a change that would take down a voter while another one is missing.
 set -u
+
+# The mounted ConfigMap is still the previous one. Argo CD also runs this hook when there is none.
+[ -e /etc/avocet/avocet.conf ] || exit 0
+previous() { cat "/etc/avocet/$1" 2>/dev/null; }
 
 for key in $AVOCET_SECRET_KEYS; do
     if [ ! -e "/run/secrets/avocet/$key" ]; then
@@ -10,10 +15,62 @@ for key in $AVOCET_SECRET_KEYS; do
     fi
 done
 
-# This is still the previous ConfigMap. An upgrade that keeps the size needs no quorum.
-[ "$(cat /etc/avocet/size 2>/dev/null)" = "$AVOCET_VOTERS $AVOCET_PODS" ] && exit 0
-
 control() { avocetctl --password-file /run/secrets/avocet/admin-password "$@"; }
+
+# Prints the ids of the voters in $members that match all the patterns.
+voters() {
+    rows=$(echo "$members" | tr -d ' \n' | tr '{' '\n' | grep '"role":"voter"')
+    for pattern; do rows=$(echo "$rows" | grep "$pattern"); done
+    echo "$rows" | sed -nE 's/^"id":([0-9]+),.*/\1/p'
+}
+
+refuse() {
+    echo "this change would $1 while voter $missing is missing, which can cost the quorum." \
+        "Repair the pod with ordinal $((missing - 1)) first, or see 'Scale and upgrade' in" \
+        "kubernetes.md."
+    exit 1
+}
+
+check_voters() {
+    missing=
+    stopping=
+    leaving=
+    for id in $(voters); do
+        if ! voters '"voter":true' '"live":true' | grep -qx "$id"; then
+            [ "$id" -gt "$AVOCET_VOTERS" ] || missing=$id
+        elif [ "$id" -gt "$AVOCET_VOTERS" ]; then
+            leaving=$id
+        elif echo "$AVOCET_MAINTENANCE " | grep -q -- "-$((id - 1)) "; then
+            stopping="$stopping $id"
+        fi
+    done
+    for id in $stopping; do
+        [ -z "$missing" ] || refuse "stop voter $id"
+        missing=$id
+    done
+    [ -n "$missing" ] || return 0
+    [ -z "$leaving" ] || refuse "remove voter $leaving"
+    [ "$(previous revision)" != "$AVOCET_REVISION" ] || return 0
+    # The admission policy delays restarts, but it cannot foresee a maintenance.
+    [ "$(previous guarded) $AVOCET_GUARDED$stopping" = "true true" ] || refuse "restart the pods"
+}
+
+# Maintenance of all pods is a deliberate stop. Without a ready pod, there is no quorum to protect.
+if [ "$(echo "$AVOCET_MAINTENANCE" | wc -w)" -lt "$AVOCET_PODS" ]; then
+    refusal=
+    for pause in 1 2 4 0; do
+        control status >/dev/null && members=$(control --json cluster status) &&
+            refusal=$(check_voters) && break
+        sleep $pause
+    done
+    if [ -n "$refusal" ]; then
+        echo "$refusal" >&2
+        exit 1
+    fi
+fi
+
+# An upgrade that keeps the size needs no quorum.
+[ "$(previous size)" = "$AVOCET_VOTERS $AVOCET_PODS" ] && exit 0
 
 # Prints the next command for the members in the JSON on standard input, or nothing.
 # Promotions come first, so that the cluster never has fewer voters than it will keep.

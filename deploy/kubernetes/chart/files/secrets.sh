@@ -15,6 +15,10 @@ fi
 source=/run/secrets/all
 target=/run/secrets/avocet
 
+# libpq refuses a key that its group can read. The kubelet may add that permission again.
+umask 077
+find "$target" -type f -perm /077 -exec chmod go= {} +
+
 checksum=$(cksum "$source"/*)
 [ "$checksum" != "$(cat "$target/..data/..checksum" 2>/dev/null)" ] || exit 0
 

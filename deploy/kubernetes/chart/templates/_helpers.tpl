@@ -26,8 +26,13 @@ admin_listener 0.0.0.0:18083
 admin_password_file /run/secrets/avocet/admin-password
 admin_certfile {{ $node }}.crt
 admin_keyfile {{ $node }}.key
-{{- if .Values.serviceMonitor.enabled }}
+{{- if (.Values.backup).enabled }}
+admin_api_key_file /run/secrets/avocet/api-keys-with-backup
+{{- else if .Values.serviceMonitor.enabled }}
 admin_api_key_file /run/secrets/avocet/api-keys
+{{- end }}
+{{- if .Values.sinkSecret }}
+sink_secrets_dir /run/secrets/sinks
 {{- end }}
 node_id ${AVOCET_NODE}
 node_name avocet@${HOSTNAME}
@@ -111,4 +116,14 @@ timeoutSeconds: 5
 {{/* The label "job" of the metrics. It tells releases apart in alerts and in Grafana. */}}
 {{- define "avocet.job" -}}
 {{ .Release.Namespace }}/{{ .Release.Name }}
+{{- end }}
+
+{{/* "true" if the release has the admission policy of guard.yaml. */}}
+{{- define "avocet.guarded" -}}
+{{ and (ne (toString .Values.quorumGuard) "false") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+{{- end }}
+
+{{/* Changes whenever an upgrade restarts the pods. */}}
+{{- define "avocet.revision" -}}
+{{ (include (print .Template.BasePath "/statefulset.yaml") . | fromYaml).spec.template | toJson | sha256sum }}
 {{- end }}

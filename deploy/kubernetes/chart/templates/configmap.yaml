@@ -12,6 +12,9 @@ data:
     {{- end }}
   # The numbers of voters and of pods.
   size: "{{ .Values.nodes }} {{ $pods }}\n"
+  # These tell the next upgrade's hook whether pods will restart, and whether that is safe.
+  revision: {{ include "avocet.revision" . | quote }}
+  guarded: {{ include "avocet.guarded" . | quote }}
   # The pods whose broker is stopped, one on each line.
   maintenance: {{ join "\n" .Values.maintenance | quote }}
   {{- range $script := list "identity.sh" "offline.sh" "secrets.sh" "start.sh" }}

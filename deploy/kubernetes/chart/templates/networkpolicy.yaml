@@ -16,6 +16,8 @@ spec:
       from:
         - podSelector: {matchLabels: {app: {{ .Release.Name }}}}
         - podSelector: {matchLabels: {app: {{ .Release.Name }}-resize}}
+        - podSelector: {matchLabels: {app: {{ .Release.Name }}-definitions}}
+        - podSelector: {matchLabels: {app: {{ .Release.Name }}-backup}}
         {{- range .Values.networkPolicy.adminFrom }}
         - {{ toJson . }}
         {{- end }}

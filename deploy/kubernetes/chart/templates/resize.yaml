@@ -1,6 +1,8 @@
 {{- $pods := include "avocet.pods" . }}
 {{- $keys := list "admin-password" "ca.crt" (printf "node%s.crt" $pods) }}
-{{- if .Values.serviceMonitor.enabled }}
+{{- if (.Values.backup).enabled }}
+{{- $keys = append $keys "api-keys-with-backup" }}
+{{- else if .Values.serviceMonitor.enabled }}
 {{- $keys = append $keys "api-keys" }}
 {{- end -}}
 apiVersion: batch/v1
@@ -33,6 +35,9 @@ spec:
             {{- include "avocet.controlEnvironment" . | nindent 12 }}
             - {name: AVOCET_VOTERS, value: "{{ .Values.nodes }}"}
             - {name: AVOCET_PODS, value: "{{ $pods }}"}
+            - {name: AVOCET_REVISION, value: {{ include "avocet.revision" . | quote }}}
+            - {name: AVOCET_GUARDED, value: {{ include "avocet.guarded" . | quote }}}
+            - {name: AVOCET_MAINTENANCE, value: {{ uniq .Values.maintenance | join " " | quote }}}
             - {name: AVOCET_SECRET_KEYS, value: {{ join " " $keys | quote }}}
           resources: {{ toJson .Values.auxiliaryResources }}
           volumeMounts:

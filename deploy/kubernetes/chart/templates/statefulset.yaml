@@ -3,6 +3,9 @@ kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {app: {{ .Release.Name }}}
+  {{- if eq (include "avocet.guarded" .) "true" }}
+  annotations: {avocet/pods: "{{ include "avocet.pods" . }}"}
+  {{- end }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ include "avocet.pods" . }}
@@ -93,6 +96,9 @@ spec:
             {{- if .Values.tlsSecret }}
             - {name: tls, mountPath: /run/secrets/tls, readOnly: true}
             {{- end }}
+            {{- if .Values.sinkSecret }}
+            - {name: sinks, mountPath: /run/secrets/sinks, readOnly: true}
+            {{- end }}
         - name: watch-secret
           command: [sh, /etc/avocet/secrets.sh, watch]
           {{- include "avocet.secretsContainer" . | nindent 10 }}
@@ -105,6 +111,10 @@ spec:
           emptyDir: {medium: Memory, sizeLimit: 8Mi}
         {{- with .Values.tlsSecret }}
         - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with .Values.sinkSecret }}
+        - name: sinks
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
   volumeClaimTemplates:

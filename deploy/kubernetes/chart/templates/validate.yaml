@@ -38,6 +38,10 @@
 {{- fail "tlsSecret needs listeners.mqtts.enabled or listeners.wss.enabled" }}
 {{- end }}
 
+{{- if and .Values.sinkSecret (has .Values.sinkSecret (list .Values.secret .Values.tlsSecret)) }}
+{{- fail "sinkSecret must be a Secret of its own, because a sink can send its files anywhere" }}
+{{- end }}
+
 {{- with .Values.service }}
 {{- if and .loadBalancerSourceRanges (ne .type "LoadBalancer") }}
 {{- fail "service.loadBalancerSourceRanges needs service.type LoadBalancer" }}

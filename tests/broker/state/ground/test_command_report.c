@@ -16,6 +16,11 @@ static const struct command_report reports[] = {
     {.kind = REPORT_RETURN, .session = 1, .member = 3, .epoch = 7, .number = 8},
     {.kind = REPORT_TIMED_OUT, .job = 9, .number = 10, .excused = true},
     {.kind = REPORT_RIGHTS, .session = 11, .conn = 12},
+    {.kind = REPORT_FAILED,
+     .member = 3,
+     .job = 9,
+     .number = 10,
+     .failure = {JOB_RETRY_AFTER, 500, {(const uint8_t *)"why", 3}}},
 };
 #define REPORTS (sizeof reports / sizeof *reports)
 
@@ -28,7 +33,9 @@ static bool are_equal(const struct command_report *a,
            a->serial == b->serial && a->epoch == b->epoch &&
            a->window == b->window && a->limit == b->limit &&
            a->allowance == b->allowance && a->stalled == b->stalled &&
-           a->excused == b->excused;
+           a->excused == b->excused && a->failure.action == b->failure.action &&
+           a->failure.delay_ms == b->failure.delay_ms &&
+           bytes_equal(a->failure.error, b->failure.error);
 }
 
 /* Encodes `c` into `bytes`, and decodes it again. */
@@ -99,7 +106,7 @@ Test(command_report, a_truncated_report_is_corrupt)
 
 Test(command_report, values_out_of_range_are_corrupt)
 {
-    static const uint8_t kind[] = {COMMAND_ACK_REPORT, REPORT_RIGHTS + 1, 1, 1};
+    static const uint8_t kind[] = {COMMAND_ACK_REPORT, REPORT_FAILED + 1, 1, 1};
     static const uint8_t element[] = {COMMAND_ACK_REPORT + 1, REPORT_RIGHTS, 1,
                                       1};
     static const uint8_t flag[] = {

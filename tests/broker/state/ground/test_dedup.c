@@ -60,7 +60,7 @@ static unsigned count_wrong(const uint64_t *added_ms, uint64_t count,
 Test(dedup, a_key_is_not_current_while_its_expiry_is_overdue)
 {
     dedup_set_window(dedup, 6);
-    dedup_add(dedup, digest_of(1), 1, 1000);
+    dedup_add(dedup, digest_of(1), 1, 1000, (struct holder_id){0});
     cr_assert(dedup_is_current(dedup, digest_of(1), 7000));
     cr_assert_not(dedup_is_current(dedup, digest_of(1), 7001));
     cr_assert(dedup_contains(dedup, digest_of(1)));
@@ -78,7 +78,7 @@ Test(dedup, a_key_lives_for_the_window_and_little_longer)
         now_ms += n % 20000 < 100 ? rand_below(&random, 400) : n % 16 == 0;
         expire_all(now_ms);
         added_ms[n] = now_ms;
-        dedup_add(dedup, digest_of(n), n + 1, now_ms);
+        dedup_add(dedup, digest_of(n), n + 1, now_ms, (struct holder_id){0});
         if (n % 20000 == 50 || n % 20000 == 19999) {
             cr_assert_eq(count_wrong(added_ms, n + 1, now_ms), 0);
             cr_assert_not(dedup_contains(dedup, digest_of(n + 1)));
@@ -93,7 +93,7 @@ Test(dedup, a_key_lives_for_the_window_and_little_longer)
 
 Test(dedup, another_window_applies_to_stored_keys)
 {
-    dedup_add(dedup, digest_of(1), 1, 1000);
+    dedup_add(dedup, digest_of(1), 1, 1000, (struct holder_id){0});
     cr_assert_eq(dedup_next_expiry(dedup), 121100);
     dedup_set_window(dedup, 1);
     cr_assert_eq(dedup_next_expiry(dedup), 2100);

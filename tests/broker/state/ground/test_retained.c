@@ -41,7 +41,7 @@ static void set_expiring(struct fixture *f, const char *topic,
     struct message *m = message_create(&parts);
     uint64_t id = ++f->next_id;
     struct body *body = body_add(f->bodies, id, m);
-    retained_set(f->retained, id, body, id);
+    retained_set(f->retained, id, body, id, (struct holder_id){0});
     body_unref(f->bodies, body);
     message_unref(m);
 }

@@ -1,0 +1,220 @@
+#include "admin/avocetctl/deploy/await.h"
+
+#include "admin/avocetctl/call.h"
+#include "admin/avocetctl/deploy/layout.h"
+#include "admin/avocetctl/deploy/survey.h"
+#include "admin/avocetctl/deploy/system.h"
+#include "admin/json/reply.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/text.h"
+
+#include <unistd.h>
+
+#define PATIENCE_MS 60000U
+#define COPY_MS     3600000U
+#define QUIET_MS    5000U /* alarms are normal while a node starts */
+
+#define LOGINS "/authentication/password_based%3Abuilt_in_database/users"
+#define RULES  "/authorization/sources/built_in_database/rules/users/"
+
+enum progress { BLOCKED, COPYING, AWAITING_HOSTS, SERVING };
+
+/* Returns the HTTP status, or 0. Consumes `body`. Reports a failure in `report`
+ * and stores the response in *out; both may be NULL. */
+static int call(const struct api *api, const char *method, const char *path,
+                json_t *body, json_t **out, struct buf *report)
+{
+    char error[API_ERROR_SIZE] = "";
+    struct api_reply reply = {0};
+    int status = api_call(api, method, path, body, &reply, error) == 0
+                     ? reply.status
+                     : 0;
+    /* 409: another host has just created the first user. */
+    if (report != NULL && status / 100 != 2 && status != 409) {
+        buf_printf(report, "the API of this node is not ready: %s", error);
+        text_escape(report, json_get_bytes(reply.body, "message"));
+        buf_add_u8(report, '\n');
+    }
+    if (out != NULL) {
+        *out = json_incref(reply.body);
+    }
+    api_reply_close(&reply);
+    return status;
+}
+
+static void report_alarms(const struct api *api, struct buf *report)
+{
+    json_t *body = NULL;
+    (void)call(api, "GET", "/alarms", NULL, &body, NULL);
+    const json_t *alarms = json_object_get(body, "data");
+    for (size_t i = 0; i < json_array_size(alarms); i++) {
+        buf_add_str(report, "alarm: ");
+        text_escape(report,
+                    json_get_bytes(json_array_get(alarms, i), "message"));
+        buf_add_u8(report, '\n');
+    }
+    json_decref(body);
+}
+
+/* The rule comes first, so that a repeat completes an interrupted run. */
+static bool ensure_first_user(const struct bundle *bundle,
+                              const struct api *api, struct buf *report)
+{
+    json_t *users = NULL;
+    bool listed =
+        call(api, "GET", LOGINS "?limit=1", NULL, &users, report) == 200;
+    size_t count = json_array_size(json_object_get(users, "data"));
+    json_decref(users);
+    if (!listed || count > 0) {
+        return listed;
+    }
+    json_t *rules = json_pack("{s:[{s:s,s:s,s:s}]}", "rules", "permission",
+                              "allow", "action", "all", "topic", "#");
+    if (call(api, "PUT", RULES BUNDLE_MQTT_USER, rules, NULL, report) / 100 !=
+        2) {
+        return false;
+    }
+    json_t *user = json_pack("{s:s,s:s}", "user_id", BUNDLE_MQTT_USER,
+                             "password", bundle->mqtt_password);
+    if (call(api, "POST", LOGINS, user, NULL, report) / 100 != 2) {
+        return false;
+    }
+    buf_add_str(report, "created the MQTT user " BUNDLE_MQTT_USER "\n");
+    return true;
+}
+
+/* For a node that is not an active member yet. */
+static enum progress observe_joining(const struct bundle *bundle,
+                                     const struct api *api, struct survey peers,
+                                     struct buf *report)
+{
+    json_t *cluster = survey_cluster(bundle, api);
+    const json_t *self = survey_member(cluster, bundle->id);
+    enum progress progress = BLOCKED;
+    if (cluster == NULL && peers.not_started > 0 && peers.unreachable == 0) {
+        progress = AWAITING_HOSTS;
+    } else if (json_is_true(json_object_get(cluster, "lease")) &&
+               json_is_true(json_object_get(self, "linked"))) {
+        buf_add_str(report, "this node is copying the cluster's data\n");
+        progress = COPYING;
+    }
+    json_decref(cluster);
+    return progress;
+}
+
+static enum progress observe(const struct bundle *bundle, const struct api *api,
+                             struct buf *report)
+{
+    struct survey peers = survey_peers(bundle, report);
+    json_t *cluster = NULL;
+    int status = call(api, "GET", "/cluster", NULL, &cluster, report);
+    bool active = bytes_equal_str(
+        json_get_bytes(survey_member(cluster, bundle->id), "state"), "active");
+    json_decref(cluster);
+    if (status == 200 && !active) {
+        return observe_joining(bundle, api, peers, report);
+    }
+    bool serves =
+        active && call(api, "GET", "/status", NULL, NULL, NULL) == 200;
+    return serves && ensure_first_user(bundle, api, report) ? SERVING : BLOCKED;
+}
+
+/* Prints each line only once. */
+static void print_news(struct buf *report, json_t *printed)
+{
+    char *rest = NULL;
+    buf_add_u8(report, 0);
+    for (char *line = strtok_r((char *)report->data, "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
+        if (json_object_get(printed, line) == NULL) {
+            json_object_set_new(printed, line, json_true());
+            puts(line);
+        }
+    }
+}
+
+static enum progress poll_node(const struct bundle *bundle,
+                               const struct api *api, uint64_t timeout_ms)
+{
+    uint64_t start_ms = clock_mono_ms();
+    uint64_t limit_ms = timeout_ms != 0 ? timeout_ms : PATIENCE_MS;
+    json_t *printed = json_object();
+    for (;;) {
+        struct buf report = {0};
+        enum progress progress = observe(bundle, api, &report);
+        uint64_t waited_ms = clock_mono_ms() - start_ms;
+        if (progress == BLOCKED && waited_ms >= QUIET_MS) {
+            report_alarms(api, &report);
+        }
+        print_news(&report, printed);
+        buf_close(&report);
+        if (timeout_ms != 0 && progress != SERVING) {
+            progress = BLOCKED;
+        } else if (progress == COPYING && waited_ms < COPY_MS) {
+            limit_ms = waited_ms + PATIENCE_MS;
+        }
+        if (progress == SERVING || progress == AWAITING_HOSTS ||
+            waited_ms >= limit_ms) {
+            json_decref(printed);
+            return progress;
+        }
+        (void)sleep(1);
+    }
+}
+
+static void print_usage(const struct bundle *bundle, const struct api *api)
+{
+    const char *host = bundle->hosts.by_id[bundle->id];
+    char *address = host_address(host, BUNDLE_API_PORT);
+    printf("\nNode %u serves clients.\n"
+           "Health check: https://%s/status\n"
+           "Dashboard:    https://%s (user admin, password in %s)\n",
+           bundle->id, address, address, LAYOUT_ADMIN_PASSWORD);
+    mem_free(address);
+    /* The API warns if the operator's own files do not use the database. */
+    char error[API_ERROR_SIZE];
+    struct api_reply reply = {0};
+    if (api_call(api, "GET", LOGINS "/" BUNDLE_MQTT_USER, NULL, &reply,
+                 error) == 0 &&
+        reply.status == 200 && json_array_size(reply.warnings) == 0) {
+        printf("Publish from this host:\n"
+               "  mosquitto_pub -h %s -p %s --cafile %s -u %s "
+               "-P \"$(%scat %s)\" -q 1 -t hello -m world\n",
+               host, BUNDLE_MQTT_PORT, LAYOUT_PUBLIC_CA, BUNDLE_MQTT_USER,
+               getenv("SUDO_USER") != NULL ? "sudo " : "",
+               LAYOUT_MQTT_PASSWORD);
+    }
+    api_reply_close(&reply);
+}
+
+int await_node(const struct bundle *bundle, uint64_t timeout_ms)
+{
+    char *password = NULL;
+    if (system_read_password(LAYOUT_ADMIN_PASSWORD, &password) != DONE) {
+        mem_free(password);
+        return FAILED;
+    }
+    const struct api api = {.url = LAYOUT_URL,
+                            .cafile = LAYOUT_PUBLIC_CA,
+                            .user = "admin",
+                            .password = password};
+    enum progress progress = poll_node(bundle, &api, timeout_ms);
+    int rc = DONE;
+    if (progress == SERVING) {
+        print_usage(bundle, &api);
+    } else if (progress == AWAITING_HOSTS) {
+        printf("\nNode %u is installed. It serves clients when the missing "
+               "nodes are installed too.\n",
+               bundle->id);
+    } else {
+        rc = control_error("node %u is installed, but does not serve clients "
+                           "yet. Check that the other nodes reach port %s of "
+                           "%s, read 'journalctl -u avocet', and repeat this "
+                           "command",
+                           bundle->id, BUNDLE_PEER_PORT,
+                           bundle->hosts.by_id[bundle->id]);
+    }
+    mem_free(password);
+    return rc;
+}

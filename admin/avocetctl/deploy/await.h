@@ -1,0 +1,17 @@
+/* The last step of `avocetctl cluster install`. */
+#ifndef ADMIN_AVOCETCTL_DEPLOY_AWAIT_H
+#define ADMIN_AVOCETCTL_DEPLOY_AWAIT_H
+
+#include "admin/avocetctl/deploy/bundle.h"
+
+#include <stdint.h>
+
+/* Waits until the local node serves, and prints what is missing meanwhile. Then
+ * creates the first MQTT user, if there is none. Returns an exit code.
+ *
+ * With a `timeout_ms` of 0 it waits for a minute, or an hour while the node
+ * copies data. It then also succeeds if a new cluster lacks only hosts that are
+ * not installed yet, so that one shell can install them in turn. */
+int await_node(const struct bundle *bundle, uint64_t timeout_ms);
+
+#endif

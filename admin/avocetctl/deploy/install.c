@@ -1,0 +1,326 @@
+/* avocetctl cluster install. It never deletes data, and a refusal leaves the
+ * host as it was. */
+#include "admin/avocetctl/deploy/deploy.h"
+
+#include "admin/avocetctl/deploy/await.h"
+#include "admin/avocetctl/deploy/layout.h"
+#include "admin/avocetctl/deploy/survey.h"
+#include "admin/avocetctl/deploy/system.h"
+#include "admin/avocetctl/offline.h"
+#include "admin/json/reply.h"
+#include "base/mem.h"
+#include "base/units.h"
+#include "storage/dir.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* Verifies the other nodes before the bundle's files are installed. */
+#define PENDING_CA LAYOUT_DIR "/tls/pending-ca.crt"
+
+struct install {
+    struct bundle bundle;
+    struct layout layout;
+    bool force;
+    bool cluster_exists; /* another host is already a member */
+};
+
+static bool has_systemd(void)
+{
+    return dir_exists("/run/systemd/system");
+}
+
+static bool systemctl(const char *verb)
+{
+    const char *argv[] = {"systemctl", "--quiet", verb, "avocet", NULL};
+    return system_run(argv, NULL);
+}
+
+static bool run_daemon(const char *action, struct buf *output)
+{
+    char *path = offline_find_daemon();
+    const char *argv[] = {path, "--config", OFFLINE_CONFIG_DEFAULT, action,
+                          NULL};
+    bool succeeded = path != NULL && system_run(argv, output);
+    mem_free(path);
+    return succeeded;
+}
+
+/* ---- checks before a host becomes a node */
+
+/* Behind NAT, none of the addresses is local. */
+static int check_host(const struct bundle *bundle)
+{
+    const char *own = bundle->hosts.by_id[bundle->id];
+    if (survey_is_local(own)) {
+        return DONE;
+    }
+    for (unsigned id = 1; id <= CERTS_NODES_MAX; id++) {
+        const char *host = bundle->hosts.by_id[id];
+        if (host != NULL && survey_is_local(host)) {
+            return control_error("this bundle is for %s, but this host is %s; "
+                                 "install %s.bundle here",
+                                 own, host, host);
+        }
+    }
+    (void)control_error("warning: %s is not an address of this host; the other "
+                        "nodes must be able to reach it there",
+                        own);
+    return DONE;
+}
+
+/* Two nodes with one id would disturb each other. */
+static int check_id_is_free(struct install *in)
+{
+    const struct bundle *bundle = &in->bundle;
+    const struct api api = {.cafile = PENDING_CA,
+                            .user = "admin",
+                            .password = bundle->admin_password};
+    if (system_write(PENDING_CA, bundle->ca, 0644, SYSTEM_OWN_GROUP) != DONE) {
+        return FAILED;
+    }
+    json_t *cluster = survey_cluster(bundle, &api);
+    (void)unlink(PENDING_CA);
+    in->cluster_exists = cluster != NULL;
+    const json_t *member = survey_member(cluster, bundle->id);
+    int rc = DONE;
+    if (json_is_true(json_object_get(member, "live")) &&
+        json_is_true(json_object_get(member, "linked"))) {
+        struct bytes address = json_get_bytes(member, "address");
+        rc = control_error("node %u is still running at %.*s; stop it there "
+                           "with 'systemctl disable --now avocet' first",
+                           bundle->id, (int)address.len, address.p);
+    }
+    json_decref(cluster);
+    return rc;
+}
+
+static int check_new_node(struct install *in)
+{
+    if (check_host(&in->bundle) != DONE) {
+        return FAILED;
+    }
+    if (in->layout.conflict != NULL && !in->force) {
+        return control_error("%s belongs to another cluster or node; check "
+                             "that this is the right bundle, and add --force "
+                             "to replace the file",
+                             in->layout.conflict);
+    }
+    return check_id_is_free(in);
+}
+
+/* ---- the data that the host already has */
+
+/* The log goes last: a repeat after an interruption looks for it. */
+static int set_aside(const char *directory)
+{
+    static const char *const stores[] = {"staging", "state", "log"};
+    char *target = mem_printf("%s/before-install-XXXXXX", directory);
+    bool moved = mkdtemp(target) != NULL;
+    for (size_t i = 0; moved && i < COUNT(stores); i++) {
+        char *from = mem_printf("%s/%s", directory, stores[i]);
+        char *to = mem_printf("%s/%s", target, stores[i]);
+        moved = !dir_exists(from) || dir_rename(from, to) == 0;
+        mem_free(from);
+        mem_free(to);
+    }
+    int rc = DONE;
+    if (moved && dir_sync(target) == 0 && dir_sync(directory) == 0) {
+        printf("moved the previous data to %s\n", target);
+    } else {
+        rc = control_error("cannot move the previous data to %s: %s", target,
+                           strerror(errno));
+    }
+    mem_free(target);
+    return rc;
+}
+
+/* Sets *obsolete to the data directory if the node must start empty. */
+static int decide_on_data(const struct install *in, json_t *data,
+                          char **obsolete)
+{
+    const char *directory = NULL;
+    json_int_t id = 0;
+    int clustered = 0;
+    int used = 0;
+    if (json_unpack(data, "{s:s,s:I,s:b,s:b}", "directory", &directory,
+                    "node_id", &id, "clustered", &clustered, "used",
+                    &used) != 0) {
+        return control_error("cannot examine the data of this host");
+    }
+    if (id == 0) {
+        return DONE;
+    }
+    /* A member keeps its votes. A single node becomes the new cluster. */
+    bool continues =
+        clustered ? in->layout.trusts_ca : used && !in->cluster_exists;
+    if (continues && id == in->bundle.id) {
+        printf("keeping the data in %s\n", directory);
+        return DONE;
+    }
+    if ((used || clustered) && !in->force) {
+        return control_error(
+            "%s holds messages, sessions or settings of %s. Add --force to "
+            "move them aside%s",
+            directory, clustered ? "another cluster or node" : "a single node",
+            clustered ? ""
+                      : ". To keep them, list this host first in 'avocetctl "
+                        "cluster init' for a new cluster");
+    }
+    *obsolete = mem_strdup(directory);
+    return DONE;
+}
+
+static int examine_data(const struct install *in, char **obsolete)
+{
+    struct buf output = {0};
+    json_t *data = NULL;
+    if (run_daemon("--identify", &output)) {
+        data = json_loadb((const char *)output.data, output.len, 0, NULL);
+    }
+    int rc = decide_on_data(in, data, obsolete);
+    json_decref(data);
+    buf_close(&output);
+    return rc;
+}
+
+/* ---- files and the service */
+
+static int configure(const struct layout *layout)
+{
+    if (layout_write(layout) == DONE && run_daemon("--test-config", NULL)) {
+        return DONE;
+    }
+    layout_undo(layout);
+    return control_error("the previous files were restored; correct the error "
+                         "above, and repeat this command");
+}
+
+static int become_node(struct install *in)
+{
+    if (check_new_node(in) != DONE) {
+        return FAILED;
+    }
+    bool was_running = has_systemd() && systemctl("is-active");
+    if (has_systemd() && !systemctl("stop")) {
+        return control_error("cannot stop the service avocet");
+    }
+    /* The data moves first, so that a crash cannot leave it with the new files.
+     */
+    char *obsolete = NULL;
+    int rc = examine_data(in, &obsolete);
+    if (rc == DONE && obsolete != NULL) {
+        rc = set_aside(obsolete);
+    }
+    mem_free(obsolete);
+    rc = rc != DONE ? rc : configure(&in->layout);
+    if (rc != DONE && was_running) {
+        (void)systemctl("start");
+    }
+    return rc;
+}
+
+/* A node reads the list of nodes only at its start, and needs it only until it
+ * is a member. */
+static bool waits_for_a_cluster(const struct install *in)
+{
+    const struct api api = {.url = LAYOUT_URL,
+                            .cafile = LAYOUT_PUBLIC_CA,
+                            .user = "admin",
+                            .password = in->bundle.admin_password};
+    char error[API_ERROR_SIZE];
+    struct api_reply reply = {0};
+    bool waits = api_call(&api, "GET", "/cluster", NULL, &reply, error) == 0 &&
+                 reply.status == 200 &&
+                 survey_member(reply.body, in->bundle.id) == NULL;
+    api_reply_close(&reply);
+    return waits;
+}
+
+static int start(const struct install *in)
+{
+    if (!has_systemd()) {
+        puts("systemd is not running; reload the node with SIGHUP, or start it "
+             "with: runuser -u avocet -- avocetd "
+             "--config " OFFLINE_CONFIG_DEFAULT);
+        return DONE;
+    }
+    bool restart = in->layout.needs_restart ||
+                   (layout_changes(&in->layout, LAYOUT_FILE_CLUSTER) &&
+                    waits_for_a_cluster(in));
+    if (!systemctl("enable") ||
+        !systemctl(restart ? "restart" : "reload-or-restart")) {
+        return control_error("the node does not start; 'journalctl -u avocet' "
+                             "shows why");
+    }
+    return DONE;
+}
+
+static int install(struct install *in, uint64_t timeout_ms)
+{
+    if (geteuid() != 0) {
+        return control_error("this command changes %s and the service; run it "
+                             "with sudo",
+                             LAYOUT_DIR);
+    }
+    int rc = layout_init(&in->layout, &in->bundle);
+    if (rc == DONE) {
+        rc = in->layout.installed ? configure(&in->layout) : become_node(in);
+    }
+    rc = rc != DONE ? rc : start(in);
+    layout_close(&in->layout);
+    return rc != DONE ? rc : await_node(&in->bundle, timeout_ms);
+}
+
+int deploy_install(const struct control *c)
+{
+    const char *path = c->words[0];
+    char error[UNITS_ERROR_SIZE] = "it must be above 0";
+    uint64_t timeout_ms = 0;
+    if (c->url_given) {
+        return control_usage("this command changes this host, and does not "
+                             "accept --url");
+    }
+    if (c->timeout != NULL && (units_parse_duration(bytes_str(c->timeout), 1000,
+                                                    &timeout_ms, error) != 0 ||
+                               timeout_ms == 0)) {
+        return control_usage("invalid --timeout: %s", error);
+    }
+    char *text = NULL;
+    if (system_read(path, &text) != DONE) {
+        return FAILED;
+    }
+    if (text == NULL) {
+        return control_error("%s does not exist", path);
+    }
+    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* for progress through ssh */
+    struct install in = {.force = c->force};
+    json_t *object = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
+    int rc = bundle_decode(&in.bundle, object)
+                 ? install(&in, timeout_ms)
+                 : control_error("%s is not a complete bundle of this version "
+                                 "of 'avocetctl cluster init'",
+                                 path);
+    json_decref(object);
+    mem_free(text);
+    return rc;
+}
+
+void deploy_use_local_node(struct control *c)
+{
+    const char *url = getenv("AVOCET_URL");
+    if (c->url_given || (url != NULL && url[0] != '\0') ||
+        access(LAYOUT_PUBLIC_CA, R_OK) != 0) {
+        return;
+    }
+    c->api.url = LAYOUT_URL;
+    if (c->api.cafile == NULL) {
+        c->api.cafile = LAYOUT_PUBLIC_CA;
+    }
+    if (c->api.password == NULL && c->password_file == NULL &&
+        strcmp(c->api.user, "admin") == 0 &&
+        access(LAYOUT_ADMIN_PASSWORD, R_OK) == 0) {
+        c->password_file = LAYOUT_ADMIN_PASSWORD;
+    }
+}

@@ -1,0 +1,30 @@
+/* Finds out what runs on the hosts of a bundle. Each connection waits for at
+ * most SURVEY_TIMEOUT_S. */
+#ifndef ADMIN_AVOCETCTL_DEPLOY_SURVEY_H
+#define ADMIN_AVOCETCTL_DEPLOY_SURVEY_H
+
+#include "admin/avocetctl/deploy/bundle.h"
+#include "admin/avocetctl/http.h"
+
+#define SURVEY_TIMEOUT_S 3
+
+/* Is one of the addresses of `host` an address of this machine? */
+bool survey_is_local(const char *host);
+bool survey_has_ipv6(const char *host);
+
+/* The other hosts, by what happens on their cluster port. */
+struct survey {
+    unsigned not_started; /* they refuse the connection */
+    unsigned unreachable;
+};
+/* Appends a line to `report` for each such host. */
+struct survey survey_peers(const struct bundle *bundle, struct buf *report);
+
+/* GET /cluster of another host that is a member of a cluster, preferably one
+ * with a quorum. NULL if no such host answers. Uses the CA and the credentials
+ * of `api`. The caller releases the result. */
+json_t *survey_cluster(const struct bundle *bundle, const struct api *api);
+/* The member with this id in the result of GET /cluster, or NULL. */
+const json_t *survey_member(const json_t *cluster, unsigned id);
+
+#endif

@@ -1,0 +1,79 @@
+#include "admin/avocetd/identify.h"
+
+#include "base/error.h"
+#include "broker/state/ground/store/rows.h"
+#include "broker/state/model/settings.h"
+#include "cluster/offline/identify.h"
+
+#include <jansson.h>
+#include <stdio.h>
+
+/* The settings that a node stores by itself, and the password that a bundle
+ * replaces. Any other setting counts as the user's data. */
+static const char *const automatic_settings[] = {
+    "clock",           "founding_level",   "password/admin",
+    "queue_disk_auto", "queue_disk_scale", "queue_memory_auto",
+};
+
+static bool is_automatic(const struct table_row *row)
+{
+    struct bytes name;
+    struct bytes value;
+    if (row->table != ROW_SETTING ||
+        !setting_row_read(row->value, &name, &value)) {
+        /* A lane's owner and its messages have rows in other tables. */
+        return row->table == ROW_MACHINE || row->table == ROW_INTEREST ||
+               row->table == ROW_LANE;
+    }
+    size_t count = sizeof automatic_settings / sizeof *automatic_settings;
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal_str(name, automatic_settings[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int find_user_data(void *ctx, struct tables *state)
+{
+    bool *used = ctx;
+    struct tables_view *view = NULL;
+    int rc = tables_view_open(state, &view);
+    if (rc != 0) {
+        return rc;
+    }
+    struct tables_cursor *cursor = tables_cursor_open(view);
+    struct table_row row;
+    do {
+        rc = tables_cursor_next(cursor, &row);
+    } while (rc == 1 && is_automatic(&row));
+    *used = rc == 1;
+    tables_cursor_close(cursor);
+    tables_view_close(view);
+    return *used ? 0 : rc;
+}
+
+int daemon_identify(const struct offline_options *opt, char *error)
+{
+    struct offline_identity found;
+    bool used = false;
+    struct offline_options reviewed = *opt;
+    reviewed.review = find_user_data;
+    reviewed.review_ctx = &used;
+    int rc = offline_identify(&reviewed, &found, error);
+    if (rc != 0) {
+        return rc;
+    }
+    json_t *answer =
+        json_pack("{s:s,s:I,s:b,s:b}", "directory", opt->data_dir, "node_id",
+                  (json_int_t)found.id, "clustered", found.clustered, "used",
+                  used || found.log_ahead);
+    if (answer == NULL) {
+        (void)snprintf(error, 256, "persistence_location is not valid UTF-8");
+        return ERR_INVALID;
+    }
+    (void)json_dumpf(answer, stdout, 0);
+    (void)putchar('\n');
+    json_decref(answer);
+    return 0;
+}

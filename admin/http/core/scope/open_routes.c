@@ -1,0 +1,74 @@
+#include "admin/http/core/scope/open_routes.h"
+
+#include <string.h>
+
+#define GROUP "/shared_groups/{subscription}"
+
+static const struct {
+    const char *pattern;
+    unsigned methods;
+    enum scope_check check;
+} tenant_routes[] = {
+    {"/publish", HTTP_POST, SCOPE_MESSAGES},
+    {"/publish/bulk", HTTP_POST, SCOPE_MESSAGES},
+    {"/mqtt/delayed/names/{name}", HTTP_GET | HTTP_PUT | HTTP_DELETE,
+     SCOPE_MESSAGES},
+    {"/mqtt/delayed/messages", HTTP_GET, SCOPE_QUERY_TOPIC},
+    {"/mqtt/delayed/messages/{topic}", HTTP_DELETE, SCOPE_PATH_TOPIC},
+    {"/mqtt/retainer/messages", HTTP_GET | HTTP_DELETE, SCOPE_QUERY_TOPIC},
+    {"/mqtt/retainer/message/{topic}", HTTP_GET | HTTP_DELETE,
+     SCOPE_PATH_TOPIC},
+    {"/history", HTTP_GET, SCOPE_QUERY_TOPIC},
+    {GROUP, HTTP_GET, SCOPE_GROUP},
+    {GROUP "/messages", HTTP_GET, SCOPE_GROUP},
+    {GROUP "/inflight", HTTP_GET, SCOPE_GROUP},
+    {GROUP "/keys", HTTP_GET, SCOPE_GROUP},
+    {GROUP "/pause", HTTP_POST, SCOPE_GROUP},
+    {GROUP "/resume", HTTP_POST, SCOPE_GROUP},
+    {GROUP "/retry", HTTP_POST, SCOPE_GROUP},
+    {GROUP "/dead_letters", HTTP_GET | HTTP_DELETE, SCOPE_GROUP},
+    {GROUP "/dead_letters/replay", HTTP_POST, SCOPE_GROUP},
+    {"/stream/{name}/messages", HTTP_GET, SCOPE_STREAM},
+    {"/tenant_usage", HTTP_GET, SCOPE_USAGE},
+    {"/logout", HTTP_POST, SCOPE_SELF},
+    {"/users/{username}/change_pwd", HTTP_POST, SCOPE_OWN_NAME},
+};
+
+static const char *const monitor_routes[] = {
+    "/prometheus/stats",
+    "/alarms",
+    "/stats",
+    "/metrics",
+    "/nodes",
+    "/nodes/{node}",
+    "/nodes/{node}/stats",
+    "/nodes/{node}/metrics",
+    "/cluster",
+    "/monitor",
+    "/monitor/nodes/{node}",
+    "/monitor_current",
+    "/monitor_current/nodes/{node}",
+    "/tenant_usage",
+};
+
+enum scope_check route_scope_check(const struct route *route)
+{
+    for (size_t i = 0; i < sizeof tenant_routes / sizeof *tenant_routes; i++) {
+        if ((tenant_routes[i].methods & route->method) != 0 &&
+            strcmp(tenant_routes[i].pattern, route->pattern) == 0) {
+            return tenant_routes[i].check;
+        }
+    }
+    return SCOPE_CLOSED;
+}
+
+bool route_is_monitoring(const struct route *route)
+{
+    for (size_t i = 0; i < sizeof monitor_routes / sizeof *monitor_routes;
+         i++) {
+        if (strcmp(monitor_routes[i], route->pattern) == 0) {
+            return route->method == HTTP_GET;
+        }
+    }
+    return false;
+}

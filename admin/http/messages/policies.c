@@ -1,0 +1,68 @@
+#include "admin/http/messages/policies.h"
+
+#include "admin/http/core/definition.h"
+#include "admin/http/core/settings.h"
+#include "admin/http/messages/group_row.h"
+#include "broker/mqtt/stream_filter.h"
+#include "broker/state/model/streams.h"
+
+static bool starts_with(struct bytes text, const char *prefix)
+{
+    size_t len = strlen(prefix);
+    return text.len >= len && memcmp(text.p, prefix, len) == 0;
+}
+
+/* `scope` follows SHARE_SETTING in the setting's name. */
+static json_t *subscription_json(struct bytes scope)
+{
+    if (starts_with(scope, "/$queue/")) {
+        return json_bytes(bytes_of(scope.p + 1, scope.len - 1));
+    }
+    struct buf text = {0};
+    buf_add_str(&text, "$share");
+    buf_add(&text, scope.p, scope.len);
+    json_t *name = json_bytes(buf_bytes(&text));
+    buf_close(&text);
+    return name;
+}
+
+static void listed(struct request *q, struct job *j)
+{
+    const struct setting_rows *all = (const struct setting_rows *)j;
+    struct reader r = reader_of(buf_bytes(&all->rows));
+    struct bytes scope;
+    struct bytes words;
+    json_t *rows = json_array();
+    while (setting_next(&r, &scope, &words)) {
+        json_t *row =
+            json_pack("{s:o}", "subscription", subscription_json(scope));
+        json_object_set_new(row, "setting", group_words_json(words));
+        json_array_append_new(rows, row);
+    }
+    bool more = all->page.skip + all->page.limit < all->matched;
+    request_reply(q, 200, page_render(&all->page, rows, all->matched, more));
+}
+
+void api_policies_list(struct request *q)
+{
+    settings_page(q, bytes_str(SHARE_SETTING), "like_subscription", NULL,
+                  listed);
+}
+
+void policies_preview(struct request *q, struct bytes words)
+{
+    struct bytes scope = request_parameter(q, 0);
+    struct buf name = {0};
+    if (share_setting_name(&name, scope) != 0 ||
+        starts_with(scope, "$share/" STREAM_GROUP_PREFIX) ||
+        starts_with(scope, "$share/" STREAM_READER_PREFIX)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid policy scope \"%s\": use $share, $share/NAME, "
+                      "$share/NAME/FILTER or $queue/FILTER, and not the group "
+                      "of a stream or of a private reader",
+                      PARAMETER_TEXT(q, 0));
+    } else {
+        definition_preview(q, group_words_json(words), NULL);
+    }
+    buf_close(&name);
+}

@@ -1,0 +1,232 @@
+#include "admin/http/tenants/purge.h"
+
+#include "admin/http/core/context.h"
+#include "admin/http/messages/delayed.h"
+#include "base/mem.h"
+#include "broker/mqtt/reason.h"
+#include "broker/state/ground/store/holdings.h"
+#include "broker/state/model/tenants.h"
+#include "broker/state/quota/quota.h"
+
+/* Of one visit to the cluster thread. */
+#define SLICE_ROWS  256U
+#define SLICE_BYTES (4U << 20)
+
+enum resource { SESSIONS, RETAINED, DELAYED, RESOURCES };
+static const char *const resources[RESOURCES] = {"sessions", "retained",
+                                                 "delayed"};
+
+/* The request's state. The cluster thread owns it during a slice. */
+struct purge {
+    enum resource resource;
+    bool dry_run, more;
+    uint64_t after; /* the last session or delayed message visited */
+    struct retained_cursor retained;
+    struct delayed_walk delayed;
+    /* Of the current slice. */
+    const struct machine *machine;
+    struct holder_id target;
+    uint64_t held;
+    size_t visited, found, bytes;
+    struct buf rows; /* client ids, topics or message ids */
+};
+
+/* ---- on the cluster thread */
+
+/* A declared tenant wins over a login of the same name. */
+static struct holder_id resolve(const struct machine *m,
+                                const struct holdings *all, struct bytes name)
+{
+    if (tenant_named(m, name) != NULL) {
+        return (struct holder_id){HOLDER_TENANT, name};
+    }
+    if (bytes_equal_str(name, "(anonymous)")) {
+        return holder_login(false, bytes_str(""));
+    }
+    return holder_login(holdings_find(all, holder_login(true, name)) != NULL,
+                        name);
+}
+
+static bool is_target(const struct purge *p, struct delayed_owner login)
+{
+    if (p->target.kind != HOLDER_TENANT) {
+        return holder_id_equal(p->target, holder_login(login.api, login.name));
+    }
+    const struct tenant *t = tenant_of(p->machine, login);
+    return t != NULL && bytes_equal(t->name, p->target.name);
+}
+
+static bool visit_session(void *ctx, const struct machine_session *s)
+{
+    struct purge *p = ctx;
+    if (is_target(p, (struct delayed_owner){false, s->username})) {
+        buf_add_blob(&p->rows, s->client_id);
+        p->found++;
+    }
+    p->after = s->id;
+    p->more = ++p->visited == SLICE_ROWS;
+    return !p->more;
+}
+
+static void visit_retained(void *ctx, const struct retained_item *item)
+{
+    struct purge *p = ctx;
+    if (item->holder != NULL &&
+        (holder_id_equal(p->target, holder_id_of(item->holder)) ||
+         holder_id_equal(p->target,
+                         holder_id_of(holder_tenant(item->holder))))) {
+        buf_add_blob(&p->rows, message_topic(item->body->message));
+        p->found++;
+    }
+}
+
+static bool visit_delayed(void *ctx, const struct delayed_view *v)
+{
+    struct purge *p = ctx;
+    if (is_target(p, delayed_owner_of(v))) {
+        buf_add_u64(&p->rows, v->id);
+        p->found++;
+    }
+    p->after = v->id;
+    p->bytes += v->message.payload.len;
+    return ++p->visited < SLICE_ROWS && p->bytes < SLICE_BYTES;
+}
+
+static uint64_t count_held(const struct purge *p, const struct holdings *all)
+{
+    const struct holder *h = holdings_find(all, p->target);
+    if (h == NULL) {
+        return 0;
+    }
+    if (p->resource == SESSIONS) {
+        return holdings_use(all, h, USE_SESSIONS) +
+               holdings_use(all, h, USE_LOCAL_SESSIONS);
+    }
+    return holdings_use(all, h,
+                        p->resource == RETAINED ? USE_RETAINED : USE_DELAYED);
+}
+
+static void slice_run(void *owner, struct job *j)
+{
+    struct purge *p = j->request->state;
+    struct machine *m = replica_machine(owner);
+    const struct holdings *all = machine_quotas(m)->holdings;
+    p->machine = m;
+    p->target = resolve(m, all, request_parameter(j->request, 0));
+    p->held = count_held(p, all);
+    p->visited = p->found = p->bytes = 0;
+    p->more = false;
+    buf_clear(&p->rows);
+    if (p->dry_run || p->held == 0) {
+        return;
+    }
+    if (p->resource == SESSIONS) {
+        machine_sessions_list(m, p->after, visit_session, p);
+    } else if (p->resource == RETAINED) {
+        retained_scan(machine_retained(m), bytes_str("#"), &p->retained,
+                      SLICE_ROWS, 0, visit_retained, p);
+        p->more = !p->retained.done;
+    } else {
+        delayed_walk_on(&p->delayed, machine_delayed(m));
+        p->more = p->delayed.more;
+    }
+}
+
+/* ---- on the admin thread */
+
+static job_done_fn slice_done;
+
+static void advance(struct request *q)
+{
+    const struct purge *p = q->state;
+    if (p->more && !delayed_late(q)) {
+        job_cluster(q->http, q, mem_zalloc(1, sizeof(struct job)), slice_run,
+                    slice_done);
+        return;
+    }
+    json_t *answer = json_pack("{s:o}", "count",
+                               json_uint(p->dry_run ? p->held : q->deleted));
+    if (p->more) {
+        json_object_set_new(
+            answer, "cursor",
+            delayed_cursor_json((struct pair){.low = p->after}, 0));
+    }
+    request_reply(q, 200, answer);
+}
+
+static void deleted(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    if (s->status != 0 || s->reason >= REASON_UNSPECIFIED) {
+        request_unconfirmed(q);
+        return;
+    }
+    q->deleted += !s->ignored;
+    if (q->jobs == 0) {
+        advance(q);
+    }
+}
+
+static struct command next_deletion(enum resource resource, struct reader *rows)
+{
+    if (resource == SESSIONS) {
+        return (struct command){
+            .type = COMMAND_KICK,
+            .kick = {.client_id = reader_blob(rows), .session = true}};
+    }
+    if (resource == DELAYED) {
+        return (struct command){.type = COMMAND_CANCEL,
+                                .cancel = {.id = reader_u64(rows)}};
+    }
+    return (struct command){
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = UINT32_MAX,
+                    .message = {.topic = reader_blob(rows), .retain = true}}};
+}
+
+static void slice_done(struct request *q, struct job *j)
+{
+    const struct purge *p = q->state;
+    struct reader rows = reader_of(buf_bytes(&p->rows));
+    if (p->found == 0) {
+        advance(q);
+    } else if (!job_may_submit(q->http, p->found, 0)) {
+        request_unconfirmed(q);
+    } else {
+        while (reader_left(&rows) > 0) {
+            const struct command c = next_deletion(p->resource, &rows);
+            job_submit(q, &c, 0, deleted);
+        }
+    }
+}
+
+static void purge_close(void *state)
+{
+    struct purge *p = state;
+    retained_cursor_close(&p->retained);
+    buf_close(&p->rows);
+}
+
+void api_tenant_purge(struct request *q)
+{
+    struct purge *p = request_state(q, sizeof *p, purge_close);
+    struct delayed_filter from;
+    while (p->resource < RESOURCES &&
+           !bytes_equal_str(request_parameter(q, 1), resources[p->resource])) {
+        p->resource++;
+    }
+    if (p->resource == RESOURCES) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "cannot purge \"%s\"; use sessions, retained or delayed",
+                      PARAMETER_TEXT(q, 1));
+    } else if (delayed_filter_parse(q, &from)) {
+        delayed_walk_init(&p->delayed, &from);
+        p->delayed.visit = visit_delayed;
+        p->delayed.ctx = p;
+        p->after = from.cursor.after.low;
+        p->dry_run = bytes_equal_str(query_get(&q->query, "dry_run"), "true");
+        p->more = true;
+        q->deletes = !p->dry_run;
+        advance(q);
+    }
+}

@@ -1,0 +1,191 @@
+#include "broker/mqtt/job_request.h"
+
+#include "base/text.h"
+#include "broker/mqtt/property.h"
+#include "broker/mqtt/share.h"
+#include "broker/mqtt/topic.h"
+#include "broker/mqtt/typos.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define RETRY_TOPIC "$job/retry"
+#define FAIL_TOPIC  "$job/fail"
+
+static bool parse_number(struct bytes text, uint64_t min, uint64_t max,
+                         uint64_t *out)
+{
+    *out = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        unsigned digit = text.p[i] - (unsigned)'0';
+        if (digit > 9 || *out > (max - digit) / 10) {
+            return false;
+        }
+        *out = *out * 10 + digit;
+    }
+    return text.len > 0 && *out >= min;
+}
+
+static bool next_user_property(struct reader *r, struct property *p)
+{
+    while (reader_left(r) > 0 && property_next(r, p)) {
+        if (p->id == PROPERTY_USER) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool job_requests_are_wanted(struct bytes properties)
+{
+    struct reader r = reader_of(properties);
+    struct property p;
+    while (next_user_property(&r, &p)) {
+        if (bytes_equal_str(p.value, JOB_REQUESTS_PROPERTY)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- $job/retry and $job/fail */
+
+bool job_request_is_topic(struct bytes topic)
+{
+    return topic_starts_with(topic, RETRY_TOPIC) ||
+           topic_starts_with(topic, FAIL_TOPIC);
+}
+
+static enum step_refusal parse_property(struct job_request *out,
+                                        const struct property *p)
+{
+    struct job_failure *failure = &out->failure;
+    uint64_t value = 0;
+    if (bytes_equal_str(p->value, "job-attempt")) {
+        if (out->attempt != 0 ||
+            !parse_number(p->pair, 1, UINT16_MAX, &value)) {
+            return STEP_BAD_ATTEMPT;
+        }
+        out->attempt = (uint16_t)value;
+    } else if (bytes_equal_str(p->value, "job-delay-ms")) {
+        if (failure->action != JOB_RETRY ||
+            !parse_number(p->pair, 0, JOB_DELAY_MAX_MS, &value)) {
+            return STEP_BAD_DELAY;
+        }
+        failure->action = JOB_RETRY_AFTER;
+        failure->delay_ms = (uint32_t)value;
+    } else if (typo_matches(p->value, "job-delay-ms") ||
+               bytes_equal_str(p->value, "job-delay") ||
+               bytes_equal_str(p->value, "delay")) {
+        return STEP_BAD_DELAY;
+    }
+    return STEP_OK;
+}
+
+enum step_refusal job_request_parse(struct job_request *out, struct bytes topic,
+                                    struct bytes properties)
+{
+    assert(job_request_is_topic(topic));
+    bool retries = topic_starts_with(topic, RETRY_TOPIC);
+    size_t at = strlen(retries ? RETRY_TOPIC "/" : FAIL_TOPIC "/");
+    *out =
+        (struct job_request){.failure.action = retries ? JOB_RETRY : JOB_FAIL};
+    if (topic.len < at || !parse_number(bytes_of(topic.p + at, topic.len - at),
+                                        1, UINT64_MAX, &out->id)) {
+        return STEP_BAD_JOB_TOPIC;
+    }
+    struct reader r = reader_of(properties);
+    struct property p;
+    enum step_refusal refusal = STEP_OK;
+    while (refusal == STEP_OK && next_user_property(&r, &p)) {
+        refusal = parse_property(out, &p);
+    }
+    return refusal;
+}
+
+/* A client may treat one in a user property as a malformed packet. */
+static bool is_noncharacter(const uint8_t *p, size_t len)
+{
+    if (len < 3) {
+        return false;
+    }
+    unsigned low = (p[len - 3] & 0x0FU) << 12 | (p[len - 2] & 0x3FU) << 6 |
+                   (p[len - 1] & 0x3FU);
+    return low >= 0xFFFE || (len == 3 && low >= 0xFDD0 && low <= 0xFDEF);
+}
+
+struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
+                             struct bytes payload)
+{
+    size_t used = 0;
+    bool space = false;
+    for (size_t at = 0; at < payload.len;) {
+        const uint8_t *p = payload.p + at;
+        if (*p == ' ' || (*p >= '\t' && *p <= '\r')) {
+            space = used > 0;
+            at++;
+            continue;
+        }
+        size_t len = text_printable(p, payload.len - at);
+        struct bytes shown = len == 0 || is_noncharacter(p, len)
+                                 ? bytes_str("?")
+                                 : bytes_of(p, len);
+        if (used + space + shown.len > JOB_ERROR_MAX) {
+            break;
+        }
+        if (space) {
+            out[used++] = ' ';
+        }
+        memcpy(out + used, shown.p, shown.len);
+        used += shown.len;
+        at += shown.len;
+        space = false;
+    }
+    return bytes_of(out, used);
+}
+
+/* ---- subscriptions */
+
+_Static_assert(SHARE_PREFETCH_MAX == 1024, "a reason string names it");
+
+const char *job_options_parse(struct job_options *out, struct bytes properties)
+{
+    struct reader r = reader_of(properties);
+    struct property p;
+    *out = (struct job_options){0};
+    while (next_user_property(&r, &p)) {
+        uint64_t value = 0;
+        if (bytes_equal_str(p.value, "job-properties")) {
+            out->properties = bytes_equal_str(p.pair, "true");
+            if (!out->properties && !bytes_equal_str(p.pair, "false")) {
+                return "job-properties must be true or false";
+            }
+        } else if (bytes_equal_str(p.value, "job-concurrency")) {
+            if (out->concurrency != 0 ||
+                !parse_number(p.pair, 1, SHARE_PREFETCH_MAX, &value)) {
+                return "job-concurrency must be one number from 1 to 1024";
+            }
+            out->concurrency = (uint16_t)value;
+        } else if (typo_matches(p.value, "job-properties") ||
+                   typo_matches(p.value, "job-concurrency")) {
+            return "the user properties must be named exactly job-properties "
+                   "and job-concurrency";
+        }
+    }
+    return NULL;
+}
+
+void job_options_encode(struct buf *out, struct job_options options)
+{
+    assert(job_options_are_set(options));
+    buf_add_uvarint(out,
+                    (uint64_t)options.concurrency << 1 | options.properties);
+}
+
+struct job_options job_options_decode(struct reader *r)
+{
+    uint64_t value = reader_uvarint(r);
+    r->failed |= value == 0 || value >> 1 > SHARE_PREFETCH_MAX;
+    return (struct job_options){.concurrency = (uint16_t)(value >> 1),
+                                .properties = (value & 1) != 0};
+}

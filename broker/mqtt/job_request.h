@@ -1,0 +1,47 @@
+/* The syntax of what a consumer asks of its group:
+ *
+ *   CONNECT            job-requests
+ *   SUBSCRIBE          job-properties, job-concurrency
+ *   $job/retry/JOB-ID  job-attempt, job-delay-ms; the payload is the error
+ *   $job/fail/JOB-ID   job-attempt; the payload is the error
+ *
+ * Property lists must have been validated. Pure. */
+#ifndef BROKER_MQTT_JOB_REQUEST_H
+#define BROKER_MQTT_JOB_REQUEST_H
+
+#include "broker/mqtt/share_job.h"
+#include "broker/mqtt/step.h"
+
+#define JOB_REQUEST_LEVEL 4U   /* the lowest feature level */
+#define JOB_ERROR_MAX     512U /* bytes */
+#define JOB_DELAY_MAX_MS  86400000U
+
+struct job_request {
+    uint64_t id;
+    uint16_t attempt;           /* 0: not given */
+    struct job_failure failure; /* without the error */
+};
+
+/* An older node takes these requests for ordinary messages. So a CONNECT may
+ * have this user property, and from JOB_REQUEST_LEVEL on CONNACK returns it. */
+#define JOB_REQUESTS_PROPERTY "job-requests"
+bool job_requests_are_wanted(struct bytes properties);
+
+/* Is it $job/retry or $job/fail, or below one of them? */
+bool job_request_is_topic(struct bytes topic);
+/* For such a topic. */
+enum step_refusal job_request_parse(struct job_request *out, struct bytes topic,
+                                    struct bytes properties);
+/* Turns any payload into one line of printable UTF-8, and returns a view into
+ * `out`. A run of white space becomes a space, and an unsafe byte a '?'. */
+struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
+                             struct bytes payload);
+
+/* Reads the properties of a SUBSCRIBE. Returns NULL, or a reason string. */
+const char *job_options_parse(struct job_options *out, struct bytes properties);
+/* For commands and rows. Only for options that are set. */
+void job_options_encode(struct buf *out, struct job_options options);
+/* Bad input fails the reader. */
+struct job_options job_options_decode(struct reader *r);
+
+#endif

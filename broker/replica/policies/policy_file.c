@@ -1,0 +1,127 @@
+#include "broker/replica/policies/policy_file.h"
+
+#include "base/log.h"
+#include "broker/config/config.h"
+#include "broker/mqtt/share_edit.h"
+#include "broker/state/machine/machine.h"
+
+#define APPLIED_PREFIX "file/"
+#define APPLIED_LEVEL  4U
+
+void policy_file_set(struct policy_file *f, const struct config_group *lines,
+                     size_t count)
+{
+    f->level = 0;
+    buf_clear(&f->lines);
+    for (size_t i = 0; i < count; i++) {
+        buf_add_blob(&f->lines, bytes_str(lines[i].setting));
+        buf_add_blob(&f->lines, bytes_str(lines[i].value));
+    }
+}
+
+static struct bytes without_pause(struct buf *scratch, struct bytes words)
+{
+    (void)share_edit_apply(scratch, bytes_str(SHARE_EDIT_RESUME), words, false);
+    return buf_bytes(scratch);
+}
+
+static bool same_policy(struct bytes a, struct bytes b)
+{
+    struct buf x = {0};
+    struct buf y = {0};
+    bool same = bytes_equal(without_pause(&x, a), without_pause(&y, b));
+    buf_close(&x);
+    buf_close(&y);
+    return same;
+}
+
+static bool names_pause(struct bytes words)
+{
+    struct buf rest = {0};
+    bool names = without_pause(&rest, words).len < words.len;
+    buf_close(&rest);
+    return names;
+}
+
+static void put(struct buf *out, struct bytes name, struct bytes value)
+{
+    command_encode(out, &(struct command){.type = COMMAND_SETTING,
+                                          .setting = {name, value}});
+}
+
+/* An operator's pause stays. One that the previous line made ends with it. */
+static void put_line(struct buf *out, struct bytes name, struct bytes line,
+                     struct bytes previous)
+{
+    struct buf edit = {0};
+    buf_add_str(&edit, names_pause(previous) ? "" : SHARE_EDIT_SET);
+    buf_add(&edit, line.p, line.len);
+    put(out, name, buf_bytes(&edit));
+    buf_close(&edit);
+}
+
+static void warn_of_line(struct bytes name, const char *cause)
+{
+    log_warning("config",
+                "this node's line for %s does not apply: %s; delete the line, "
+                "or set the same policy with 'avocetctl groups set' and reload",
+                LOG_TEXT(name.p, name.len), cause);
+}
+
+static void propose_line(struct buf *out, const struct machine *m,
+                         struct bytes name, struct bytes line)
+{
+    struct buf record = {0};
+    buf_add_str(&record, APPLIED_PREFIX);
+    buf_add(&record, name.p, name.len);
+    struct bytes applied = machine_setting(m, buf_bytes(&record));
+    struct bytes stored = machine_setting(m, name);
+    bool untouched = same_policy(stored, applied);
+    bool owned = untouched || same_policy(stored, line);
+    if (!owned) {
+        warn_of_line(name, stored.len > 0
+                               ? "the policy was changed through the HTTP API"
+                               : "the policy was removed through the HTTP API");
+    }
+    /* The first record is always made, so that a later removal is noticed. */
+    if ((owned || applied.len == 0) && !bytes_equal(applied, line)) {
+        put(out, buf_bytes(&record), line);
+        if (untouched) {
+            put_line(out, name, line, applied);
+        }
+    }
+    buf_close(&record);
+}
+
+void policy_file_propose(struct policy_file *f, const struct machine *m,
+                         struct buf *out)
+{
+    if (f->in_flight > 0 || f->level == machine_level(m)) {
+        return;
+    }
+    f->level = machine_level(m);
+    struct reader r = reader_of(buf_bytes(&f->lines));
+    while (reader_left(&r) > 0) {
+        struct bytes name = reader_blob(&r);
+        struct bytes line = reader_blob(&r);
+        if (f->level >= APPLIED_LEVEL) {
+            propose_line(out, m, name, line);
+        } else if (machine_setting(m, name).len == 0) {
+            put(out, name, line);
+        } else if (!same_policy(machine_setting(m, name), line)) {
+            warn_of_line(name, "the cluster has a different policy");
+        }
+    }
+}
+
+void policy_file_follow(struct policy_file *f)
+{
+    if (f->level >= APPLIED_LEVEL) {
+        f->level = 0;
+    }
+}
+
+void policy_file_close(struct policy_file *f)
+{
+    buf_close(&f->lines);
+}

@@ -1,0 +1,87 @@
+#include "broker/state/ground/groups/charge.h"
+
+#include "broker/state/ground/groups/internal.h"
+
+static struct holdings *holdings_of(const struct group *g)
+{
+    return rows_holdings(g->groups->rows);
+}
+
+static void set_counted(struct group *g, bool counted)
+{
+    struct group_charge *c = &g->charge;
+    struct holdings *hs = holdings_of(g);
+    int64_t sign = (int64_t)counted - (int64_t)c->counted;
+    bool reads = stream_is_named_by(g->filter);
+    c->counted = counted;
+    if (c->creator != NULL) {
+        size_t bytes = GROUP_PRICE_BYTES +
+                       GROUP_NAME_COPIES * (g->name.len + g->filter.len);
+        holdings_add(hs, c->creator, USE_MEMORY, sign * (int64_t)bytes);
+        holdings_add(hs, c->creator, USE_READERS, reads ? sign : 0);
+    }
+    if (c->holder != NULL && !reads) {
+        holdings_add(hs, c->holder, USE_RECEIVERS, sign);
+    }
+}
+
+static struct holder *acquire_holder(const struct group *g)
+{
+    if (g->policy.tenant.len > 0) {
+        return holdings_acquire(
+            holdings_of(g),
+            (struct holder_id){HOLDER_TENANT, g->policy.tenant});
+    }
+    bool built_in = g->policy.stream && stream_is_named_by(g->filter);
+    if (!g->policy.declared || built_in) {
+        return holder_ref(g->charge.creator);
+    }
+    struct buf name = {0};
+    groups_full(&name, g);
+    struct holder *h = holdings_acquire(
+        holdings_of(g), (struct holder_id){HOLDER_GROUP, buf_bytes(&name)});
+    buf_close(&name);
+    return h;
+}
+
+static void move_lanes(struct group *g)
+{
+    for (struct lane *lane = group_next_lane(g, NULL); lane != NULL;
+         lane = group_next_lane(g, lane)) {
+        lane_set_holder(lane, g->charge.holder);
+    }
+    if (g->stream.lane != NULL) {
+        lane_set_holder(g->stream.lane, g->charge.holder);
+    }
+}
+
+void group_charge_review(struct group *g)
+{
+    struct holder *old = g->charge.holder;
+    set_counted(g, false);
+    g->charge.holder = acquire_holder(g);
+    set_counted(g, true);
+    if (g->charge.holder != old) {
+        move_lanes(g);
+    }
+    holdings_release(holdings_of(g), old);
+}
+
+void group_set_creator(struct group *g, struct holder_id user)
+{
+    if (g->charge.creator != NULL || g->row.volatile_row ||
+        !holdings_is_stored(holdings_of(g))) {
+        return;
+    }
+    rows_touch(g->groups->rows, &g->row);
+    set_counted(g, false);
+    g->charge.creator = holdings_acquire(holdings_of(g), user);
+    group_charge_review(g);
+}
+
+void group_charge_close(struct group *g)
+{
+    set_counted(g, false);
+    holdings_release(holdings_of(g), g->charge.holder);
+    holdings_release(holdings_of(g), g->charge.creator);
+}

@@ -1,0 +1,28 @@
+/* Charges a group to its holders. Its memory and its place among the readers
+ * count for the user who created it. So does its backlog, unless it is declared
+ * or names a tenant. Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_GROUPS_CHARGE_H
+#define BROKER_STATE_GROUND_GROUPS_CHARGE_H
+
+#include "broker/state/ground/store/holdings.h"
+
+/* Estimated memory of a group, and the copies of its name and filter. */
+#define GROUP_PRICE_BYTES 2000U
+#define GROUP_NAME_COPIES 4U
+
+struct group;
+
+struct group_charge {
+    struct holder *creator; /* a reference; stored from feature level 4 on */
+    struct holder *holder;  /* of its lanes; a reference */
+    bool counted;
+};
+
+/* Does nothing if the group has a creator, or below feature level 4. */
+void group_set_creator(struct group *g, struct holder_id user);
+
+/* Private to the groups: after each change of the policy, and at the end. */
+void group_charge_review(struct group *g);
+void group_charge_close(struct group *g);
+
+#endif

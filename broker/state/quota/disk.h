@@ -1,0 +1,39 @@
+/* The tenants' and the backlogs' shares of max_queue_disk. Where a tenant has
+ * several receivers, one backlog may use the share of what the others leave it.
+ * Results follow from the replicated state. Owner: the machine's thread. */
+#ifndef BROKER_STATE_QUOTA_DISK_H
+#define BROKER_STATE_QUOTA_DISK_H
+
+#include "broker/state/quota/quota.h"
+
+struct group;
+struct lane;
+
+/* Of a session, or of a group. */
+struct quota_backlog {
+    const struct holder *holder;
+    const struct lane *lane;   /* may be NULL */
+    const struct group *group; /* may be NULL */
+};
+
+/* False if no backlog can be at a bound. Cheap enough for each message. */
+bool quota_disk_is_tight(const struct quotas *q);
+
+/* Must the backlog's publishers be refused, if the cluster's bound and the
+ * tenant's limit are `percent` (100 or more) of their values? A refusal by a
+ * share or a limit is noted if `notes` is set. */
+bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
+                        unsigned percent, bool notes);
+
+/* Does a threshold of `percent` (below 90) apply to this backlog? The cluster
+ * and its tenant must both be there. Small backlogs of that tenant are spared
+ * up to 90 %, and other tenants up to 95 %. A declared limit counts like a
+ * cluster of that size. */
+bool quota_disk_is_short(const struct quotas *q, struct quota_backlog backlog,
+                         unsigned percent, bool notes);
+
+/* The cluster is at such a threshold. Is this holder's tenant spared? */
+bool quota_disk_spares(const struct quotas *q, const struct holder *holder,
+                       unsigned percent);
+
+#endif

@@ -1,0 +1,95 @@
+#include "broker/state/quota/refusals.h"
+
+#include "base/hash.h"
+#include "base/log.h"
+#include "base/units.h"
+
+#include <inttypes.h>
+
+static uint64_t hash_of(struct holder_id id)
+{
+    return hash_bytes(id.name.p, id.name.len) + id.kind;
+}
+
+static struct quota_refusal *record_of(struct quota_refusals *all,
+                                       struct holder_id tenant,
+                                       enum quota_bound bound)
+{
+    uint64_t hash = hash_of(tenant);
+    struct quota_refusal *stalest = all->records;
+    for (size_t i = 0; i < all->count; i++) {
+        struct quota_refusal *r = &all->records[i];
+        if (r->tenant == hash && r->bound == bound) {
+            return r;
+        }
+        stalest = r->last_ms < stalest->last_ms ? r : stalest;
+    }
+    struct quota_refusal *r =
+        all->count < QUOTA_REFUSALS_MAX ? &all->records[all->count++] : stalest;
+    *r = (struct quota_refusal){.tenant = hash, .bound = bound};
+    (void)quota_label(tenant, r->label);
+    return r;
+}
+
+void quota_refusals_note(struct quota_refusals *all, struct holder_id tenant,
+                         enum quota_bound bound, struct quota_gauge gauge,
+                         uint64_t now_ms)
+{
+    struct quota_refusal *r = record_of(all, tenant, bound);
+    r->gauge = gauge;
+    r->count++;
+    r->last_ms = now_ms > all->now_ms ? now_ms : all->now_ms;
+    all->latest = r;
+}
+
+uint64_t quota_refusals_of(const struct quota_refusals *all,
+                           struct holder_id tenant)
+{
+    uint64_t hash = hash_of(tenant);
+    uint64_t count = 0;
+    for (size_t i = 0; i < all->count; i++) {
+        count += all->records[i].tenant == hash ? all->records[i].count : 0;
+    }
+    return count;
+}
+
+const char *quota_label(struct holder_id tenant, char out[QUOTA_LABEL_SIZE])
+{
+    struct bytes name = tenant.name;
+    if (name.len == 0) {
+        name =
+            bytes_str(tenant.kind == HOLDER_USER ? "(anonymous)" : "(unknown)");
+    }
+    return log_escape(out, QUOTA_LABEL_SIZE, name.p, name.len);
+}
+
+void quota_put_amount(struct buf *out, enum quota_bound bound, uint64_t amount)
+{
+    char size[UNITS_TEXT_SIZE];
+    if (quota_bounds[bound].is_bytes) {
+        buf_add_str(out, units_format_size(amount, size));
+    } else {
+        buf_printf(out, "%" PRIu64, amount);
+    }
+}
+
+char *quota_refusal_text(const struct quota_refusal *refusal)
+{
+    const struct quota_bound_info *info = &quota_bounds[refusal->bound];
+    enum quota_source source = refusal->gauge.source;
+    struct buf text = {0};
+    if (source == QUOTA_OF_BACKLOG) {
+        buf_printf(
+            &text, "one backlog of tenant \"%s\" is at its share of %s (",
+            refusal->label, info->limit != NULL ? info->limit : info->shared);
+    } else if (source == QUOTA_OF_LIMIT) {
+        buf_printf(&text, "tenant \"%s\" is at its %s (", refusal->label,
+                   info->limit);
+    } else {
+        buf_printf(&text, "tenant \"%s\" is at its share of %s (",
+                   refusal->label, info->shared);
+    }
+    quota_put_amount(&text, refusal->bound, refusal->gauge.bound);
+    buf_add(&text, ")", sizeof ")");
+    return (char *)text.data;
+}

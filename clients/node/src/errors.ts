@@ -1,0 +1,38 @@
+import { type Duration, milliseconds } from './values';
+
+export class AvocetError extends Error {
+  override name = this.constructor.name;
+}
+
+/** The broker refused the call, which had no effect. `code` is the MQTT 5.0 reason code. */
+export class RefusedError extends AvocetError {
+  constructor(message: string, readonly code: number) {
+    super(message);
+  }
+}
+
+/** No group stores jobs of this topic. The call had no effect. */
+export class NoGroupError extends AvocetError {}
+
+/** The call could not be sent, and had no effect. */
+export class UnavailableError extends AvocetError {}
+
+/** The call may have taken effect. Repeat it with `key` to find out. */
+export class UnknownOutcomeError extends AvocetError {
+  constructor(message: string, readonly key?: string) {
+    super(message);
+  }
+}
+
+/** Thrown by a handler to make its job a dead letter at once. */
+export class PermanentError extends AvocetError {}
+
+/** Thrown by a handler to choose the delay before the next attempt, up to a day. */
+export class RetryError extends AvocetError {
+  readonly delay: number;
+
+  constructor(message: string, options: ErrorOptions & { delay: Duration }) {
+    super(message, options);
+    this.delay = milliseconds('delay', options.delay, 0, 86_400_000);
+  }
+}

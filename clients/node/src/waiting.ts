@@ -1,0 +1,44 @@
+/** Waiting tasks, oldest first. Unlike with Promise.race(), one that gives up leaves nothing. */
+export class Waiters {
+  readonly #waiting = new Set<() => void>();
+
+  async wait(signal?: AbortSignal): Promise<void> {
+    signal?.throwIfAborted();
+    await new Promise<void>((resolve, reject) => {
+      const wake = () => {
+        this.#waiting.delete(wake);
+        signal?.removeEventListener('abort', wake);
+        if (signal?.aborted) reject(signal.reason as Error);
+        else resolve();
+      };
+      this.#waiting.add(wake);
+      signal?.addEventListener('abort', wake);
+    });
+  }
+
+  /** Returns false if no task waits. */
+  wakeOne(): boolean {
+    const [wake] = this.#waiting;
+    wake?.();
+    return wake !== undefined;
+  }
+
+  wakeAll(): void {
+    for (const wake of this.#waiting) wake();
+  }
+}
+
+export class Semaphore {
+  readonly #waiters = new Waiters();
+
+  constructor(private free: number) {}
+
+  async acquire(signal?: AbortSignal): Promise<void> {
+    if (this.free > 0) this.free--;
+    else await this.#waiters.wait(signal);
+  }
+
+  release(): void {
+    if (!this.#waiters.wakeOne()) this.free++;
+  }
+}

@@ -1,0 +1,172 @@
+"""The blocking and the asyncio interface to the calls in _core."""
+import asyncio
+import contextlib
+import functools
+import os
+import signal
+import ssl
+import sys
+import threading
+import time
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from urllib.parse import unquote, urlsplit
+
+from ._connection import Address, close_inherited_sockets
+from ._core import Core
+from ._link import Settings
+from ._values import Duration, integer, milliseconds
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+SIGNAL_CHECK_S = 0.1  # a signal that another thread receives does not end a wait
+
+_process_lock = threading.RLock()  # a new one in each process, which it also identifies
+
+
+def _after_fork() -> None:
+    global _process_lock
+    _process_lock = threading.RLock()
+    close_inherited_sockets()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
+
+
+def _parse_url(text: str, username: str | None, password: str | None,
+               tls: ssl.SSLContext | None) -> Address:
+    url = urlsplit(text)
+    schemes = ["mqtts"] if tls else ["mqtt", "mqtts"]
+    if url.scheme not in schemes or not url.hostname or url.path.strip("/") or url.query:
+        # Not quoted: it may hold a password.
+        raise ValueError("each URL must be " + " or ".join(f"{s}://HOST:PORT" for s in schemes))
+    if url.scheme == "mqtts":
+        tls = tls or ssl.create_default_context()
+    username = unquote(url.username) if url.username else username
+    password = unquote(url.password) if url.password else password
+    if password is not None and username is None:
+        raise ValueError("a password requires a username")
+    return Address(url.hostname, url.port or (8883 if tls else 1883), tls, username, password)
+
+
+@contextlib.contextmanager
+def _closing_on_signals(core: Core) -> Iterator[None]:
+    """A second signal has its usual effect. So has a signal to a child that a handler forks."""
+    pid = os.getpid()
+
+    def on_signal(number: int, frame: object) -> None:
+        restore.close()
+        if os.getpid() == pid:
+            core.start_closing()
+        else:
+            signal.raise_signal(number)
+
+    with contextlib.ExitStack() as restore:
+        for number in (signal.SIGTERM, signal.SIGINT):
+            restore.callback(signal.signal, number, signal.signal(number, on_signal))
+        yield
+
+
+class _Base:
+    def __init__(self, urls: str | Iterable[str], *, username: str | None = None,
+                 password: str | None = None, tls: ssl.SSLContext | None = None,
+                 timeout: Duration = 30, keep_alive: Duration = 30,
+                 max_pending_bytes: int = 64 << 20) -> None:
+        """Connects to one of the nodes on its first use in each process, and fails over.
+
+        timeout: how long a call is repeated; at most 60 s, and half of `duplicate_window`.
+        keep_alive: a process that is blocked for longer can lose its jobs to other workers.
+        max_pending_bytes: bounds the unanswered calls. Each counts as its message and 1 KiB.
+        """
+        addresses = [_parse_url(url, username, password, tls)
+                     for url in ([urls] if isinstance(urls, str) else urls)]
+        if not addresses:
+            raise ValueError("a client needs at least one URL")
+        self._settings = Settings(
+            addresses, milliseconds("timeout", timeout, 1, 60_000) / 1000,
+            milliseconds("keep_alive", keep_alive, 5000, 65_535_000) // 1000,
+            integer("max_pending_bytes", max_pending_bytes, 1, sys.maxsize))
+        # A child keeps its parent's core unused, so that no finalizer of it runs.
+        self._cores: dict[object, Core] = {}
+
+    @property
+    def _core(self) -> Core:
+        with _process_lock:
+            if _process_lock not in self._cores:
+                self._cores[_process_lock] = Core(self._settings)
+            return self._cores[_process_lock]
+
+
+def _blocking(call: Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]
+              ) -> Callable[Concatenate[_Base, P], T]:
+    def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        core = self._core
+        return core.submit(call(core, *args, **kwargs)).result()
+    functools.update_wrapper(method, call)
+    return method
+
+
+def _awaitable(call: Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]
+               ) -> Callable[Concatenate[_Base, P], Coroutine[Any, Any, T]]:
+    async def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        core = self._core
+        return await asyncio.wrap_future(
+            core.submit(call(core, *args, **kwargs), asyncio.get_running_loop()))
+    functools.update_wrapper(method, call)
+    return method
+
+
+class Client(_Base):
+    """Calls block, and any thread may make them. Async handlers share a private event loop."""
+    connect = _blocking(Core.connect)
+    enqueue = _blocking(Core.enqueue)
+    schedule = _blocking(Core.schedule)
+    settle = _blocking(Core.settle)
+    cancel = _blocking(Core.cancel)
+    work = _blocking(Core.work)
+
+    def run(self) -> None:
+        """Waits on the main thread until SIGTERM, SIGINT or close() has closed the client."""
+        with _closing_on_signals(self._core):
+            while not self._core.closed.done():
+                time.sleep(SIGNAL_CHECK_S)
+
+    def close(self) -> None:
+        """Finishes running jobs and pending calls, and disconnects. A handler does not wait."""
+        if self._core.start_closing():
+            self._core.closed.result()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+
+class AsyncClient(_Base):
+    """Calls are coroutines. Async handlers run on the event loop that has called work()."""
+    connect = _awaitable(Core.connect)
+    enqueue = _awaitable(Core.enqueue)
+    schedule = _awaitable(Core.schedule)
+    settle = _awaitable(Core.settle)
+    cancel = _awaitable(Core.cancel)
+    work = _awaitable(Core.work)
+
+    async def run(self) -> None:
+        """Waits on the main thread until SIGTERM, SIGINT or close() has closed the client."""
+        with _closing_on_signals(self._core):
+            while not self._core.closed.done():
+                await asyncio.sleep(SIGNAL_CHECK_S)
+
+    async def close(self) -> None:
+        """Finishes running jobs and pending calls, and disconnects. A handler does not wait."""
+        if self._core.start_closing():
+            await asyncio.wrap_future(self._core.closed)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()

@@ -1,0 +1,116 @@
+"""Keeps a connection to one of the nodes. Owner: the network thread."""
+import asyncio
+import itertools
+import logging
+import random
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+from ._connection import Address, Connection
+from ._threads import Pool
+from .errors import AvocetError, RefusedError, UnavailableError
+
+PAUSE_MIN_S, PAUSE_MAX_S = 0.05, 1.0
+
+log = logging.getLogger("avocet_client")
+
+
+@dataclass(frozen=True)
+class Settings:
+    addresses: list[Address]
+    timeout_s: float
+    keep_alive_s: int
+    max_pending_bytes: int
+
+
+class Link:
+    """Connects on its first use. `prepare` runs on each new connection before that is used."""
+
+    def __init__(self, settings: Settings,
+                 prepare: Callable[[Connection], Awaitable[None]] | None = None) -> None:
+        self.problem = "no node has answered"  # why the last connection or attempt failed
+        self._settings = settings
+        self._prepare = prepare
+        self._pool = Pool()
+        self._prepared: Connection | None = None
+        self._task: asyncio.Task[None] | None = None
+        self._changed = asyncio.Event()
+        self._refusal: AvocetError | None = None
+        self._stopped = False
+
+    @property
+    def current(self) -> Connection | None:
+        return self._prepared if self._prepared and not self._prepared.error else None
+
+    async def connection(self) -> Connection:
+        """Raises RefusedError if the first connection is refused. The next call tries again."""
+        while not self.current:
+            if self._stopped:
+                raise UnavailableError("the client is closed")
+            if not self._task or self._task.done():
+                self._refusal = None
+                self._task = asyncio.create_task(self._maintain())
+            await self._changed.wait()
+            if self._refusal:
+                raise self._refusal
+        return self.current
+
+    async def start(self) -> None:
+        try:
+            async with asyncio.timeout(self._settings.timeout_s):
+                await self.connection()
+        except TimeoutError:
+            raise UnavailableError(f"cannot connect: {self.problem}") from None
+
+    def stop(self) -> None:
+        """Leaves the current connection open, and makes no further one."""
+        self._stopped = True
+        if self._task:
+            self._task.cancel()
+        self._pool.close()
+        self._notify()
+
+    async def close(self) -> None:
+        self.stop()
+        if self.current:
+            await self.current.close()
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed.clear()
+
+    async def _open(self, address: Address) -> Connection:
+        connection = Connection()
+        try:
+            await connection.open(address, self._settings.keep_alive_s, self._pool)
+            if self._prepare:
+                await self._prepare(connection)
+        except BaseException:
+            connection.drop(ConnectionError("the connection was given up"))
+            raise
+        return connection
+
+    async def _maintain(self) -> None:
+        addresses = self._settings.addresses
+        reported: set[str] = set()
+        pause_s = PAUSE_MIN_S
+        for address in itertools.cycle(random.sample(addresses, len(addresses))):
+            try:
+                self._prepared = await self._open(address)
+                self._notify()
+                reported.clear()
+                pause_s = PAUSE_MIN_S
+                await self._prepared.ended.wait()
+                cause = self._prepared.error
+            except Exception as error:
+                cause = error
+            if isinstance(cause, RefusedError) and not self._prepared:
+                self._refusal = cause
+                self._notify()
+                return
+            self.problem = f"{address.host}:{address.port}: {str(cause) or type(cause).__name__}"
+            if self.problem not in reported:
+                log.warning("no connection to %s", self.problem)
+                reported.add(self.problem)
+            await asyncio.sleep(pause_s * random.uniform(0.5, 1.5))
+            pause_s = min(2 * pause_s, PAUSE_MAX_S)

@@ -1,0 +1,42 @@
+"""The errors that calls raise, and those that handlers can raise."""
+from ._values import DAY_MS, Duration, milliseconds
+
+
+class AvocetError(Exception):
+    pass
+
+
+class RefusedError(AvocetError):
+    """The broker refused the call, which had no effect. `code` is the MQTT 5.0 reason code."""
+
+    def __init__(self, message: str, code: int = 0x80) -> None:
+        super().__init__(message)
+        self.code = code
+
+
+class NoGroupError(AvocetError):
+    """No group stores jobs of this topic. The call had no effect."""
+
+
+class UnavailableError(AvocetError):
+    """The call could not be sent, and had no effect."""
+
+
+class UnknownOutcomeError(AvocetError):
+    """The call may have taken effect. Repeat it with `key` to find out."""
+
+    def __init__(self, message: str, key: str | None = None) -> None:
+        super().__init__(message)
+        self.key = key
+
+
+class PermanentError(AvocetError):
+    """Raised by a handler to make its job a dead letter at once."""
+
+
+class RetryError(AvocetError):
+    """Raised by a handler to choose the delay before the next attempt, up to a day."""
+
+    def __init__(self, message: str, delay: Duration | None = None) -> None:
+        super().__init__(message)
+        self.delay_ms = None if delay is None else milliseconds("delay", delay, 0, DAY_MS)

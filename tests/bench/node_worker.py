@@ -1,0 +1,63 @@
+#!/usr/bin/env python3
+"""Jobs a second of one Node.js worker with an empty handler: avocet-client beside BullMQ.
+
+The time runs from the first job of a backlog until the server reports that none is unfinished.
+The servers are those of orders.py, which also says how to install BullMQ. Rounds alternate, and
+the table has their medians."""
+import argparse
+import contextlib
+import json
+import os
+import statistics
+import subprocess
+import time
+
+import brokers
+import keyload
+import orders
+import page
+
+
+def run(system, **task):
+    return json.loads(subprocess.run(
+        ["node", brokers.HERE + "/node_worker.js"], check=True, stdout=subprocess.PIPE, timeout=600,
+        input=json.dumps({"system": system, "password": keyload.PASSWORD, **task}).encode(),
+        env={**os.environ, "NODE_PATH": brokers.ROOT + "/build/bullmq/node_modules"}).stdout)
+
+
+def avocet(options, **task):
+    group = "/shared_groups/%24queue%2Forders%2Fmail"
+    with keyload.cluster(options.nodes) as cluster:
+        leader = cluster.leader()
+        node = (cluster.followers() or [leader])[0]
+        leader.call(group, "PUT", {"declared": True})
+        result = run("avocet", port=node.mqtt, username=keyload.USER, **task)
+        brokers.wait_until(lambda: leader.call(group)["unfinished"] == 0, 60, "all are committed")
+        return task["jobs"] / (time.time() - result["began_s"])
+
+
+def bullmq(**task):
+    with contextlib.ExitStack() as stack:
+        result = run("bullmq", port=orders.BullMq(stack).port, **task)
+        return task["jobs"] / (result["ended_s"] - result["began_s"])
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("concurrency", type=int, nargs="*", default=[8, 100])
+    parser.add_argument("--jobs", type=int, default=50000)
+    parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+    subprocess.run([brokers.ROOT + "/tests/clients/build.sh"], check=True)
+    print(page.line(["Concurrency", "Avocet: jobs/s", "BullMQ: jobs/s", "Ratio"]))
+    for concurrency in options.concurrency:
+        task = {"jobs": options.jobs, "concurrency": concurrency}
+        rounds = [(avocet(options, **task), bullmq(**task)) for _ in range(options.rounds)]
+        ours, theirs = map(statistics.median, zip(*rounds))
+        print(page.line([str(concurrency), *map(brokers.text, (ours, theirs, ours / theirs))]),
+              flush=True)
+
+
+if __name__ == "__main__":
+    main()

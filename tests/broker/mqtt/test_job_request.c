@@ -1,0 +1,93 @@
+#include "broker/mqtt/job_request.h"
+
+#include "broker/mqtt/property.h"
+
+#include <criterion/criterion.h>
+#include <string.h>
+
+static struct job_request request;
+static struct buf list;
+
+static void tear_down(void)
+{
+    buf_close(&list);
+}
+
+TestSuite(job_request, .fini = tear_down);
+
+static struct bytes list_of(const char *name, const char *value)
+{
+    buf_clear(&list);
+    property_put_u8(&list, PROPERTY_PAYLOAD_FORMAT, 1);
+    property_put_pair(&list, bytes_str(name), bytes_str(value));
+    return buf_bytes(&list);
+}
+
+static enum step_refusal parse(const char *topic, const char *name,
+                               const char *value)
+{
+    return job_request_parse(&request, bytes_str(topic), list_of(name, value));
+}
+
+Test(job_request, a_connect_can_ask_for_support)
+{
+    cr_assert(job_requests_are_wanted(list_of("job-requests", "true")));
+    cr_assert_not(job_requests_are_wanted(list_of("job", "true")));
+}
+
+Test(job_request, the_topic_names_one_job)
+{
+    static const char *const bad[] = {"$job/fail", "$job/retry/", "$job/fail/0",
+                                      "$job/retry/1/2",
+                                      "$job/fail/18446744073709551616"};
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        cr_assert_eq(parse(bad[i], "a", "b"), STEP_BAD_JOB_TOPIC);
+    }
+    cr_assert_not(job_request_is_topic(bytes_str("$job/failed/1")));
+    cr_assert_eq(parse("$job/fail/18446744073709551615", "a", "b"), STEP_OK);
+    cr_assert(request.id == UINT64_MAX && request.failure.action == JOB_FAIL);
+}
+
+Test(job_request, delay_and_attempt_have_limits)
+{
+    const char *retry = "$job/retry/1";
+    cr_assert_eq(parse(retry, "job-delay-ms", "86400000"), STEP_OK);
+    cr_assert_eq(request.failure.delay_ms, JOB_DELAY_MAX_MS);
+    cr_assert_eq(parse(retry, "job-delay-ms", "86400001"), STEP_BAD_DELAY);
+    cr_assert_eq(parse(retry, "job-delay-ms", ""), STEP_BAD_DELAY);
+    cr_assert_eq(parse(retry, "jobDelayMs", "1"), STEP_BAD_DELAY);
+    cr_assert_eq(parse("$job/fail/1", "job-delay-ms", "1"), STEP_BAD_DELAY);
+    cr_assert_eq(parse(retry, "job-attempt", "65535"), STEP_OK);
+    cr_assert_eq(request.attempt, 65535);
+    cr_assert_eq(parse(retry, "job-attempt", "65536"), STEP_BAD_ATTEMPT);
+}
+
+Test(job_request, an_error_becomes_one_printable_line)
+{
+    uint8_t out[JOB_ERROR_MAX];
+    struct bytes raw = bytes_str(" a\r\n\tb\x1b\xff\xef\xbf\xbf 超时\n");
+    cr_assert(bytes_equal_str(job_error_clean(out, raw), "a b????? 超时"));
+    for (size_t i = 0; i < JOB_ERROR_MAX; i++) {
+        buf_add_str(&list, "时");
+    }
+    cr_assert_eq(job_error_clean(out, buf_bytes(&list)).len, 510);
+}
+
+Test(job_request, options_are_checked_and_survive_encoding)
+{
+    struct job_options o;
+    cr_assert_not_null(job_options_parse(&o, list_of("job-properties", "1")));
+    cr_assert_not_null(
+        job_options_parse(&o, list_of("job_properties", "true")));
+    cr_assert_not_null(job_options_parse(&o, list_of("job-concurrency", "0")));
+    cr_assert_not_null(
+        job_options_parse(&o, list_of("job-concurrency", "1025")));
+    cr_assert_null(job_options_parse(&o, list_of("job-properties", "false")));
+    cr_assert_not(job_options_are_set(o));
+    cr_assert_null(job_options_parse(&o, list_of("job-concurrency", "1024")));
+    buf_clear(&list);
+    job_options_encode(&list, o);
+    struct reader r = reader_of(buf_bytes(&list));
+    o = job_options_decode(&r);
+    cr_assert(reader_done(&r) && o.concurrency == 1024 && !o.properties);
+}

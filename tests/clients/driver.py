@@ -1,0 +1,102 @@
+"""Lets library_case.py call the Python library: driver.py [async]
+
+A line of input is [id, method, arguments, options] in JSON. A line of output is the answer to
+such a call, or an event of the handler. A job's data lists the handler's steps for each attempt."""
+import asyncio
+import concurrent.futures
+import contextlib
+import datetime
+import inspect
+import json
+import os
+import ssl
+import sys
+import threading
+
+from avocet_client import AsyncClient, AvocetError, Client, PermanentError, RetryError
+
+ASYNC = sys.argv[1:] == ["async"]
+released = asyncio.Event() if ASYNC else threading.Event()
+client = None
+
+
+def report(**event):
+    os.write(1, json.dumps(event).encode() + b"\n")
+
+
+def step(job, name, argument=None):
+    complete = job.acomplete if ASYNC else job.complete
+    match name:
+        case "wait":
+            return released.wait()
+        case "throw":
+            raise TimeoutError(argument)
+        case "odd":
+            sys.exit()
+        case "fail":
+            raise PermanentError(argument)
+        case "retry":
+            raise RetryError("later", delay=argument)
+        case "complete":
+            return complete(argument, [])
+        case "careless":
+            with contextlib.suppress(AvocetError):
+                complete(argument, [])
+        case "enqueue":
+            return client.enqueue(argument, [])
+        case "abandoned":
+            return job.abandoned.is_set()
+        case "close":
+            return client.close()
+
+
+def steps(job):
+    report(began=job.topic, attempt=job.attempt)
+    return job.data[job.attempt - 1] if job.attempt <= len(job.data) else []
+
+
+async def resolved(value):
+    return await value if inspect.isawaitable(value) else value
+
+
+def handle(job):
+    report(ended=job.topic, results=[step(job, *words) for words in steps(job)])
+
+
+async def handle_async(job):
+    report(ended=job.topic, results=[await resolved(step(job, *words)) for words in steps(job)])
+
+
+def call(method, arguments, options):
+    global client
+    if "at" in options:
+        options["at"] = datetime.datetime.fromisoformat(options["at"])
+    if files := options.get("tls"):
+        options["tls"] = ssl.create_default_context(cafile=files["ca"])
+        options["tls"].load_cert_chain(files["cert"], files["key"])
+    if method == "connect":
+        client = (AsyncClient if ASYNC else Client)(*arguments, **options)
+        return client.connect()
+    if method == "release":
+        return released.set()
+    if method == "work":
+        arguments.append(handle_async if ASYNC else handle)
+    return getattr(client, method)(*arguments, **options)
+
+
+async def answer(number, *request):
+    try:
+        value = await (resolved(call(*request)) if ASYNC else asyncio.to_thread(call, *request))
+        report(id=number, value=value)
+    except Exception as error:
+        report(id=number, error=type(error).__name__, message=str(error), **vars(error))
+
+
+async def main():
+    asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(500))
+    async with asyncio.TaskGroup() as tasks:
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            tasks.create_task(answer(*json.loads(line)))
+
+
+asyncio.run(main())

@@ -1,0 +1,118 @@
+"""Whole programs: forks, signals, and the READMEs' examples with the installed packages."""
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+import unittest
+
+from library_case import PATIENCE_S, LibraryCase
+import libraries
+import tier
+
+CLIENTS = libraries.ROOT / "clients"
+
+
+class ProgramCase(LibraryCase):
+    def setUp(self):
+        super().setUp()
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.url, = libraries.urls(self.node)
+
+    def own(self, process):
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        return process
+
+
+class PythonTest(ProgramCase):
+    def start(self, code):
+        program = self.folder / "program.py"
+        program.write_text(
+            "import asyncio, os, sys, warnings, avocet_client\n"
+            "warnings.filterwarnings('ignore', '.*multi-threaded.*')\n"
+            f"client, topic = avocet_client.Client({self.url!r}), {self.topic!r}\n"
+            + textwrap.dedent(code))
+        return self.own(libraries.start(program, stderr=subprocess.STDOUT))
+
+    def test_parent_and_children_publish_after_a_fork(self):
+        self.group(declared=True)
+        process = self.start("""
+            with client:
+                client.enqueue(topic)
+                for _ in range(3):
+                    if os.fork() == 0:
+                        sys.exit(client.enqueue(topic) != "accepted")
+                print([os.wait()[1] for _ in range(3)], client.enqueue(topic))
+            """)
+        self.assertEqual(process.communicate(timeout=PATIENCE_S)[0], "[0, 0, 0] accepted\n")
+        self.assertEqual(self.group()["depth"], 5)
+
+    def test_a_child_does_not_keep_the_connection_of_its_dead_parent(self):
+        process = self.start(f"""
+            avocet_client.Client({self.url!r}, keep_alive="1h").work(topic, print)
+            if os.fork() == 0:
+                sys.stdin.read()
+            """)
+        self.assertEqual(process.wait(PATIENCE_S), 0)
+        self.wait_for_group(member_count=0)
+
+    def test_sigterm_lets_a_coroutine_behind_a_lambda_finish(self):
+        process = self.start("""
+            import signal
+            async def handle(payload):
+                while not callable(signal.getsignal(signal.SIGTERM)):
+                    await asyncio.sleep(0.01)
+                os.kill(os.getpid(), signal.SIGTERM)
+                await asyncio.sleep(0.1)
+                print(payload)
+            client.work(topic, lambda job: handle(job.payload))
+            client.enqueue(topic, b"raw")
+            client.run()
+            """)
+        self.assertEqual(process.communicate(timeout=PATIENCE_S)[0], "b'raw'\n")
+        self.assertEqual(process.returncode, 0)
+        self.wait_for_group(unfinished=0)
+
+
+@tier.deep_only
+class PackageTest(ProgramCase):
+    def run_here(self, *words):
+        result = subprocess.run(words, cwd=self.folder, capture_output=True, text=True, timeout=300)
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+
+    def check_example(self, library, interpreter, name):
+        readme = (CLIENTS / library / "README.md").read_text()
+        code = re.search(r"```(?:js|python)\n(.*?)```", readme, re.S)[1]
+        code = re.sub(r"mqtt://[\w.]+:\d+", self.url, code).replace("-42", "-" + library)
+        (self.folder / name).write_text(code)
+        process = self.own(subprocess.Popen([*interpreter, name], cwd=self.folder, text=True,
+                                            stdout=subprocess.PIPE))
+        output = "".join(process.stdout.readline() for _ in range(3))
+        for text in "accepted", "orders/42/paid", "orders/42/mail":
+            self.assertIn(text, output)
+
+    def test_node(self):
+        libraries.build_for_node()
+        self.run_here("npm", "pack", "--ignore-scripts", CLIENTS / "node")
+        self.run_here("npm", "install", "--prefix", ".", "--prefer-offline", "--no-audit",
+                      *self.folder.glob("*.tgz"))
+        self.check_example("node", ["node"], "shop.mjs")
+        self.run_here(CLIENTS / "node/node_modules/.bin/tsc", "--strict", "--checkJs", "--noEmit",
+                      "--module", "node16", "--skipLibCheck", "--types", "node", "shop.mjs")
+
+    def test_python(self):
+        shutil.copytree(CLIENTS / "python", self.folder / "source")
+        self.run_here(sys.executable, "-m", "venv", "--system-site-packages", "--without-pip", "v")
+        self.run_here("v/bin/python", "-m", "pip", "install", "--no-index", "--no-build-isolation",
+                      "./source")
+        self.check_example("python", ["v/bin/python", "-u"], "shop.py")
+        with open(self.folder / "shop.py", "a") as file:  # --strict reports an unused comment
+            file.write("avocet.settle('no', 'key')  # type: ignore[call-arg]\n")
+        self.run_here("mypy", "--strict", "--python-executable", "v/bin/python", "shop.py")
+
+
+if __name__ == "__main__":
+    unittest.main()

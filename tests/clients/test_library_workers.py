@@ -1,0 +1,157 @@
+"""The workers of the client libraries. driver.py explains the data of the jobs."""
+import time
+import unittest
+
+from library_case import ASYNCIO, NODE, PYTHON, LibraryCase, wait_until
+import mqtt
+import tier
+
+WAIT = ["wait"]
+
+
+class Workers:
+    def worker(self, *nodes, **options):
+        client = self.connect(*nodes)
+        client.call("work", self.topic, **options)
+        return client
+
+    def enqueue(self, client, *attempts):
+        client.call("enqueue", self.topic, attempts)
+
+    def errors(self, suffix="/dead_letters"):
+        return sorted(row["error"] for row in self.group(suffix)["data"])
+
+    def test_failed_jobs_are_retried_or_given_up_with_their_errors(self):
+        client = self.worker(concurrency=2)
+        self.enqueue(client, [["retry", "1h"]])
+        self.enqueue(client, [["throw", "é" * 9999]])
+        self.enqueue(client, [["odd"]])
+        self.enqueue(client, [["fail", "no such <b>user"]])
+        mqtt.Client(self.node.mqtt).publish(self.topic, "{", qos=1)
+        client.expect(2, ended=self.topic)
+        self.wait_for_group(unfinished=1, dead_letters=2)
+        self.assertEqual((len(client.seen(attempt=1)), len(client.seen(attempt=2))), (5, 2))
+        self.assertEqual(self.errors(), ["PermanentError: no such <b>user",
+                                         "PermanentError: the payload is not valid JSON"])
+        self.assertEqual(self.errors("/messages"), ["RetryError: later"])
+        self.assertIn("no such <b>user", client.errors())
+
+    def test_a_job_is_completed_only_with_its_result(self):
+        results = self.topic + "/results"
+        self.group(topic=results, max_messages=3)
+        self.group(max_deliveries=1)
+        client = self.worker()
+        self.enqueue(client, [["enqueue", results], ["complete", results]])
+        self.assertEqual(client.expect(ended=self.topic)["results"], ["accepted", True])
+        self.enqueue(client, [["complete", results], ["throw", "afterwards"]])
+        self.enqueue(client, [["careless", results]])
+        self.wait_for_group(unfinished=0, dead_letters=1)
+        self.assertRegex(self.errors()[0], "^RefusedError: " + results)
+        self.assertEqual(self.group(topic=results)["depth"], 3)
+
+    def test_close_finishes_the_running_jobs_and_leaves_the_others(self):
+        client = self.worker(concurrency=3)
+        for _ in range(5):
+            self.enqueue(client, [WAIT, ["enqueue", self.topic]])
+        client.expect(3, began=self.topic)
+        closing = client.send("close")
+        wait_until(lambda: self.group()["members"][0].get("leaving"), "it has unsubscribed")
+        self.assertEqual(client.seen(id=closing), [])
+        client.call("release")
+        client.expect(id=closing)
+        self.assert_error(client.answer("enqueue", self.topic, 1), "UnavailableError", "closed")
+        client.process.stdin.close()
+        self.assertEqual((client.process.wait(60), client.errors()), (0, ""))
+        self.assertEqual(len(client.seen(began=self.topic)), 3)
+        self.wait_for_group(member_count=0, unfinished=5, depth=5)
+
+    def test_no_acknowledgement_or_second_handler_crosses_a_reconnect(self):
+        self.group(retry_min_s=0)
+        client = self.worker(proxy := self.proxy())
+        self.enqueue(client, [WAIT, ["abandoned"]], [["fail", "second attempt"]])
+        client.expect(began=self.topic)
+        proxy.cut()
+        wait_until(lambda: "'attempt': 2" in str(self.group("/inflight")), "it is sent again")
+        client.call("release")
+        ended = client.expect(ended=self.topic)
+        self.assertIs(ended["results"][1], True)
+        self.assertLess(client.events.index(ended), client.events.index(client.expect(attempt=2)))
+        self.wait_for_group(dead_letters=1)
+
+    @tier.deep_only
+    def test_a_job_is_extended_up_to_its_time_limit(self):
+        self.group(ack_timeout_s=2, max_deliveries=1)
+        client = self.worker(time_limit="5s")
+        began = time.monotonic()
+        self.enqueue(client, [WAIT])
+        self.enqueue(client)
+        client.expect(ended=self.topic)
+        self.assertGreater(time.monotonic() - began, 4.9)
+        self.assertEqual(self.errors(), ["AvocetError: the job exceeded its time limit of 5000 ms"])
+        client.call("close")
+        client.process.stdin.close()
+        self.assertEqual(client.process.wait(30), 0)
+
+    @tier.deep_only
+    def test_a_killed_worker_loses_nothing(self):
+        client = self.worker(concurrency=300)
+        for _ in range(310):
+            client.send("enqueue", self.topic, [[WAIT]])
+        client.expect(300, began=self.topic)
+        self.wait_for_group(unfinished=310)
+        client.process.kill()
+        heir = self.worker(concurrency=8)
+        heir.call("release")
+        heir.expect(310, ended=self.topic)
+        self.assertEqual(len(heir.seen(attempt=2)), 300)
+
+    @tier.deep_only
+    def test_a_handler_closes_a_client_with_two_groups(self):
+        client = self.worker()
+        client.call("work", self.topic, group="audit")
+        self.enqueue(client, [WAIT, ["close"]])
+        client.expect(2, began=self.topic)
+        client.call("release")
+        client.call("close")
+        client.expect(2, ended=self.topic)
+        self.wait_for_group(unfinished=0, member_count=0)
+
+    @tier.deep_only
+    def test_close_finishes_a_job_that_arrived_with_the_suback(self):
+        self.group(declared=True)
+        client = self.connect()
+        self.enqueue(client, [["close"]])
+        client.call("work", self.topic)
+        self.wait_for_group(unfinished=0, member_count=0)
+
+    @tier.deep_only
+    def test_messages_of_other_clients(self):
+        client, sender = self.worker(), mqtt.Client(self.node.mqtt, version=5)
+        properties = b"\x26" + mqtt.text("job-attempt") + mqtt.text("\ufeff")
+        for qos in range(3):
+            sender.publish(self.topic, "[]", qos=qos, properties=properties)
+        client.expect(3, attempt=1)
+        self.assertEqual(client.errors(), "")
+        for _ in range(20):
+            sender.publish(self.topic, '[[["wait"]]]'.ljust(1 << 20))
+            time.sleep(0.1)
+        wait_until(lambda: "dropped a QoS 0 message" in client.errors(), "the bound is reached")
+        client.call("release")
+        client.expect(3 + 16, ended=self.topic)
+
+
+class NodeTest(Workers, LibraryCase):
+    library = NODE
+
+
+class PythonTest(Workers, LibraryCase):
+    library = PYTHON
+
+
+@tier.deep_only
+class AsyncioTest(Workers, LibraryCase):
+    library = ASYNCIO
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,54 @@
+"""An upgraded cluster has no shares until its operator turns them on. Old data then counts."""
+import pathlib
+import sys
+import unittest
+
+import stored_state
+from stored_state import harness
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tenants"))
+from teams import PATIENCE_S, Runaway, Shop, TeamsCase, device, send  # noqa: E402
+
+OLD, _ = stored_state.release_below(4)
+
+
+@unittest.skipUnless(OLD, "no older release is available")
+class TenantsUpgradeTest(TeamsCase):
+    def restart(self):
+        self.assertEqual(self.node.terminate(PATIENCE_S), 0)
+        self.node.program = None
+        self.node.start()
+        self.node.wait_serving(PATIENCE_S)
+
+    def test_the_rule_is_turned_on(self):
+        cluster = harness.Cluster(1, options=[
+            "max_delayed_messages 100", "max_queue_disk 8388608", "max_queue_head_messages 1"])
+        self.node, = cluster.nodes
+        self.node.program = OLD
+        self.enterContext(cluster)
+        runaway = Runaway(self.node)
+        for _ in range(20):
+            self.assertIsNone(runaway.backlogs(5) or runaway.timeouts(1) or runaway.retained(1))
+        self.restart()
+        shop, runaway = Shop(self.node), Runaway(self.node)
+        shop.order()
+        self.assertIsNone(send(runaway.client, ["$delayed/3600/b/due"] * 10))
+        self.assertFalse(self.api("/tenant_usage")["shared"])
+
+        stored_state.control(self.node, "config", "set", "tenant_share=80")
+        harness.wait_until(lambda: self.api("/tenant_usage")["shared"], PATIENCE_S, "it applies")
+        self.assertIn(b'tenant "b"', send(runaway.client, ["$delayed/3600/b/due"]).body)
+        self.exhaust(lambda: send(runaway.client, [f"b/left/{n}" for n in range(5)], 16_000),
+                     'tenant "b" is at its share of max_queue_disk')
+        shop.order()
+        self.restart()
+        self.assertTrue(self.api("/tenant_usage")["shared"])
+        self.assertEqual(self.use("b")["delayed"], 90)
+        self.assertGreater(self.use("b")["backlog_bytes"], 5 << 20)
+        for n in range(5):
+            client = device(self.node, "b", f"b-{n}")
+            self.assertTrue(all(client.message() for _ in range(60)))
+
+
+if __name__ == "__main__":
+    unittest.main()

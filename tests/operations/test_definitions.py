@@ -1,0 +1,139 @@
+"""avocetctl definitions, and the policies of the configuration file."""
+import json
+import pathlib
+import signal
+import unittest
+
+import system_modules  # noqa: F401
+import tier
+from ctl import ctl
+from harness import Cluster, wait_until
+
+RULES = [{"permission": "allow", "action": "all", "topic": "a/#"}]
+
+
+def stream(size):
+    return {"topic_filter": "s/#", "limits": {"max_shard_message_bytes": size}}
+
+
+def export(node):
+    return json.loads(ctl(node, "definitions", "export").stdout)
+
+
+class DefinitionsTest(unittest.TestCase):
+    def setUp(self):
+        self.node = self.enterContext(Cluster(1)).nodes[0]
+        self.sink = {"type": "http", "filter": "o/#", "url": f"http://127.0.0.1:{self.node.http}/",
+                     "bearer_token": "hunter2"}
+        self.file = {
+            "options": {"max_packet_size": "1MB", "max_queue_disk": "1GiB"},
+            "tenants": {"a": {"users": ["x"], "max_disk": "64MiB"}, "b": {"users": ["y"]}},
+            "rules": {"all": RULES, "user:x/y": RULES, "client:c": []},
+            "streams": {"s": {**stream("64MiB"), "tenant": "a"}},
+            "sinks": {"out": {**self.sink, "tenant": "a"}},
+            "policies": {"$share": {"grace_s": "1m"}, "$queue/q/#": {"tenant": "a"}}}
+
+    def run_file(self, file, *words, code=0):
+        text = file if isinstance(file, str) else json.dumps(file)
+        done = ctl(self.node, "definitions", *words, "-", stdin=text, code=code)
+        self.assertNotIn("hunter", done.stdout + done.stderr)
+        return done.stderr if code == 1 else done.stdout
+
+    def test_apply_repeat_and_prune(self):
+        empty = export(self.node)
+        self.assertIn("+ grace_s: 60", self.run_file(self.file, "diff", code=5))
+        self.assertEqual(export(self.node), empty)
+        self.assertEqual(self.node.api("/api/v5/audit")[1]["data"], [])
+        self.assertEqual(self.run_file(self.file, "apply").count("create "), 11)
+        ctl(self.node, "groups", "pause", "$queue/q/#")
+        ctl(self.node, "sinks", "pause", "out")
+        for file in (self.file, export(self.node), {}):
+            self.assertEqual(self.run_file(file, "apply", "--prune"), "no changes\n")
+        self.assertEqual(self.run_file(empty, "apply"), "no changes\n")
+        self.assertEqual(self.run_file(empty, "apply", "--prune").count("remove "), 11)
+        self.assertEqual(export(self.node), empty)
+
+    @tier.deep_only
+    def test_an_export_moves_to_another_cluster_without_its_secrets(self):
+        self.run_file(self.file, "apply")
+        self.file["sinks"]["out"]["bearer_token"] = "hunter3"
+        self.assertEqual(self.run_file(self.file, "apply"), "update sinks out (a secret differs)\n")
+        exported = json.dumps(export(self.node))
+        self.assertNotIn("hunter", exported)
+        self.assertEqual(exported.count('"tenant": "a"'), 3)
+        self.node = self.enterContext(Cluster(3)).followers()[0]
+        self.assertIn("bearer_token", self.run_file(exported, "apply", code=1))
+        self.run_file(exported.replace("******", "hunter2"), "apply")
+        self.assertEqual(export(self.node), json.loads(exported))
+
+    def test_one_fault_changes_nothing(self):
+        empty = export(self.node)
+        for section, entries, cause in (
+                ("policy", {}, "unknown section"), ("sinks", [], "must be an object"),
+                ("options", {"node_id": 2}, "node_id"),
+                ("tenants", {"a": {"users": ["x"]}, "b": {"users": ["x"]}}, "only one"),
+                ("rules", {"x": RULES}, "user:NAME"), ("rules", {"all": [{}]}, "rules 'all'"),
+                ("streams", {"s": stream("300MiB"), "t": stream("300MiB")}, "together"),
+                ("streams", {"s" * 300: stream("64MiB")}, "invalid stream name"),
+                ("streams", {"s": {**stream("64MiB"), "tenant": "t" * 300}}, "tenant"),
+                ("sinks", {f"s{n}": self.sink for n in range(65)}, "the limit is 64"),
+                ("sinks", {"s": {**self.sink, "paused": True}}, "paused"),
+                ("policies", {"jobs": {"grace_s": 1}}, "scope"),
+                ("policies", {"$queue/q": {"colour": 1}}, "colour")):
+            self.assertIn(cause, self.run_file({**self.file, section: entries}, "apply", code=1))
+        for text in ("{", "[]", '{"sinks": {}, "sinks": {}}', '{"sinks": hunter2}'):
+            self.assertIn("JSON", self.run_file(text, "apply", code=1))
+        self.assertEqual(export(self.node), empty)
+
+    def test_members_and_disk_space_change_hands_in_one_run(self):
+        self.file["streams"]["t"] = stream("448MiB")
+        self.run_file(self.file, "apply")
+        swapped = {"tenants": {"a": {"users": ["y"]}, "b": {"users": ["x"]}},
+                   "streams": {"s": stream("448MiB"), "t": stream("64MiB")}}
+        self.assertEqual(self.run_file(swapped, "apply").count("update "), 4)
+        self.assertEqual(self.run_file(swapped, "diff"), "no changes\n")
+
+
+class PolicyLinesTest(unittest.TestCase):
+    def configure(self, node, grace_s, *names):
+        node.cluster.options = [f"shared_group $queue/{name} grace_s={grace_s}" for name in names]
+        node.write_config(node.cluster.nodes)
+        node.process.send_signal(signal.SIGHUP)
+
+    def expect(self, node, **wanted):
+        def policies():
+            rows = node.api("/api/v5/shared_policies")[1].get("data", [])
+            return {row["subscription"][7:]: row["setting"]["grace_s"] for row in rows}
+        wait_until(lambda: policies() == wanted, 30, f"the policies are {wanted}")
+
+    def test_a_line_applies_until_the_api_changes_its_policy(self):
+        cluster = self.enterContext(Cluster(3))
+        first = cluster.leader()
+        ctl(first, "groups", "set", "$queue/older", "grace_s=9")
+        names = ("kept", "changed", "removed", "older")
+        for node in cluster.nodes:
+            self.configure(node, 1, *names)
+        self.expect(first, kept=1, changed=1, removed=1, older=9)
+        ctl(first, "groups", "pause", "$queue/kept")
+        ctl(first, "groups", "set", "$queue/changed", "grace_s=7")
+        for name in ("removed", "older"):
+            ctl(first, "groups", "unset", "$queue/" + name)
+        first.kill()
+        others = [node for node in cluster.nodes if node is not first]
+        for node in others:
+            self.configure(node, 2, *names)
+        self.expect(others[0], kept=2, changed=7)
+        kept = others[0].api("/api/v5/shared_groups/$queue%2Fkept")[1]
+        self.assertTrue(kept["setting"]["paused"])
+        wait_until(lambda: any("removed through the HTTP API" in pathlib.Path(n.log).read_text()
+                               for n in others), 30, "the warning")
+        for node in others:
+            self.configure(node, 7, "changed", "new")
+        self.expect(others[0], kept=2, changed=7, new=7)
+        for node in others:
+            self.configure(node, 8, "changed")
+        self.expect(others[0], kept=2, changed=8, new=7)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,137 @@
+"""Dead letters and broadcasts reach a backlog indirectly, and still keep to the shares."""
+import unittest
+import urllib.parse
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from harness import wait_until
+from teams import PATIENCE_S, TeamsCase, connect, device, send
+
+DISK = 8 << 20
+SMALL_DISK = (f"max_queue_disk {DISK}", "max_queue_head_messages 1")
+SIZE = 16_000
+WIDE = 8200  # subscriptions: so many always need a fan-out
+
+
+class DetourCase(TeamsCase):
+    def await_empty(self, group):
+        path = "/shared_groups/" + urllib.parse.quote(group, safe="")
+        wait_until(lambda: self.api(path)["depth"] == 0, PATIENCE_S, "they become dead letters")
+
+    def leave(self, user, name, filters, qos=1):
+        client = device(self.node, user, name)
+        client.subscribe(filters, qos)
+        client.disconnect()
+        self.node.wait_offline(name, PATIENCE_S)
+
+
+@tier.deep_only
+class DeadLetterTest(DetourCase):
+    def check_offline_session(self, count):
+        client = connect(self.node, "a")
+        names = [f"old{n}" for n in range(20)]
+        for name in names:
+            self.declare("$queue/" + name, max_age_s=1, on_max_age="dead_letter")
+        self.assertIsNone(send(client, names * 21, SIZE))
+        for name in names:
+            self.await_empty("$queue/" + name)
+        self.leave("a", "till", "till")
+        for _ in range(count):
+            self.assertIsNone(send(client, ["till"], SIZE))
+        till = device(self.node, "a", "till")
+        self.assertTrue(all(till.message() for _ in range(count)))
+
+    def test_they_make_room_for_the_backlog_of_a_lone_user(self):
+        self.start(*SMALL_DISK)
+        self.check_offline_session(320)
+
+    def test_many_small_lists_make_room_in_a_shared_cluster(self):
+        self.start_teams(*SMALL_DISK)
+        self.check_offline_session(250)
+
+    def test_a_forgotten_dead_letter_queue_stops_only_its_source(self):
+        self.start_teams(f"max_queue_disk {DISK}", "max_queue_head_messages 30")
+        self.declare("$queue/failed")
+        self.declare("$queue/work", max_age_s=1, on_max_age="dead_letter", dead_letter="failed",
+                     keep_dead_letters=False)
+        self.assertIsNone(send(self.runaway.client, ["failed"] * 380, SIZE))
+
+        def fail():
+            self.await_empty("$queue/work")
+            return send(self.runaway.client, ["work"] * 25, SIZE)
+        self.exhaust(fail, 'tenant "$queue/failed" is at its share')
+        self.shop.order()
+
+
+@tier.deep_only
+class SharedListTest(DetourCase):
+    def check(self, path, publish, rounds, nodes):
+        def topics():
+            return [row["topic"] for row in self.api(path + "?limit=1000&payload=none")["data"]]
+
+        self.start_teams(*SMALL_DISK, nodes=nodes)
+        publish("a", [f"a/{n}" for n in range(3)])
+        wait_until(lambda: len(topics()) == 3, PATIENCE_S, "they are kept")
+        for n in range(rounds):
+            publish("b", [f"b/{n}"] * 100)
+            wait_until(lambda n=n: f"b/{n}" in topics(), PATIENCE_S, "the flood is kept")
+        wait_until(lambda: "b/0" not in topics(), PATIENCE_S, "the list is trimmed")
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(PATIENCE_S)
+        wait_until(lambda: sorted(t for t in topics() if t[0] == "a") == ["a/0", "a/1", "a/2"],
+                   PATIENCE_S, "the other user's letters are still there")
+
+    def test_a_flood_of_unmatched_timeouts_displaces_only_its_own(self):
+        def publish(user, topics):
+            self.assertIsNone(
+                send(connect(self.node, user), ["$delayed/1/" + t for t in topics], SIZE))
+        self.check("/mqtt/delayed/unmatched", publish, rounds=7, nodes=3)
+
+    def test_a_flood_of_misaddressed_messages_displaces_only_its_own(self):
+        def publish(user, topics):
+            client = mqtt.Client(self.node.mqtt, user, version=4, username=user, timeout=PATIENCE_S)
+            for topic in topics:
+                client.publish("$queue/" + topic, b"x" * SIZE, 1)
+        self.check("/mqtt/misaddressed", publish, rounds=2, nodes=1)
+
+
+@tier.deep_only
+class BroadcastTest(DetourCase):
+    def widen(self, user):
+        """Returns a topic with 65 idle sessions, each of which matches it 128 times."""
+        filters = [user + "".join("/+" if n >> bit & 1 else "/x" for bit in range(7))
+                   for n in range(128)]
+        for n in range(WIDE // len(filters) + 1):
+            self.leave(user, f"{user}{n}", filters, 0)
+        return filters[0]
+
+    def test_a_stuck_session_behind_many_others_stops_at_its_share(self):
+        self.start_teams(*SMALL_DISK)
+        topic = self.widen("b")
+        stuck = device(self.node, "b", "stuck")
+        stuck.subscribe(topic, 1)
+        self.exhaust(lambda: send(self.runaway.client, [topic], 100_000), 'tenant "b" is at its')
+        self.shop.order()
+        self.assertEqual(self.node.terminate(PATIENCE_S), 0)
+        self.node.start()
+        self.node.wait_serving(PATIENCE_S)
+        stuck = device(self.node, "b", "stuck")
+        self.assertTrue(all(stuck.message() for _ in range(60)))
+        self.assertIsNone(send(connect(self.node, "b"), [topic]))
+
+    def test_a_flood_of_broadcasts_leaves_room_for_those_of_others(self):
+        self.start_teams("max_queue_memory 1MiB")
+        topics = {user: self.widen(user) for user in "ab"}
+        for user, topic in topics.items():
+            self.leave(user, user, topic)
+        for _ in range(3):
+            for _ in range(300):
+                self.runaway.client.publish(topics["b"], b"x" * 1000, 1, wait=False)
+            self.shop.store(*[topics["a"]] * 10, size=1000)
+        self.assertIsNotNone(send(self.runaway.client, [topics["b"]] * 300))
+
+
+if __name__ == "__main__":
+    unittest.main()

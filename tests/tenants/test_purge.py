@@ -1,0 +1,51 @@
+"""avocetctl tenants purge deletes what one tenant holds, and nothing else."""
+import itertools
+import json
+import os
+import subprocess
+import unittest
+
+import system_modules  # noqa: F401
+import tier
+from harness import AVOCETD, PASSWORD, is_sanitized
+from teams import PATIENCE_S, TeamsCase, connect, device, send
+
+
+class Purge(TeamsCase):
+    def purge(self, *words):
+        done = subprocess.run(
+            [os.path.join(os.path.dirname(AVOCETD), "avocetctl"), "--json", "-u",
+             f"http://127.0.0.1:{self.node.http}", "tenants", "purge", *words], capture_output=True,
+            text=True, env=dict(os.environ, AVOCET_ADMIN_PASSWORD=PASSWORD), timeout=PATIENCE_S)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return json.loads(done.stdout)
+
+    def test_only_the_named_tenant_is_purged(self):
+        self.start()
+        self.api("/tenants/fleet", "PUT", {"users": ["dev-*"]})
+        for user in ("a", "b", "dev-1"):
+            client = device(self.node, user, user)
+            self.assertIsNone(send(client, [f"{user}/{n}" for n in range(300)], retain=True))
+            self.assertIsNone(send(client, [f"$delayed/3600/{user}"] * 300))
+            client.disconnect()
+        for resource, count in (("retained", 300), ("delayed", 300), ("sessions", 1)):
+            for name in ("b", "fleet"):
+                self.assertEqual(self.purge(name, resource, "--dry-run"), {"would_delete": count})
+                self.assertEqual(self.purge(name, resource), {"deleted": count})
+                self.assertEqual(self.purge(name, resource, "--dry-run"), {"would_delete": 0})
+            self.assertEqual(self.use("a")[resource], count)
+        self.assertIn("/tenants/fleet/sessions", json.dumps(self.api("/audit")))
+
+    @tier.deep_only
+    @unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")
+    def test_a_node_without_free_memory_is_purged(self):
+        self.start("memory_limit 128MB")
+        client, numbers = connect(self.node, "b"), itertools.count()
+        self.exhaust(lambda: send(client, [f"b/{next(numbers)}" for _ in range(20)], 16_000,
+                                  retain=True), "")
+        self.assertGreater(self.purge("b", "retained")["deleted"], 0)
+        self.assertEqual(self.use("b")["retained"], 0)
+
+
+if __name__ == "__main__":
+    unittest.main()

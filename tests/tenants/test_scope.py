@@ -1,0 +1,101 @@
+"""API keys and users that are limited to a tenant's topics, and the role monitor."""
+import re
+import unittest
+from urllib.parse import quote
+
+from teams import PATIENCE_S, TeamsCase
+
+PUBLIC = {"/status", "/login", "/load_rebalance/availability_check"}
+NAMED = "/mqtt/delayed/names/{name}"
+
+
+def message(topic, **fields):
+    return {"topic": topic, "payload": "x", "qos": 1, **fields}
+
+
+def group(name):
+    return "/shared_groups/" + quote(name, safe="")
+
+
+class Scope(TeamsCase):
+    def setUp(self):
+        self.start()
+        for name in "ab":
+            self.api("/tenants/" + name, "PUT", {"topics": [name + "/#"]})
+            self.declare(f"$queue/{name}/jobs", tenant=name)
+            self.api("/streams", "POST", {"name": name, "topic_filter": name + "/#", "tenant": name,
+                                          "limits": {"max_shard_message_bytes": 4096}})
+            self.api("/publish", "POST", message(name + "/jobs", retain=True))
+        self.login = self.key("kb", role="administrator", tenant="b")
+
+    def key(self, name, **fields):
+        return name, self.api("/api_key", "POST", {"name": name, **fields})["api_secret"]
+
+    def call(self, path, method="GET", body=None, version=5):
+        return self.node.api(f"/api/v{version}{path}", method, body, PATIENCE_S, self.login)[0]
+
+    def open_routes(self):
+        """Calls each route with the objects of tenant a. Returns those that are not refused."""
+        values = {"subscription": "$queue/a/jobs", "topic": "a/jobs"}
+        bodies = {("POST", "/publish"): message("a/jobs"),
+                  ("POST", "/publish/bulk"): [message("b/jobs"), message("a/jobs")],
+                  ("PUT", NAMED): message("a/jobs", delay_s=600)}
+        routes = {(method.upper(), pattern.removeprefix("/api/v5"))
+                  for pattern, item in self.api("/openapi.json")["paths"].items()
+                  for method in item}
+        self.assertGreater(len(routes), 150)
+        found = {}
+        for method, pattern in sorted(r for r in routes if r[1] not in PUBLIC):
+            path = re.sub(r"{(\w+)}", lambda m: quote(values.get(m[1], "a"), safe=""), pattern)
+            status = self.call(path, method, bodies.get((method, pattern)))
+            if status not in (401, 403):
+                found[method, pattern] = status
+        return found
+
+    def test_every_route_refuses_the_key_of_another_tenant(self):
+        self.api("/mqtt/delayed/names/a", "PUT", message("a/jobs", delay_s=600))
+        self.assertEqual(self.open_routes(), {("GET", NAMED): 404, ("DELETE", NAMED): 404})
+        self.assertEqual(self.call("/mqtt/delayed/names/a?username=a"), 403)
+        both = {"topics": "b/1,a/1", "payload": "x"}
+        self.assertEqual(self.call("/mqtt/publish", "POST", both, version=4), 403)
+
+        self.login = self.key("prometheus", role="monitor")
+        found = self.open_routes()
+        self.assertEqual(found["GET", "/prometheus/stats"], 200)
+        self.assertEqual({method for method, _ in found}, {"GET"})
+        self.assertEqual({pattern.split("/")[1] for _, pattern in found},
+                         {"prometheus", "alarms", "stats", "metrics", "nodes", "cluster", "monitor",
+                          "monitor_current", "tenant_usage"})
+
+    def test_a_key_reaches_only_its_own_topics(self):
+        for name, status in (("b", 200), ("a", 403), ("%2B", 403)):
+            for path in ("/history?topic={}/%23", "/mqtt/delayed/messages?topic={}/%23",
+                         "/mqtt/retainer/messages?topic={}/%23", "/mqtt/retainer/message/{}%2Fjobs",
+                         "/shared_groups/%24queue%2F{}%2Fjobs/messages", "/stream/{}/messages",
+                         "/tenant_usage?name={}"):
+                self.assertEqual(self.call(path.format(name)), status, path)
+            for prefix in ("", "$delayed/600/", "$dedup/1/", "$dedup/2/$delayed/600/"):
+                body = message(f"{prefix}{name}/jobs")
+                self.assertEqual(self.call("/publish", "POST", body), status)
+        for name, tenant in (("$share/theirs/b/jobs", "a"), ("$share/wide/+/jobs", "b")):
+            self.declare(name, tenant=tenant)
+            self.assertEqual(self.call(group(name)), 403)
+        self.assertLess(self.call(group("$queue/b/jobs") + "/pause", "POST"), 300)
+        self.api("/tenants/b", "DELETE")
+        self.assertEqual(self.call("/clients"), 403)
+
+    def test_members_are_limited_and_keep_their_role(self):
+        self.login = self.key("old", role="viewer")
+        self.assertEqual(self.call("/clients"), 200)
+        self.api("/tenants/b", "PUT", {"keys": ["old"], "api_users": ["admin"]})
+        self.api("/users", "POST", {"username": "ann", "password": "Password-123", "tenant": "b"})
+        for self.login in (self.login, ("ann", "Password-123")):
+            self.assertEqual(self.call("/clients"), 403)
+            self.assertEqual(self.call(group("$queue/b/jobs")), 200)
+            self.assertEqual(self.call("/publish", "POST", message("b/jobs")), 403)
+        self.api("/tenants/b", "PUT", {"api_users": []})
+        self.assertEqual(self.call("/clients"), 403)
+
+
+if __name__ == "__main__":
+    unittest.main()
