@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -11,7 +12,6 @@
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
 /* `head` is a stack of items, the newest on top. It says two things at once:
@@ -93,7 +93,7 @@ struct inbox *inbox_create(struct event_base *base, inbox_fn *fn, void *ctx)
     struct inbox *in = mem_zalloc(1, sizeof *in);
     in->fn = fn;
     in->ctx = ctx;
-    in->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    in->fd = descriptors_eventfd();
     if (in->fd < 0) {
         fatal("inbox", "eventfd: %m");
     }

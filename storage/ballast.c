@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/inbox.h"
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 #include "base/thread.h"
 #include "storage/env.h"
 
@@ -37,7 +38,7 @@ struct ballast {
 
 static bool allocate(const char *path, uint64_t bytes)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    int fd = descriptors_open(path, O_WRONLY | O_CREAT | O_NOFOLLOW);
     if (fd < 0) {
         return false;
     }
@@ -60,7 +61,7 @@ static bool renew(struct headroom *h, uint64_t bytes)
     if (!is_short(h, bytes)) {
         return true;
     }
-    int fd = open(h->path, O_WRONLY | O_CLOEXEC);
+    int fd = descriptors_open(h->path, O_WRONLY);
     if (fd < 0) {
         return false;
     }

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 #include "storage/dir.h"
 #include "storage/env_lmdb.h"
 
@@ -19,7 +20,7 @@ static uint64_t file_size(const char *path)
 
 static int write_copy(struct env *e, const char *path)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = descriptors_open(path, O_WRONLY | O_CREAT | O_TRUNC);
     if (fd < 0) {
         return dir_error(errno);
     }

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -47,7 +48,7 @@ bool dir_exists(const char *path)
 
 int dir_lock(const char *path, int *fd)
 {
-    *fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    *fd = descriptors_open(path, O_RDONLY | O_DIRECTORY);
     if (*fd < 0) {
         return dir_error(errno);
     }
@@ -78,7 +79,7 @@ static char *mark_name(const char *path)
 int dir_mark(const char *path)
 {
     char *name = mark_name(path);
-    int fd = open(name, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    int fd = descriptors_open(name, O_WRONLY | O_CREAT);
     mem_free(name);
     if (fd < 0) {
         return dir_error(errno);
@@ -133,6 +134,11 @@ int dir_remove(const char *path)
         }
     }
     DIR *dir = opendir(path);
+    if (dir == NULL && errno == EMFILE) {
+        descriptors_borrow_begin();
+        dir = opendir(path);
+        descriptors_borrow_end();
+    }
     if (dir == NULL) {
         return errno == ENOENT ? 0 : dir_error(errno);
     }
@@ -151,7 +157,7 @@ int dir_rename(const char *from, const char *to)
 
 int dir_sync(const char *path)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = descriptors_open(path, O_RDONLY | O_DIRECTORY);
     if (fd < 0) {
         return dir_error(errno);
     }

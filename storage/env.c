@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 #include "base/planted.h"
 #include "storage/dir.h"
 #include "storage/flags.h"
@@ -277,7 +278,8 @@ size_t env_fit_map(size_t wanted)
     return wanted < most ? wanted : (size_t)most;
 }
 
-static int open_mdb(struct env *e, const struct env_options *opt)
+/* Returns LMDB's error code. */
+static int create_mdb(struct env *e, const struct env_options *opt)
 {
     unsigned flags = MDB_NORDAHEAD | MDB_NOTLS;
     if (!opt->sync || PLANTED(skip_sync)) {
@@ -289,7 +291,19 @@ static int open_mdb(struct env *e, const struct env_options *opt)
     rc = rc != 0 ? rc : mdb_env_set_maxdbs(e->mdb, DBS_MAX);
     size_t map_bytes = env_fit_map(opt->map_bytes);
     rc = rc != 0 ? rc : mdb_env_set_mapsize(e->mdb, map_bytes);
-    rc = rc != 0 ? rc : mdb_env_open(e->mdb, opt->path, flags, 0600);
+    return rc != 0 ? rc : mdb_env_open(e->mdb, opt->path, flags, 0600);
+}
+
+static int open_mdb(struct env *e, const struct env_options *opt)
+{
+    int rc = create_mdb(e, opt);
+    if (rc == EMFILE) {
+        mdb_env_close(e->mdb);
+        e->mdb = NULL;
+        descriptors_borrow_begin();
+        rc = create_mdb(e, opt);
+        descriptors_borrow_end();
+    }
     return rc != 0 ? env_error(rc) : fill_short_file(e->mdb);
 }
 

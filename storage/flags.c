@@ -1,6 +1,7 @@
 #include "storage/flags.h"
 
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 #include "storage/dir.h"
 
 #include <errno.h>
@@ -9,7 +10,7 @@
 
 static int create_file(const char *path)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+    int fd = descriptors_open(path, O_WRONLY | O_CREAT | O_NOFOLLOW);
     if (fd < 0) {
         return dir_error(errno);
     }

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 #include "base/planted.h"
 #include "storage/dir.h"
 #include "storage/repair.h"
@@ -212,7 +213,7 @@ int journal_create(struct journal **out, const struct journal_file *file,
                    bool sync)
 {
     char *path = path_of(file);
-    int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = descriptors_open(path, O_RDWR | O_CREAT | O_TRUNC);
     int rc = fd < 0 ? dir_error(errno) : 0;
     struct journal *j = NULL;
     if (rc == 0) {
@@ -346,7 +347,7 @@ int journal_open(struct journal **out, const struct journal_file *file,
 {
     *out = NULL;
     char *path = path_of(file);
-    int fd = open(path, O_RDWR | O_CLOEXEC);
+    int fd = descriptors_open(path, O_RDWR);
     int rc = fd >= 0 ? 0 : errno == ENOENT ? ERR_CORRUPT : dir_error(errno);
     mem_free(path);
     if (rc != 0) {
@@ -419,7 +420,7 @@ static int open_damaged(struct journal **out, const struct journal_file *file,
                         uint64_t generation)
 {
     char *path = path_of(file);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int fd = descriptors_open(path, O_RDONLY);
     int rc = fd >= 0 || errno == ENOENT ? 0 : dir_error(errno);
     mem_free(path);
     *out = NULL;

@@ -20,12 +20,13 @@ includes() {
     complain "$room may include only: $allowed" "$(grep -HnE '^#include ".*\.h"' "$room"/*.[ch] 2>/dev/null |
         grep -vE "#include \"($room|$allowed)/[a-z_0-9]+\.h\"")"
 }
-includes base base
+includes base/os base/os
+includes base base/os
 includes base/tls base
 includes base/sched base
 includes base/time base
-includes storage base
-common="cluster/common|base/time|base/tls|base"
+includes storage "base/os|base"
+common="cluster/common|base/os|base/time|base/tls|base"
 includes cluster/common "$common"
 includes cluster/raft "$common"
 includes cluster/net "base/sched|$common"
@@ -108,7 +109,7 @@ includes admin/http/archive "admin/http/(auth|monitoring)|$core"
 includes admin/http/operations "admin/http/(assets|monitoring)|$core"
 includes admin/http/v4 "admin/http/access|$core"
 includes admin/http "admin/http/[a-z0-9]+|$core"
-includes admin/avocetd "admin/http|$below"
+includes admin/avocetd "admin/http|base/os|$below"
 
 # The include graph of the product: a line "folder included-folder" for each edge.
 product=({admin,base,broker,cluster,plugins,storage}/'*.[ch]')

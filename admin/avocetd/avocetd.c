@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/os/descriptors.h"
 #include "broker/broker.h"
 #include "broker/certificates.h"
 #include "broker/log_topic.h"
@@ -20,7 +21,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 /* Read by jemalloc: what was freed goes back to the system on a thread of its
@@ -252,16 +252,6 @@ static void start_log(const struct config *cfg)
     log_error("config",
               "log_dest file cannot be opened; logging to stderr instead: %s",
               strerror(reason));
-}
-
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
-        limit.rlim_cur < limit.rlim_max) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
 }
 
 static int write_pid_file(const char *path)
@@ -512,7 +502,7 @@ static int serve(const struct config *cfg, const char *path)
     /* Blocked before any thread starts, so that only sigwait sees them. */
     (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
-    raise_descriptor_limit();
+    descriptors_set_limit();
 
     char error[256] = {0};
     struct broker *b = NULL;

@@ -2,11 +2,11 @@
 
 #include "base/error.h"
 #include "base/log.h"
+#include "base/os/descriptors.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <poll.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
 void stream_io_init(struct stream_io *io, struct channel *channel,
@@ -17,7 +17,7 @@ void stream_io_init(struct stream_io *io, struct channel *channel,
         io->channel = *channel;
         *channel = (struct channel){.fd = -1};
     }
-    io->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    io->wake_fd = descriptors_eventfd();
     if (io->wake_fd < 0) {
         fatal("cluster", "eventfd: %s", strerror(errno));
     }

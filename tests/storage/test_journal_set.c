@@ -1,8 +1,11 @@
 /* Two journal files, moves and format upgrades. A crash is a reopening: each
  * step is one journal write or one LMDB transaction, so the files are then as a
  * crash after that step leaves them. */
+#include "base/inbox.h"
+#include "base/os/descriptors.h"
 #include "tests/storage/log_model.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
@@ -521,4 +524,30 @@ Test(log_formats, random_batches_and_restarts_agree_with_a_model)
 Test(log_formats, random_batches_moves_and_crashes_agree_with_a_model)
 {
     check_random_batches(ENTRY_LOG_PAIR_VERSION);
+}
+
+static void take_all_descriptors(void)
+{
+    while (dup(STDIN_FILENO) >= 0) {
+    }
+    cr_assert_eq(errno, EMFILE);
+}
+
+static void ignore_item(void *ctx, struct inbox_item *item)
+{
+}
+
+Test(log_formats, open_and_upgrade_when_connections_hold_all_descriptors)
+{
+    cr_assert_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){256, 256}), 0);
+    descriptors_set_limit();
+    take_all_descriptors();
+    open_model(ENTRY_LOG_JOURNAL_VERSION);
+    cr_assert_eq(entry_log_upgrade(raft_log, ENTRY_LOG_PAIR_VERSION), 0);
+    append(100);
+    reopen();
+    check_log();
+    inbox_destroy(inbox_create(NULL, ignore_item, NULL));
+    cr_assert_eq(dup(STDIN_FILENO), -1, "the reserve is closed again");
+    descriptors_borrow_begin(); /* for the removal of the directory */
 }
