@@ -24,6 +24,10 @@ install(FILES completion/avocetctl.zsh RENAME _avocetctl
 install(FILES ${PROJECT_SOURCE_DIR}/plugins/api/avocet_plugin.h
   DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/avocet)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR})
+# Alert rules that were copied from version 0.3.0 link to this path.
+set(runbook_link ${CMAKE_CURRENT_BINARY_DIR}/troubleshooting.md)
+file(CREATE_LINK operations/troubleshooting.md ${runbook_link} SYMBOLIC)
+install(FILES ${runbook_link} DESTINATION ${CMAKE_INSTALL_DOCDIR})
 file(GLOB examples CONFIGURE_DEPENDS examples/*)
 install(FILES ${PROJECT_SOURCE_DIR}/plugins/example/example.c avocet.conf
   ${examples} DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)

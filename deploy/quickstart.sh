@@ -391,7 +391,7 @@ demo() {
     demo_sink "$tmp/service"
 
     say ""
-    say "Next steps (docs/getting-started.md):"
+    say "Next steps (docs/start/getting-started.md):"
     say "   eval \"\$(deploy/quickstart.sh env)\"; avocetctl cluster status"
     say "   mosquitto_sub -p $(mqtt_port 3) -t hello -C 1 &"
     say "   mosquitto_pub -p $(mqtt_port 1) -q 1 -t '\$delayed/10/hello' -m 'ten seconds later'"

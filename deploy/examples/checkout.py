@@ -7,7 +7,7 @@
 The payload of an order is its id. That of a payment is "ORDER PAYMENT", with the
 provider's id of the payment. Both can be repeated for a week. Run any number of
 copies under one MQTT user. The program exits when it loses its connection, so let
-a supervisor restart it. See exactly-once.md.
+a supervisor restart it. See guides/exactly-once.md.
 
     avocetctl groups set '$queue/orders/new' job_properties=true
     avocetctl groups set '$queue/payments/received' job_properties=true on_reject=retry

@@ -1,5 +1,5 @@
 # A Dapr pub/sub component. The type is pubsub.mqtt in older Dapr
-# releases. docs/clients.md shows how to create the secret "mqtt".
+# releases. docs/guides/clients.md shows how to create the secret "mqtt".
 #
 # Declare each group that the application subscribes to. Otherwise it loses its
 # messages while no replica is connected:
@@ -7,7 +7,7 @@
 #   avocetctl groups set '$share/billing/orders/new' prefetch=20 ack_timeout_s=60 max_deliveries=5
 #
 # prefetch limits the handlers that run at once in each replica. After a
-# reconnect, Dapr calls the handler twice for each message: see docs/clients.md.
+# reconnect, Dapr calls the handler twice for each message: see docs/guides/clients.md.
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

@@ -1,5 +1,5 @@
 # A three-node Avocet cluster for the namespace mqtt, generated from ./chart by tests/deploy/chart.py;
-# docs/kubernetes.md lists the steps before "kubectl apply -f".
+# docs/operations/kubernetes.md lists the steps before "kubectl apply -f".
 ---
 # Source: avocet/templates/disruption.yaml
 apiVersion: policy/v1

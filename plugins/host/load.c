@@ -86,7 +86,7 @@ static int reject_mosquitto_plugin(const char *path, char *error)
              "%.80s is a Mosquitto plugin, which Avocet cannot load; use "
              "user_database, "
              "'plugin http' or 'plugin jwt' instead, or port it (see "
-             "writing-plugins.md)",
+             "guides/writing-plugins.md)",
              strrchr(path, '/') + 1);
     return ERR_INVALID;
 }
@@ -134,10 +134,10 @@ static void warn_if_different(void *version, struct bytes loaded)
 /* dlopen() returns a library that is already loaded, and ignores its file. */
 static void check_version(const char *path, const struct stat *st)
 {
-    struct file_version now = {
-        path,
-        {(uint64_t)st->st_ino, (uint64_t)st->st_size,
-         (uint64_t)st->st_mtim.tv_sec, (uint64_t)st->st_mtim.tv_nsec}};
+    struct file_version now = {path,
+                               {(uint64_t)st->st_ino, (uint64_t)st->st_size,
+                                (uint64_t)st->st_mtim.tv_sec,
+                                (uint64_t)st->st_mtim.tv_nsec}};
     void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL | RTLD_NOLOAD);
     if (library == NULL) {
         dictionary_set(&loaded_versions, bytes_str(path),
@@ -196,7 +196,7 @@ static int open_by_name(struct load *out, const char *name, char *error)
     }
     snprintf(error, ERROR_SIZE,
              "unknown plugin \"%s\"; use an absolute path or the name of a "
-             "built-in plugin (see plugins.md)",
+             "built-in plugin (see guides/plugins.md)",
              name);
     return ERR_NOTFOUND;
 }

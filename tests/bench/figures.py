@@ -1,4 +1,4 @@
-"""The tables of docs/performance.md, measured with the other programs of this folder.
+"""The tables of docs/reference/performance.md, measured with the other programs of this folder.
 
 Each function takes the options of `run`, and yields a table's head and then its rows. Avocet runs
 at default settings, which include one worker for each core that a node may use."""
@@ -290,13 +290,13 @@ def features(options):
     yield ["Feature", "Result"]
     seconds = 2 * options.seconds  # so that keys expire, too
     yield with_and_without(
-        "[`durable_queues`](shared-subscriptions.md) for clean-session consumers, three nodes",
+        "[`durable_queues`](../guides/shared-subscriptions.md) for clean-session consumers, three nodes",
         lambda is_on: queue_cost.measure(3, is_on, seconds), options)
     yield with_and_without(
-        "A [deduplication key](exactly-once.md) on every message, three nodes",
+        "A [deduplication key](../guides/exactly-once.md) on every message, three nodes",
         lambda is_on: steps.measure(3, "avocet", ["--dedup"] * is_on, seconds), options)
     yield with_and_without(
-        "A [history](history.md) record for every job, three nodes",
+        "A [history](../guides/history.md) record for every job, three nodes",
         lambda is_on: history_cost.measure(3, brokers.AVOCETD, history_cost.RECORDED * is_on,
                                            seconds, workers=0), options)
 
@@ -304,12 +304,12 @@ def features(options):
         result = streams.replay(count, DEFAULTS)
         return min(result["fill_s"], result["replay_s"]), result
     found = brokers.lasting(options.seconds, 500000, replay)
-    yield ["[Stream](streams.md) with one reader", "stores %s/s, replays %s/s"
+    yield ["[Stream](../guides/streams.md) with one reader", "stores %s/s, replays %s/s"
            % (rounded(found["fill_per_s"]), rounded(found["replay_per_s"]))]
     for kind, title, per_s in (("http", "HTTP, one message in each request", 25000),
                                ("postgresql", "PostgreSQL", 35000),
                                ("kafka", "Kafka (librdkafka's mock cluster)", 200000)):
-        yield ["[Sink](sinks.md) to " + title, rounded(sink_rate(kind, per_s, options)) + "/s"]
+        yield ["[Sink](../guides/sinks.md) to " + title, rounded(sink_rate(kind, per_s, options)) + "/s"]
 
 
 # Name: the heading above the table, and the function that measures it.

@@ -1,11 +1,11 @@
-"""Reads and writes the tables of docs/performance.md, and the README's figures that repeat them.
+"""Reads and writes the tables of docs/reference/performance.md, and the README's figures that repeat them.
 
 A table is found by the heading above it, and is a list of rows. The first row is its head."""
 import pathlib
 import re
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGE = ROOT / "docs/performance.md"
+PAGE = ROOT / "docs/reference/performance.md"
 README = ROOT / "README.md"
 MISSING = "not measured"
 

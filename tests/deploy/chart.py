@@ -13,7 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/kubernetes/chart"
 HEAD = """\
 # A three-node Avocet cluster for the namespace mqtt, generated from ./chart by tests/deploy/chart.py;
-# docs/kubernetes.md lists the steps before "kubectl apply -f".
+# docs/operations/kubernetes.md lists the steps before "kubectl apply -f".
 """
 
 

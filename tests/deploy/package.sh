@@ -157,7 +157,7 @@ first_start() {
 }
 
 changes() {
-    say "it listens with TLS after the steps of docs/install.md"
+    say "it listens with TLS after the steps of docs/guides/install.md"
     run avocetctl certs /etc/avocet/tls --name mqtt.example.org >/dev/null
     echo secret | run avocetctl passwd -c /etc/avocet/passwd alice
     run systemd-tmpfiles --create avocet.conf

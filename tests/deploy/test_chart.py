@@ -134,7 +134,7 @@ class RenderTest(unittest.TestCase):
             selectors = re.findall(r"\b(?:avocet_\w+|up\b)(\{[^,}]*)?", rule["expr"])
             self.assertEqual(set(selectors), {'{job="mqtt/avocet"'}, rule["expr"])
             self.assertRegex(rule["annotations"]["runbook_url"],
-                             "^https://docs.example.org/avocet/troubleshooting.md#")
+                             "^https://docs.example.org/avocet/operations/troubleshooting.md#")
         if shutil.which("promtool"):
             self.succeeds("promtool", "check", "rules", "/dev/stdin", input=yaml.safe_dump(spec))
 

@@ -105,7 +105,7 @@ class PackageTest(Files):
             "usr/share/bash-completion/completions/avocetctl": 0o644,
             "usr/share/zsh/vendor-completions/_avocetctl": 0o644,
             "usr/share/doc/avocet/copyright": 0o644,
-            "usr/share/doc/avocet/plugins.md": 0o644,
+            "usr/share/doc/avocet/guides/plugins.md": 0o644,
             "DEBIAN/postinst": 0o755, "DEBIAN/prerm": 0o755,
             "DEBIAN/postrm": 0o755,
         }
@@ -117,9 +117,13 @@ class PackageTest(Files):
         self.assertEqual(places, {"DEBIAN", "etc", "usr"})
         self.assertFalse((self.root / "usr/local").exists())
 
+    def test_links_of_older_alert_rules_reach_the_runbook(self):
+        manual = self.root / "usr/share/doc/avocet"
+        self.assertIn("### AvocetNodeDown", (manual / "troubleshooting.md").read_text())
+
     def test_it_brings_what_a_plugin_is_built_with(self):
         command = re.search(r"^(gcc .* -I/usr/include/avocet .*)$",
-                            (ROOT / "docs/writing-plugins.md").read_text(),
+                            (ROOT / "docs/guides/writing-plugins.md").read_text(),
                             re.M)
         words = command.group(1).replace("/usr/", "%s/usr/" % self.root)
         r = run(*words.split(), "-Werror", cwd=self.scratch())
@@ -334,7 +338,7 @@ class OthersTest(Files):
                       "-pubout", "-out", scratch / "issuer.pem")
         (scratch / "passwd").touch(0o600)
         tested = []
-        for page in sorted(ROOT.glob("docs/*.md")):
+        for page in sorted(ROOT.glob("docs/**/*.md")):
             for _, block in re.findall(r"^( *)```conf\n(.*?)^\1```$",
                                        page.read_text(), re.M | re.S):
                 block = re.sub("/(etc|run|var/lib|usr/lib)/avocet",

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Moving from another broker, as docs/migration.md says: both run, and its bridge
+"""Moving from another broker, as docs/guides/migration.md says: both run, and its bridge
 carries what is published at either. Here the other one is Mosquitto."""
 import pathlib
 import re
@@ -8,7 +8,7 @@ import unittest
 from interop import Cluster, mqtt, wait_until
 from test_bridge import Mosquitto
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/migration.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/guides/migration.md"
 
 
 class MigrationTest(unittest.TestCase):

@@ -17,7 +17,7 @@ PROGRAMS = pathlib.Path(AVOCETCTL).resolve().parent
 
 
 def commands(heading):
-    return [text for text, _ in blocks(ROOT / "docs/operations.md", "bash", heading=heading)]
+    return [text for text, _ in blocks(ROOT / "docs/operations/operations.md", "bash", heading=heading)]
 
 
 class BackupTest(unittest.TestCase):

@@ -14,7 +14,7 @@ from api_case import ApiCase
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 ALERTS = ROOT / "deploy/monitoring/avocet-alerts.yml"
-MANUAL = "file:///usr/share/doc/avocet/troubleshooting.md"
+MANUAL = "file:///usr/share/doc/avocet/operations/troubleshooting.md"
 GROUPS_SHOWN = 100
 
 needs_promtool = unittest.skipUnless(shutil.which("promtool"), "promtool is not installed")

@@ -1,4 +1,4 @@
-"""Follows docs/rotation.md and the replacement of a node, under a probe that must lose nothing."""
+"""Follows docs/operations/rotation.md and the replacement of a node, under a probe that must lose nothing."""
 import unittest
 
 import system_modules  # noqa: F401
@@ -7,7 +7,7 @@ from harness import wait_until
 from runbook import PATIENCE_S, RunbookCase
 
 NODES = (1, 2, 3)
-PAGE = "rotation.md"
+PAGE = "operations/rotation.md"
 
 
 class PackageCase(RunbookCase):
@@ -142,7 +142,7 @@ class SecretTest(PackageCase):
 
 class ReplacementTest(PackageCase):
     def replace(self, node):
-        self.follow("clustering.md", "Replace a node", node,
+        self.follow("operations/clustering.md", "Replace a node", node,
                     {"10.0.0.3:7880": f"127.0.0.1:{17880 + node}",
                      "10.0.0.9:7880": "127.0.0.1:17884"})
 

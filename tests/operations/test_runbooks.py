@@ -1,4 +1,4 @@
-"""docs/troubleshooting.md, docs/production.md and the procedures that they refer to."""
+"""docs/operations/troubleshooting.md, docs/operations/production.md and the procedures that they refer to."""
 import json
 import re
 import unittest
@@ -11,7 +11,7 @@ from manual import ROOT, blocks, section
 from runbook import PATIENCE_S, RunbookCase
 from webserver import WebServer
 
-PAGE = ROOT / "docs/troubleshooting.md"
+PAGE = ROOT / "docs/operations/troubleshooting.md"
 JOBS = "$queue/jobs"
 CONFIRM_PURGE = {"groups purge": "groups purge --yes"}
 CONFIRM_REJOIN = {"--rejoin": "--rejoin --yes"}
@@ -78,8 +78,8 @@ class ShopCase(RunbookCase):
 class CommandTest(ShopCase):
     def test_the_commands_of_both_pages_succeed(self):
         self.worker()
-        self.follow(PAGE.name, node=3, replace=CONFIRM_PURGE)
-        self.follow("production.md", node=3)
+        self.follow(PAGE, node=3, replace=CONFIRM_PURGE)
+        self.follow("operations/production.md", node=3)
 
 
 @tier.deep_only
@@ -95,14 +95,14 @@ class AlarmTest(ShopCase):
 
     def resolve(self, alarm, node=1, replace=None):
         self.wait_for_alarm(alarm)
-        self.follow(PAGE.name, alarm, node, replace)
+        self.follow(PAGE, alarm, node, replace)
         self.wait_for_alarm(alarm, active=False)
 
     def test_two_nodes_are_down(self):
         self.shell("deploy/quickstart.sh kill 2; deploy/quickstart.sh kill 3")
         self.wait_for_alarm("no_quorum")
-        self.assertRegex(self.follow(PAGE.name, "no_quorum"), r"avocet3\S* +\S+ +yes +\w+ +no ")
-        self.follow(PAGE.name, "node_down", node=2)
+        self.assertRegex(self.follow(PAGE, "no_quorum"), r"avocet3\S* +\S+ +yes +\w+ +no ")
+        self.follow(PAGE, "node_down", node=2)
         self.wait_for_alarm("no_quorum", active=False)
         self.resolve("node_down", node=3)
 
@@ -114,7 +114,7 @@ class AlarmTest(ShopCase):
         self.assertEqual(stuck.message(ack=False).payload, b"held")
         self.publish(["jobs"] * 9, b"waiting")  # more than the member can reserve
         self.wait_for_alarm("group_stalled")
-        self.assertIn("worker-1", self.follow(PAGE.name, "group_stalled"))
+        self.assertIn("worker-1", self.follow(PAGE, "group_stalled"))
         self.resolve("consumer_silent")
         healthy = self.worker("worker-2")
         self.assertCountEqual([healthy.message().payload for _ in range(10)],
@@ -128,7 +128,7 @@ class AlarmTest(ShopCase):
             self.publish(topics)
             self.wait_for_alarm(alarm)
             self.service_status = 200
-            self.follow(PAGE.name, alarm)
+            self.follow(PAGE, alarm)
             wait_until(lambda: topics <= self.accepted, PATIENCE_S, "the service has the orders")
             self.wait_for_alarm(alarm, active=False)
 
@@ -154,12 +154,12 @@ class ProcedureTest(RunbookCase):
                                        ("Evacuate a node", None, None),
                                        ("Disk space", 2, None),
                                        ("Rejoin a node", 3, CONFIRM_REJOIN)):
-            self.follow("operations.md", heading, node, replace)
+            self.follow("operations/operations.md", heading, node, replace)
             self.shell("until avocetctl status; do sleep 0.1; done", node)
             self.probe.wait_for_progress()
 
     def test_recovery_from_the_most_complete_log(self):
-        page = ROOT / "docs/operations.md"
+        page = ROOT / "docs/operations/operations.md"
         (inspect, _), (recover, _) = blocks(page, "bash",
                                             heading="Recover after losing the majority")
         nodes = [1, 2, 3]

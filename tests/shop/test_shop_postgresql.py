@@ -1,4 +1,4 @@
-"""The two recipes of docs/orders-in-postgresql.md."""
+"""The two recipes of docs/guides/orders-in-postgresql.md."""
 import os
 import re
 import subprocess
@@ -19,7 +19,7 @@ sys.dont_write_bytecode = True  # the package installs that folder
 import orders_postgresql as recipe  # noqa: E402
 
 SET_UP, PLACE, RELAY = re.findall(r"```bash\n(.*?)```",
-                                  (ROOT / "docs/orders-in-postgresql.md").read_text(), re.S)
+                                  (ROOT / "docs/guides/orders-in-postgresql.md").read_text(), re.S)
 
 
 @tier.deep_only

@@ -13,7 +13,7 @@ from postgres import PASSWORD, Postgres
 import mqtt
 import tier
 
-MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/presence.md").read_text()
+MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/guides/presence.md").read_text()
 
 
 def last_example(language):

@@ -14,7 +14,7 @@ from http_service import Service
 import mqtt
 import tier
 
-MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/sink-templates.md").read_text()
+MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/guides/sink-templates.md").read_text()
 
 
 def example(language, containing):

@@ -1,5 +1,6 @@
-/* Renders a record of the history as the flat JSON object that docs/history.md
- * describes. Equal input gives equal bytes on every node. Pure. */
+/* Renders a record of the history as the flat JSON object that
+ * docs/guides/history.md describes. Equal input gives equal bytes on every
+ * node. Pure. */
 #ifndef BROKER_STATE_GROUND_HISTORY_JSON_H
 #define BROKER_STATE_GROUND_HISTORY_JSON_H
 

@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes the installation. Unknown keys are refused.
+# docs/operations/kubernetes.md describes the installation. Unknown keys are refused.
 
 image: avocet:0.4.0
 imagePullPolicy: IfNotPresent
@@ -37,7 +37,7 @@ auxiliaryResources:
 # Additional lines for avocet.conf, for example limits. A change restarts the pods.
 config: ""
 
-# Applied by a hook after each installation, upgrade and rollback; see docs/definitions.md.
+# Applied by a hook after each installation, upgrade and rollback; see docs/operations/definitions.md.
 # Write the sections here, or use "--set-file definitions=FILE".
 definitions:
 # Also removes what those sections do not list, including streams with their messages.

@@ -1,5 +1,5 @@
 /* The placeholders, and the values that a message has for them.
- * docs/sink-templates.md lists them. Pure. */
+ * docs/guides/sink-templates.md lists them. Pure. */
 #ifndef PLUGINS_SINKS_COMMON_VALUES_H
 #define PLUGINS_SINKS_COMMON_VALUES_H
 

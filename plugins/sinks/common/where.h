@@ -1,5 +1,5 @@
 /* A sink's `where` setting: comparisons such as "payload.c > 30" that must all
- * hold. docs/sink-templates.md gives the rules. Pure. */
+ * hold. docs/guides/sink-templates.md gives the rules. Pure. */
 #ifndef PLUGINS_SINKS_COMMON_WHERE_H
 #define PLUGINS_SINKS_COMMON_WHERE_H
 

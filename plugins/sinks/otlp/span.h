@@ -1,5 +1,5 @@
 /* Turns history records into spans, in the JSON encoding of OTLP/HTTP.
- * docs/opentelemetry.md describes the mapping. Pure. */
+ * docs/operations/opentelemetry.md describes the mapping. Pure. */
 #ifndef PLUGINS_SINKS_OTLP_SPAN_H
 #define PLUGINS_SINKS_OTLP_SPAN_H
 

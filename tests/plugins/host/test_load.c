@@ -28,7 +28,7 @@ Test(load, what_does_not_ship_is_refused)
     cr_assert_eq(load_open(&loaded, "passwd", error), ERR_NOTFOUND);
     cr_assert_str_eq(error,
                      "unknown plugin \"passwd\"; use an absolute path or the "
-                     "name of a built-in plugin (see plugins.md)");
+                     "name of a built-in plugin (see guides/plugins.md)");
     cr_assert_eq(load_open(&loaded, "", error), ERR_NOTFOUND);
     cr_assert_eq(load_open(&loaded, "./x.so", error), ERR_NOTFOUND);
     cr_assert_eq(load_open(&loaded, "../avocet/http", error), ERR_NOTFOUND);

@@ -11,7 +11,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} is down or cannot be scraped"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetnodedown"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetnodedown"
       - alert: AvocetNoQuorum
         expr: avocet_cluster_lease == 0
         for: 30s
@@ -19,7 +19,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has no quorum and acknowledges no messages"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetnoquorum"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetnoquorum"
       - alert: AvocetNodeBehind
         expr: max by (job) (avocet_cluster_commit_index) - on (job) group_right() avocet_cluster_applied_index > 100000
         for: 5m
@@ -27,7 +27,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is more than 100,000 log entries behind the cluster"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetnodebehind"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetnodebehind"
       - alert: AvocetQueuesOverflow
         expr: rate(avocet_delivery_dropped_queue_full_total[5m]) > 0
         for: 5m
@@ -35,21 +35,21 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} discards messages because the queues of slow or offline clients are full"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetqueuesoverflow"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetqueuesoverflow"
       - alert: AvocetElections
         expr: increase(avocet_cluster_elections_total[10m]) > 5
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} was elected leader repeatedly; check disk and network latency"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetelections"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetelections"
       - alert: AvocetCertificateEnds
         expr: avocet_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.file }} expires in {{ $value | humanizeDuration }}; renew it and reload"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetcertificateends"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetcertificateends"
       - alert: AvocetPeersRefused
         expr: increase(avocet_cluster_refused_expired_total[5m]) + increase(avocet_cluster_refused_untrusted_total[5m]) + increase(avocet_cluster_refused_other_node_total[5m]) > 0
         for: 5m
@@ -57,21 +57,21 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} refuses the certificate of a peer; its log names the peer"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetpeersrefused"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetpeersrefused"
       - alert: AvocetMessagesDiscarded
         expr: avocet_alarm{name="messages_dropped"} > 0
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} discarded messages; avocetctl alarms names the queues and the reasons"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetmessagesdiscarded"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetmessagesdiscarded"
       - alert: AvocetPublishersRefused
         expr: max by (job) (avocet_cluster_refuses_disk + avocet_cluster_refuses_memory) > 0
         labels:
           severity: critical
         annotations:
           summary: "The cluster refuses messages for lack of disk space or memory; avocetctl alarms names the node"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetpublishersrefused"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetpublishersrefused"
       - alert: AvocetDiskLow
         expr: avocet_disk_available_bytes / avocet_disk_capacity_bytes < 0.15
         for: 5m
@@ -79,7 +79,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk capacity left"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetdisklow"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetdisklow"
       - alert: AvocetMemoryHigh
         expr: avocet_memory_budget_used_bytes / avocet_memory_budget_bytes > 0.8
         for: 5m
@@ -87,7 +87,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of memory_limit; at 90% it refuses new stored work"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetmemoryhigh"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetmemoryhigh"
       - alert: AvocetBacklogHigh
         expr: max by (job) (avocet_backlog_disk_bytes / (avocet_backlog_disk_limit_bytes > 0)) > 0.7
         for: 5m
@@ -95,14 +95,14 @@ groups:
           severity: warning
         annotations:
           summary: "Backlogs use {{ $value | humanizePercentage }} of max_queue_disk; at the limit, publishers are refused"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetbackloghigh"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetbackloghigh"
       - alert: AvocetAuthenticationUnavailable
         expr: increase(avocet_authentication_unavailable_total[5m]) > 0
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} refuses clients because an authentication backend is unavailable"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetauthenticationunavailable"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetauthenticationunavailable"
       - alert: AvocetGroupWithoutConsumers
         expr: max by (job, subscription) (avocet_shared_group_depth{subscription!~"[$]share/[$]sink[.].*"}) > 0 and max by (job, subscription) (avocet_shared_group_consumers) == 0 unless max by (job, subscription) (avocet_shared_group_paused{subscription!="other"}) > 0
         for: 10m
@@ -110,7 +110,7 @@ groups:
           severity: warning
         annotations:
           summary: "Messages wait in {{ $labels.subscription }}, which has no consumer online"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetgroupwithoutconsumers"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetgroupwithoutconsumers"
       - alert: AvocetGroupBehind
         expr: max by (job, subscription) (avocet_shared_group_oldest_age_seconds) > 900 unless max by (job, subscription) (avocet_shared_group_paused{subscription!="other"}) > 0
         for: 5m
@@ -118,7 +118,7 @@ groups:
           severity: warning
         annotations:
           summary: "The oldest message in {{ $labels.subscription }} is unfinished after {{ $value | humanizeDuration }}"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetgroupbehind"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetgroupbehind"
       - alert: AvocetGroupPaused
         expr: max by (job, subscription) (avocet_shared_group_paused) > 0
         for: 1h
@@ -126,14 +126,14 @@ groups:
           severity: info
         annotations:
           summary: "{{ $labels.subscription }} has been paused for an hour; avocetctl groups resume continues it"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetgrouppaused"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetgrouppaused"
       - alert: AvocetConsumerSilent
         expr: avocet_alarm{name="consumer_silent"} > 0
         labels:
           severity: warning
         annotations:
           summary: "A consumer on {{ $labels.instance }} holds jobs and does not acknowledge them; avocetctl slow names it"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetconsumersilent"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetconsumersilent"
       - alert: AvocetDeadLetters
         expr: max by (job, subscription) (avocet_dead_letters_stored) > 0
         for: 5m
@@ -141,7 +141,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.subscription }} has {{ $value }} dead letters; replay or delete them"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetdeadletters"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetdeadletters"
       - alert: AvocetBackupOld
         expr: time() - max by (job) (avocet_backup_verified_timestamp_seconds) > 26 * 3600 and (max by (job) (avocet_backup_verified_timestamp_seconds) > 0 or max by (job) (avocet_uptime_seconds) > 26 * 3600)
         for: 15m
@@ -149,7 +149,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} has had no verified backup for 26 hours"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetbackupold"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetbackupold"
       - alert: AvocetDefaultMetricNames
         expr: avocet_cluster_term unless avocet_uptime_seconds
         for: 15m
@@ -157,7 +157,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is scraped without names=prometheus, so some alerts cannot fire"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#avocetdefaultmetricnames"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetdefaultmetricnames"
       - alert: AvocetAlarm
         expr: avocet_alarm{name!~"messages_dropped|no_quorum|certificate_ends|disk_low|disk_full|memory_full|high_memory_usage|backlog_high|authentication_unavailable|consumer_silent"} > 0
         for: 1m
@@ -165,4 +165,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has the alarm {{ $labels.name }}; avocetctl alarms gives the details"
-          runbook_url: "file:///usr/share/doc/avocet/troubleshooting.md#{{ $labels.name }}"
+          runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#{{ $labels.name }}"

@@ -27,7 +27,7 @@ voters() {
 refuse() {
     echo "this change would $1 while voter $missing is missing, which can cost the quorum." \
         "Repair the pod with ordinal $((missing - 1)) first, or see 'Scale and upgrade' in" \
-        "kubernetes.md."
+        "operations/kubernetes.md."
     exit 1
 }
 
