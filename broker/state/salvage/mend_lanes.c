@@ -77,12 +77,12 @@ static int mend_lane(void *ctx, uint64_t key, struct bytes value)
     }
     const struct extent extent = {lane.front, lane.back, lane.count};
     (void)u64map_put(&l->kept, key, mem_dup(&extent, sizeof extent));
-    size_t pinned_at = value.len - reader_left(&r);
-    if (reader_u8(&r) == 0) {
+    size_t flags_at = value.len - reader_left(&r);
+    if ((reader_u8(&r) & LANE_ROW_PINNED) == 0) {
         return 0;
     }
     buf_add(&m->value, value.p, value.len);
-    m->value.data[pinned_at] = 0;
+    m->value.data[flags_at] &= (uint8_t)~LANE_ROW_PINNED;
     return mend_put(m, ROW_LANE, key);
 }
 

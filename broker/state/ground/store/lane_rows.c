@@ -3,9 +3,6 @@
 #include "base/mem.h"
 #include "broker/state/ground/store/lanes_private.h"
 
-#define FLAG_PINNED  1U
-#define FLAG_METERED 2U /* needs machine level 4 */
-
 static void encode_totals(const struct lanes *ls, struct buf *out)
 {
     buf_add_uvarint(out, ls->enabled_ms);
@@ -28,8 +25,8 @@ static void encode_lane(const struct lane *lane, struct buf *out)
     buf_add_u32(out, lane->timed);
     buf_add_uvarint(out, lane->bytes);
     buf_add_uvarint(out, lane->crc_sum);
-    buf_add_u8(out, (uint8_t)((lane->pinned ? FLAG_PINNED : 0) |
-                              (lane->meter.exact ? FLAG_METERED : 0)));
+    buf_add_u8(out, (uint8_t)((lane->pinned ? LANE_ROW_PINNED : 0) |
+                              (lane->meter.exact ? LANE_ROW_METERED : 0)));
     buf_add_u32(out, lane->pin);
     lane_meter_encode(lane, out);
     if (lane->kind == LANE_SIDE) {
@@ -135,8 +132,8 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     rows_adopt(ls->rows, &lane->row, ROW_LANE, key);
     lane_decode_counters(lane, &r);
     unsigned flags = reader_u8(&r);
-    lane->pinned = (flags & FLAG_PINNED) != 0;
-    lane->meter.exact = (flags & FLAG_METERED) != 0;
+    lane->pinned = (flags & LANE_ROW_PINNED) != 0;
+    lane->meter.exact = (flags & LANE_ROW_METERED) != 0;
     lane->pin = reader_u32(&r);
     lane_meter_decode(lane, &r);
     if (lane->kind == LANE_SIDE) {

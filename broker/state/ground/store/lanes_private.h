@@ -64,5 +64,8 @@ void lane_side_decode(struct lane_side *side, struct reader *r);
 uint64_t lanes_disk_charge(uint64_t length, bool shelf);
 /* The part of a lane's row between its name and `pinned`. */
 void lane_decode_counters(struct lane *lane, struct reader *r);
+/* The bits of the byte that follows the counters. */
+#define LANE_ROW_PINNED  1U
+#define LANE_ROW_METERED 2U /* needs machine level 4 */
 
 #endif
