@@ -103,7 +103,7 @@ class InstallTest(unittest.TestCase):
         a = self.boot("a")
         self.init("a.test")
         self.install(a)
-        manual = (chart.ROOT / "docs/operations/operations.md").read_text()
+        manual = (chart.ROOT / "docs/operations/backup.md").read_text()
         a.run(re.search("## Schedule backups.*?```bash(.*?)```", manual, re.S)[1]
               .replace("sudo ", ""))
         a.run("systemctl is-active avocet-backup.timer; echo KEEP=2 >>/etc/avocet/backup.env\n"

@@ -16,8 +16,8 @@ from manual import ROOT, blocks
 PROGRAMS = pathlib.Path(AVOCETCTL).resolve().parent
 
 
-def commands(heading):
-    return [text for text, _ in blocks(ROOT / "docs/operations/operations.md", "bash", heading=heading)]
+def commands(page, heading):
+    return [text for text, _ in blocks(ROOT / "docs/operations" / page, "bash", heading=heading)]
 
 
 class BackupTest(unittest.TestCase):
@@ -97,7 +97,7 @@ class BackupTest(unittest.TestCase):
     @unittest.skipUnless(shutil.which("restic"), "restic is not installed")
     def test_restore_from_restic(self):
         self.found(1)
-        copy, restore = commands("Keep a copy off site")
+        copy, restore = commands("backup.md", "Keep a copy off site")
         self.shell("avocetctl backup --keep 7 backups; restic init\n" + copy)
         shutil.rmtree(self.dir)
         self.restore(restore)
@@ -108,7 +108,8 @@ class BackupTest(unittest.TestCase):
         for node in self.cluster.nodes[:3]:
             node.kill()
         self.node.terminate(60)
-        self.shell(re.sub("sudo systemctl .*", "", *commands("Recover after losing a site")))
+        self.shell(re.sub("sudo systemctl .*", "",
+                          *commands("recovery.md", "Recover after losing a site")))
         self.restart()
         self.shell("avocetctl backup after")
         wait_until(self.verified_s, 30, "the new cluster commits")

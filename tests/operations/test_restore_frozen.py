@@ -91,7 +91,7 @@ class RestoreTest(ClockCase):
         self.assertEqual(self.get("/stream/log")["status"]["messages"], 2)
 
         pathlib.Path(self.cluster.dir, "closed.txt").write_text("newer\npaid\n")
-        runbook = blocks(ROOT / "docs/operations/operations.md", "bash", heading="Reconcile after a restore")
+        runbook = blocks(ROOT / "docs/operations/backup.md", "bash", heading="Reconcile after a restore")
         self.assertIn("jobs/open", self.shell("\n".join(commands for commands, _ in runbook)))
         self.assertEqual([mailer.message().topic for _ in range(2)], ["mail/sent", "mail/queued"])
         self.assertEqual([worker.message().topic for _ in range(2)], ["jobs/waiting", "jobs/open"])

@@ -150,16 +150,16 @@ class AlarmTest(ShopCase):
 @tier.deep_only
 class ProcedureTest(RunbookCase):
     def test_maintenance_of_one_node_at_a_time(self):
-        for heading, node, replace in (("Back up", None, None),
-                                       ("Evacuate a node", None, None),
-                                       ("Disk space", 2, None),
-                                       ("Rejoin a node", 3, CONFIRM_REJOIN)):
-            self.follow("operations/operations.md", heading, node, replace)
+        for page, heading, node, replace in (("backup.md", "Back up", None, None),
+                                             ("maintenance.md", "Evacuate a node", None, None),
+                                             ("maintenance.md", "Disk space", 2, None),
+                                             ("recovery.md", "Rejoin a node", 3, CONFIRM_REJOIN)):
+            self.follow(f"operations/{page}", heading, node, replace)
             self.shell("until avocetctl status; do sleep 0.1; done", node)
             self.probe.wait_for_progress()
 
     def test_recovery_from_the_most_complete_log(self):
-        page = ROOT / "docs/operations/operations.md"
+        page = ROOT / "docs/operations/recovery.md"
         (inspect, _), (recover, _) = blocks(page, "bash",
                                             heading="Recover after losing the majority")
         nodes = [1, 2, 3]
@@ -173,7 +173,7 @@ class ProcedureTest(RunbookCase):
         survivor = max(nodes, key=log_end)
         self.shell(recover.replace("cluster recover", "cluster recover --yes"), survivor)
         for node in set(nodes) - {survivor}:
-            self.follow(page.name, "Rejoin a node", node, CONFIRM_REJOIN)
+            self.follow(page, "Rejoin a node", node, CONFIRM_REJOIN)
             self.shell("until avocetctl status; do sleep 0.1; done", node)
 
 
