@@ -38,7 +38,7 @@ struct http {
     /* the web's thread */
     struct cache cache;
     uint64_t complained_ms;
-    bool warned_of_superuser;
+    bool warned_of_superuser, warned_of_body;
 };
 
 struct question {
@@ -136,6 +136,17 @@ static void warn_of_superuser(struct http *h)
     }
 }
 
+static void warn_of_body(struct http *h)
+{
+    if (!h->warned_of_body) {
+        h->warned_of_body = true;
+        h->host->log(h->host, AVOCET_LOG_WARNING,
+                     "response_mode status allowed a request whose 2xx "
+                     "response has an unknown body; check that the service "
+                     "refuses with status 401 or 403");
+    }
+}
+
 static void on_done(struct web_request *r, const struct web_reply *reply)
 {
     struct question *q = (struct question *)(void *)r;
@@ -144,6 +155,9 @@ static void on_done(struct web_request *r, const struct web_reply *reply)
         h->status_only ? verdict_of_status(reply) : verdict_of(reply);
     if (v.superuser) {
         warn_of_superuser(h);
+    }
+    if (v.unknown_body) {
+        warn_of_body(h);
     }
     if (v.answer == AVOCET_ERROR) {
         complain(h, q->ask, v.why, reply->status);
@@ -392,7 +406,7 @@ static int start(struct http *h, struct web_options *web, unsigned cache_max,
                      (h->login.url == NULL ? AVOCET_WITHOUT_AUTHENTICATE : 0) |
                          (h->right.url == NULL ? AVOCET_WITHOUT_AUTHORISE : 0));
     cache_init(&h->cache, cache_max);
-    web->discards_bodies = h->status_only;
+    web->truncates_bodies = h->status_only;
     h->web = web_create(web);
     if (h->web == NULL) {
         (void)snprintf(error, error_size, "http: cannot initialize libcurl");

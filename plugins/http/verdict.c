@@ -2,6 +2,7 @@
 
 #include "plugins/api/avocet_plugin.h"
 
+#include <ctype.h>
 #include <jansson.h>
 #include <strings.h>
 
@@ -108,9 +109,73 @@ struct verdict verdict_of(const struct web_reply *reply)
     return error("expected status 200, 204 or 4xx");
 }
 
+/* ---- response_mode status */
+
+/* Where the fields of a body disagree, the greatest value counts. */
+enum meaning { MEANS_UNKNOWN, MEANS_ALLOW, MEANS_IGNORE, MEANS_DENY };
+
+static bool is_word(struct bytes text, const char *word)
+{
+    size_t len = strlen(word);
+    return text.len >= len &&
+           strncasecmp((const char *)text.p, word, len) == 0 &&
+           (text.len == len || isspace(text.p[len]));
+}
+
+/* Reads the first word, because RabbitMQ's services append tags or a reason. */
+static enum meaning meaning_of_text(struct bytes text)
+{
+    static const struct {
+        const char *word;
+        enum meaning meaning;
+    } words[] = {{"allow", MEANS_ALLOW}, {"ok", MEANS_ALLOW},
+                 {"true", MEANS_ALLOW},  {"ignore", MEANS_IGNORE},
+                 {"deny", MEANS_DENY},   {"denied", MEANS_DENY},
+                 {"false", MEANS_DENY}};
+    while (text.len > 0 && isspace(text.p[0])) {
+        text = bytes_of(text.p + 1, text.len - 1);
+    }
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (is_word(text, words[i].word)) {
+            return words[i].meaning;
+        }
+    }
+    return text.len == 0 ? MEANS_ALLOW : MEANS_UNKNOWN;
+}
+
+static enum meaning meaning_of_value(const json_t *value)
+{
+    if (json_is_boolean(value)) {
+        return json_is_true(value) ? MEANS_ALLOW : MEANS_DENY;
+    }
+    struct bytes text =
+        bytes_of(json_string_value(value), json_string_length(value));
+    return text.len > 0 ? meaning_of_text(text) : MEANS_UNKNOWN;
+}
+
+static enum meaning meaning_of_body(struct bytes body)
+{
+    static const char *const fields[] = {"result", "ok", "Ok", "allow",
+                                         "allowed"};
+    json_t *o =
+        json_loadb((const char *)body.p, body.len, JSON_DECODE_ANY, NULL);
+    enum meaning all = o != NULL ? meaning_of_value(o) : meaning_of_text(body);
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        enum meaning one = meaning_of_value(json_object_get(o, fields[i]));
+        all = one > all ? one : all;
+    }
+    json_decref(o);
+    return all;
+}
+
 struct verdict verdict_of_status(const struct web_reply *reply)
 {
+    static const struct verdict verdicts[] = {
+        [MEANS_UNKNOWN] = {.answer = AVOCET_ALLOW, .unknown_body = true},
+        [MEANS_ALLOW] = {.answer = AVOCET_ALLOW},
+        [MEANS_IGNORE] = {.answer = AVOCET_IGNORE},
+        [MEANS_DENY] = {.answer = AVOCET_DENY}};
     return reply->status >= 200 && reply->status < 300
-               ? (struct verdict){.answer = AVOCET_ALLOW}
+               ? verdicts[meaning_of_body(reply->body)]
                : verdict_of(reply);
 }

@@ -14,12 +14,15 @@
 struct verdict {
     int answer; /* AVOCET_ALLOW, DENY, IGNORE, ERROR */
     bool superuser;
+    bool unknown_body;  /* see verdict_of_status() */
     uint64_t expire_at; /* UNIX time in s; 0: never */
     const char *why;    /* of an error, a sentence; else NULL */
 };
 
 struct verdict verdict_of(const struct web_reply *reply);
-/* Reads only the status: every 2xx allows, and the rest is as above. */
+/* A 2xx status allows, unless the body is a refusal in a common form, such as
+ * `deny` or {"ok": false}. A body in no known form sets `unknown_body`. Other
+ * statuses are as above. */
 struct verdict verdict_of_status(const struct web_reply *reply);
 
 #endif

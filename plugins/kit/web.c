@@ -90,8 +90,11 @@ static size_t on_answer(char *data, size_t one, size_t size, void *request)
     return size;
 }
 
-static size_t discard_body(char *data, size_t one, size_t size, void *request)
+static size_t truncate_body(char *data, size_t one, size_t size, void *request)
 {
+    struct web_request *r = request;
+    size_t room = WEB_REPLY_MAX - r->answer.len;
+    buf_add(&r->answer, data, size < room ? size : room);
     return size;
 }
 
@@ -105,7 +108,7 @@ static void set_up(struct web *w, CURL *call, struct web_request *r)
     sockets_watch(&w->sockets, call);
     curl_easy_setopt(call, CURLOPT_HTTPHEADER, r->headers);
     curl_easy_setopt(call, CURLOPT_WRITEFUNCTION,
-                     w->options.discards_bodies ? discard_body : on_answer);
+                     w->options.truncates_bodies ? truncate_body : on_answer);
     curl_easy_setopt(call, CURLOPT_WRITEDATA, r);
     if (r->body.len > 0) {
         curl_easy_setopt(call, CURLOPT_POSTFIELDSIZE, (long)r->body.len);

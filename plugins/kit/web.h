@@ -21,7 +21,7 @@ struct web_options {
     const char *name;        /* of the thread, at most 15 characters */
     unsigned waiting_max;    /* requests that are not done */
     unsigned connecting_max; /* connections */
-    bool discards_bodies;    /* replies have no body, and no size limit */
+    bool truncates_bodies;   /* at WEB_REPLY_MAX, instead of failing */
     /* timeout_ms runs from web_send(), so it includes all waiting. */
     struct endpoint_options endpoint;
 };

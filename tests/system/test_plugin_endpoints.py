@@ -99,6 +99,8 @@ class EndpointTest(unittest.TestCase):
         def answer(request):
             if request.path == "/acl":
                 return (200 if json.loads(request.body)["acc"] == 4 else 403), b"ok"
+            if json.loads(request.body)["username"] == "refused":
+                return 200, b"deny"
             return int(json.loads(request.body)["username"]), b"x" * 300000
         server = self.server(answer)
         node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/auth"),
@@ -108,6 +110,8 @@ class EndpointTest(unittest.TestCase):
         for status, reason in ((200, 0), (201, 0), (302, UNAVAILABLE), (401, 0x86),
                                (429, UNAVAILABLE), (500, UNAVAILABLE)):
             self.assertEqual(self.login(node, str(status)), reason, status)
+        self.assertEqual(self.login(node, "refused"), 0x86)
+        wait_until(lambda: "has an unknown body" in node.tail(), 30, "the warning")
         client = mqtt.Client(node.mqtt, "c", version=5, username="200", password="x")
         self.addCleanup(client.close)
         self.assertEqual(client.subscribe("a"), [0])

@@ -129,3 +129,30 @@ Test(verdict, the_one_not_asked_for_longest_makes_room)
     cr_assert_not(has(&c, 1, 0));
     cache_close(&c);
 }
+
+Test(verdict, a_refusal_in_the_body_overrules_a_2xx_status)
+{
+    static const struct {
+        const char *body;
+        int answer;
+        bool unknown;
+    } cases[] = {{"", AVOCET_ALLOW, false},
+                 {"OK\n", AVOCET_ALLOW, false},
+                 {"allow administrator", AVOCET_ALLOW, false},
+                 {"{\"ok\":true,\"error\":\"\"}", AVOCET_ALLOW, false},
+                 {"denying nothing", AVOCET_ALLOW, true},
+                 {"{\"is_superuser\":false}", AVOCET_ALLOW, true},
+                 {"ignore", AVOCET_IGNORE, false},
+                 {" Deny\r\n", AVOCET_DENY, false},
+                 {"deny bad password", AVOCET_DENY, false},
+                 {"\"deny\"", AVOCET_DENY, false},
+                 {"false", AVOCET_DENY, false},
+                 {"{\"Ok\":false}", AVOCET_DENY, false},
+                 {"{\"ok\":true,\"result\":\"deny\"}", AVOCET_DENY, false}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct verdict v = verdict_of_status(&(struct web_reply){
+            .status = 200, .body = bytes_str(cases[i].body)});
+        cr_assert_eq(v.answer, cases[i].answer, "%s", cases[i].body);
+        cr_assert_eq(v.unknown_body, cases[i].unknown, "%s", cases[i].body);
+    }
+}
