@@ -4,6 +4,8 @@
 #include "base/mem.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_order.h"
+#include "broker/mqtt/share_rate.h"
+#include "broker/state/model/sinks.h"
 
 #include <string.h>
 
@@ -52,6 +54,10 @@ void config_take_shared_group(struct config_parser *p, char **words, size_t n)
         (void)share_policy_apply(&policy, buf_bytes(&value), error);
         if (share_order_is_loose(&policy)) {
             config_warn(p, SHARE_ORDER_WARNING);
+        }
+        if (share_rate_is_loose(&policy) &&
+            strstr(words[0], "$share/" SINK_GROUP_PREFIX) != words[0]) {
+            config_warn(p, SHARE_RATE_WARNING);
         }
         c->groups = mem_grow(c->groups, &c->group_cap, c->group_count + 1,
                              sizeof(*c->groups));

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/mqtt/share_order.h"
+#include "broker/mqtt/share_rate.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
@@ -35,8 +36,10 @@ struct groups_job {
     uint64_t omitted;    /* members that the response has no room for */
     struct bytes wanted; /* one subscription; points into the request */
     struct buf setting;  /* its name; then its value */
+    struct buf words;    /* of a policy that is to replace it */
     uint64_t id, left;   /* of the group; what waits in it */
     uint64_t unfiltered; /* of those: a reader may yet leave them out */
+    size_t sinks;        /* counted only for the scope $share */
     char mismatch[STREAM_MISMATCH_SIZE]; /* with its stream; empty: none */
 };
 
@@ -46,6 +49,7 @@ static void groups_drop(struct job *j)
     buf_close(&g->rows);
     buf_close(&g->members);
     buf_close(&g->setting);
+    buf_close(&g->words);
 }
 
 static struct groups_job *groups_job_create(void)
@@ -142,6 +146,12 @@ static void member_put(struct buf *out, const struct machine *m,
     buf_add_u8(out, gm->leaving);
 }
 
+static void count_sink(void *ctx, struct bytes name,
+                       const struct sink_record *record)
+{
+    ((struct groups_job *)ctx)->sinks++;
+}
+
 static void get_run(void *owner, struct job *j)
 {
     struct groups_job *g = (struct groups_job *)j;
@@ -150,6 +160,9 @@ static void get_run(void *owner, struct job *j)
     buf_clear(&g->setting);
     buf_add(&g->setting, value.p, value.len);
     g->now_ms = replica_now_ms(owner);
+    if (bytes_equal_str(g->wanted, "$share")) {
+        sink_each(m, count_sink, g);
+    }
     const struct group *group =
         groups_named(machine_groups(replica_machine(owner)), g->wanted);
     const struct lane *letters =
@@ -297,12 +310,13 @@ static void group_not_found(struct request *q)
 }
 
 /* `row` is NULL if the policy is for several groups. */
-static void warn_of_order(struct request *q, const struct group_row *row,
-                          struct bytes words)
+static void warn_of_policy(struct request *q, const struct group_row *row,
+                           struct bytes words)
 {
-    char error[256];
-    struct share_policy policy = share_policy_default();
-    (void)share_policy_apply(&policy, words, error);
+    const struct share_policy policy = policies_parse(words);
+    if (share_rate_is_loose(row != NULL ? &row->policy : &policy)) {
+        request_warn(q, SHARE_RATE_WARNING);
+    }
     if (share_order_is_loose(row != NULL ? &row->policy : &policy)) {
         request_warn(q, SHARE_ORDER_WARNING);
     } else if (row != NULL && row->policy.sink &&
@@ -326,7 +340,13 @@ static void get_done(struct request *q, struct job *j)
         return;
     }
     if (q->method == HTTP_PUT) {
-        warn_of_order(q, there ? &row : NULL, buf_bytes(&g->setting));
+        warn_of_policy(q, there ? &row : NULL, buf_bytes(&g->setting));
+    }
+    if (g->sinks > 0 && policies_parse(buf_bytes(&g->setting)).paused) {
+        request_warn(q,
+                     "the pause of $share includes the sinks (%zu); to let one "
+                     "continue, resume its group",
+                     g->sinks);
     }
     if (g->mismatch[0] != '\0') {
         request_warn(q, "the group gets no messages: %s", g->mismatch);
@@ -368,7 +388,8 @@ static void get_done(struct request *q, struct job *j)
 }
 
 /* Looks up parameter 0 of the path. */
-static void look_up(struct request *q, job_done_fn *done)
+static void look_up_for(struct request *q, struct bytes words,
+                        job_done_fn *done)
 {
     struct bytes subscription = request_parameter(q, 0);
     struct groups_job *g = groups_job_create();
@@ -383,7 +404,13 @@ static void look_up(struct request *q, job_done_fn *done)
         return;
     }
     g->wanted = subscription;
+    buf_add(&g->words, words.p, words.len);
     job_cluster(q->http, q, &g->job, get_run, done);
+}
+
+static void look_up(struct request *q, job_done_fn *done)
+{
+    look_up_for(q, (struct bytes){0}, done);
 }
 
 void api_groups_get(struct request *q)
@@ -423,15 +450,12 @@ static void resumed(struct request *q, struct job *j)
     }
 }
 
+/* Follows look_up(), which has validated the name. */
 static void change(struct request *q, struct bytes value)
 {
     struct buf name = {0};
-    if (share_setting_name(&name, request_parameter(q, 0)) != 0) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "invalid policy scope \"%s\": use $share, $share/NAME, "
-                      "$share/NAME/FILTER or $queue/FILTER",
-                      PARAMETER_TEXT(q, 0));
-    } else if (!job_may_submit(q->http, 1, value.len)) {
+    (void)share_setting_name(&name, request_parameter(q, 0));
+    if (!job_may_submit(q->http, 1, value.len)) {
         request_unconfirmed(q);
     } else {
         struct command c = {
@@ -446,9 +470,7 @@ static void change(struct request *q, struct bytes value)
 /* Answers 409 if a node of the cluster does not know one of the fields. */
 static bool is_supported(struct request *q, struct bytes words)
 {
-    char error[256];
-    struct share_policy policy = share_policy_default();
-    (void)share_policy_apply(&policy, words, error);
+    const struct share_policy policy = policies_parse(words);
     return policy.level <= 1 ||
            request_has_level(q, policy.level, "this policy");
 }
@@ -459,8 +481,14 @@ static bool has_job_control(const struct request *q)
 }
 
 /* A new policy leaves a paused group paused, unless it says otherwise. */
-static void replace(struct request *q, struct bytes words)
+static void replace_found(struct request *q, struct job *j)
 {
+    const struct groups_job *g = (struct groups_job *)j;
+    struct bytes words = buf_bytes(&g->words);
+    struct reader r = reader_of(buf_bytes(&g->rows));
+    struct group_row row;
+    policies_warn_of_change(q, group_row_next(&r, &row) ? &row : NULL,
+                            buf_bytes(&g->setting), words);
     struct buf edit = {0};
     buf_add_str(&edit, has_job_control(q) ? SHARE_EDIT_SET : "");
     buf_add(&edit, words.p, words.len);
@@ -565,16 +593,24 @@ void api_groups_configure(struct request *q)
         if (definition_is_dry_run(q)) {
             policies_preview(q, buf_bytes(&value));
         } else {
-            replace(q, buf_bytes(&value));
+            look_up_for(q, buf_bytes(&value), replace_found);
         }
     }
     buf_close(&words);
     buf_close(&value);
 }
 
+static void unset_found(struct request *q, struct job *j)
+{
+    if (policies_parse(buf_bytes(&((struct groups_job *)j)->setting)).paused) {
+        request_warn(q, "removing this policy also ends its pause");
+    }
+    change(q, (struct bytes){0});
+}
+
 void api_groups_unset(struct request *q)
 {
-    change(q, (struct bytes){0});
+    look_up(q, unset_found);
 }
 
 /* ---- pause and resume */

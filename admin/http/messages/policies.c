@@ -2,7 +2,6 @@
 
 #include "admin/http/core/definition.h"
 #include "admin/http/core/settings.h"
-#include "admin/http/messages/group_row.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/state/model/streams.h"
 
@@ -65,4 +64,58 @@ void policies_preview(struct request *q, struct bytes words)
         definition_preview(q, group_words_json(words), NULL);
     }
     buf_close(&name);
+}
+
+struct share_policy policies_parse(struct bytes words)
+{
+    char error[256];
+    struct share_policy policy = share_policy_default();
+    (void)share_policy_apply(&policy, words, error);
+    return policy;
+}
+
+static void warn_of_removed(struct request *q, struct bytes stored,
+                            struct bytes words)
+{
+    json_t *before = group_words_json(stored);
+    json_t *after = group_words_json(words);
+    struct buf names = {0};
+    for (void *it = json_object_iter(before); it != NULL;
+         it = json_object_iter_next(before, it)) {
+        const char *name = json_object_iter_key(it);
+        if (json_object_get(after, name) == NULL &&
+            json_object_get(q->body, name) == NULL &&
+            strcmp(name, "paused") != 0) {
+            buf_printf(&names, "%s%s", names.len > 0 ? ", " : "", name);
+        }
+    }
+    if (names.len > 0) {
+        request_warn(q, "this replaces the whole policy, and removes: %.*s",
+                     (int)names.len, (const char *)names.data);
+    }
+    buf_close(&names);
+    json_decref(after);
+    json_decref(before);
+}
+
+static bool changes_key(struct bytes stored, struct bytes words)
+{
+    const struct share_policy a = policies_parse(stored);
+    const struct share_policy b = policies_parse(words);
+    return !bytes_equal(a.key, b.key) ||
+           (a.strategy == SHARE_HASH_CLIENTID) !=
+               (b.strategy == SHARE_HASH_CLIENTID);
+}
+
+void policies_warn_of_change(struct request *q, const struct group_row *group,
+                             struct bytes stored, struct bytes words)
+{
+    warn_of_removed(q, stored, words);
+    if (group != NULL && group->policy.ordered && group->waiting > 0 &&
+        changes_key(stored, words)) {
+        request_warn(q,
+                     "the key changes while jobs wait (%llu), so they may be "
+                     "delivered out of order",
+                     (unsigned long long)group->waiting);
+    }
 }

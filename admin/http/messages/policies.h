@@ -3,6 +3,7 @@
 #ifndef ADMIN_HTTP_MESSAGES_POLICIES_H
 #define ADMIN_HTTP_MESSAGES_POLICIES_H
 
+#include "admin/http/messages/group_row.h"
 #include "base/bytes.h"
 
 struct request;
@@ -10,5 +11,12 @@ struct request;
 void api_policies_list(struct request *q);
 /* Answers a dry run of these valid words, for the scope in the path. */
 void policies_preview(struct request *q, struct bytes words);
+
+/* The default policy, changed by valid `words`, into which it points. */
+struct share_policy policies_parse(struct bytes words);
+/* Warns of side effects of replacing the `stored` words. `group` is NULL if the
+ * scope is not an existing group. */
+void policies_warn_of_change(struct request *q, const struct group_row *group,
+                             struct bytes stored, struct bytes words);
 
 #endif
