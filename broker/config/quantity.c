@@ -116,6 +116,10 @@ bool config_parse_expiry(struct config_parser *p, uint32_t *out_s)
                         config_show(p, p->value));
         return false;
     }
+    if (months) {
+        config_warn(p, "reads 'm' as months, as Mosquitto does; write 'min' "
+                       "for minutes, or 'd' for days");
+    }
     /* UINT32_MAX means "never", so the longest expiry is 136 years. */
     *out_s = seconds < UINT32_MAX ? (uint32_t)seconds : UINT32_MAX - 1;
     return true;
