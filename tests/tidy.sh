@@ -23,6 +23,7 @@ includes() {
 includes base/os base/os
 includes base base/os
 includes base/tls base
+includes base/report base
 includes base/sched base
 includes base/time base
 includes storage "base/os|base"
@@ -49,7 +50,7 @@ for destination in common http postgresql kafka; do
 done
 includes plugins/sinks/otlp "plugins/sinks(/(common|http))?|base"
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
-mqtt="broker/mqtt|base/time|base"
+mqtt="broker/mqtt|base/report|base/time|base"
 includes broker/mqtt base
 includes broker/calendar base
 includes broker/filter "$mqtt"
@@ -104,7 +105,8 @@ includes admin/http/clients "admin/http/messages|$core"
 includes admin/http/sinks "$core"
 includes admin/http/streams "admin/http/messages|$core"
 includes admin/http/tenants "$core"
-includes admin/http/monitoring "admin/http/(messages|sinks|streams|tenants)|$core"
+includes admin/http/monitoring/usage "$core"
+includes admin/http/monitoring "admin/http/(messages|monitoring/usage|sinks|streams|tenants)|$core"
 includes admin/http/archive "admin/http/(auth|monitoring)|$core"
 includes admin/http/operations "admin/http/(assets|monitoring)|$core"
 includes admin/http/v4 "admin/http/access|$core"

@@ -13,7 +13,7 @@ import * as api from "./lib/api.js";
 import {h, setText, show} from "./lib/dom.js";
 import {icon} from "./lib/icons.js";
 import {chooseLanguage, language, languages, t} from "./lib/text.js";
-import {button, select} from "./lib/ui.js";
+import {button, say, select} from "./lib/ui.js";
 import {loginPage} from "./login.js";
 import * as allPages from "./pages.js";
 import {passwordDialog} from "./password.js";
@@ -222,6 +222,7 @@ function leave(why) {
 
 document.documentElement.lang = language;
 api.whenEnded(leave);
+api.whenWarned((text) => say(text, "warning"));
 addEventListener("hashchange", route);
 setInterval(countAll, COUNT_MS);
 if (api.loggedIn()) enter();

@@ -30,7 +30,7 @@ enum manner {
     MANNER_COUNT,
 };
 
-enum metric { TO_REMOTE, TO_LOCAL, DROPPED, CONNECTS, METRIC_COUNT };
+enum metric { TO_REMOTE, TO_LOCAL, DROPPED, CONNECTS, DISCARDED, METRIC_COUNT };
 
 struct pair {
     const struct avocet_host *host;
@@ -154,6 +154,7 @@ static void on_discarded(struct peer *peer, const struct peer_discard *d)
     if (d->expected) {
         return;
     }
+    count(p, DISCARDED);
     if (now < p->discard_log_at_ms) {
         p->discards_unlogged++;
         return;
@@ -459,7 +460,8 @@ struct pair *pair_create(const struct avocet_host *host,
                                               .discarded = on_discarded,
                                               .down = on_down};
     static const char *const names[] = {"messages.out", "messages.in",
-                                        "messages.dropped", "connected"};
+                                        "messages.dropped", "connected",
+                                        "messages.discarded"};
     struct pair *p = mem_zalloc(1, sizeof *p);
     p->host = host;
     p->local = local;

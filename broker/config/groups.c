@@ -5,7 +5,6 @@
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_order.h"
 #include "broker/mqtt/share_rate.h"
-#include "broker/state/model/sinks.h"
 
 #include <string.h>
 
@@ -55,8 +54,8 @@ void config_take_shared_group(struct config_parser *p, char **words, size_t n)
         if (share_order_is_loose(&policy)) {
             config_warn(p, SHARE_ORDER_WARNING);
         }
-        if (share_rate_is_loose(&policy) &&
-            strstr(words[0], "$share/" SINK_GROUP_PREFIX) != words[0]) {
+        policy.sink = strstr(words[0], "$share/$sink.") == words[0];
+        if (share_rate_is_loose(&policy)) {
             config_warn(p, SHARE_RATE_WARNING);
         }
         c->groups = mem_grow(c->groups, &c->group_cap, c->group_count + 1,

@@ -3,6 +3,7 @@
 #include "base/discard.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/report/mistake.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/job_properties.h"
 #include "broker/replica/settings_version.h"
@@ -532,6 +533,13 @@ static void on_dropped(void *ctx, int counter, uint64_t n)
     }
 }
 
+static void on_mistake(void *ctx, int kind, struct bytes subject)
+{
+    if (tells_all(ctx)) {
+        mistake_note((enum mistake_kind)kind, subject);
+    }
+}
+
 static void on_discarded(void *ctx, int counter, struct bytes queue, uint64_t n)
 {
     struct replica *r = ctx;
@@ -611,6 +619,7 @@ const struct machine_events replica_machine_events = {
     .client_lost = on_client_lost,
     .setting = on_setting,
     .discarded = on_discarded,
+    .mistake = on_mistake,
     .group_offer = on_group_offer,
     .group_revoke = on_group_revoke,
     .group_notice = on_group_notice,

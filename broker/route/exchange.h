@@ -287,6 +287,7 @@ struct exchange_route {
                          with its last member, a durable one when told that it is
                          durable no more */
     bool declared;    /* groups */
+    bool limited;     /* groups: paused, or with a rate or max_inflight */
     bool sink;        /* groups: a sink's or a stream's */
     bool stream;      /* groups: a stream's */
     uint8_t strategy; /* enum share_strategy */

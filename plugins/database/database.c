@@ -11,7 +11,7 @@ static const char *const prefixes[DATABASE_KINDS] = {
 
 struct dictionary database_copy[DATABASE_KINDS] = {
     DICTIONARY_EMPTY, DICTIONARY_EMPTY, DICTIONARY_EMPTY, DICTIONARY_EMPTY};
-static atomic_int instances;
+static atomic_int instances, instances_with_rules;
 
 /* ---- settings */
 void database_setting(struct buf *out, enum database_kind kind,
@@ -86,7 +86,23 @@ bool database_is_used(void)
     return atomic_load(&instances) > 0;
 }
 
-void database_use(int by)
+const char *database_why_unenforced(bool rules)
 {
+    if (!database_is_used()) {
+        return "MQTT users and ACL rules are stored but not enforced: no "
+               "listener of this node uses the built-in database; set "
+               "user_database true and reload";
+    }
+    if (rules && atomic_load(&instances_with_rules) == 0) {
+        return "ACL rules are stored but not enforced: this node uses the "
+               "built-in database only for passwords; remove plugin_opt_rules "
+               "false and reload";
+    }
+    return NULL;
+}
+
+void database_use(int by, bool rules)
+{
+    atomic_fetch_add(&instances_with_rules, rules ? by : 0);
     atomic_fetch_add(&instances, by);
 }

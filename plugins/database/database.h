@@ -49,5 +49,8 @@ bool database_is_superuser(struct bytes username);
 size_t database_count(enum database_kind kind);
 /* Is there an instance of the plugin? */
 bool database_is_used(void);
+/* NULL if an instance enforces the users and, with `rules`, the rules too.
+ * Otherwise a static message with the cause and the remedy. */
+const char *database_why_unenforced(bool rules);
 
 #endif

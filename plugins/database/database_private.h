@@ -9,6 +9,6 @@
 extern struct dictionary database_copy[DATABASE_KINDS];
 
 /* Counts instances. */
-void database_use(int by);
+void database_use(int by, bool rules);
 
 #endif

@@ -16,6 +16,7 @@
 struct plugin {
     const struct avocet_host *host;
     struct record stand_in; /* for users who do not exist */
+    bool rules;
 };
 
 static struct bytes text(struct avocet_text t)
@@ -37,7 +38,8 @@ static int make_stand_in(struct record *out)
 
 /* The only option: "rules false" leaves all rights to others. */
 static bool take_options(const struct avocet_host *host,
-                         const struct avocet_option *options, size_t count)
+                         const struct avocet_option *options, size_t count,
+                         bool *rules)
 {
     for (size_t i = 0; i < count; i++) {
         bool off = strcmp(options[i].value, "false") == 0;
@@ -46,6 +48,7 @@ static bool take_options(const struct avocet_host *host,
             return false;
         }
         if (off) {
+            *rules = false;
             host->without(host, AVOCET_WITHOUT_AUTHORISE);
         }
     }
@@ -57,7 +60,8 @@ static int database_open(const struct avocet_host *host,
                          size_t option_count, void **state, char *error,
                          size_t error_size)
 {
-    if (!take_options(host, options, option_count)) {
+    bool rules = true;
+    if (!take_options(host, options, option_count, &rules)) {
         (void)snprintf(error, error_size,
                        "user-database: the only option is rules, which must be "
                        "true or false");
@@ -71,14 +75,16 @@ static int database_open(const struct avocet_host *host,
         mem_free(p);
         return -1;
     }
-    database_use(1);
+    p->rules = rules;
+    database_use(1, rules);
     *state = p;
     return 0;
 }
 
 static void database_close(void *state)
 {
-    database_use(-1);
+    const struct plugin *p = state;
+    database_use(-1, p->rules);
     mem_free(state);
 }
 

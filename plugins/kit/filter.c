@@ -16,12 +16,18 @@ static struct bytes take_level(struct bytes *rest)
     return level;
 }
 
+/* [MQTT-4.7.2-1] */
+static bool is_hidden_from(struct bytes name, struct bytes filter)
+{
+    return name.len > 0 && name.p[0] == '$' && filter.len > 0 &&
+           (filter.p[0] == '+' || filter.p[0] == '#');
+}
+
 bool filter_covers(struct bytes filter, struct bytes wanted)
 {
     bool more = true; /* levels of `wanted`; p is NULL behind the last */
-    if (wanted.len > 0 && wanted.p[0] == '$' && filter.len > 0 &&
-        (filter.p[0] == '+' || filter.p[0] == '#')) {
-        return false; /* [MQTT-4.7.2-1] */
+    if (is_hidden_from(wanted, filter)) {
+        return false;
     }
     while (filter.p != NULL) {
         struct bytes f = take_level(&filter);
@@ -39,6 +45,25 @@ bool filter_covers(struct bytes filter, struct bytes wanted)
         }
     }
     return !more;
+}
+
+bool filter_overlaps(struct bytes a, struct bytes b)
+{
+    if (is_hidden_from(a, b) || is_hidden_from(b, a)) {
+        return false;
+    }
+    while (!bytes_equal_str(a, "#") && !bytes_equal_str(b, "#")) {
+        if (a.p == NULL || b.p == NULL) {
+            return a.p == b.p;
+        }
+        struct bytes x = take_level(&a);
+        struct bytes y = take_level(&b);
+        if (!bytes_equal(x, y) && !bytes_equal_str(x, "+") &&
+            !bytes_equal_str(y, "+")) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool filter_takes_name(struct bytes name, bool begins)

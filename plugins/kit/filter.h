@@ -6,6 +6,8 @@
 
 /* Does the filter match everything that `wanted`, a topic or filter, does? */
 bool filter_covers(struct bytes filter, struct bytes wanted);
+/* Is there a topic that both filters match? */
+bool filter_overlaps(struct bytes a, struct bytes b);
 
 /* May a client's name stand in a filter? Not if it is empty or holds '/', '+'
  * or

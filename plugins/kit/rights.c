@@ -255,3 +255,26 @@ int rights_judge(struct bytes packed, const struct avocet_act *act,
     }
     return in.failed ? AVOCET_ERROR : AVOCET_IGNORE;
 }
+
+void rights_find_bypassed(struct buf *out, struct bytes packed,
+                          const struct avocet_act *act,
+                          const struct rights_names *names)
+{
+    struct bytes wanted = bytes_of(act->topic.data, act->topic.size);
+    struct reader in;
+    struct right r;
+    bool valid = act->action == AVOCET_SUBSCRIBE && rights_open(&in, packed);
+    while (valid && rights_next(&in, &r)) {
+        if (fits(&r, act, names) && selects(&r, names, false)) {
+            return;
+        }
+        bool named = false;
+        if ((r.flags & (RIGHT_ALLOW | RIGHT_EXACT)) == 0 && fits_act(&r, act) &&
+            fill(out, r.filter, names, &named) == FILLED &&
+            filter_overlaps(buf_bytes(out), wanted) &&
+            selects(&r, names, false)) {
+            return;
+        }
+        buf_clear(out);
+    }
+}

@@ -34,6 +34,14 @@ struct rights_names {
 int rights_judge(struct bytes packed, const struct avocet_act *act,
                  const struct rights_names *names);
 
+/* Finds a deny rule that precedes the rule which decides a subscription, and
+ * that matches some of its topics. Only a check of each delivery would enforce
+ * it. Writes its filter to the empty buffer `out`, which otherwise stays empty.
+ */
+void rights_find_bypassed(struct buf *out, struct bytes packed,
+                          const struct avocet_act *act,
+                          const struct rights_names *names);
+
 /* ---- one packed rule */
 enum right_flags {
     RIGHT_ALLOW = 0x01,

@@ -35,16 +35,43 @@ static struct rule_cache_time cache_time(void)
                                     atomic_load(&cache_generation)};
 }
 
+static int shown_len(size_t len)
+{
+    return (int)(len < NAME_SHOWN_MAX ? len : NAME_SHOWN_MAX);
+}
+
+/* The plugin is not asked on delivery, so it can enforce a bypassed rule only
+ * by refusing the whole subscription. Returns the answer, and closes `rule`. */
+static int handle_bypass(struct sql_instance *instance, int result,
+                         struct buf *rule, const struct avocet_act *act,
+                         struct bytes user)
+{
+    if (rule->len > 0 && instance->strict_deny) {
+        result = AVOCET_DENY;
+    } else if (rule->len > 0) {
+        sql_report(instance, SQL_METRIC_UNENFORCED,
+                   "without strict_deny, the deny rule for '%.*s' is not "
+                   "enforced on the subscription '%.*s' of user '%.*s'",
+                   shown_len(rule->len), (const char *)rule->data,
+                   shown_len(act->topic.size), act->topic.data,
+                   shown_len(user.len),
+                   user.len > 0 ? (const char *)user.p : "");
+    }
+    buf_close(rule);
+    return result;
+}
+
 static int judge_cached(struct sql_instance *instance, struct bytes key,
                         const struct avocet_act *act,
                         const struct rights_names *names)
 {
-    int result =
-        rule_cache_judge(&instance->cache, key, cache_time(), act, names);
+    struct buf bypassed = {0};
+    int result = rule_cache_judge(&instance->cache, key, cache_time(), act,
+                                  names, &bypassed);
     if (result != AVOCET_LATER) {
         sql_count(instance, SQL_METRIC_CACHED);
     }
-    return result;
+    return handle_bypass(instance, result, &bypassed, act, names->username);
 }
 
 /* Frees the load. */
@@ -76,8 +103,7 @@ static void report_incomplete(const struct rule_load *load, const char *cause)
     sql_report(load->instance, SQL_METRIC_INVALID,
                "acl_query returned unusable rules for user '%.*s', so requests "
                "that no earlier rule allows are denied: %s",
-               (int)(name.len < NAME_SHOWN_MAX ? name.len : NAME_SHOWN_MAX),
-               (const char *)name.p, cause);
+               shown_len(name.len), (const char *)name.p, cause);
 }
 
 static void done(struct query_request *query, const struct query_result *result)
@@ -103,7 +129,11 @@ static void done(struct query_request *query, const struct query_result *result)
     }
     rule_cache_put(&instance->cache, query->values, buf_bytes(&set),
                    load->started);
-    answer(load, rule_set_judge(buf_bytes(&set), &load->act, &load->names));
+    struct buf bypassed = {0};
+    int decision =
+        rule_set_judge(buf_bytes(&set), &load->act, &load->names, &bypassed);
+    answer(load, handle_bypass(instance, decision, &bypassed, &load->act,
+                               load->names.username));
     buf_close(&set);
 }
 

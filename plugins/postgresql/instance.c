@@ -3,6 +3,7 @@
 #include "base/clock.h"
 
 #include <assert.h>
+#include <stdatomic.h>
 
 #define LOG_INTERVAL_MS 1000u
 
@@ -14,13 +15,14 @@ void sql_count(const struct sql_instance *instance, enum sql_metric metric)
 void sql_report(struct sql_instance *instance, enum sql_metric metric,
                 const char *format, ...)
 {
+    _Atomic uint64_t *logged_ms = &instance->logged_ms[metric];
+    uint64_t last_ms = atomic_load(logged_ms);
     uint64_t now_ms = clock_mono_ms();
-    uint64_t *logged_ms = &instance->logged_ms[metric];
     sql_count(instance, metric);
-    if (*logged_ms != 0 && now_ms - *logged_ms < LOG_INTERVAL_MS) {
+    if ((last_ms != 0 && now_ms - last_ms < LOG_INTERVAL_MS) ||
+        !atomic_compare_exchange_strong(logged_ms, &last_ms, now_ms)) {
         return;
     }
-    *logged_ms = now_ms;
     char line[ERROR_LINE_SIZE];
     va_list arguments;
     va_start(arguments, format);

@@ -16,6 +16,7 @@ enum sql_metric {
     SQL_METRIC_ERRORS,
     SQL_METRIC_BUSY,
     SQL_METRIC_INVALID,
+    SQL_METRIC_UNENFORCED,
     SQL_METRIC_COUNT,
 };
 
@@ -27,21 +28,21 @@ struct sql_instance {
      * auth_query. Instances of one plugin see each other's grants, but must
      * accept only those of logins that they would have checked themselves. */
     char *superuser_grant;
-    bool superusers;
+    bool superusers, strict_deny;
     int metrics[SQL_METRIC_COUNT];
     struct query_pool *pool;
     struct rule_cache cache;
+    _Atomic uint64_t logged_ms[SQL_METRIC_COUNT];
 
     /* Owned by the dispatcher. */
     struct record stand_in; /* the last slow hash; hash_size is 0 without one */
-    uint64_t logged_ms[SQL_METRIC_COUNT];
     /* `superusers` is false by default, and no warning has said so yet. */
     bool warns_of_superuser;
 };
 
 /* ---- instance.c */
 void sql_count(const struct sql_instance *instance, enum sql_metric metric);
-/* Dispatcher only. Counts the metric, and logs at most once a second for it. */
+/* Any thread. Counts the metric, and logs at most once a second for it. */
 void sql_report(struct sql_instance *instance, enum sql_metric metric,
                 const char *format, ...) __attribute__((format(printf, 3, 4)));
 

@@ -13,9 +13,12 @@
 #define NAME "postgresql"
 
 static const char *const metric_names[SQL_METRIC_COUNT] = {
-    [SQL_METRIC_QUERIES] = "queries",      [SQL_METRIC_CACHED] = "cached",
-    [SQL_METRIC_ERRORS] = "errors",        [SQL_METRIC_BUSY] = "refused_busy",
+    [SQL_METRIC_QUERIES] = "queries",
+    [SQL_METRIC_CACHED] = "cached",
+    [SQL_METRIC_ERRORS] = "errors",
+    [SQL_METRIC_BUSY] = "refused_busy",
     [SQL_METRIC_INVALID] = "invalid_data",
+    [SQL_METRIC_UNENFORCED] = "unenforced",
 };
 
 /* The strings belong to the host. */
@@ -27,6 +30,7 @@ struct settings {
     unsigned cache_s, cache_size;
     bool superusers;
     bool superusers_given;
+    bool strict_deny;
 };
 
 static bool has_option(const struct avocet_option *options, size_t count,
@@ -63,6 +67,7 @@ static int read_settings(struct settings *out,
         {"auth_query", .text = &out->auth_query},
         {"acl_query", .text = &out->acl_query},
         {"superusers", .flag = &out->superusers},
+        {"strict_deny", .flag = &out->strict_deny},
         {"password_hash_algorithm", .text = &out->hash.algorithm},
         {"salt_position", .text = &out->hash.salt_position},
         {"mac_fun", .text = &out->hash.mac_fun},
@@ -145,6 +150,7 @@ static int start(struct sql_instance *instance, const struct settings *settings,
         .emqx = settings->hash,
         .literal_salt = strcmp(settings->salt_encoding, "utf-8") == 0};
     instance->superusers = settings->superusers && settings->auth_query != NULL;
+    instance->strict_deny = settings->strict_deny;
     instance->warns_of_superuser =
         !settings->superusers && !settings->superusers_given;
     for (unsigned i = 0; i < SQL_METRIC_COUNT; i++) {

@@ -276,9 +276,14 @@ int rule_set_read(struct buf *out, const PGresult *rows, bool incomplete,
 }
 
 int rule_set_judge(struct bytes set, const struct avocet_act *act,
-                   const struct rights_names *names)
+                   const struct rights_names *names, struct buf *bypassed)
 {
     assert(set.len > 1);
-    int answer = rights_judge(bytes_of(set.p + 1, set.len - 1), act, names);
-    return answer == AVOCET_IGNORE ? set.p[0] : answer;
+    struct bytes rules = bytes_of(set.p + 1, set.len - 1);
+    int answer = rights_judge(rules, act, names);
+    answer = answer == AVOCET_IGNORE ? set.p[0] : answer;
+    if (answer == AVOCET_ALLOW || answer == AVOCET_IGNORE) {
+        rights_find_bypassed(bypassed, rules, act, names);
+    }
+    return answer;
 }

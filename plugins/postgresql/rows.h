@@ -41,8 +41,9 @@ enum login_row_status login_row_read(struct login_row *out,
 int rule_set_read(struct buf *out, const PGresult *rows, bool incomplete,
                   char *error);
 
-/* Returns an enum avocet_answer. */
+/* Returns an enum avocet_answer. Unless that is a refusal, `bypassed` is filled
+ * as by rights_find_bypassed(). */
 int rule_set_judge(struct bytes set, const struct avocet_act *act,
-                   const struct rights_names *names);
+                   const struct rights_names *names, struct buf *bypassed);
 
 #endif

@@ -93,6 +93,7 @@ struct lookup {
     struct rule_cache_time now;
     const struct avocet_act *act;
     const struct rights_names *names;
+    struct buf *bypassed;
     int answer;
 };
 
@@ -103,16 +104,17 @@ static void judge_value(void *context, struct bytes value)
     uint64_t expires_ms = reader_u64(&in);
     uint64_t generation = reader_u64(&in);
     if (lookup->now.ms < expires_ms && lookup->now.generation == generation) {
-        lookup->answer = rule_set_judge(reader_bytes(&in, reader_left(&in)),
-                                        lookup->act, lookup->names);
+        lookup->answer =
+            rule_set_judge(reader_bytes(&in, reader_left(&in)), lookup->act,
+                           lookup->names, lookup->bypassed);
     }
 }
 
 int rule_cache_judge(struct rule_cache *cache, struct bytes key,
                      struct rule_cache_time now, const struct avocet_act *act,
-                     const struct rights_names *names)
+                     const struct rights_names *names, struct buf *bypassed)
 {
-    struct lookup lookup = {now, act, names, AVOCET_LATER};
+    struct lookup lookup = {now, act, names, bypassed, AVOCET_LATER};
     (void)dictionary_get(&cache->sets, key, judge_value, &lookup);
     return lookup.answer;
 }

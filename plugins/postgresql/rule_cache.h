@@ -33,10 +33,10 @@ void rule_cache_init(struct rule_cache *cache, size_t capacity,
 void rule_cache_put(struct rule_cache *cache, struct bytes key,
                     struct bytes set, struct rule_cache_time loaded);
 
-/* Returns an enum avocet_answer; AVOCET_LATER if there is no valid set. */
+/* As rule_set_judge(); AVOCET_LATER if there is no valid set. */
 int rule_cache_judge(struct rule_cache *cache, struct bytes key,
                      struct rule_cache_time now, const struct avocet_act *act,
-                     const struct rights_names *names);
+                     const struct rights_names *names, struct buf *bypassed);
 
 void rule_cache_close(struct rule_cache *cache);
 

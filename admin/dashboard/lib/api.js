@@ -32,6 +32,10 @@ function end(why) {
   ended(why);
 }
 
+let warned;
+/** `then` gets the warnings of each change that has succeeded. */
+export const whenWarned = (then) => warned = then;
+
 async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_MS) {
   const headers = {Authorization: `Bearer ${session.token ?? ""}`};
   if (body !== undefined) headers["Content-Type"] = "application/json";
@@ -44,6 +48,8 @@ async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_
       signal: AbortSignal.timeout(timeoutMs),
     });
     const text = await answer.text();
+    const warning = answer.headers.get("Avocet-Warning");
+    if (warning !== null && answer.ok && method !== "GET") warned?.(warning);
     return {
       status: answer.status,
       ok: answer.ok,

@@ -91,7 +91,7 @@ export function say(text, kind = "") {
   if (!toasts.isConnected) document.body.append(toasts);
   const toast = h("div", {class: `toast ${kind}`}, text);
   toasts.append(toast);
-  setTimeout(() => toast.remove(), kind === "bad" ? 8000 : 4000);
+  setTimeout(() => toast.remove(), {bad: 8000, warning: 15000}[kind] ?? 4000);
 }
 
 /** Does something and says how it went; true when it went well. */

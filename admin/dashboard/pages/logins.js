@@ -7,7 +7,8 @@ import {attempt, badge, button, check, choice, code, confirm, dialog, field, inp
 
 const DATABASE = "/authentication/password_based%3Abuilt_in_database";
 const USERS = `${DATABASE}/users`;
-const RULES = "/authorization/sources/built_in_database/rules";
+const SOURCE = "/authorization/sources/built_in_database";
+const RULES = `${SOURCE}/rules`;
 
 /* ---- users */
 
@@ -161,9 +162,14 @@ export default {
       api.mayChange() &&
         button(t("users.new"), () => userDialog(undefined, users.refresh), {kind: "primary", icon: "plus"}));
     const disabled = h("p", {class: "notice", role: "status", hidden: true}, t("logins.disabled"));
-    const checkEnabled = async () => disabled.hidden = (await api.get(DATABASE)).enable;
+    const rulesOff = h("p", {class: "notice", role: "status", hidden: true}, t("logins.rulesOff"));
+    const checkEnabled = async () => {
+      const [logins, source] = await Promise.all([api.get(DATABASE), api.get(SOURCE)]);
+      disabled.hidden = logins.enable;
+      rulesOff.hidden = source.enable || !logins.enable;
+    };
     page.root.append(
-      disabled, h("p", {class: "lead"}, t("logins.lead")), section("", users.element),
+      disabled, rulesOff, h("p", {class: "lead"}, t("logins.lead")), section("", users.element),
       h("section", {class: "panel"}, h("header", {}, h("h2", {}, t("logins.rules")), rules.tools),
         rules.element));
     page.every(10, () => Promise.all([users.refresh(), rules.refresh(), checkEnabled()]));

@@ -115,6 +115,7 @@ export default {
   // ---- MQTT users and their rules
   "menu.logins": "MQTT users",
   "logins.lead": "MQTT users and authorization (ACL) rules that are stored in the cluster. They are enforced on nodes with user_database true.",
+  "logins.rulesOff": "These rules are not enforced on this node, because it has “plugin_opt_rules false”.",
   "logins.disabled": "These users and rules are not enforced on this node. Add “user_database true” to the configuration of every node and reload.",
   "logins.rules.invalid": "Invalid rule “{line}”. Example: allow publish home/#",
   "logins.rules.condition": "Unknown or repeated condition “{name}”.",
@@ -365,6 +366,8 @@ export default {
   "alarm.group_ended": "Group ended with unfinished jobs",
   "alarm.group_full": "Shared group full",
   "alarm.group_limit": "Too many groups without consumers",
+  "alarm.access_unenforced": "Users or rules are not enforced",
+  "alarm.usage_mistake": "Probable mistake in use",
   "alarm.group_no_stream": "Group without a matching stream",
   "alarm.group_qos0": "QoS 0 on a queue",
   "alarm.qos2_unconfirmed": "Unconfirmed QoS 2 jobs",

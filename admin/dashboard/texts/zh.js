@@ -115,6 +115,7 @@ export default {
   // ---- MQTT 用户与规则
   "menu.logins": "MQTT 用户",
   "logins.lead": "保存在集群中的 MQTT 用户和授权（ACL）规则，在配置了 user_database true 的节点上生效。",
+  "logins.rulesOff": "此节点配置了“plugin_opt_rules false”，因此这些规则未生效。",
   "logins.disabled": "这些用户和规则在此节点上未生效。请在每个节点的配置中加入 “user_database true” 并重新加载。",
   "logins.rules.invalid": "规则 “{line}” 无效。示例：allow publish home/#",
   "logins.rules.condition": "条件 “{name}” 未知或重复。",
@@ -365,6 +366,8 @@ export default {
   "alarm.group_ended": "共享订阅组结束时仍有未完成任务",
   "alarm.group_full": "共享订阅组已满",
   "alarm.group_limit": "无消费者的共享订阅组过多",
+  "alarm.access_unenforced": "用户或规则未生效",
+  "alarm.usage_mistake": "可能的使用错误",
   "alarm.group_no_stream": "共享组没有匹配的消息流",
   "alarm.group_qos0": "队列使用了 QoS 0",
   "alarm.qos2_unconfirmed": "QoS 2 任务未确认",

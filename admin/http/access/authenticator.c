@@ -116,7 +116,7 @@ void api_authenticator_configure(struct request *q)
 /* Consumes `metrics`. */
 static void reply_status(struct request *q, json_t *metrics)
 {
-    const char *status = database_is_used() ? "connected" : "disconnected";
+    const char *status = q->unenforced == NULL ? "connected" : "disconnected";
     json_t *node = node_name_json(q->http, http_self(q->http));
     request_reply(q, 200,
                   json_pack("{s:s,s:[{s:O,s:s}],s:O,s:[{s:O,s:O}],s:[]}",
@@ -150,7 +150,8 @@ void api_authenticator_status(struct request *q)
 static json_t *source_json(void)
 {
     return json_pack("{s:s,s:b,s:i}", "type", BACKEND, "enable",
-                     database_is_used(), "max_rules", DATABASE_RULES_MAX);
+                     database_why_unenforced(true) == NULL, "max_rules",
+                     DATABASE_RULES_MAX);
 }
 
 void api_sources_list(struct request *q)

@@ -182,8 +182,9 @@ static void dispatch(struct request *q, const struct tenant *scope)
         return;
     }
     route = q->route;
-    if ((route->flags & ROUTE_DATABASE) != 0 && !database_is_used()) {
-        request_warn_unenforced(q);
+    if ((route->flags & ROUTE_DATABASE) != 0) {
+        bool rules = strstr(route->pattern, "/authorization/") != NULL;
+        request_warn_unenforced(q, database_why_unenforced(rules));
     }
     if ((route->flags & ROUTE_LEADER) != 0) {
         nodes_refresh(q, to_leader);

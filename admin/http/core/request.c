@@ -16,9 +16,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define UNENFORCED                                                             \
-    "MQTT users and ACL rules are stored but not enforced: no listener of "    \
-    "this node uses the built-in database; set user_database true and reload"
 #define UNENFORCED_LOG_INTERVAL_MS 60000u
 
 /* ---- life */
@@ -236,21 +233,23 @@ void request_warn(struct request *q, const char *fmt, ...)
     }
 }
 
-void request_warn_unenforced(struct request *q)
+void request_warn_unenforced(struct request *q, const char *cause)
 {
-    q->unenforced = q->client != NULL;
-    request_warn(q, UNENFORCED);
+    if (cause != NULL && q->client != NULL) {
+        q->unenforced = cause;
+        request_warn(q, "%s", cause);
+    }
 }
 
 static void report_unenforced(struct request *q, json_t *body)
 {
     uint64_t now_ms = clock_boot_ms();
     if (json_is_object(body)) {
-        json_object_set_new(body, "warning", json_string(UNENFORCED));
+        json_object_set_new(body, "warning", json_string(q->unenforced));
     }
     if (now_ms >= q->http->unenforced_log_ms) {
         q->http->unenforced_log_ms = now_ms + UNENFORCED_LOG_INTERVAL_MS;
-        log_warning("admin", UNENFORCED);
+        log_warning("admin", "%s", q->unenforced);
     }
 }
 
@@ -323,7 +322,7 @@ void request_reply(struct request *q, int status, json_t *body)
         job_answer_peer(q->http, q->peer, q->peer_request, status, body);
         return;
     }
-    if (q->unenforced && q->method != HTTP_GET && status < 300) {
+    if (q->unenforced != NULL && q->method != HTTP_GET && status < 300) {
         report_unenforced(q, body);
     }
     struct evbuffer *out = evbuffer_new();

@@ -47,7 +47,7 @@ struct request {
     struct route_parameters parameters;
     const struct route *route;
     json_t *body;    /* NULL: none */
-    bool unenforced; /* see request_warn_unenforced() */
+    const char *unenforced; /* see request_warn_unenforced() */
     /* A bulk deletion has begun, and has deleted so many. For the audit log. */
     bool deletes;
     uint64_t deleted;
@@ -117,9 +117,9 @@ static inline struct bytes request_parameter(const struct request *q, size_t i)
 void request_warn(struct request *q, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Warns that no listener of this node uses the built-in database. A successful
+/* Warns with the result of database_why_unenforced(), if any. A successful
  * change also logs this, and adds it to a JSON object as "warning". */
-void request_warn_unenforced(struct request *q);
+void request_warn_unenforced(struct request *q, const char *cause);
 
 /* Reads a query parameter that is described as a time, and therefore was
  * validated. Returns `fallback` if it is absent or 0. */

@@ -49,6 +49,8 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_GROUP_NO_STREAM] = "group_no_stream",
         [ALARM_GROUP_QOS0] = "group_qos0",
         [ALARM_QOS2_UNCONFIRMED] = "qos2_unconfirmed",
+        [ALARM_UNENFORCED] = "access_unenforced",
+        [ALARM_USAGE_MISTAKE] = "usage_mistake",
         [ALARM_AUTHENTICATION] = "authentication_unavailable",
         [ALARM_SINK_FAILING] = "sink_failing",
         [ALARM_SINK_REJECTING] = "sink_rejecting",

@@ -60,6 +60,8 @@ enum alarm_kind {
     ALARM_DATA_FAULT,
     ALARM_TENANT_FULL,
     ALARM_HISTORY_FLOODED,
+    ALARM_UNENFORCED,
+    ALARM_USAGE_MISTAKE,
     ALARM_KINDS
 };
 /* "no_quorum" … */

@@ -9,6 +9,7 @@
 #include "admin/http/monitoring/tenants.h"
 #include "admin/http/monitoring/timeout_checks.h"
 #include "admin/http/monitoring/undelivered.h"
+#include "admin/http/monitoring/usage/mistakes.h"
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/discard.h"
@@ -47,6 +48,8 @@ struct event_watch {
 struct checks {
     struct event_watch authentication, memory;
     struct silence silence;
+    struct mistakes mistakes;
+    struct pair zone_cursor;
     struct tenant_holders holders;
     struct timeout_checks timeouts;
     struct buf stalled; /* last sample: subscription, waiting, online, bound */
@@ -431,6 +434,16 @@ static void check_authentication(struct checks *c, struct alarms *alarms)
     }
 }
 
+static void report_finding(void *alarms, enum finding kind, const char *name,
+                           const char *message)
+{
+    static const enum alarm_kind kinds[] = {
+        [FINDING_USAGE] = ALARM_USAGE_MISTAKE,
+        [FINDING_UNENFORCED] = ALARM_UNENFORCED,
+        [FINDING_DISCARD] = ALARM_DROPS};
+    alarms_see(alarms, kinds[kind], name, "%s", message);
+}
+
 /* ---- figures of the state machine, which the next run uses */
 
 struct sample {
@@ -442,6 +455,8 @@ struct sample {
     struct timeout_checks timeouts;
     struct buf stalled, groups, sinks, delayed;
     struct undelivered undelivered;
+    struct buf zones;
+    struct pair zone_cursor;
     bool delayed_was_full;
 };
 
@@ -543,6 +558,8 @@ static void sample_run(void *owner, struct job *j)
     tenant_alarms_sample(&s->undelivered.alarms, replica_machine(owner),
                          replica_now_ms(owner));
     sample_delayed(s, replica_machine(owner));
+    mistakes_sample_zones(&s->zones, machine_delayed(replica_machine(owner)),
+                          &s->zone_cursor);
     timeout_checks_sample(&s->timeouts, replica_machine(owner),
                           replica_now_ms(owner));
 }
@@ -563,6 +580,9 @@ static void sample_done(struct request *q, struct job *j)
     s->checks->delayed = s->delayed;
     timeout_checks_close(&s->checks->timeouts);
     s->checks->timeouts = s->timeouts;
+    mistakes_check_zones(buf_bytes(&s->zones));
+    buf_close(&s->zones);
+    s->checks->zone_cursor = s->zone_cursor;
     s->checks->sampling = false;
 }
 
@@ -594,10 +614,12 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     check_dedup(c, h, alarms);
     timeout_checks_report(&c->timeouts, alarms);
     check_authentication(c, alarms);
+    mistakes_check(&c->mistakes, report_finding, alarms);
     tenant_holders_refresh(&c->holders, h);
     if (!c->sampling) {
         struct sample *s = mem_zalloc(1, sizeof *s);
         s->checks = c;
+        s->zone_cursor = c->zone_cursor;
         s->delayed_was_full = c->delayed.len > 0;
         c->sampling = true;
         group_walk_start(h, NULL, &s->walk, &sample_steps);

@@ -1,5 +1,6 @@
 #include "broker/session/flow/job_tick.h"
 
+#include "base/report/mistake.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/handback.h"
 #include "broker/session/flow/job_clock.h"
@@ -107,6 +108,14 @@ static void pass_on(struct job_list *l)
 
 /* ---- time-outs */
 
+/* Is the job behind one whose group allows more time? */
+static bool is_behind_longer_job(const struct held_job *job)
+{
+    const struct held_job *first = held_job_of(job->list->consumer->sent.next);
+    return first->list->ack_timeout_s == 0 ||
+           first->list->ack_timeout_s > job->list->ack_timeout_s;
+}
+
 static void time_out(struct consumer *c)
 {
     struct session *s = c->session;
@@ -120,7 +129,11 @@ static void time_out(struct consumer *c)
     while ((job = job_clock_next_overdue(c, from)) != NULL) {
         from = job->link.next;
         job_report_return(job->list);
-        job_report_timed_out(job, job_clock_classify(job) == JOB_EXCUSED);
+        bool excused = job_clock_classify(job) == JOB_EXCUSED;
+        if (excused && !c->unordered && is_behind_longer_job(job)) {
+            mistake_note(MISTAKE_SHORT_TIMEOUT, session_client_id(s));
+        }
+        job_report_timed_out(job, excused);
         jobs_revoke_sent(job);
     }
     if (c->blocked) {

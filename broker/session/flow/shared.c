@@ -4,6 +4,7 @@
 #include "base/discard.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "base/report/mistake.h"
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_key.h"
@@ -427,6 +428,9 @@ static bool give_one(struct session_host *h, struct publication *p,
 {
     if (give_machine(h, p, g)) {
         return true;
+    }
+    if (g->limited) {
+        mistake_note(MISTAKE_QOS0_UNLIMITED, buf_bytes(&g->full));
     }
     enum given result = GONE;
     struct router_choice choice = {.live = h->live,

@@ -8,6 +8,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "base/report/mistake.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/backlog_private.h"
@@ -188,6 +189,16 @@ static bool will_is_due(const struct machine *m, const struct session *s)
                                     d->will_due_ms <= m->at.stamp_ms);
 }
 
+static void report_other_user(struct machine *m, const struct session *s,
+                              const struct command_open *o)
+{
+    if (s->durable != NULL && m->opt.events->mistake != NULL &&
+        s->durable->queue.inflight + queue_waiting(&s->durable->queue) > 0 &&
+        !bytes_equal(session_text(s, SESSION_USERNAME), o->username)) {
+        m->opt.events->mistake(m->opt.ctx, MISTAKE_SESSION_TAKEN, o->client_id);
+    }
+}
+
 /* The session, if there is one, has no owner that could object any more. */
 static void session_give(struct machine *m, struct session *s,
                          const struct opening *o)
@@ -196,6 +207,7 @@ static void session_give(struct machine *m, struct session *s,
         session_begin(m, o, 0);
         return;
     }
+    report_other_user(m, s, o->open);
     uint64_t skipped_ids = packet_ids_to_skip(m, s);
     if (s->node != 0) {
         session_detach(m, s);

@@ -1,5 +1,6 @@
 #include "broker/state/commands/revoke.h"
 
+#include "base/report/mistake.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
@@ -112,6 +113,10 @@ void machine_do_revoke(struct machine *m, const struct command_revoke *command,
                                   .setting = command->setting});
     }
     const struct tombstone t = find(m, owner);
+    if (m->opt.events->mistake != NULL && next_covered(m, owner, &t) != 0) {
+        m->opt.events->mistake(m->opt.ctx, MISTAKE_SCHEDULES_CANCELLED,
+                               owner.name);
+    }
     cancel_slice(m, owner, &t);
     if (m->at.stamp_ms >= t.until_ms && next_covered(m, owner, &t) == 0) {
         store(m, owner, NULL);

@@ -124,6 +124,8 @@ struct machine_events {
     /* Follows dropped() if the messages belonged to a queue: a client id or a
      * group's subscription. May be NULL. */
     void (*discarded)(void *ctx, int counter, struct bytes queue, uint64_t n);
+    /* See base/report/mistake.h. May be NULL. */
+    void (*mistake)(void *ctx, int kind, struct bytes subject);
     /* This node's member is assigned a group entry, which is delivered only
      * after the node has proposed COMMAND_ACK_GROUP_CLAIM for it. So an entry
      * without a claim was provably never sent. May be NULL. */

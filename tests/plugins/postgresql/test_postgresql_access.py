@@ -13,6 +13,7 @@ import unittest
 from login_case import (ACCEPTED, ACL_QUERY, AUTH_QUERY, BAD_PASSWORD, LoginCase, NOT_AUTHORIZED,
                         PATIENCE_S, TESTS, UNAVAILABLE, sha256)
 import mqtt
+import tier
 from certificates import Certificates
 from harness import AVOCETD, free_ports, wait_until
 from postgres import PASSWORD
@@ -150,6 +151,8 @@ class AccessTest(LoginCase):
         for allowed, topic in [(True, "home/+"), (False, "#"), (False, "state"),
                                (True, "exact/#"), (False, "exact/1")]:
             self.assertEqual(self.may_subscribe(alice, topic), allowed, topic)
+        # Both home/+ and #, which a later source could grant, include home/safe.
+        self.assertEqual(self.metric("unenforced"), 2)
         # These share the cached rules, but not the names in them.
         self.assertTrue(self.may_publish(self.connect(client_id="b"), "own/b/alice"))
         self.assertFalse(self.may_subscribe(self.connect(client_id="+"), "own/+/alice"))
@@ -160,6 +163,28 @@ class AccessTest(LoginCase):
                                  password="secret", will={"topic": topic, "payload": "x"})
             self.assertEqual(client.connack.reason, reason)
             self.addCleanup(client.close)
+
+    def test_strict_deny_refuses_a_wildcard_that_reaches_a_denied_topic(self):
+        self.add_rules("alice", ("allow", "all", "open/#"), ("deny", "all", "+/safe"),
+                       ("deny", "subscribe", "own/${username}/key/#"), ("deny", "publish", "p/1/2"),
+                       ("deny", "subscribe", "eq e/1/#"), ("allow", "all", "#"),
+                       ("allow", "all", "$own/#"), ("deny", "all", "late/1/2"))
+        self.start(acl_query=ACL_QUERY, strict_deny="true")
+        alice = self.connect()
+        for topic in ("home/+", "#", "home/safe/#", "$share/g/home/#", "own/+/key", "own/alice/#"):
+            self.assertFalse(self.may_subscribe(alice, topic), topic)
+        for topic in ("open/#", "+", "home/+/x", "own/bob/#", "p/1/+", "e/1/+", "late/1/+",
+                      "$own/+"):
+            self.assertTrue(self.may_subscribe(alice, topic), topic)
+        self.assertEqual(self.metric("unenforced"), 0)
+
+    @tier.deep_only
+    def test_a_deny_rule_below_a_wildcard_raises_an_alarm(self):
+        self.add_rules("alice", ("deny", "all", "home/safe"), ("allow", "all", "home/#"))
+        self.start(acl_query=ACL_QUERY)
+        self.assertTrue(self.may_subscribe(self.connect(), "home/#"))
+        wait_until(lambda: "strict_deny" in str(self.node.api("/api/v5/alarms")[1]), 30, "alarm")
+        self.assertIn("'home/safe' is not enforced on the subscription 'home/#'", self.log())
 
     def test_column_types_of_rules(self):
         self.start(acl_query="SELECT 'allow' AS permission, 'pub' AS action, * FROM (VALUES "

@@ -22,7 +22,7 @@ static int judge(struct rule_cache *cache, const char *key, uint64_t now_ms,
     const struct avocet_act act = {.action = AVOCET_PUBLISH, .topic = {"t", 1}};
     return rule_cache_judge(cache, bytes_str(key),
                             (struct rule_cache_time){now_ms, generation}, &act,
-                            &(struct rights_names){0});
+                            &(struct rights_names){0}, &(struct buf){0});
 }
 
 Test(rule_cache, a_set_ends_with_its_lifetime_or_its_generation)

@@ -1,0 +1,32 @@
+/* Finds probable mistakes, unenforced access rules and discards of bridges.
+ * Owner: the admin thread, except mistakes_sample_zones(). */
+#ifndef ADMIN_HTTP_MONITORING_USAGE_MISTAKES_H
+#define ADMIN_HTTP_MONITORING_USAGE_MISTAKES_H
+
+#include "broker/state/ground/delayed.h"
+
+/* Remembers when a plugin's counter last rose. */
+struct figure_watch {
+    uint64_t count;
+    uint64_t until_ms; /* boot time */
+};
+
+/* Zero-initialised is valid. */
+struct mistakes {
+    struct figure_watch deny_rules, bridges;
+};
+
+enum finding { FINDING_USAGE, FINDING_UNENFORCED, FINDING_DISCARD };
+/* The strings are valid during the call. */
+typedef void finding_fn(void *ctx, enum finding kind, const char *name,
+                        const char *message);
+void mistakes_check(struct mistakes *m, finding_fn *report, void *ctx);
+
+/* Cluster thread. Appends the next few cron schedules, and advances the cursor,
+ * which starts at zero and wraps around. */
+void mistakes_sample_zones(struct buf *out, const struct delayed *delayed,
+                           struct pair *cursor);
+/* Compares such a sample with this host's time zone data. */
+void mistakes_check_zones(struct bytes sample);
+
+#endif

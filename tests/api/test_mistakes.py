@@ -1,0 +1,195 @@
+"""A use that must be accepted, but rarely does what was meant, gets a warning or an alarm."""
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import unittest
+import urllib.parse
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from api_case import ApiCase, RULES, USERS
+from harness import AVOCETD, Cluster, wait_until
+
+DENY_ALL = {"rules": [{"permission": "deny", "action": "all", "topic": "#"}]}
+
+
+def group(name):
+    return "/shared_groups/" + urllib.parse.quote(name, safe="")
+
+
+def alarms(node):
+    return {row["name"]: row["message"] for row in node.api("/api/v5/alarms")[1]["data"]}
+
+
+def await_alarm(node, name):
+    return wait_until(lambda: alarms(node).get(name), 60, name)
+
+
+class MistakeCase(ApiCase):
+    def connect(self, client_id="", **options):
+        client = mqtt.Client(self.node.mqtt, client_id, version=5, **options)
+        self.addCleanup(client.close)
+        return client
+
+    def put(self, name, **policy):
+        return " ".join(self.call(200, "PUT", group(name), policy).warnings)
+
+
+class WarningTest(MistakeCase):
+    options = ("plugin user-database", "plugin_opt_rules false")
+
+    def test_rules_of_a_database_for_passwords_are_not_shown_as_enforced(self):
+        self.assertIn("plugin_opt_rules",
+                      self.call(204, "POST", RULES + "/all", DENY_ALL).warnings[0])
+        source = "/authorization/sources/built_in_database"
+        self.assertFalse(self.get(source)["enable"])
+        self.assertEqual(self.get(source + "/status")["status"], "disconnected")
+        self.assertEqual(self.call(200, "GET", USERS).warnings, [])
+
+    def test_a_put_names_what_it_removes(self):
+        self.assertEqual(self.put("$queue/a", max_deliveries=5, prefetch=1, paused=True), "")
+        self.assertRegex(self.put("$queue/a", grace_s=1), "removes: max_deliveries, prefetch$")
+        self.assertEqual(self.put("$queue/a", grace_s=2, prefetch=1), "")
+
+    def test_removing_a_policy_reports_the_end_of_its_pause(self):
+        for paused, warnings in ((False, []), (True, ["removing this policy also ends its pause"])):
+            self.put("$queue/b", paused=paused)
+            self.assertEqual(self.call(204, "DELETE", group("$queue/b")).warnings, warnings)
+
+    def test_a_new_key_for_waiting_jobs(self):
+        self.put("$queue/c", ordered=True)
+        self.assertEqual(self.put("$queue/c", ordered=True, key="order"), "")
+        self.connect().publish("c", "job", 1)
+        self.assertEqual(self.put("$queue/c", ordered=True, key="order"), "")
+        self.assertIn("out of order", self.put("$queue/c", ordered=True, key="customer"))
+
+    def test_a_rate_without_prefetch(self):
+        self.assertIn("set prefetch", self.put("$queue/d", rate_messages=5))
+        self.assertEqual(self.put("$queue/d", rate_messages=5, prefetch=1), "")
+
+    def test_pausing_all_groups_names_the_sinks(self):
+        self.assertEqual(self.call(200, "POST", group("$share") + "/pause").warnings, [])
+        self.call(200, "PUT", "/sinks/s", {"type": "http", "filter": "s", "paused": True,
+                                           "url": f"http://127.0.0.1:{self.node.http}/"})
+        self.assertIn("sinks (1)", self.call(200, "POST", group("$share") + "/pause").warnings[0])
+        self.assertEqual(self.call(200, "POST", group("$share") + "/resume").warnings, [])
+
+    def test_the_configuration_file(self):
+        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "avocet.conf")
+        for expiry, policy, warns in (("3m", "", True), ("3min", "prefetch=1", False)):
+            path.write_text(f"persistent_client_expiration {expiry}\n"
+                            f"shared_group $queue/e rate_messages=5 {policy}\n")
+            done = subprocess.run([AVOCETD, "--config", path, "--test-config"], text=True,
+                                  capture_output=True, check=True, timeout=60)
+            for text in ("as months", "set prefetch"):
+                self.assertEqual(text in done.stderr, warns, done.stderr)
+
+
+class AlarmTest(MistakeCase):
+    """Alarms take seconds, so all mistakes are made before the first wait."""
+
+    def take_a_session(self, client_id, second_user):
+        first = self.connect(client_id, clean=False, expiry=600, username="alice")
+        first.subscribe(client_id, 1)
+        self.connect().publish(client_id, "unacknowledged", 1)
+        self.connect(client_id, clean=False, expiry=600, username=second_user)
+
+    def pass_a_pause(self, topic, qos):
+        self.put("$queue/" + topic, declared=True)
+        self.connect().subscribe("$queue/" + topic, 1)
+        self.call(200, "POST", group("$queue/" + topic) + "/pause")
+        self.connect().subscribe("barrier/" + topic, 1)
+        self.connect().publish(topic, "job", qos)
+
+    def wait_behind_a_long_job(self):
+        self.put("$queue/long", ack_timeout_s=600, prefetch=2)
+        self.put("$queue/short", ack_timeout_s=1, prefetch=2)
+        worker = self.connect("worker")
+        for topic in ("long", "short"):
+            worker.subscribe("$queue/" + topic, 1)
+            self.connect().publish(topic, "job", 1)
+            worker.message(ack=False)
+
+    def delete_a_key(self, name, **repetition):
+        key = self.call(200, "POST", "/api_key", {"name": name}).body
+        self.call(200, "PUT", "/mqtt/delayed/names/report",
+                  {"topic": "report", "payload": "x", "delay_s": 600, **repetition},
+                  user=(key["api_key"], key["api_secret"]))
+        self.call(204, "DELETE", "/api_key/" + name)
+
+    def test_each_alarm_names_the_mistake_and_not_the_correct_use_before_it(self):
+        self.wait_behind_a_long_job()
+        self.take_a_session("resumed", "alice")
+        self.take_a_session("taken", "bob")
+        self.pass_a_pause("stored", 1)
+        self.pass_a_pause("passed", 0)
+        self.delete_a_key("single")
+        self.delete_a_key("repeating", every_s=600)
+        self.call(204, "POST", RULES + "/all", DENY_ALL)
+        self.connect().publish("$delayed/900;id=empty/orders/1/close", "", 1)
+        for name, text in (("usage_mistake/session_taken", '"taken"'),
+                           ("usage_mistake/qos0_unlimited", '"$queue/passed"'),
+                           ("usage_mistake/short_timeout", '"worker"'),
+                           ("usage_mistake/schedules_cancelled", '"key:repeating"'),
+                           ("messages_dropped", "messages.delayed.empty"),
+                           ("access_unenforced/user_database", "user_database true")):
+            self.assertIn(text, await_alarm(self.node, name))
+
+
+@tier.deep_only
+class SlowAlarmTest(unittest.TestCase):
+    def test_the_node_that_does_not_enforce_the_rules_reports_it(self):
+        with Cluster(3, options=["user_database true"]) as cluster:
+            first, _, odd = cluster.nodes
+            first.api("/api/v5" + RULES + "/all", "POST", DENY_ALL)
+            odd.terminate()
+            config = pathlib.Path(odd.config)
+            config.write_text(config.read_text().replace("user_database true", ""))
+            odd.start()
+            odd.wait_serving()
+            name = "access_unenforced/user_database"
+            await_alarm(odd, name)
+            self.assertNotIn(name, pathlib.Path(first.log).read_text())
+            first.api("/api/v5" + RULES + "/all", "DELETE")
+            wait_until(lambda: name not in alarms(odd), 60, "the alarm ends")
+
+    def test_changed_time_zone_rules(self):
+        zones = self.enterContext(tempfile.TemporaryDirectory())
+        shutil.copy("/usr/share/zoneinfo/Europe/Berlin", zones + "/Home")
+        cluster = Cluster(1)
+        node = cluster.nodes[0]
+        node.env["TZDIR"] = zones
+
+        def schedule(name, zone):
+            return node.api("/api/v5/mqtt/delayed/names/" + name, "PUT", {
+                "topic": name, "payload": "x", "cron": "30 6 1 1 *", "timezone": zone})[1]["due_at"]
+
+        with cluster:
+            for number in range(6):
+                schedule(f"unaffected-{number}", "UTC")
+            before = schedule("report", "Home")
+            shutil.copy("/usr/share/zoneinfo/Asia/Tokyo", zones + "/Home")
+            self.assertIn('"report"', await_alarm(node, "usage_mistake/outdated_timezone"))
+            self.assertNotEqual(schedule("report", "Home"), before)
+
+    def test_a_bridge_gives_up_a_message(self):
+        full = "shared_group $queue/out/full max_messages=1"
+        remote = self.enterContext(Cluster(1, options=[full])).nodes[0]
+        node = self.enterContext(Cluster(1, options=[
+            "connection up", f"address 127.0.0.1:{remote.mqtt}",
+            "bridge_protocol_version mqttv50", "topic out/# out 1"])).nodes[0]
+        client = mqtt.Client(node.mqtt)
+        self.addCleanup(client.close)
+        for _ in range(2):
+            client.publish("out/full", "job", 1)
+
+        def is_reported():
+            client.publish("out/other", "x", 1)
+            return "messages_dropped/bridge" in alarms(node)
+        wait_until(is_reported, 90, "the alarm")
+
+
+if __name__ == "__main__":
+    unittest.main()
