@@ -1,6 +1,6 @@
 #include "admin/avocetctl/backup.h"
 
-#include "admin/avocetctl/backups/directory.h"
+#include "admin/avocetctl/backup_directory.h"
 #include "admin/avocetctl/call.h"
 #include "base/error.h"
 #include "base/mem.h"

@@ -1,5 +1,5 @@
-#include "admin/avocetctl/sinks.h"
 #include "admin/avocetctl/cli/commands.h"
+#include "admin/avocetctl/sinks/sinks.h"
 
 const struct ctl_command commands_sinks[] = {
     {

@@ -4,8 +4,8 @@
 #include "admin/http/access/handlers.h"
 #include "admin/http/access/rule_set.h"
 #include "admin/http/core/context.h"
-#include "admin/http/core/dispatch.h"
 #include "admin/http/core/records.h"
+#include "admin/http/dispatch/dispatch.h"
 #include "base/log.h"
 #include "plugins/kit/rights_json.h"
 

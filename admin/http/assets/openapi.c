@@ -1,8 +1,8 @@
 #include "admin/http/assets/openapi.h"
 
 #include "admin/http/assets/embed.h"
+#include "admin/http/dispatch/open_routes.h"
 #include "admin/json/reply.h"
-#include "admin/http/core/scope/open_routes.h"
 #include "base/log.h"
 #include "base/mem.h"
 

@@ -7,7 +7,7 @@
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/records.h"
-#include "admin/http/core/scope/scope.h"
+#include "admin/http/dispatch/scope.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/log.h"

@@ -9,7 +9,7 @@
 #include "admin/http/core/caller.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/wipe.h"
-#include "admin/http/core/scope/scope.h"
+#include "admin/http/dispatch/scope.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/rand.h"

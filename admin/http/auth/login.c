@@ -7,7 +7,7 @@
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
 #include "admin/http/core/connections.h"
-#include "admin/http/core/dispatch.h"
+#include "admin/http/dispatch/dispatch.h"
 #include "base/clock.h"
 #include "base/mem.h"
 

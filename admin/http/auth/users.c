@@ -6,7 +6,7 @@
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
-#include "admin/http/core/scope/scope.h"
+#include "admin/http/dispatch/scope.h"
 #include "base/clock.h"
 #include "base/mem.h"
 

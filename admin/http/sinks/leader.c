@@ -1,6 +1,6 @@
 #include "admin/http/sinks/leader.h"
 
-#include "admin/http/core/dispatch.h"
+#include "admin/http/dispatch/dispatch.h"
 #include "broker/state/model/sinks.h"
 
 bool sink_request_is_local(struct request *q)

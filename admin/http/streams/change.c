@@ -1,8 +1,8 @@
 /* Creates, changes and deletes streams. Each change reads the stored stream
  * first, so the leader makes them one after the other. */
 #include "admin/http/core/definition.h"
-#include "admin/http/core/dispatch.h"
 #include "admin/http/core/routes_barrier.h"
+#include "admin/http/dispatch/dispatch.h"
 #include "admin/http/streams/draft.h"
 #include "admin/http/streams/handlers.h"
 #include "admin/http/streams/sample.h"

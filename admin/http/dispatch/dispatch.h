@@ -1,7 +1,7 @@
 /* Authorizes an authenticated request and calls its handler.
  * Owner: the admin thread. */
-#ifndef ADMIN_HTTP_CORE_DISPATCH_H
-#define ADMIN_HTTP_CORE_DISPATCH_H
+#ifndef ADMIN_HTTP_DISPATCH_DISPATCH_H
+#define ADMIN_HTTP_DISPATCH_DISPATCH_H
 
 #include "admin/http/core/context.h"
 

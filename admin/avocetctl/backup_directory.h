@@ -1,7 +1,7 @@
 /* A directory of backups, named avocet-YYYYMMDDThhmmss.mmmZ.backup by their
  * time in UTC. Other files are never touched. */
-#ifndef ADMIN_AVOCETCTL_BACKUPS_DIRECTORY_H
-#define ADMIN_AVOCETCTL_BACKUPS_DIRECTORY_H
+#ifndef ADMIN_AVOCETCTL_BACKUP_DIRECTORY_H
+#define ADMIN_AVOCETCTL_BACKUP_DIRECTORY_H
 
 #include "admin/avocetctl/call.h"
 

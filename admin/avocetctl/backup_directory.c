@@ -1,4 +1,4 @@
-#include "admin/avocetctl/backups/directory.h"
+#include "admin/avocetctl/backup_directory.h"
 
 #include "admin/json/text.h"
 #include "base/clock.h"

@@ -1,7 +1,7 @@
 /* The routes that are open to restricted callers. Any other route is closed to
  * them, and so is a new one. Pure. */
-#ifndef ADMIN_HTTP_CORE_SCOPE_OPEN_ROUTES_H
-#define ADMIN_HTTP_CORE_SCOPE_OPEN_ROUTES_H
+#ifndef ADMIN_HTTP_DISPATCH_OPEN_ROUTES_H
+#define ADMIN_HTTP_DISPATCH_OPEN_ROUTES_H
 
 #include "admin/http/core/router.h"
 

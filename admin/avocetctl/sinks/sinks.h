@@ -1,6 +1,6 @@
 /* avocetctl sinks. Each function returns an exit code. */
-#ifndef ADMIN_AVOCETCTL_SINKS_H
-#define ADMIN_AVOCETCTL_SINKS_H
+#ifndef ADMIN_AVOCETCTL_SINKS_SINKS_H
+#define ADMIN_AVOCETCTL_SINKS_SINKS_H
 
 #include "admin/avocetctl/call.h"
 

@@ -1,4 +1,4 @@
-#include "admin/http/core/scope/open_routes.h"
+#include "admin/http/dispatch/open_routes.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "admin/avocetctl/sinks.h"
+#include "admin/avocetctl/sinks/sinks.h"
 
 #include "base/mem.h"
 #include "broker/sinks/option.h"

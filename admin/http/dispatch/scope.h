@@ -1,7 +1,7 @@
 /* Limits an API key or API user to the topics of its tenant. A tenant without
  * topics limits nothing. Owner: the admin thread. */
-#ifndef ADMIN_HTTP_CORE_SCOPE_SCOPE_H
-#define ADMIN_HTTP_CORE_SCOPE_SCOPE_H
+#ifndef ADMIN_HTTP_DISPATCH_SCOPE_H
+#define ADMIN_HTTP_DISPATCH_SCOPE_H
 
 #include "admin/http/core/request.h"
 

@@ -1,7 +1,7 @@
-#include "admin/http/core/scope/scope.h"
+#include "admin/http/dispatch/scope.h"
 
 #include "admin/http/core/context.h"
-#include "admin/http/core/scope/open_routes.h"
+#include "admin/http/dispatch/open_routes.h"
 #include "base/mem.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
