@@ -108,7 +108,7 @@ del library, name
 
 class TableTest(unittest.TestCase):
     def test_the_manual_lists_the_schemes_that_are_run(self):
-        with open(os.path.join(HERE, "../../docs/guides/clients.md")) as f:
+        with open(os.path.join(HERE, "../../docs/reference/compatibility.md")) as f:
             section = f.read().split("\n## Tested libraries\n")[1].split("\n## ")[0]
         rows = [[cell.strip() for cell in line.strip("|").split("|")]
                 for line in section.splitlines() if line.startswith("| ")]
