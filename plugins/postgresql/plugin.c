@@ -1,5 +1,5 @@
 /* The plugin "postgresql": logins and authorization rules from SQL queries.
- * This file has its options and its life cycle; see operations/security.md. */
+ * Its options and life cycle; see operations/auth-postgresql.md. */
 #include "base/mem.h"
 #include "plugins/kit/options.h"
 #include "plugins/libpq/conninfo.h"

@@ -1,4 +1,5 @@
-"""The table "Paths to a client" in docs/operations/security.md, row by row. In each test both users stand
+"""The table "Paths to a client" in docs/operations/security.md.
+In each test both users stand
 at the end of the path, and only "a" has the permission for the message."""
 import itertools
 import json

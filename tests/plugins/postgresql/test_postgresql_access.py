@@ -313,7 +313,7 @@ class AccessTest(LoginCase):
         self.assertFalse(self.may_publish(self.connect("alice"), "t"))
 
     def test_the_manuals_query_for_tables_of_emqx_4(self):
-        manual = (TESTS.parent / "docs/operations/security.md").read_text()
+        manual = (TESTS.parent / "docs/operations/auth-postgresql.md").read_text()
         query, = re.findall(r"^plugin_opt_acl_query (.*\$all.*)$", manual, re.MULTILINE)
         self.sql("""DROP TABLE mqtt_acl;
             CREATE TABLE mqtt_acl (id serial, allow int, ipaddr text, username text, clientid text,
