@@ -13,7 +13,7 @@ from kafka import MockKafka
 from postgres import PASSWORD, Postgres
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-MANUAL = (ROOT / "docs/guides/sinks.md").read_text()
+MANUAL = (ROOT / "docs/guides/sink-postgresql.md").read_text()
 
 
 def example(language, containing):
