@@ -90,7 +90,7 @@ includes admin/import "admin/json|$below"
 includes admin/avocetctl "admin/json|$below"
 includes admin/avocetctl/import "admin/(avocetctl|import|json)|$below"
 for folder in definitions deploy history sinks streams tenants traces; do
-    includes admin/avocetctl/$folder "admin/(avocetctl|json)|$below"
+    includes admin/avocetctl/$folder "admin/(avocetctl(/import)?|json)|$below"
 done
 includes admin/avocetctl/cli "admin/avocetctl(/[a-z]+)?|admin/json|$below"
 includes admin/http/walk "base"

@@ -55,7 +55,7 @@ struct request {
     struct buf who;
     enum role role;
     bool by_key;
-    bool scoped;         /* limited to a tenant; see scope/scope.h */
+    bool scoped;         /* limited to a tenant; see dispatch/scope.h */
     bool must_change;    /* its password, before anything else */
     bool wrong_password; /* `who` is who it says to be */
     uint64_t token_ms;   /* when the password was set that a token stands for */
