@@ -1,4 +1,4 @@
-"""docs/operations/troubleshooting.md, docs/operations/production.md and the procedures that they refer to."""
+"""The troubleshooting page, the production checklist and the procedures that they refer to."""
 import json
 import re
 import unittest

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 
 EMBED(api_json, API_DOCS "/api.json");
 
@@ -122,21 +123,51 @@ static json_t *operation_id(const struct route *r)
     return text;
 }
 
-static json_t *answers_of(const json_t *what)
+static bool can_return(const json_t *what, long status)
 {
-    const char *answer = text_of(what, "answer");
-    json_int_t status = json_integer_value(json_object_get(what, "status"));
-    char code[8];
-    if (status == 0) {
-        status = answer[0] == '\0' ? 204 : 200;
+    size_t i;
+    const json_t *other;
+    json_array_foreach(json_object_get(what, "also"), i, other)
+    {
+        if (json_integer_value(other) == status) {
+            return true;
+        }
     }
-    (void)snprintf(code, sizeof code, "%d", (int)status);
-    json_t *good = json_pack("{s:s}", "description", "Success");
-    if (answer[0] != '\0') {
-        json_object_set_new(good, "content", content_of(answer));
+    json_int_t success = json_integer_value(json_object_get(what, "status"));
+    if (success == 0) {
+        success = json_object_get(what, "answer") == NULL ? 204 : 200;
     }
-    return json_pack("{s:o,s:{s:s,s:o}}", code, good, "default", "description",
-                     "Error", "content", content_of("Error"));
+    return status == success;
+}
+
+static json_t *response_of(const char *description, const char *type)
+{
+    json_t *o = json_pack("{s:s}", "description", description);
+    if (type[0] != '\0') {
+        json_object_set_new(o, "content", content_of(type));
+    }
+    return o;
+}
+
+/* An operation returns its "status", those in "also", and the common ones. */
+static json_t *answers_of(const json_t *what, json_t *statuses)
+{
+    json_t *all = json_object();
+    const char *code;
+    const json_t *entry;
+    json_object_foreach(statuses, code, entry)
+    {
+        long status = strtol(code, NULL, 10);
+        if (can_return(what, status) ||
+            json_is_true(json_object_get(entry, "common"))) {
+            const char *answer = status == 204 ? "" : text_of(what, "answer");
+            json_object_set_new(all, code,
+                                response_of(text_of(entry, "description"),
+                                            status >= 400 ? "Error" : answer));
+        }
+    }
+    json_object_set_new(all, "default", response_of("Error", "Error"));
+    return all;
 }
 
 static const char *who_may(const struct route *r)
@@ -162,8 +193,9 @@ static const char *who_may(const struct route *r)
 }
 
 static json_t *operation(const struct route *r, const json_t *what,
-                         const json_t *known)
+                         const json_t *source)
 {
+    const json_t *known = json_object_get(source, "parameters");
     const char *body = text_of(what, "body");
     bool users = (r->flags & ROUTE_USER_ONLY) != 0;
     char *who = mem_printf("%s%s.", who_may(r),
@@ -188,7 +220,8 @@ static json_t *operation(const struct route *r, const json_t *what,
                       json_object_get(what, "optional_body") == NULL, "content",
                       content));
     }
-    json_object_set_new(o, "responses", answers_of(what));
+    json_object_set_new(o, "responses",
+                        answers_of(what, json_object_get(source, "statuses")));
     if (r->role == ROLE_NONE) {
         json_object_set_new(o, "security", json_array());
     }
@@ -224,9 +257,7 @@ json_t *openapi_document(const struct route *routes, size_t count)
         const json_t *what = json_object_get(operations, name);
         mem_free(name);
         if (what != NULL && r->role != ROLE_PEER) {
-            add_operation(
-                paths, r,
-                operation(r, what, json_object_get(source, "parameters")));
+            add_operation(paths, r, operation(r, what, source));
         }
     }
     json_t *document = json_pack(
