@@ -300,6 +300,8 @@ class AdminTest(unittest.TestCase):
         self.assertIn('avocet_alarm{name="node_down"} 1',
                       self.expect(200, leader, "GET", "/prometheus/stats"))
         told = reader.message(timeout=5)
+        while not json.loads(told.payload)["name"].startswith("node_down"):
+            told = reader.message(timeout=5)
         self.assertTrue(told.topic.endswith("/alarms/activate"), told.topic)
         self.assertEqual(json.loads(told.payload)["name"], name)
         over, = wait_until(lambda: by_leader(activated="false"), 15, "the end")
