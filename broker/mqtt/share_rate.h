@@ -1,4 +1,4 @@
-/* Whether a group's rate also spaces the starts of its jobs. Pure. */
+/* Where a group's limits on deliveries fall short. Pure. */
 #ifndef BROKER_MQTT_SHARE_RATE_H
 #define BROKER_MQTT_SHARE_RATE_H
 
@@ -14,6 +14,13 @@ static inline bool share_rate_is_loose(const struct share_policy *p)
 {
     return p->rate_messages != 0 && !p->sink && p->prefetch == 0 &&
            p->max_inflight == 0;
+}
+
+/* Does the policy hold jobs back? QoS 0 messages pass such limits. */
+static inline bool share_limits_deliveries(const struct share_policy *p)
+{
+    return !p->sink && !p->stream &&
+           (p->paused || p->rate_messages != 0 || p->max_inflight != 0);
 }
 
 #endif

@@ -1,4 +1,5 @@
 #include "base/mem.h"
+#include "broker/mqtt/share_rate.h"
 #include "broker/replica/internal.h"
 
 #include <assert.h>
@@ -287,9 +288,7 @@ static struct exchange_route *group_route(struct replica *r, unsigned worker,
     e->sink = g->policy.sink || g->policy.stream;
     e->stream = g->policy.stream;
     e->declared = g->policy.declared;
-    e->limited = g->durable && !e->sink &&
-                 (g->policy.paused || g->policy.rate_messages != 0 ||
-                  g->policy.max_inflight != 0);
+    e->limited = g->durable && share_limits_deliveries(&g->policy);
     e->strategy = g->policy.strategy;
     e->prefetch = (uint16_t)g->policy.prefetch;
     e->priority = (uint8_t)g->policy.priority;

@@ -155,6 +155,15 @@ class SlowAlarmTest(unittest.TestCase):
             first.api("/api/v5" + RULES + "/all", "DELETE")
             wait_until(lambda: name not in alarms(odd), 60, "the alarm ends")
 
+    def test_the_default_qos_of_http_passes_a_pause(self):
+        node = self.enterContext(Cluster(1)).nodes[0]
+        node.api("/api/v5" + group("$queue/jobs"), "PUT", {"paused": True})
+        worker = mqtt.Client(node.mqtt)
+        self.addCleanup(worker.close)
+        worker.subscribe("$queue/jobs", 1)
+        node.api("/api/v5/publish", "POST", {"topic": "jobs", "payload": "x"})
+        self.assertIn('"$queue/jobs"', await_alarm(node, "usage_mistake/qos0_unlimited"))
+
     def test_changed_time_zone_rules(self):
         zones = self.enterContext(tempfile.TemporaryDirectory())
         shutil.copy("/usr/share/zoneinfo/Europe/Berlin", zones + "/Home")

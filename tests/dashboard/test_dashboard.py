@@ -266,6 +266,7 @@ class DashboardTest(unittest.TestCase):
         self.wait("dialog input[type=text]").send_keys("greta")
         self.browser.find("dialog input[type=password]").send_keys("secret")
         self.click("dialog button", "Save")
+        self.wait(".toast.warning", "stored but not enforced")
         self.wait("td", "greta")
         self.click(".choice button", "User")
         self.click("button", "New rules")

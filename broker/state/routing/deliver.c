@@ -3,7 +3,9 @@
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/report/mistake.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/mqtt/share_rate.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
@@ -210,6 +212,18 @@ static bool qos0_must_wait(const struct routing *r, const struct group *g)
             groups_gate_is_paused(g) || !has_live_member(r->m, g));
 }
 
+static void report_unlimited(struct machine *m, const struct group *g)
+{
+    if (g->durable && share_limits_deliveries(&g->policy) &&
+        m->opt.events->mistake != NULL) {
+        struct buf name = {0};
+        groups_full(&name, g);
+        m->opt.events->mistake(m->opt.ctx, MISTAKE_QOS0_UNLIMITED,
+                               buf_bytes(&name));
+        buf_close(&name);
+    }
+}
+
 static void route_group(struct routing *r, struct group *g,
                         const struct group_origin *origin)
 {
@@ -246,6 +260,7 @@ static void route_group(struct routing *r, struct group *g,
         return;
     }
     r->matched = true;
+    report_unlimited(m, g);
     if (machine_concern(m, gm->node)) {
         m->opt.events->group_deliver(m->opt.ctx, gm, 0, r->msg, false);
     }
