@@ -1,5 +1,8 @@
 /* The leader's use of the voters' wall clocks. */
+#include "base/time/calendar.h"
 #include "cluster/core/internal.h"
+
+#include <stdlib.h>
 
 enum {
     CLOCKS_WAIT = 5000,   /* ms for those that are not there yet */
@@ -15,17 +18,31 @@ static struct cluster_calendar calendar_of(const struct core *c)
                : (struct cluster_calendar){0};
 }
 
-/* Without the calendar's skew. False unless a majority has reported. */
-static bool read_walls(const struct core *c, struct time_samples *out)
+static size_t majority_of(const struct core *c)
 {
+    return (size_t)__builtin_popcountll(consensus_voters(c->raft)) / 2 + 1;
+}
+
+/* The readings that arrived after `since`, without the calendar's skew. False
+ * unless they are a majority. */
+static bool read_walls(const struct core *c, uint64_t since,
+                       struct time_samples *out)
+{
+    uint64_t voters = consensus_voters(c->raft);
+    uint64_t recent = 0;
+    CLUSTER_FOREACH_NODE (id, voters) {
+        if (id == c->opt.id || c->lessor.nodes[id].asked > since) {
+            recent |= CLUSTER_NODE_BIT(id);
+        }
+    }
     int64_t skew_ms = calendar_of(c).skew_ms;
-    bool enough = lessor_walls(&c->lessor, consensus_voters(c->raft), c->opt.id,
-                               (int64_t)(c->wall - c->now), c->now, out);
+    (void)lessor_walls(&c->lessor, recent, c->opt.id,
+                       (int64_t)(c->wall - c->now), c->now, out);
     out->own_ms -= skew_ms;
     for (size_t i = 0; i < out->n; i++) {
         out->wall_offset_ms[i] -= skew_ms;
     }
-    return enough;
+    return out->n >= majority_of(c);
 }
 
 /* Of two clocks that disagree nobody can say which is wrong: the others are
@@ -59,7 +76,7 @@ bool core_clocks_find_time(struct core *c)
     }
     uint64_t voters = consensus_voters(c->raft);
     struct time_samples walls;
-    if (!read_walls(c, &walls)) {
+    if (!read_walls(c, 0, &walls)) {
         return false;
     }
     bool found = false;
@@ -81,11 +98,30 @@ bool core_clocks_find_time(struct core *c)
     return c->time.known;
 }
 
+static bool is_new_step(const struct core *c, int64_t step_ms)
+{
+    return c->lessor.step.known &&
+           llabs(step_ms - c->lessor.step.ms) > CALENDAR_STEP_MIN_MS;
+}
+
+/* An outdated reading and one wrong clock can look like a majority. So a new
+ * step counts only when later readings demand it too. */
+static void note_step(struct core *c, struct time_samples *walls)
+{
+    int64_t step_ms = time_distance(&c->time, walls, majority_of(c));
+    if (is_new_step(c, step_ms)) {
+        c->lessor.step.since = c->now;
+    }
+    c->lessor.step.ms = step_ms;
+    c->lessor.step.known = true;
+}
+
 void core_clocks_tick(struct core *c, bool may_append)
 {
     struct time_samples walls;
-    if (read_walls(c, &walls)) {
+    if (read_walls(c, 0, &walls)) {
         time_slew(&c->time, &walls, c->now);
+        note_step(c, &walls);
     }
     /* After a restart, all time since the last stamp looks like an outage. */
     if (may_append && c->held_since == 0 && !c->reports[c->opt.id].disk_low &&
@@ -97,14 +133,14 @@ void core_clocks_tick(struct core *c, bool may_append)
 bool core_clocks(const struct core *c, struct cluster_clocks *out)
 {
     struct time_samples walls;
-    if (!core_is_leader(c) || !c->ready || !read_walls(c, &walls)) {
+    if (!core_is_leader(c) || !c->ready ||
+        !read_walls(c, c->lessor.step.since, &walls)) {
         return false;
     }
-    size_t voters = (size_t)__builtin_popcountll(consensus_voters(c->raft));
     *out = (struct cluster_clocks){
-        .step_ms = time_distance(&c->time, &walls, voters / 2 + 1),
+        .step_ms = time_distance(&c->time, &walls, majority_of(c)),
         .outage_at_ms = c->time.outage_at};
-    return true;
+    return !is_new_step(c, out->step_ms);
 }
 
 int64_t core_time_offset(const struct core *c)

@@ -85,6 +85,12 @@ struct lessor {
     uint64_t since; /* elected, or woken up after a pause */
     uint64_t seen;  /* last call of lessor_awake() */
     uint64_t replicas; /* live nodes without a vote, bit per id */
+    /* The step that the voters' wall clocks seem to demand of the calendar. */
+    struct {
+        bool known;
+        int64_t ms;
+        uint64_t since; /* 0: since their first readings in this term */
+    } step;
     struct lessee {
         uint64_t heard;   /* own clock, as the node echoed it */
         uint64_t asked;   /* when it last asked; 0: not in this term */

@@ -1,4 +1,5 @@
 """The clocks of all nodes are wrong, or are set."""
+import struct
 import subprocess
 import time
 import unittest
@@ -131,6 +132,23 @@ class WrongClocksTest(ClockCase):
         self.assertAlmostEqual(seconds_of(record["ended_at"]), self.now(), delta=60)
         self.step_clocks(300)
         self.assert_remaining("a", 300)
+
+    @tier.deep_only
+    def test_the_last_reading_of_a_dead_node_completes_no_majority(self):
+        self.found(3)
+        self.node = self.cluster.leader()
+        for node, wrong_s in zip(self.cluster.followers(), (0, 20 * DAY)):
+            clock = self.clock.with_name(f"clock{node.number}")
+            clock.write_bytes(struct.pack("=q", wrong_s * 1000))
+            node.terminate()
+            node.env["WRONG_CLOCK"] = str(clock)
+            node.start()
+            node.wait_serving()
+        self.publish(f"$delayed/{int(self.now()) + DAY}/tomorrow")
+        node.kill()
+        self.set_clocks(20 * DAY)  # now only the leader's
+        self.wait(lambda: any(name.startswith("node_down") for name in self.alarms()), "the alarm")
+        self.assertIn("tomorrow", self.pending())
 
     @tier.deep_only
     def test_a_cluster_that_0_3_0_left_in_the_future_heals(self):
