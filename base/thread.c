@@ -36,7 +36,8 @@ static void *run(void *arg)
     return NULL;
 }
 
-struct thread *thread_start(const char *name, void (*fn)(void *arg), void *arg)
+struct thread *thread_try_start(const char *name, void (*fn)(void *arg),
+                                void *arg)
 {
     size_t len = strlen(name);
     assert(len > 0 && len <= NAME_MAX_BYTES);
@@ -52,16 +53,26 @@ struct thread *thread_start(const char *name, void (*fn)(void *arg), void *arg)
     sigfillset(&all);
     int rc = pthread_sigmask(SIG_SETMASK, &all, &before);
     assert(rc == 0);
-    rc = pthread_create(&t->id, NULL, run, t);
-    if (rc != 0) {
-        errno = rc;
-        fatal("thread", "cannot start thread=%s: %m", name);
+    int error = pthread_create(&t->id, NULL, run, t);
+    rc = pthread_sigmask(SIG_SETMASK, &before, NULL);
+    assert(rc == 0);
+    if (error != 0) {
+        mem_free(t);
+        errno = error;
+        return NULL;
     }
     /* From here and not from the thread, so that the name is there when this
      * returns; only decoration, a failure is of no consequence. */
     (void)pthread_setname_np(t->id, t->name);
-    rc = pthread_sigmask(SIG_SETMASK, &before, NULL);
-    assert(rc == 0);
+    return t;
+}
+
+struct thread *thread_start(const char *name, void (*fn)(void *arg), void *arg)
+{
+    struct thread *t = thread_try_start(name, fn, arg);
+    if (t == NULL) {
+        fatal("thread", "cannot start thread=%s: %m", name);
+    }
     return t;
 }
 

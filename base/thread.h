@@ -9,6 +9,11 @@ struct thread;
 /* Starts `fn(arg)` with all signals blocked; `name` (<= 15 chars) shows in ps.
  * Stops the process when no thread can be had. */
 struct thread *thread_start(const char *name, void (*fn)(void *arg), void *arg);
+/* For a node that already serves: returns NULL instead, and sets errno. */
+struct thread *thread_try_start(const char *name, void (*fn)(void *arg),
+                                void *arg);
+#define THREAD_START_ERROR                                                     \
+    "cannot start a thread; check the limits on tasks and memory"
 
 /* Waits for the end and frees. */
 void thread_join(struct thread *t);

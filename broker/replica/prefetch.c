@@ -106,10 +106,11 @@ static void submit(struct prefetch *p, struct fetch_job *job)
 {
     struct pool_reader *reader = &p->readers[p->next_reader++ % READERS];
     if (reader->thread == NULL) {
-        reader->thread = thread_start("prefetch", run, reader);
+        reader->thread = thread_try_start("prefetch", run, reader);
     }
     p->job_count++;
-    inbox_post(reader->jobs, &job->item);
+    /* Without a thread the job ends at once, and apply reads the rows. */
+    inbox_post(reader->thread != NULL ? reader->jobs : p->results, &job->item);
 }
 
 static void on_result(void *ctx, struct inbox_item *item)

@@ -6,6 +6,8 @@
 #include "broker/sinks/destination.h"
 #include "broker/sinks/secrets.h"
 
+#include <stdio.h>
+
 struct sink_probe {
     char *name;
     struct buf options;
@@ -39,7 +41,11 @@ struct sink_probe *sink_probe_start(struct bytes name, struct bytes options)
     struct sink_probe *p = mem_zalloc(1, sizeof *p);
     p->name = mem_strndup((const char *)name.p, name.len);
     buf_add(&p->options, options.p, options.len);
-    p->thread = thread_start("sink-test", run, p);
+    p->thread = thread_try_start("sink-test", run, p);
+    if (p->thread == NULL) {
+        (void)snprintf(p->error, sizeof p->error, THREAD_START_ERROR);
+        atomic_store(&p->finished, true);
+    }
     return p;
 }
 
@@ -55,7 +61,9 @@ bool sink_probe_finished(const struct sink_probe *p, const char **error)
 void sink_probe_stop(struct sink_probe *p)
 {
     sink_connection_interrupt(&p->connection);
-    thread_join(p->thread);
+    if (p->thread != NULL) {
+        thread_join(p->thread);
+    }
     buf_close(&p->options);
     mem_free(p->name);
     mem_free(p);

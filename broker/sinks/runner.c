@@ -457,7 +457,11 @@ struct sink_runner *sink_runner_start(const struct sink_runner_options *opt)
         list_push_back(&r->idle, &r->writes[i].link);
     }
     r->inbox = inbox_create(NULL, on_feed, r);
-    r->thread = thread_start("sink", run, r);
+    r->thread = thread_try_start("sink", run, r);
+    if (r->thread == NULL) {
+        sink_runner_destroy(r);
+        return NULL;
+    }
     return r;
 }
 
@@ -538,7 +542,9 @@ void sink_runner_interrupt(struct sink_runner *r)
 
 void sink_runner_destroy(struct sink_runner *r)
 {
-    thread_join(r->thread);
+    if (r->thread != NULL) {
+        thread_join(r->thread);
+    }
     inbox_destroy(r->inbox);
     sink_where_destroy(r->where);
     sink_window_close(&r->window);

@@ -44,6 +44,7 @@ struct sink_runner_options {
     void *ctx;
 };
 
+/* NULL if its thread cannot be started. */
 struct sink_runner *sink_runner_start(const struct sink_runner_options *opt);
 /* The group has no entry below `first_entry`, and the cluster time is `now_ms`.
  * Call it regularly, and before each sink_runner_feed(). */

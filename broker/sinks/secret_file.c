@@ -158,7 +158,7 @@ static void run(void *arg)
 
 /* ---- watches */
 
-/* With the lock held. Returns NULL if there are too many files. */
+/* With the lock held. Returns NULL if there are too many files or threads. */
 static struct secret_file *find_or_start(const char *path)
 {
     LIST_FOREACH_LINK (it, &files) {
@@ -177,9 +177,16 @@ static struct secret_file *find_or_start(const char *path)
     (void)pthread_cond_init(&f->wake, &attributes);
     (void)pthread_condattr_destroy(&attributes);
     f->path = mem_strdup(path);
+    struct thread *thread = thread_try_start("sink-secret", run, f);
+    if (thread == NULL) {
+        (void)pthread_cond_destroy(&f->wake);
+        mem_free(f->path);
+        mem_free(f);
+        return NULL;
+    }
+    thread_detach(thread);
     list_push_back(&files, &f->link);
     file_count++;
-    thread_detach(thread_start("sink-secret", run, f));
     return f;
 }
 
@@ -196,6 +203,10 @@ static int open_locked(struct secret_watch *w, const char *name, char *error)
     char *path = mem_printf("%s/%s", files_directory, name);
     struct secret_file *f = find_or_start(path);
     mem_free(path);
+    if (f == NULL && file_count < SECRET_FILES_MAX) {
+        (void)snprintf(error, SINK_ERROR_SIZE, THREAD_START_ERROR);
+        return -1;
+    }
     if (f == NULL) {
         (void)snprintf(error, SINK_ERROR_SIZE,
                        "cannot read the secret file %s: %u others are in use "

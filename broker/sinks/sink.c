@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/runner.h"
 #include "broker/state/commands/set_aside.h"
@@ -13,7 +14,8 @@
 
 #define RATE_PERIOD_MS  2000u
 #define LOG_INTERVAL_MS 10000u /* between two warnings of one sink */
-#define FEED_MAX        512u   /* messages in one item of the runner's inbox */
+#define START_RETRY_MS  1000u
+#define FEED_MAX        512u /* messages in one item of the runner's inbox */
 
 _Static_assert(SINK_BATCH_MAX <= COMMAND_SINK_ENTRIES_MAX,
                "one command finishes a batch");
@@ -31,6 +33,7 @@ struct sink {
     struct sink_runner *runner; /* NULL: none */
     bool stopping;
     bool knows_cluster;      /* the runner has its identity */
+    uint64_t start_ms;       /* no runner starts earlier; monotonic */
     uint64_t interrupt_ms;   /* while stopping; monotonic */
     uint64_t cursor;         /* the last entry that was fed */
     size_t fed, fed_bytes;   /* what the runner has */
@@ -363,6 +366,12 @@ static void start_runner(struct sink *s)
     s->held_bytes = 0;
     s->reported = false;
     s->runner = sink_runner_start(&opt);
+    if (s->runner == NULL) {
+        s->start_ms = clock_mono_ms() + START_RETRY_MS;
+        s->status.state = SINK_RETRYING;
+        note_error(s, &(struct sink_report){.retry_error = THREAD_START_ERROR});
+        return;
+    }
     log_info("sink", "started sink=%s", s->name);
 }
 
@@ -515,7 +524,8 @@ void sink_step(struct sink *s)
     follow_deletions(s, g);
     if (g->policy.paused) {
         stop_runner(s, SINK_STOP_GRACE_MS);
-    } else if (s->runner == NULL && s->proposals == 0 && !s->paused) {
+    } else if (s->runner == NULL && s->proposals == 0 && !s->paused &&
+               now_ms >= s->start_ms) {
         start_runner(s);
     }
     if (s->runner != NULL && !s->stopping) {

@@ -104,7 +104,12 @@ snapshot_receive_start(const struct snapshot_receive_options *opt,
     r->run->opt = *opt;
     stream_io_init(&r->run->io, channel, STREAM_STALL_MS);
     buf_add(&r->run->io.in, rest.p, rest.len);
-    r->run->thread = thread_start("snapshot-recv", run_receive, r);
+    r->run->thread = thread_try_start("snapshot-recv", run_receive, r);
+    if (r->run->thread == NULL) {
+        (void)snprintf(r->why, sizeof r->why, THREAD_START_ERROR);
+        stream_io_end(&r->run->io);
+        inbox_post(opt->done, &r->item);
+    }
     return r;
 }
 

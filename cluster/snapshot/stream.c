@@ -183,7 +183,12 @@ snapshot_stream_start(const struct snapshot_stream_options *opt)
     s->run->opt.tls = channel_context_ref(opt->tls);
     struct channel plain = {.fd = opt->node == 0 ? opt->fd : -1};
     stream_io_init(&s->run->io, &plain, STREAM_STALL_MS);
-    s->run->thread = thread_start("snapshot-send", run_stream, s);
+    s->run->thread = thread_try_start("snapshot-send", run_stream, s);
+    if (s->run->thread == NULL) {
+        (void)snprintf(s->why, sizeof s->why, THREAD_START_ERROR);
+        stream_io_end(&s->run->io);
+        inbox_post(opt->done, &s->item);
+    }
     return s;
 }
 

@@ -6,6 +6,7 @@
 #include "base/thread.h"
 
 #include <assert.h>
+#include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <stdint.h>
@@ -21,8 +22,7 @@ struct job {
 struct lane {
     struct pool *pool;
     struct inbox *inbox;
-    struct thread *thread; /* written by who set `started` */
-    atomic_bool started;
+    struct thread *_Atomic thread; /* NULL until its first job */
     _Atomic unsigned waiting;     /* jobs, the one that runs included */
     bool ended;                   /* the thread's own */
     struct background background; /* the thread's own */
@@ -91,15 +91,25 @@ static void post(struct lane *lane, enum item_type type, struct job *job)
     job->item.type = (int)type;
     atomic_fetch_add(&lane->waiting, 1);
     inbox_post(lane->inbox, &job->item);
-    if (!atomic_exchange(&lane->started, true)) {
-        lane->thread = thread_start("plugins", run_lane, lane);
+}
+
+static bool ensure_thread(struct lane *lane)
+{
+    static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
+    if (lane->thread == NULL) {
+        (void)pthread_mutex_lock(&starting);
+        if (lane->thread == NULL) {
+            lane->thread = thread_try_start("plugins", run_lane, lane);
+        }
+        (void)pthread_mutex_unlock(&starting);
     }
+    return lane->thread != NULL;
 }
 
 static bool try_run(struct pool *p, void (*fn)(void *arg, int cancelled),
                     void *arg)
 {
-    if (atomic_load(&p->stopped)) {
+    if (atomic_load(&p->stopped) || !ensure_thread(&p->lanes[0])) {
         return false;
     }
     if (atomic_fetch_add(&p->waiting, 1) >= POOL_QUEUE_MAX) {
@@ -109,7 +119,8 @@ static bool try_run(struct pool *p, void (*fn)(void *arg, int cancelled),
     struct job *job = mem_zalloc(1, sizeof *job);
     job->fn = fn;
     job->arg = arg;
-    post(choose_lane(p), ITEM_JOB, job);
+    struct lane *lane = choose_lane(p);
+    post(ensure_thread(lane) ? lane : &p->lanes[0], ITEM_JOB, job);
     return true;
 }
 
@@ -133,7 +144,7 @@ void pool_stop(struct pool *p)
     }
     for (unsigned i = 0; i < POOL_THREADS; i++) {
         struct lane *lane = &p->lanes[i];
-        if (atomic_load(&lane->started)) {
+        if (lane->thread != NULL) {
             post(lane, ITEM_END, mem_zalloc(1, sizeof(struct job)));
             thread_join(lane->thread);
         }

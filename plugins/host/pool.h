@@ -14,7 +14,8 @@ struct pool;
 
 struct pool *pool_create(void);
 /* Has fn(arg, cancelled) called once by one of the threads; false when the
- * queue is full or the pool stopped: fn will not be called. */
+ * queue is full, no thread can be started or the pool stopped: fn will not be
+ * called. */
 bool pool_run(struct pool *p, void (*fn)(void *arg, int cancelled), void *arg);
 /* Takes nothing more; has what waits called as cancelled, ends the threads.
  * Idempotent. Not by one of the threads. */
