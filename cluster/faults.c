@@ -1,4 +1,6 @@
 /* Passes the faults of this node's data to the core, and stores them. */
+#include "cluster/faults.h"
+
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -56,7 +58,8 @@ bool cluster_report_damage(struct cluster *c)
 void cluster_verify(struct cluster *c, struct tables *state)
 {
     verifier_stop(c->verifier);
-    c->verifier = state == NULL ? NULL : verifier_start(state, c->log);
+    c->verifier =
+        state == NULL ? NULL : verifier_start(c->data_dir, state, c->log);
 }
 
 /* The entries after the checkpoint are also in memory, so no peer is needed. */
@@ -75,11 +78,18 @@ static void repair_log(struct cluster *c, unsigned damage)
     }
 }
 
+enum log_fault cluster_log_fault(const struct cluster *c)
+{
+    return c->log_fault;
+}
+
 void cluster_faults_step(struct cluster *c)
 {
     if (c->verifier == NULL) {
         return;
     }
+    atomic_store_explicit(&c->log_fault, verifier_log_fault(c->verifier),
+                          memory_order_relaxed);
     unsigned damage = verifier_take_log_damage(c->verifier);
     if (damage != 0) {
         repair_log(c, damage);

@@ -67,7 +67,7 @@ struct cluster {
     struct tables *state; /* closed while a snapshot is installed */
     struct entry_log *log;
     struct log_writer *writer;
-    struct log_reader *reader; /* NULL until a peer needs it */
+    struct log_reader *reader; /* if alone, NULL until a peer needs it */
     struct core *core;
     struct gate *gate; /* NULL: cluster of one */
     struct links *links;
@@ -75,6 +75,7 @@ struct cluster {
     struct requests *requests;
     struct verifier *verifier; /* NULL while the state is closed */
     uint64_t verified_ms;      /* see cluster_status */
+    _Atomic enum log_fault log_fault;
 
     unsigned owner; /* thread_self() of the loop, 0 before */
     bool in_turn;

@@ -6,6 +6,7 @@
 #include "base/rand.h"
 #include "cluster/internal.h"
 #include "cluster/log/start.h"
+#include "cluster/offline/offline.h"
 #include "cluster/options.h"
 #include "storage/flags.h"
 #include "storage/log.h"
@@ -42,6 +43,23 @@ static void open_base(struct cluster *c)
     c->log_inbox = inbox_create(c->base, cluster_on_message, c);
 }
 
+/* An automatic rejoin may have ended before it stored the term that keeps an
+ * empty node from founding a cluster. */
+static int complete_rejoin(struct cluster *c, char *error)
+{
+    char *old_log = mem_printf("%s/" OFFLINE_ONLY_COPY "/log", c->data_dir);
+    bool due = !c->alone && flag_is_set(old_log, FLAG_DAMAGED) &&
+               log_start_blank(c->log);
+    mem_free(old_log);
+    const struct entry_log_batch vote = {.vote_set = true, .term = 1};
+    int rc = due ? entry_log_commit(c->log, &vote) : 0;
+    if (rc != 0) {
+        (void)snprintf(error, 256, "%.160s/log cannot be written: %s",
+                       c->data_dir, error_text(rc));
+    }
+    return rc;
+}
+
 static int open_log(struct cluster *c, const struct cluster_options *opt,
                     struct log_start *start, char *error)
 {
@@ -62,6 +80,7 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
         mem_free(path);
         return ERR_CORRUPT;
     }
+    rc = rc != 0 ? rc : complete_rejoin(c, error);
     rc = rc != 0 ? rc
                  : log_start_read(start, c->log, opt->id,
                                   c->alone ? 0 : c->self.name_hash,
@@ -69,6 +88,7 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
     if (rc == 0) {
         atomic_store(&c->incarnation, start->incarnation);
         c->writer = log_writer_start(c->log, c->log_inbox);
+        c->reader = c->alone ? NULL : log_reader_start(c->log, c->inbox);
     } else if (rc == ERR_CORRUPT && !c->alone) {
         (void)flag_store(path, FLAG_DAMAGED, true); /* see offline/rejoin.h */
     }

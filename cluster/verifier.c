@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "cluster/core/core.h"
+#include "cluster/offline/offline.h"
 #include "storage/flags.h"
 #include "storage/verify.h"
 
@@ -18,12 +19,14 @@
 struct verifier {
     struct tables *state;
     struct entry_log *log;
+    char *old_log; /* where a rejoin puts the log */
     struct thread *thread;
     struct inbox *inbox;
     struct inbox_item stop;
     _Atomic enum cluster_data_fault fault;
     _Atomic uint64_t passed_ms;
-    _Atomic unsigned log_damage;
+    _Atomic unsigned log_damage, last_log_damage;
+    _Atomic bool old_log_damaged;
     /* The thread's own. */
     bool stopping;
     struct verify_cursor at;
@@ -73,6 +76,7 @@ static bool verify_log(struct verifier *v, uint64_t *bytes)
     if (unusable != flag_is_set(path, FLAG_DAMAGED)) {
         (void)flag_store(path, FLAG_DAMAGED, unusable); /* each pass tries */
     }
+    v->last_log_damage = v->log_pass.damage;
     v->log_damage |= v->log_pass.damage;
     v->in_log = false;
     return true;
@@ -113,6 +117,7 @@ static void run(void *arg)
             v->fault = CLUSTER_DATA_DELETED;
             return;
         }
+        v->old_log_damaged = flag_is_set(v->old_log, FLAG_DAMAGED);
         uint64_t now_ms = clock_mono_ms();
         if (now_ms >= due_ms) {
             due_ms = now_ms + verify_slice(v);
@@ -123,11 +128,13 @@ static void run(void *arg)
     }
 }
 
-struct verifier *verifier_start(struct tables *state, struct entry_log *log)
+struct verifier *verifier_start(const char *data_dir, struct tables *state,
+                                struct entry_log *log)
 {
     struct verifier *v = mem_zalloc(1, sizeof *v);
     v->state = state;
     v->log = log;
+    v->old_log = mem_printf("%s/" OFFLINE_ONLY_COPY "/log", data_dir);
     v->inbox = inbox_create(NULL, on_stop, v);
     v->thread = thread_start("verifier", run, v);
     return v;
@@ -136,6 +143,16 @@ struct verifier *verifier_start(struct tables *state, struct entry_log *log)
 enum cluster_data_fault verifier_fault(const struct verifier *v)
 {
     return v->fault;
+}
+
+enum log_fault verifier_log_fault(const struct verifier *v)
+{
+    unsigned damage = v->last_log_damage;
+    if (damage != 0) {
+        return (damage & LOG_DAMAGE_PAGE) != 0 ? LOG_FAULT_PAGE
+                                               : LOG_FAULT_REPAIRABLE;
+    }
+    return v->old_log_damaged ? LOG_FAULT_SET_ASIDE : LOG_FAULT_NONE;
 }
 
 unsigned verifier_take_log_damage(struct verifier *v)
@@ -156,5 +173,6 @@ void verifier_stop(struct verifier *v)
     inbox_post(v->inbox, &v->stop);
     thread_join(v->thread);
     inbox_destroy(v->inbox);
+    mem_free(v->old_log);
     mem_free(v);
 }

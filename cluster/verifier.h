@@ -5,6 +5,7 @@
 #define CLUSTER_VERIFIER_H
 
 #include "cluster/common/types.h"
+#include "cluster/log/fault.h"
 #include "storage/log_verify.h"
 #include "storage/table.h"
 
@@ -15,10 +16,13 @@
 
 struct verifier;
 
-/* Both stay open until the stop. The first pass begins at once. */
-struct verifier *verifier_start(struct tables *state, struct entry_log *log);
+/* The stores stay open until the stop. The first pass begins at once. */
+struct verifier *verifier_start(const char *data_dir, struct tables *state,
+                                struct entry_log *log);
 /* The result of the last pass over the state, or CLUSTER_DATA_DELETED. */
 enum cluster_data_fault verifier_fault(const struct verifier *v);
+/* By the last pass over the log, and by what the data directory holds. */
+enum log_fault verifier_log_fault(const struct verifier *v);
 /* Returns and clears the bits of enum log_damage that passes have found. */
 unsigned verifier_take_log_damage(struct verifier *v);
 /* UNIX time in ms at the end of the last pass without damage, or 0. */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/os/descriptors.h"
 #include "base/thread.h"
+#include "storage/dir.h"
 #include "storage/env.h"
 
 #include <fcntl.h>
@@ -149,6 +150,28 @@ void ballast_resize(struct ballast *b, struct ballast_plan plan)
     b->plan = plan;
     b->resizing = true;
     inbox_post(b->jobs, &b->resize);
+}
+
+/* Truncating a store that is open could cut off what is being written. */
+static void release_headroom(const char *directory, const char *name)
+{
+    char *store = mem_printf("%s/%s", directory, name);
+    char *path = mem_printf("%s/" ENV_DATA_FILE, store);
+    struct stat st;
+    if (!dir_is_locked(store) && stat(path, &st) == 0) {
+        (void)!truncate(path, st.st_size);
+    }
+    mem_free(path);
+    mem_free(store);
+}
+
+void ballast_release(const char *directory)
+{
+    char *path = mem_printf("%s/" BALLAST_FILE, directory);
+    (void)unlink(path); /* it may not exist */
+    mem_free(path);
+    release_headroom(directory, "log");
+    release_headroom(directory, "state");
 }
 
 uint64_t ballast_size(const struct ballast *b)

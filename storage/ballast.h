@@ -29,5 +29,8 @@ uint64_t ballast_size(const struct ballast *b);
  * renewed when a quarter of it is used. Best effort: after a failure, or on a
  * file system without fallocate(2), growth is not tried again for a while. */
 void ballast_resize(struct ballast *b, struct ballast_plan plan);
+/* For a stopped node: returns the file and the headroom to the file system.
+ * Best effort. The node allocates them again. */
+void ballast_release(const char *directory);
 
 #endif

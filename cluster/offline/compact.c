@@ -22,10 +22,8 @@ int offline_compact(const struct offline_options *opt,
                        opt->data_dir);
         rc = ERR_NOTFOUND;
     }
-    if (rc == 0) { /* the node creates it again */
-        struct ballast *ballast = ballast_open(opt->data_dir);
-        ballast_resize(ballast, (struct ballast_plan){0});
-        ballast_close(ballast);
+    if (rc == 0) {
+        ballast_release(opt->data_dir);
     }
     rc = rc != 0 ? rc : storage_compact(&log, report, error);
     rc = rc != 0 ? rc : storage_compact(&state, report, error);

@@ -59,10 +59,7 @@ static int forget(const struct offline_options *opt, const struct places *p,
                        p->log);
         return ERR_BUSY;
     }
-    /* The disk may be full. The node creates the ballast again. */
-    struct ballast *ballast = ballast_open(opt->data_dir);
-    ballast_resize(ballast, (struct ballast_plan){0});
-    ballast_close(ballast);
+    ballast_release(opt->data_dir); /* the disk may be full */
     int rc = dir_create(opt->data_dir);
     rc = rc != 0 ? rc : snapshot_recover(p->staging, p->state);
     if (rc == 0 && (dir_exists(p->state) || dir_exists(p->log))) {
@@ -153,6 +150,16 @@ static bool can_set_aside(const struct offline_options *opt,
            stat(p->log, &log) == 0 && data.st_dev == log.st_dev;
 }
 
+/* The log must follow the state, or the next run would separate the two. */
+static bool was_interrupted(const struct offline_options *opt,
+                            const struct places *p)
+{
+    char *moved = mem_printf("%s/" OFFLINE_ONLY_COPY "/state", opt->data_dir);
+    bool interrupted = dir_exists(moved) && !dir_exists(p->state);
+    mem_free(moved);
+    return interrupted;
+}
+
 bool offline_rejoin_if_damaged(const struct offline_options *opt,
                                const struct cluster_member *listed,
                                size_t listed_n)
@@ -160,13 +167,15 @@ bool offline_rejoin_if_damaged(const struct offline_options *opt,
     struct places p = places_of(opt);
     char *kept = NULL;
     char error[256];
-    bool due = flag_is_set(p.log, FLAG_DAMAGED) && can_set_aside(opt, &p) &&
-               majority_runs(opt, &p, listed, listed_n);
+    bool due =
+        flag_is_set(p.log, FLAG_DAMAGED) && can_set_aside(opt, &p) &&
+        (was_interrupted(opt, &p) || majority_runs(opt, &p, listed, listed_n));
     bool done = due && forget(opt, &p, &kept, error) == 0;
     if (done) {
         log_error("cluster",
                   "%s is damaged, so this node copies the data from the other "
-                  "nodes; check the disk, and delete %s when the node serves",
+                  "nodes; check the disk, and delete %s when the cluster "
+                  "serves with all its data",
                   p.log, kept);
     } else if (due) {
         log_error("cluster", "cannot move the damaged log aside: %s", error);

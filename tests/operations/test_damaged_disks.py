@@ -212,6 +212,7 @@ class LogTest(unittest.TestCase):
             node.wait_serving(40)
             self.assertEqual(consume(node), sent)
             self.assertTrue(volume(node, "data/only-copy/state/data.mdb").exists())
+            self.assertIn("delete only-copy", wait_alarm(node, "data_fault"))
             node.kill()
             volume(node, "data/log/data.mdb").write_bytes(bytes(8192))
             node.start()
@@ -251,11 +252,53 @@ class LogTest(unittest.TestCase):
             submit(node, sent)
             zero_page_header(node, sent[0][:20], "log")
             wait_logged(node, "Restart this node")
+            self.assertIn("log is damaged", wait_alarm(node, "data_fault"))
             node.kill()
             node.start()
             wait_logged(node, "copies the data")
             wait_whole(cluster)
             self.assertTrue(consume(node) == sent)
+            self.assertIn("delete only-copy", wait_alarm(node, "data_fault"))
+            shutil.rmtree(volume(node, "data/only-copy"))
+            wait_until(lambda: "data_fault" not in str(get(node, "/api/v5/alarms?activated=true")),
+                       20, "the alarm ends")
+
+    @deep_only
+    def test_an_interrupted_rejoin_keeps_one_whole_copy_without_headroom(self):
+        sent = jobs("job", 2, 600_000)
+        with Cluster(3) as cluster:
+            node = cluster.nodes[0]
+            declare(node)
+            submit(node, sent)
+            wait_until(volume(node, "data/ballast").exists, 20, "space is set aside")
+            for each in cluster.nodes:
+                each.kill()
+            volume(node, "data/log/journal").write_bytes(b"")
+            volume(node, "data/log/damaged").touch()
+            os.renames(volume(node, "data/state"), volume(node, "data/only-copy/state"))
+            node.start()
+            self.assertIn("delete only-copy", wait_alarm(node, "data_fault"))
+            log = volume(node, "data/only-copy/log/data.mdb").stat()
+            self.assertLess(log.st_blocks * 512, log.st_size + 65536)
+            for other in cluster.nodes[1:]:
+                other.start()
+            wait_whole(cluster)
+            self.assertTrue(consume(node) == sent)
+
+    @deep_only
+    def test_a_node_founds_no_cluster_after_an_interrupted_rejoin(self):
+        cluster = Cluster(3)
+        node = cluster.nodes[0]
+        with cluster:
+            for each in cluster.nodes:
+                each.kill()
+                shutil.rmtree(volume(each))
+            volume(node, "data/only-copy/log").mkdir(parents=True)
+            volume(node, "data/only-copy/log/damaged").touch()
+            for each in cluster.nodes:
+                each.start()
+            self.assertIn("waiting to join", wait_alarm(node, "no_quorum"))
+            self.assertFalse(any(each.serving() for each in cluster.nodes))
 
 
 def delete_volume(node):

@@ -2,6 +2,9 @@
 
 #include "admin/http/core/node_names.h"
 #include "admin/http/monitoring/alarms.h"
+#include "broker/broker.h"
+#include "broker/replica/replica.h"
+#include "cluster/faults.h"
 
 static const char *const causes[CLUSTER_DATA_FAULTS] = {
     [CLUSTER_DATA_DAMAGED] = "its stored data is damaged",
@@ -54,6 +57,39 @@ static const char *remedy(const struct cluster_status *s, uint8_t fault)
                    "no node has intact data, run avocetctl salvage";
 }
 
+static const char *log_advice(const struct cluster_status *s,
+                              enum log_fault fault)
+{
+    if (fault == LOG_FAULT_SET_ASIDE) {
+        return "its log was damaged, so its data was moved to only-copy in the "
+               "data directory; check the disk, and delete only-copy when the "
+               "cluster serves with all its data";
+    }
+    if (fault == LOG_FAULT_REPAIRABLE) {
+        return "its log is damaged, and it stores the data again from memory; "
+               "check the disk";
+    }
+    return s->member_count == 1
+               ? "its log is damaged; check the disk, run avocetctl backup, "
+                 "stop the node and run avocetctl salvage"
+               : "its log is damaged; check the disk. While all other nodes "
+                 "serve, stop this one, run avocetd --rejoin and start it";
+}
+
+static void check_log(struct http *h, struct alarms *alarms)
+{
+    const struct cluster_status *s = &h->status;
+    enum log_fault fault =
+        cluster_log_fault(replica_cluster(broker_replica(h->broker)));
+    if (fault != LOG_FAULT_NONE &&
+        s->data_faults[s->id] == CLUSTER_DATA_INTACT) {
+        char scratch[32];
+        const char *name = node_name(h, s->id, scratch);
+        alarms_see(alarms, ALARM_DATA_FAULT, name, "node %s: %s", name,
+                   log_advice(s, fault));
+    }
+}
+
 void data_health_check(struct http *h, struct alarms *alarms)
 {
     const struct cluster_status *s = &h->status;
@@ -71,4 +107,5 @@ void data_health_check(struct http *h, struct alarms *alarms)
                        causes[fault], remedy(s, fault));
         }
     }
+    check_log(h, alarms);
 }
