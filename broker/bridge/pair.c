@@ -487,7 +487,13 @@ struct pair *pair_create(const struct avocet_host *host,
     peer_init(&p->peers[SIDE_REMOTE], SIDE_REMOTE, &events);
     p->peers[SIDE_REMOTE].packet_limit = settings->packet_max;
     p->peers[SIDE_REMOTE].expected_up = true;
-    p->thread = thread_start("bridge", run, p);
+    p->thread = thread_try_start("bridge", run, p);
+    if (p->thread == NULL) {
+        (void)snprintf(error, error_size, "bridge %.32s: " THREAD_START_ERROR,
+                       settings->name);
+        release(p);
+        return NULL;
+    }
     return p;
 }
 

@@ -6,7 +6,6 @@
 #include "base/thread.h"
 
 #include <assert.h>
-#include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <stdint.h>
@@ -22,7 +21,8 @@ struct job {
 struct lane {
     struct pool *pool;
     struct inbox *inbox;
-    struct thread *_Atomic thread; /* NULL until its first job */
+    struct thread *_Atomic thread; /* NULL: the first lane stands in */
+    atomic_bool started;
     _Atomic unsigned waiting;     /* jobs, the one that runs included */
     bool ended;                   /* the thread's own */
     struct background background; /* the thread's own */
@@ -63,6 +63,16 @@ static void run_lane(void *arg)
     background_close(&lane->background);
 }
 
+/* False if it cannot start, or another caller is just starting it. */
+static bool ensure_thread(struct lane *lane)
+{
+    if (lane->thread == NULL && !atomic_exchange(&lane->started, true)) {
+        lane->thread = thread_try_start("plugins", run_lane, lane);
+        lane->started = lane->thread != NULL;
+    }
+    return lane->thread != NULL;
+}
+
 struct pool *pool_create(void)
 {
     struct pool *p = mem_zalloc(1, sizeof *p);
@@ -71,6 +81,7 @@ struct pool *pool_create(void)
         lane->pool = p;
         lane->inbox = inbox_create(NULL, on_item, lane);
     }
+    (void)ensure_thread(&p->lanes[0]); /* each job tries again */
     return p;
 }
 
@@ -91,19 +102,6 @@ static void post(struct lane *lane, enum item_type type, struct job *job)
     job->item.type = (int)type;
     atomic_fetch_add(&lane->waiting, 1);
     inbox_post(lane->inbox, &job->item);
-}
-
-static bool ensure_thread(struct lane *lane)
-{
-    static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
-    if (lane->thread == NULL) {
-        (void)pthread_mutex_lock(&starting);
-        if (lane->thread == NULL) {
-            lane->thread = thread_try_start("plugins", run_lane, lane);
-        }
-        (void)pthread_mutex_unlock(&starting);
-    }
-    return lane->thread != NULL;
 }
 
 static bool try_run(struct pool *p, void (*fn)(void *arg, int cancelled),

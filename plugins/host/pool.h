@@ -1,5 +1,5 @@
 /* Threads for work that takes its time: a few, before each a queue; the queues
- * together are bounded. Started when the first work comes.
+ * together are bounded. One starts at once, the others when work comes.
  * Owner: any thread, but for stop and destroy. */
 #ifndef PLUGINS_POOL_H
 #define PLUGINS_POOL_H
@@ -14,8 +14,7 @@ struct pool;
 
 struct pool *pool_create(void);
 /* Has fn(arg, cancelled) called once by one of the threads; false when the
- * queue is full, no thread can be started or the pool stopped: fn will not be
- * called. */
+ * queue is full, no thread starts or the pool stopped: fn is not called. */
 bool pool_run(struct pool *p, void (*fn)(void *arg, int cancelled), void *arg);
 /* Takes nothing more; has what waits called as cancelled, ends the threads.
  * Idempotent. Not by one of the threads. */
