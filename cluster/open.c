@@ -6,7 +6,6 @@
 #include "base/rand.h"
 #include "cluster/internal.h"
 #include "cluster/log/start.h"
-#include "cluster/offline/offline.h"
 #include "cluster/options.h"
 #include "storage/flags.h"
 #include "storage/log.h"

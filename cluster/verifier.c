@@ -6,7 +6,6 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "cluster/core/core.h"
-#include "cluster/offline/offline.h"
 #include "storage/flags.h"
 #include "storage/verify.h"
 

@@ -3,6 +3,9 @@
 #ifndef CLUSTER_LOG_FAULT_H
 #define CLUSTER_LOG_FAULT_H
 
+/* In the data directory: where a rejoin moves the log and the state. */
+#define OFFLINE_ONLY_COPY "only-copy"
+
 enum log_fault {
     LOG_FAULT_NONE,
     LOG_FAULT_SET_ASIDE,  /* the node has rejoined, and keeps the damaged log */

@@ -7,6 +7,7 @@
 #define CLUSTER_OFFLINE_OFFLINE_H
 
 #include "base/bytes.h"
+#include "cluster/log/fault.h"
 
 struct tables;
 
@@ -31,7 +32,6 @@ struct offline_options {
  * cluster, and does not vote before the leader has sent it everything. Its data
  * moves to OFFLINE_ONLY_COPY in the data directory, or to a numbered directory
  * within that. *kept is that path, for mem_free(); NULL if there was no data. */
-#define OFFLINE_ONLY_COPY "only-copy"
 int offline_forget(const struct offline_options *opt, char **kept, char *error);
 
 /* Makes the node the only member of a cluster, which begins with everything in
