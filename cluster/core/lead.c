@@ -134,6 +134,22 @@ static bool raise_level(struct core *c)
     return true;
 }
 
+/* A barrier asks the live nodes only. If this leader is not one of them, a live
+ * node that still has the previous leader's lease would not notice what is
+ * acknowledged here. It soon asks this leader, or is declared down. */
+static bool escapes_barriers(const struct core *c)
+{
+    if (roster_is_live(&c->roster, c->opt.id)) {
+        return false;
+    }
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (roster_is_live(&c->roster, id) && c->lessor.nodes[id].asked == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
 {
     struct lessee *n = &c->lessor.nodes[node];
@@ -145,6 +161,7 @@ static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
     bool apart = (n->unlinked & peers) != 0;
     if (apart || !c->ready || !taking(c) || incarnation == n->up_proposed ||
         incarnation <= c->roster.nodes[node].incarnation ||
+        escapes_barriers(c) ||
         (consensus_serving(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
         return;
     }
