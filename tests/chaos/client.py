@@ -288,8 +288,8 @@ class Client:
         return await self.ask(SUBSCRIBE, b"".join(
             text(f) + bytes([qos]) for f in filters))
 
-    async def unsubscribe(self, topic):
-        return await self.ask(UNSUBSCRIBE, text(topic))
+    async def unsubscribe(self, *topics):
+        return await self.ask(UNSUBSCRIBE, b"".join(map(text, topics)))
 
     # ---- receiving
     def handle(self, wire, when, first, body):

@@ -236,8 +236,7 @@ class Reader(Client):
                                return_when=asyncio.FIRST_COMPLETED)
             if not self.complete.is_set():
                 return
-            await self.unsubscribe(self.key)
-            await self.unsubscribe(self.END)
+            await self.unsubscribe(self.key, self.END)
 
     def received(self, wire, when, first, topic, id, payload):
         if topic.decode() == self.key:  # retained, or written right now
@@ -260,7 +259,7 @@ async def registers(load, keys=50, clients=4, rate=15):
     await load.start([Writer(load, "w5-w%d" % i, keys, rate)
                       for i in range(clients)])
     await load.start([Reader(load, "w5-r%d" % i, keys, rate)
-                      for i in range(clients)])
+                      for i in range(clients + 2)])
 
 
 class Passer(Client):
