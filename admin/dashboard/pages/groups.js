@@ -262,6 +262,7 @@ const heldJobs = (subscription) => pagedTable({
 
 function groupPage(page, subscription) {
   const about = h("div");
+  const omitted = h("p");
   let group;
   const rows = table({
     label: t("groups.members"),
@@ -322,6 +323,8 @@ function groupPage(page, subscription) {
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
     show(about, groupFacts(group));
     rows.update((group.members ?? []).map((m) => ({...m, most})));
+    omitted.hidden = !group.members_omitted;
+    show(omitted, t("groups.omitted", {count: number(group.members_omitted ?? 0)}));
     pause.hidden = !group.durable || group.paused;
     resume.hidden = !group.paused;
     retryAll.hidden = !group.retrying;
@@ -337,8 +340,8 @@ function groupPage(page, subscription) {
     button(t("drain"), () => drain(group, refresh)),
   ]);
   page.root.append(
-    section("", about), charts.element, section(t("groups.members"), rows.element), heldPanel, keys.element,
-    queuePanel);
+    section("", about), charts.element, section(t("groups.members"), h("div", {}, omitted, rows.element)),
+    heldPanel, keys.element, queuePanel);
   page.every(2, refresh);
   if (/^\$(queue|share\/[^/]+)\/./.test(subscription)) page.every(5, charts.refresh);  // not a policy scope
 }

@@ -442,6 +442,7 @@ export default {
   "groups.none": "There are no shared groups. Subscribe to $share/workers/jobs to create one.",
   "groups.members": "Members",
   "groups.online": "{online} of {all}",
+  "groups.omitted": "The list is too large. Members not shown: {count}. The Subscriptions page lists all.",
   "groups.nomembers": "The group has no members. Messages are queued until one joins.",
   "groups.oldest": "Oldest message age",
   "groups.transient": "Not stored: the group is transient",

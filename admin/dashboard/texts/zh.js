@@ -442,6 +442,7 @@ export default {
   "groups.none": "没有共享订阅。订阅 $share/workers/jobs 即可开始。",
   "groups.members": "成员",
   "groups.online": "{online} / {all}",
+  "groups.omitted": "列表过大，有 {count} 个成员未显示。订阅页面会列出全部成员。",
   "groups.nomembers": "该组没有成员，消息将排队直到有成员加入。",
   "groups.oldest": "最早消息时长",
   "groups.transient": "不存储：该组为临时组",
