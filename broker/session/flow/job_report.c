@@ -1,5 +1,6 @@
 #include "broker/session/flow/job_report.h"
 
+#include "broker/mqtt/job_request.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/job_list.h"
 #include "broker/session/flow/returns.h"
@@ -158,6 +159,20 @@ void job_report_failed(const struct held_job *job,
                                             .job = job->id,
                                             .failure = *failure},
                    true);
+}
+
+/* ---- EXTENDED */
+
+void job_report_extended(struct consumer *c)
+{
+    const struct session_host *h = c->session->host;
+    if (c->next_extended_ms == 0 || h->now_ms < c->next_extended_ms ||
+        h->level < JOB_REQUEST_LEVEL) {
+        return;
+    }
+    c->next_extended_ms = h->now_ms + JOB_EXTENDED_INTERVAL_MS;
+    returns_report(c->session,
+                   &(struct command_report){.kind = REPORT_EXTENDED}, true);
 }
 
 /* ---- RIGHTS */

@@ -14,6 +14,8 @@
 #define JOB_TIGHT_ALLOWANCE 20U
 /* The state machine hands a persistent session at least this many messages. */
 #define SESSION_ALLOWANCE_MIN 256U
+/* A connection reports at most one extension in this time. */
+#define JOB_EXTENDED_INTERVAL_MS 1000U
 
 /* Reports the membership's pace if its stall has begun or ended, or a number
  * has changed by a quarter. Does nothing for a transient group. */
@@ -27,6 +29,8 @@ void job_report_return(struct job_list *l);
 void job_report_timed_out(const struct held_job *job, bool excused);
 void job_report_failed(const struct held_job *job,
                        const struct job_failure *failure);
+/* The client has extended a job. Only a leaving member needs the report. */
+void job_report_extended(struct consumer *c);
 
 /* The session has refused a job of a durable group. */
 void job_report_refused(struct session *s);

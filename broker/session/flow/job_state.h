@@ -95,6 +95,8 @@ struct consumer {
     uint64_t progress_ms;     /* see session_info.jobs_silent_ms */
     uint64_t packets_at_send; /* session.received_packets at the last job */
     uint64_t due_ms;          /* no job times out earlier */
+    /* The earliest time of the next REPORT_EXTENDED; 0 before UNSUBSCRIBE. */
+    uint64_t next_extended_ms;
     /* Until then, a place is kept for a rate-limited group of that priority. */
     uint64_t paced_until_ms;
     uint8_t paced_priority;

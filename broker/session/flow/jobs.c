@@ -594,6 +594,7 @@ void jobs_unsubscribed(struct session *s)
     struct consumer *c = consumer_of(s);
     assert(c != NULL && c->unsubscribing > 0);
     c->unsubscribing--;
+    c->next_extended_ms = s->host->now_ms + JOB_EXTENDED_INTERVAL_MS;
     LIST_FOREACH_LINK (it, &c->active) {
         struct job_list *l = container_of(it, struct job_list, active_link);
         if (l->member == 0 && l->reserved_count > 0 &&

@@ -22,6 +22,7 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/job_clock.h"
+#include "broker/session/flow/job_report.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/publish/durable.h"
 #include "broker/session/publish/job_failure.h"
@@ -417,6 +418,13 @@ static __attribute__((noinline)) int extend_jobs(struct publishing *w)
     uint8_t reason = job_clock_extend(w->session, p->payload);
     if (reason >= 0x80) {
         return reject(w, reason);
+    }
+    if (reason == REASON_SUCCESS) {
+        job_report_extended(consumer_of(w->session));
+    }
+    /* Like PINGREQ it is not limited: acknowledgements would wait after it. */
+    if (w->session->host->limits.client_messages_rate != 0) {
+        rate_untake(&session_extra(w->session)->rate, 1);
     }
     count_received(w);
     begin_qos2(w);

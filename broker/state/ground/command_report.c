@@ -8,7 +8,7 @@
 
 void command_report_put(struct buf *out, const struct command_report *report)
 {
-    assert(report->kind <= REPORT_FAILED);
+    assert(report->kind <= REPORT_EXTENDED);
     buf_add_u8(out, COMMAND_ACK_REPORT);
     buf_add_u8(out, (uint8_t)report->kind);
     buf_add_uvarint(out, report->session);
@@ -42,6 +42,7 @@ void command_report_put(struct buf *out, const struct command_report *report)
         buf_add_blob(out, report->failure.error);
         break;
     case REPORT_RIGHTS:
+    case REPORT_EXTENDED:
         break;
     }
 }
@@ -74,7 +75,7 @@ void command_report_take(struct reader *r, struct command_report *out)
 {
     *out = (struct command_report){0};
     uint8_t kind = reader_u8(r);
-    if (kind > REPORT_FAILED) {
+    if (kind > REPORT_EXTENDED) {
         r->failed = true;
         return;
     }
@@ -108,6 +109,7 @@ void command_report_take(struct reader *r, struct command_report *out)
         read_failure(r, &out->failure);
         break;
     case REPORT_RIGHTS:
+    case REPORT_EXTENDED:
         break;
     }
 }

@@ -35,6 +35,9 @@ enum report_kind {
      * which is `job`. The command's reason is 0x10 if that assignment has
      * ended. Workers send this only from feature level 4 on. */
     REPORT_FAILED,
+    /* The client has extended a job after an UNSUBSCRIBE, which restarts
+     * GROUP_LEAVE_MS for its leaving members. Also from feature level 4 on. */
+    REPORT_EXTENDED,
 };
 
 /* Fields that the kind does not use are not encoded. */

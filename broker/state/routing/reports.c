@@ -87,6 +87,17 @@ static void rights_changed(struct machine *m, struct session *s)
     }
 }
 
+static void extend(struct machine *m, struct session *s)
+{
+    if (machine_level(m) < JOB_REQUEST_LEVEL) {
+        return;
+    }
+    LIST_FOREACH_LINK (it, &s->memberships) {
+        groups_extend_leaving(
+            m->groups, container_of(it, struct group_member, session_link));
+    }
+}
+
 /* Returns the report's session, or NULL if its connection has lost that. */
 static struct session *decode(const struct machine *m, struct bytes encoded,
                               struct command_report *out)
@@ -118,6 +129,10 @@ void reports_apply(struct machine *m, struct bytes encoded)
     }
     if (report.kind == REPORT_RIGHTS) {
         rights_changed(m, s);
+        return;
+    }
+    if (report.kind == REPORT_EXTENDED) {
+        extend(m, s);
         return;
     }
     if (report.kind == REPORT_PACE && report.member == 0) {

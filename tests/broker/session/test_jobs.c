@@ -518,6 +518,44 @@ Test(jobs, a_job_above_the_maximum_packet_size_is_refused)
 
 /* ---- the end of a membership or a connection */
 
+static void extend_often(struct client *c)
+{
+    pass_ms(JOB_EXTENDED_INTERVAL_MS);
+    for (int i = 0; i < 5; i++) {
+        publish(c, "$job/extend", "", 0, 0);
+    }
+    rig_turn();
+}
+
+Test(jobs, extensions_are_reported_after_unsubscribe_from_level_4_on)
+{
+    struct membership m = clean_member();
+    subscribe(m.client, "$share/g/job", 1);
+    assign(&m, 1, 1);
+    expect_job(m.client, 1);
+    rig.host.level = 4;
+    extend_often(m.client);
+    send_unsubscribe(m.client, "$share/g/job");
+    rig.host.level = 3;
+    extend_often(m.client);
+    cr_assert_eq(count_reports(REPORT_EXTENDED), 0);
+    rig.host.level = 4;
+    extend_often(m.client);
+    cr_assert_eq(count_reports(REPORT_EXTENDED), 1);
+}
+
+Test(jobs, extensions_do_not_use_up_the_message_rate)
+{
+    rig.host.limits.client_messages_rate = 1;
+    struct membership m = clean_member();
+    assign(&m, 1, 1);
+    uint16_t packet_id = expect_job(m.client, 1);
+    extend_often(m.client);
+    puback(m.client, packet_id);
+    rig_turn();
+    cr_assert_geq(range_at(COMMAND_ACK_GROUP, 1), 0);
+}
+
 Test(jobs, nothing_new_is_sent_after_unsubscribe)
 {
     struct membership m = clean_member();

@@ -411,6 +411,36 @@ Test(job_attempts, a_leaving_member_goes_after_five_minutes)
     cr_assert_eq(the_group()->member_count, 1);
 }
 
+static void extend_after_unsubscribe(void)
+{
+    set_policy("");
+    struct member *a = join(0, 1, true);
+    publish(1);
+    (void)unsubscribe(a);
+    report(a, return_of(a, 1));
+    pass_ms(GROUP_LEAVE_MS - 1);
+    report(a, (struct command_report){.kind = REPORT_EXTENDED});
+}
+
+Test(job_attempts, an_extension_restarts_the_five_minutes)
+{
+    f->at.level = 4;
+    extend_after_unsubscribe();
+    struct member *b = join(1, 1, true);
+    pass_ms(GROUP_LEAVE_MS - 1);
+    EXPECT_JOBS(b, "");
+    pass_ms(1);
+    EXPECT_JOBS(b, "1");
+}
+
+Test(job_attempts, an_extension_changes_nothing_at_level_3)
+{
+    extend_after_unsubscribe();
+    struct member *b = join(1, 1, true);
+    pass_ms(1);
+    EXPECT_JOBS(b, "1");
+}
+
 Test(job_attempts, with_a_time_out_a_leaving_member_goes_with_its_last_job)
 {
     set_policy("ack_timeout_s=2");

@@ -75,5 +75,7 @@ void groups_connection_ends(struct groups *gs, struct list *memberships,
 /* The member gets nothing new. It leaves now if it holds nothing, as
  * groups_leave(), and else once it has finished its jobs. */
 void groups_unsubscribe(struct groups *gs, struct group_member *m);
+/* Restarts GROUP_LEAVE_MS if the member is leaving. */
+void groups_extend_leaving(struct groups *gs, struct group_member *m);
 
 #endif

@@ -28,6 +28,15 @@ void groups_unsubscribe(struct groups *gs, struct group_member *m)
     groups_serve(gs, g);
 }
 
+void groups_extend_leaving(struct groups *gs, struct group_member *m)
+{
+    if (m->leaving) {
+        rows_touch(gs->rows, &m->row);
+        m->unsubscribed_ms = gs->now_ms;
+        groups_member_arm(gs, m);
+    }
+}
+
 /* With a time-out, each job has its own deadline, which the consumer can
  * extend. */
 uint64_t groups_leave_deadline(const struct group_member *m)

@@ -16,6 +16,7 @@ static const struct command_report reports[] = {
     {.kind = REPORT_RETURN, .session = 1, .member = 3, .epoch = 7, .number = 8},
     {.kind = REPORT_TIMED_OUT, .job = 9, .number = 10, .excused = true},
     {.kind = REPORT_RIGHTS, .session = 11, .conn = 12},
+    {.kind = REPORT_EXTENDED, .session = 13, .conn = 14},
     {.kind = REPORT_FAILED,
      .member = 3,
      .job = 9,
@@ -106,7 +107,8 @@ Test(command_report, a_truncated_report_is_corrupt)
 
 Test(command_report, values_out_of_range_are_corrupt)
 {
-    static const uint8_t kind[] = {COMMAND_ACK_REPORT, REPORT_FAILED + 1, 1, 1};
+    static const uint8_t kind[] = {COMMAND_ACK_REPORT, REPORT_EXTENDED + 1, 1,
+                                   1};
     static const uint8_t element[] = {COMMAND_ACK_REPORT + 1, REPORT_RIGHTS, 1,
                                       1};
     static const uint8_t flag[] = {
