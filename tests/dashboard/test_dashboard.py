@@ -424,6 +424,22 @@ class DashboardTest(unittest.TestCase):
         self.addCleanup(member.ack, mqtt.PUBACK, member.message(ack=False).id)
         self.wait("[aria-label='Jobs that members hold'] td", error)
 
+    def test_a_group_says_that_members_are_omitted(self):
+        """The field is added to the answer, to spare the browser 16 MiB of members."""
+        member = mqtt.Client(self.node.mqtt, "listed", version=5)
+        self.addCleanup(member.disconnect)
+        member.subscribe("$share/many/t")
+        self.browser.run("""
+            window.realFetch = fetch;
+            window.fetch = async (url, options) => {
+              const answer = await realFetch(url, options);
+              return url.endsWith("many%2Ft") ?
+                Response.json({...await answer.json(), members_omitted: 7}) : answer;
+            };""")
+        self.addCleanup(self.browser.run, "window.fetch = window.realFetch ?? fetch")
+        self.go("groups/%24share%2Fmany%2Ft")
+        self.wait("p", "Members not shown: 7.")
+
     def test_jobs_are_paused_retried_and_deleted(self):
         group = "/api/v5/shared_groups/%24queue%2Fcontrol"
         self.node.api(group, "PUT", {"on_reject": "retry", "retry_min_s": 600})
