@@ -22,6 +22,7 @@ import durable
 import history_cost
 import loads
 import mosquitto
+import orders
 import queue_cost
 import rabbitmq
 import sinks
@@ -78,6 +79,19 @@ def machine(options):
 def stolen(result):
     """Pauses of a virtual machine show in every tail."""
     return " (%.0f %% steal)" % result["steal"]
+
+
+def order_timeouts(options):
+    yield ["System", "Scheduled/s", "CPU", "Written", "Cancelled/s", "CPU", "Written",
+           "Median lateness", "p99"]
+    for title, name, nodes in (("MQTT, three nodes", "mqtt", 3), ("HTTPS, three nodes", "https", 3),
+                               ("MQTT, one node", "mqtt", 1), ("BullMQ, one Redis", "bullmq", 1)):
+        result = orders.measure(name, orders.parse_options(
+            ["--nodes", str(nodes), "--orders", str(scaled(100000, options))]))
+        cells = [show(result[step + key]) for step in ("schedule", "cancel")
+                 for key, show in (("_per_s", rounded), ("_cpu", duration), ("_bytes", size))]
+        yield [title, *cells, duration(1000 * result["late_p50"]),
+               duration(1000 * result["late_p99"]) + stolen(result)]
 
 
 def durable_loads(start, rates, distant, options):
@@ -315,6 +329,7 @@ def features(options):
 # Name: the heading above the table, and the function that measures it.
 TABLES = {
     "machine": ("Performance", machine),
+    "orders": ("Order time-outs", order_timeouts),
     "durable": ("Durable messages", on_loopback),
     "zones": ("Across three zones", across_zones),
     "devices": ("Device traffic", devices),

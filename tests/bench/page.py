@@ -47,6 +47,9 @@ def headlines():
     devices = ("Device traffic", "5,000 to one, QoS 1")
     return [
         ["Measurement", "Result"],
+        ["Time-outs cancelled in random order, three nodes",
+         "%s per second (BullMQ on one Redis: %s)"
+         % tuple(cell("Order time-outs", row, "Cancelled/s") for row in ("MQTT, three", "BullMQ"))],
         ["Durable QoS 1 messages of 128 bytes, three nodes",
          "%s per second (RabbitMQ with quorum queues: %s)"
          % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
