@@ -72,7 +72,9 @@ static void describe(char *out, size_t size, const struct cluster_holdings *h)
         (void)snprintf(out, size, "unknown contents");
         return;
     }
-    (void)snprintf(out, size, "%u member%s, %llu log entries, %llu KiB of data",
+    (void)snprintf(out, size,
+                   "%u member%s, log index %llu, %llu KiB at its last "
+                   "checkpoint",
                    h->members, h->members == 1 ? "" : "s",
                    (unsigned long long)h->entries,
                    (unsigned long long)(h->state_bytes >> 10));

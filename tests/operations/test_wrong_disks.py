@@ -63,6 +63,18 @@ class IdentityTest(unittest.TestCase):
             self.assertEqual(consume(third), old)
 
     @deep_only
+    def test_the_last_node_with_data_names_the_remedy(self):
+        with Cluster(3) as cluster:
+            *emptied, survivor = cluster.nodes
+            kill(cluster.nodes)
+            for node in emptied:
+                shutil.rmtree(volume(node))
+            for node in cluster.nodes:
+                node.start()
+            wait_until(lambda: "cluster recover" in wait_alarm(survivor, "no_quorum"), 20,
+                       "the alarm names the remedy")
+
+    @deep_only
     def test_a_replica_that_was_recovered_by_mistake_stops_no_voter(self):
         before, after = jobs("before", 20), jobs("after", 20)
         with Cluster(3, replicas=1) as cluster:

@@ -90,6 +90,18 @@ static bool rose_recently(struct event_watch *w, uint64_t count)
 
 /* ---- the cluster */
 
+static bool reaches_majority(const struct cluster_status *s)
+{
+    unsigned voters = 0;
+    unsigned reached = 0;
+    for (size_t i = 0; i < s->member_count; i++) {
+        const struct cluster_member *m = &s->members[i];
+        voters += m->voter;
+        reached += m->voter && (m->linked || m->id == s->id);
+    }
+    return reached > voters / 2;
+}
+
 static void check_cluster(struct http *h, struct alarms *alarms)
 {
     const struct cluster_status *s = &h->status;
@@ -103,7 +115,8 @@ static void check_cluster(struct http *h, struct alarms *alarms)
                    "this node has no data and is waiting to join a cluster; if "
                    "it does not join, run on a member: avocetctl cluster join "
                    "%llu ADDRESS, or, if it replaces a dead node: avocetctl "
-                   "cluster move %llu ADDRESS",
+                   "cluster move %llu ADDRESS. Both need a quorum without "
+                   "this node",
                    (unsigned long long)http_self(h),
                    (unsigned long long)http_self(h));
     } else if (data_health_obstacle(s) != NULL) {
@@ -117,6 +130,13 @@ static void check_cluster(struct http *h, struct alarms *alarms)
                    "there is no leader, and this node lacks data that node "
                    "%llu has; start the missing voters, and check the network",
                    (unsigned long long)s->ahead_node);
+    } else if (!s->lease && s->leader == 0 && reaches_majority(s)) {
+        alarms_see(alarms, ALARM_NO_QUORUM, NULL,
+                   "this node is linked to a majority of the cluster, but has "
+                   "no leader and acknowledges no messages; check the other "
+                   "nodes' alarms and the network. A node without its data "
+                   "cannot vote: attach its volume. Only if a majority of the "
+                   "volumes is lost for good, run avocetctl cluster recover");
     } else if (!s->lease && !node_health_is_dropped(s, s->id)) {
         alarms_see(alarms, ALARM_NO_QUORUM, NULL,
                    "this node cannot reach a majority of the cluster and "
