@@ -90,15 +90,21 @@ class RestoreTest(ClockCase):
         self.assertIn("absent", self.sessions())
         self.assertEqual(self.get("/stream/log")["status"]["messages"], 2)
 
-        pathlib.Path(self.cluster.dir, "closed.txt").write_text("newer\npaid\n")
-        runbook = blocks(ROOT / "docs/operations/backup.md", "bash", heading="Reconcile after a restore")
-        self.assertIn("jobs/open", self.shell("\n".join(commands for commands, _ in runbook)))
+        pathlib.Path(self.cluster.dir, "ended.txt").write_text("newer\npaid\n")
+        (cancel, _), (release, _) = blocks(ROOT / "docs/operations/backup.md", "bash",
+                                           heading="Reconcile after a restore")
+        for mistake in (cancel.replace("shop", "other"), "AVOCET_ADMIN_PASSWORD=no\n" + cancel):
+            self.assertRaises(subprocess.CalledProcessError, self.shell, mistake)
+        self.assertIn("jobs/open", self.shell(f"{cancel}\n{cancel}\n{release}"))
         self.assertEqual([mailer.message().topic for _ in range(2)], ["mail/sent", "mail/queued"])
         self.assertEqual([worker.message().topic for _ in range(2)], ["jobs/waiting", "jobs/open"])
         self.wait(lambda: "absent" not in self.sessions(), "expiry")
         self.wait(lambda: self.get("/stream/log")["status"]["messages"] == 0, "retention")
+        step(shop, "$delayed/900;id=paid/jobs/paid")
+        for _ in range(2):
+            self.assertEqual(step(shop, "jobs/ship", dedup_id=2, delayed_cancel="paid").reason, 0)
         self.publish("jobs/new")
-        self.assertEqual(worker.message().topic, "jobs/new")
+        self.assertEqual([worker.message().topic for _ in range(2)], ["jobs/ship", "jobs/new"])
 
     def test_the_runbook_reconciles_a_frozen_node(self):
         self.reconcile(1)
