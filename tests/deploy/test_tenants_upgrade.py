@@ -20,6 +20,22 @@ class TenantsUpgradeTest(TeamsCase):
         self.node.start()
         self.node.wait_serving(PATIENCE_S)
 
+    def test_the_role_monitor_waits_for_the_upgrade(self):
+        cluster = harness.Cluster(3)
+        for node in cluster.nodes:
+            node.program = OLD
+        self.enterContext(cluster)
+        for self.node in cluster.nodes[:2]:
+            self.restart()
+        cluster.nodes[2].kill()
+        for path, body in (("/api_key", {"name": "m"}),
+                           ("/users", {"username": "m", "password": "Password-123"})):
+            def refuses(path=path, body=body):
+                answer = self.node.api("/api/v5" + path, "POST", dict(body, role="monitor"))
+                self.assertNotEqual(answer[0], 200)
+                return "feature level 4" in str(answer)
+            harness.wait_until(refuses, PATIENCE_S, "the leader refuses the role")
+
     def test_the_rule_is_turned_on(self):
         cluster = harness.Cluster(1, options=[
             "max_delayed_messages 100", "max_queue_disk 8388608", "max_queue_head_messages 1"])

@@ -1,5 +1,6 @@
 """API keys and users that are limited to a tenant's topics, and the role monitor."""
 import re
+import tempfile
 import unittest
 from urllib.parse import quote
 
@@ -19,7 +20,9 @@ def group(name):
 
 class Scope(TeamsCase):
     def setUp(self):
-        self.start()
+        keys = self.enterContext(tempfile.NamedTemporaryFile("w"))
+        print("team-file:Secret-123456:viewer", file=keys, flush=True)
+        self.start(f"admin_api_key_file {keys.name}")
         for name in "ab":
             self.api("/tenants/" + name, "PUT", {"topics": [name + "/#"]})
             self.declare(f"$queue/{name}/jobs", tenant=name)
@@ -94,6 +97,26 @@ class Scope(TeamsCase):
             self.assertEqual(self.call(group("$queue/b/jobs")), 200)
             self.assertEqual(self.call("/publish", "POST", message("b/jobs")), 403)
         self.api("/tenants/b", "PUT", {"api_users": []})
+        self.assertEqual(self.call("/clients"), 403)
+
+    def test_no_change_of_tenants_widens_a_login(self):
+        changes = (("/tenants/b", "PUT", {"keys": []}), ("/tenants/b", "PUT", {"topics": []}),
+                   ("/tenants/c", "PUT", {"keys": ["team-2"]}), ("/tenants/b", "DELETE"))
+        self.api("/users", "POST", {"username": "ann", "password": "Password-123"})
+        for n, change in enumerate(changes):
+            self.api("/tenants/b", "PUT",
+                     {"topics": ["b/#"], "keys": ["team-*"], "api_users": ["*"]})
+            self.login = self.key(f"team-{n}", role="viewer")
+            self.assertEqual(self.call(group("$queue/b/jobs")), 200)
+            self.api(*change)
+            self.assertEqual(self.call("/clients"), 403, change)
+        for path, self.login in (("/api_key/team-3", self.login),
+                                 ("/users/ann", ("ann", "Password-123"))):
+            self.assertEqual(self.call("/clients"), 403)
+            self.assertEqual(self.node.api("/api/v5" + path, "PUT", {"scoped": True})[0], 400)
+            self.api(path, "PUT", {"scoped": False})
+            self.assertEqual(self.call("/clients"), 200)
+        self.login = ("team-file", "Secret-123456")
         self.assertEqual(self.call("/clients"), 403)
 
 

@@ -3,6 +3,7 @@
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/keys.h"
 #include "admin/http/auth/login.h"
+#include "admin/http/auth/scope_marks.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/node_names.h"
@@ -16,6 +17,8 @@
 #include "plugins/passwd/record.h"
 
 #define SAME_CHECK_POLL_MS 20u
+/* An older node does not know the role. */
+#define MONITOR_LEVEL 4U
 
 /* ---- what the cluster knows of a name, and what was asked */
 struct check {
@@ -69,7 +72,13 @@ static void check_run(void *owner, struct job *j)
     read_record(m, "user", buf_bytes(&c->name), &c->user);
     read_record(m, "password", buf_bytes(&c->name), &c->password);
     read_record(m, "api_key", buf_bytes(&c->name), &c->key);
-    c->key_scoped = scope_of(m, true, buf_bytes(&c->name)) != NULL;
+    struct buf mark = {0};
+    if (c->key.len == 0) {
+        read_record(m, SCOPE_FILE_KEY_KIND, buf_bytes(&c->name), &mark);
+    }
+    c->key_scoped =
+        mark.len > 0 || scope_of(m, true, buf_bytes(&c->name)) != NULL;
+    buf_close(&mark);
     c->user_scoped = scope_of(m, false, buf_bytes(&c->name)) != NULL;
 }
 
@@ -376,6 +385,12 @@ void account_set_password(struct request *q, struct bytes name,
     buf_add(&n->name, name.p, name.len);
     buf_add(&n->password, password.p, password.len);
     job_hasher(q->http, q, &n->job, make_hash, made_hash);
+}
+
+bool account_role_is_supported(struct request *q)
+{
+    return role_parse(json_get_bytes(q->body, "role")) != ROLE_MONITOR ||
+           request_has_level(q, MONITOR_LEVEL, "the role monitor");
 }
 
 const char *password_wrong(struct bytes password)

@@ -3,8 +3,10 @@
  * During a rotation, "previous_hash" is that of the older secret. */
 #include "admin/http/auth/keys.h"
 
+#include "admin/http/auth/accounts.h"
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/scope_marks.h"
 #include "admin/http/auth/tenants.h"
 #include "admin/http/core/caller.h"
 #include "admin/http/core/records.h"
@@ -264,7 +266,8 @@ static void create_turn(struct request *q)
 
 void api_keys_create(struct request *q)
 {
-    if (record_wants_name(q, "name", AUTH_NAME_MAX)) {
+    if (record_wants_name(q, "name", AUTH_NAME_MAX) &&
+        account_role_is_supported(q)) {
         turn_take(q, create_turn);
     }
 }
@@ -278,6 +281,7 @@ static void update_read(struct request *q, struct job *j)
     } else if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
     } else {
+        scope_marks_lift(key, q->body);
         (void)store(q, request_parameter(q, 0), key);
     }
     json_decref(key);
@@ -290,7 +294,7 @@ static void update_turn(struct request *q)
 
 void api_keys_update(struct request *q)
 {
-    if (request_wants_object(q)) {
+    if (request_wants_object(q) && account_role_is_supported(q)) {
         turn_take(q, update_turn);
     }
 }

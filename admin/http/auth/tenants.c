@@ -1,6 +1,7 @@
 #include "admin/http/auth/tenants.h"
 
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/scope_marks.h"
 #include "admin/http/core/definition.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/tenant_json.h"
@@ -306,9 +307,20 @@ static void put_read(struct request *q, struct job *j)
     json_decref(fields);
 }
 
+static void put_marked(struct request *q, struct job *j)
+{
+    if (j == NULL || record_is_set(q, j)) {
+        tenants_read(q, put_read);
+    }
+}
+
 static void put_turn(struct request *q)
 {
-    tenants_read(q, put_read);
+    if (definition_is_dry_run(q)) {
+        tenants_read(q, put_read);
+    } else {
+        scope_marks_store(q, put_marked);
+    }
 }
 
 void api_tenants_put(struct request *q)
@@ -332,9 +344,16 @@ static void delete_read(struct request *q, struct job *j)
     }
 }
 
+static void delete_marked(struct request *q, struct job *j)
+{
+    if (j == NULL || record_is_set(q, j)) {
+        tenants_read(q, delete_read);
+    }
+}
+
 static void delete_turn(struct request *q)
 {
-    tenants_read(q, delete_read);
+    scope_marks_store(q, delete_marked);
 }
 
 void api_tenants_delete(struct request *q)

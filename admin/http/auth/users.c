@@ -2,6 +2,7 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/scope_marks.h"
 #include "admin/http/auth/tenants.h"
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
@@ -198,7 +199,8 @@ static void create_turn(struct request *q)
 
 void api_users_create(struct request *q)
 {
-    if (!record_wants_name(q, "username", AUTH_NAME_MAX)) {
+    if (!record_wants_name(q, "username", AUTH_NAME_MAX) ||
+        !account_role_is_supported(q)) {
         return;
     }
     if (json_get_bytes(q->body, "password").p == NULL) {
@@ -218,6 +220,7 @@ static void update_read(struct request *q, struct job *j)
     if (user == NULL) {
         not_found(q);
     } else {
+        scope_marks_lift(user, q->body);
         change(q, user, name);
     }
     json_decref(user);
@@ -230,7 +233,7 @@ static void update_turn(struct request *q)
 
 void api_users_update(struct request *q)
 {
-    if (request_wants_object(q)) {
+    if (request_wants_object(q) && account_role_is_supported(q)) {
         turn_take(q, update_turn);
     }
 }

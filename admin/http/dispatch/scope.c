@@ -127,7 +127,8 @@ static void check_done(struct request *q, struct job *j)
     if (s->name.len == 0 || !tenant_decode(buf_bytes(&s->tenant), &t)) {
         request_error(q, 403, "UNAUTHORIZED_TENANT",
                       "this login no longer belongs to a tenant with topics; "
-                      "add it to one with `avocetctl tenants set`");
+                      "add it to one with `avocetctl tenants set`, or update "
+                      "the login with scoped=false");
         return;
     }
     t.name = buf_bytes(&s->name);

@@ -5,7 +5,7 @@
 
 #include "admin/http/core/request.h"
 
-/* Set in the record of a login that was created within a tenant's topics.
+/* Set in the record of a login that has been limited to a tenant's topics.
  * Without such a tenant the login is refused, so it never gains the whole
  * cluster. */
 #define SCOPE_FIELD "scoped"
