@@ -7,7 +7,7 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from harness import AVOCETD, PASSWORD, is_sanitized
+from harness import AVOCETD, PASSWORD, is_sanitized, wait_until
 from teams import PATIENCE_S, TeamsCase, connect, device, send
 
 
@@ -35,6 +35,45 @@ class Purge(TeamsCase):
                 self.assertEqual(self.purge(name, resource, "--dry-run"), {"would_delete": 0})
             self.assertEqual(self.use("a")[resource], count)
         self.assertIn("/tenants/fleet/sessions", json.dumps(self.api("/audit")))
+
+    def check_purge(self, name, resource, count):
+        wait_until(lambda: self.purge(name, resource, "--dry-run") == {"would_delete": count},
+                   PATIENCE_S, f"{name} has {count} {resource}")
+        self.assertEqual(self.purge(name, resource), {"deleted": count})
+        self.assertEqual(self.purge(name, resource, "--dry-run"), {"would_delete": 0})
+
+    def test_groups_without_members_are_purged(self):
+        self.start(nodes=3 if tier.DEEP else 1)
+        for user in "ab":
+            client = connect(self.node, user, user)
+            client.subscribe([f"$queue/{user}/{n}" for n in range(300)], 1)
+            client.disconnect()
+            wait_until(lambda user=user: self.use(user)["sessions"] == 0, PATIENCE_S, "it has left")
+            client = connect(self.node, user)
+            for _ in range(5):
+                self.assertIsNone(send(client, [f"{user}/0"] * 300))
+        client.subscribe("$queue/b/1", 1)
+        self.declare("$queue/b/2")
+        self.assertEqual(self.api("/tenants/b/groups?dry_run=1", "DELETE"), {"count": 298})
+        self.check_purge("b", "groups", 298)
+        self.assertEqual(self.use("b")["backlog_bytes"], 0)
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(PATIENCE_S)
+        self.assertEqual(self.api("/shared_groups")["meta"]["count"], 302)
+        self.assertEqual(self.api("/shared_groups/%24queue%2Fa%2F0")["depth"], 1500)
+
+    @tier.deep_only
+    def test_dead_letters_are_purged(self):
+        self.start(nodes=3)
+        for name, groups in (("a", 2), ("b", 300)):
+            self.api("/tenants/" + name, "PUT", {"users": [name]})
+            topics = [f"{name}/{n}" for n in range(groups)]
+            for topic in topics:
+                self.declare("$queue/" + topic, tenant=name, max_age_s=1, on_max_age="dead_letter")
+            self.assertIsNone(send(connect(self.node, name), topics * 2))
+        self.check_purge("b", "dead-letters", 600)
+        self.check_purge("a", "dead-letters", 4)
 
     @tier.deep_only
     @unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")

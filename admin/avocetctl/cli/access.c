@@ -227,9 +227,11 @@ const struct ctl_command commands_access[] = {
         .arguments = "NAME RESOURCE",
         .options = OPTIONS_DELETION,
         .run = ctl_tenants_purge,
-        .summary = "Delete a tenant's sessions or stored messages",
+        .summary = "Delete a tenant's sessions, groups or stored messages",
         .details = "RESOURCE is sessions (also connected ones, with their "
-                   "backlogs), retained or delayed. NAME is a declared tenant, "
+                   "backlogs), groups (undeclared ones without members, with "
+                   "their backlogs), dead-letters, retained or delayed. "
+                   "NAME is a declared tenant, "
                    "an MQTT user, key:NAME, user:NAME or '(anonymous)'.",
         .examples = "avocetctl tenants purge fleet sessions --dry-run",
     },

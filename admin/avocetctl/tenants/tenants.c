@@ -167,7 +167,11 @@ static int purge(const struct control *c)
 
 int ctl_tenants_purge(const struct control *c)
 {
-    bool sessions = strcmp(c->words[1], "sessions") == 0;
-    return deletion_run_of(c, sessions ? "session" : "message", purge_count,
-                           purge);
+    const char *noun = "message";
+    if (strcmp(c->words[1], "sessions") == 0) {
+        noun = "session";
+    } else if (strcmp(c->words[1], "groups") == 0) {
+        noun = "group";
+    }
+    return deletion_run_of(c, noun, purge_count, purge);
 }

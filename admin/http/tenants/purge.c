@@ -4,17 +4,21 @@
 #include "admin/http/messages/delayed.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
+#include "broker/state/ground/groups/by_name.h"
+#include "broker/state/ground/groups/leftover.h"
 #include "broker/state/ground/store/holdings.h"
+#include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/tenants.h"
 #include "broker/state/quota/quota.h"
 
 /* Of one visit to the cluster thread. */
 #define SLICE_ROWS  256U
+#define SLICE_LOOKS 4096U /* groups, their jobs in memory, or lists */
 #define SLICE_BYTES (4U << 20)
 
-enum resource { SESSIONS, RETAINED, DELAYED, RESOURCES };
-static const char *const resources[RESOURCES] = {"sessions", "retained",
-                                                 "delayed"};
+enum resource { SESSIONS, RETAINED, DELAYED, GROUPS, LETTERS, RESOURCES };
+static const char *const resources[RESOURCES] = {
+    "sessions", "retained", "delayed", "groups", "dead-letters"};
 
 /* The request's state. The cluster thread owns it during a slice. */
 struct purge {
@@ -23,12 +27,13 @@ struct purge {
     uint64_t after; /* the last session or delayed message visited */
     struct retained_cursor retained;
     struct delayed_walk delayed;
+    struct buf next;  /* the group or list of dead letters to visit next */
+    uint64_t counted; /* what a dry run reports */
     /* Of the current slice. */
     const struct machine *machine;
     struct holder_id target;
-    uint64_t held;
     size_t visited, found, bytes;
-    struct buf rows; /* client ids, topics or message ids */
+    struct buf rows; /* client ids, topics, message ids or groups */
 };
 
 /* ---- on the cluster thread */
@@ -42,6 +47,10 @@ static struct holder_id resolve(const struct machine *m,
     }
     if (bytes_equal_str(name, "(anonymous)")) {
         return holder_login(false, bytes_str(""));
+    }
+    const struct holder_id group = {HOLDER_GROUP, name};
+    if (holdings_find(all, group) != NULL) {
+        return group;
     }
     return holder_login(holdings_find(all, holder_login(true, name)) != NULL,
                         name);
@@ -68,13 +77,17 @@ static bool visit_session(void *ctx, const struct machine_session *s)
     return !p->more;
 }
 
+static bool holds(const struct purge *p, const struct holder *h)
+{
+    return h != NULL &&
+           (holder_id_equal(p->target, holder_id_of(h)) ||
+            holder_id_equal(p->target, holder_id_of(holder_tenant(h))));
+}
+
 static void visit_retained(void *ctx, const struct retained_item *item)
 {
     struct purge *p = ctx;
-    if (item->holder != NULL &&
-        (holder_id_equal(p->target, holder_id_of(item->holder)) ||
-         holder_id_equal(p->target,
-                         holder_id_of(holder_tenant(item->holder))))) {
+    if (holds(p, item->holder)) {
         buf_add_blob(&p->rows, message_topic(item->body->message));
         p->found++;
     }
@@ -90,6 +103,77 @@ static bool visit_delayed(void *ctx, const struct delayed_view *v)
     p->after = v->id;
     p->bytes += v->message.payload.len;
     return ++p->visited < SLICE_ROWS && p->bytes < SLICE_BYTES;
+}
+
+static bool is_complete(const struct purge *p)
+{
+    return p->visited >= SLICE_LOOKS || p->found >= SLICE_ROWS ||
+           p->rows.len >= SLICE_BYTES;
+}
+
+/* A group that needs more commands than fit is visited again. */
+static bool visit_group(void *ctx, struct group *g)
+{
+    struct purge *p = ctx;
+    bool goes = group_is_leftover(g) && holds(p, g->charge.holder);
+    uint64_t jobs = group_head_count(g);
+    uint64_t commands =
+        goes && !p->dry_run ? jobs / DRAIN_LEFTOVER_JOBS + 1 : 0;
+    struct buf name = {0};
+    p->more = is_complete(p);
+    for (; commands > 0 && !is_complete(p); commands--) {
+        buf_clear(&name);
+        groups_full(&name, g);
+        buf_add_blob(&p->rows, buf_bytes(&name));
+        p->found++;
+        p->visited += jobs < DRAIN_LEFTOVER_JOBS ? jobs : DRAIN_LEFTOVER_JOBS;
+    }
+    buf_close(&name);
+    p->more |= commands > 0;
+    if (p->more) {
+        buf_add_blob(&p->next, g->name);
+        buf_add_blob(&p->next, g->filter);
+        return false;
+    }
+    p->counted += goes;
+    p->visited++;
+    return true;
+}
+
+static void scan_groups(struct purge *p, struct machine *m)
+{
+    struct buf from = p->next;
+    struct reader r = reader_of(buf_bytes(&from));
+    const struct bytes name = reader_blob(&r);
+    p->next = (struct buf){0};
+    groups_list_from(machine_groups(m), name, reader_blob(&r), visit_group, p);
+    buf_close(&from);
+}
+
+static void scan_letters(struct purge *p, struct machine *m)
+{
+    const struct lanes *lanes = machine_quotas(m)->lanes;
+    struct ordered_pos pos = lanes_named_seek(lanes, buf_bytes(&p->next));
+    const struct lane *lane = NULL;
+    while ((lane = lanes_named_next(lanes, &pos)) != NULL && !is_complete(p)) {
+        const struct bytes name = buf_bytes(&lane->name);
+        /* The group may have changed its tenant since the last letter. */
+        const struct group *g = groups_named(machine_groups(m), name);
+        bool goes = holds(p, g != NULL && g->charge.holder != NULL
+                                 ? g->charge.holder
+                                 : lane->meter.holder);
+        p->visited++;
+        p->counted += goes ? lane->count : 0;
+        if (goes && !p->dry_run) {
+            buf_add_blob(&p->rows, name);
+            p->found++;
+        }
+    }
+    p->more = lane != NULL;
+    if (lane != NULL) {
+        buf_clear(&p->next);
+        buf_add(&p->next, lane->name.data, lane->name.len);
+    }
 }
 
 static uint64_t count_held(const struct purge *p, const struct holdings *all)
@@ -113,11 +197,19 @@ static void slice_run(void *owner, struct job *j)
     const struct holdings *all = machine_quotas(m)->holdings;
     p->machine = m;
     p->target = resolve(m, all, request_parameter(j->request, 0));
-    p->held = count_held(p, all);
     p->visited = p->found = p->bytes = 0;
     p->more = false;
     buf_clear(&p->rows);
-    if (p->dry_run || p->held == 0) {
+    if (p->resource == GROUPS) {
+        scan_groups(p, m);
+        return;
+    }
+    if (p->resource == LETTERS) {
+        scan_letters(p, m);
+        return;
+    }
+    p->counted = count_held(p, all);
+    if (p->dry_run || p->counted == 0) {
         return;
     }
     if (p->resource == SESSIONS) {
@@ -139,13 +231,13 @@ static job_done_fn slice_done;
 static void advance(struct request *q)
 {
     const struct purge *p = q->state;
-    if (p->more && !delayed_late(q)) {
+    if (p->more && (p->dry_run || !delayed_late(q))) {
         job_cluster(q->http, q, mem_zalloc(1, sizeof(struct job)), slice_run,
                     slice_done);
         return;
     }
     json_t *answer = json_pack("{s:o}", "count",
-                               json_uint(p->dry_run ? p->held : q->deleted));
+                               json_uint(p->dry_run ? p->counted : q->deleted));
     if (p->more) {
         json_object_set_new(
             answer, "cursor",
@@ -161,7 +253,12 @@ static void deleted(struct request *q, struct job *j)
         request_unconfirmed(q);
         return;
     }
-    q->deleted += !s->ignored;
+    const struct purge *p = q->state;
+    if (p->resource == LETTERS) {
+        q->deleted += s->id;
+    } else { /* a group's id is the number of its jobs that are left */
+        q->deleted += !s->ignored && (p->resource != GROUPS || s->id == 0);
+    }
     if (q->jobs == 0) {
         advance(q);
     }
@@ -173,6 +270,16 @@ static struct command next_deletion(enum resource resource, struct reader *rows)
         return (struct command){
             .type = COMMAND_KICK,
             .kick = {.client_id = reader_blob(rows), .session = true}};
+    }
+    if (resource == GROUPS) {
+        return (struct command){
+            .type = COMMAND_DRAIN,
+            .drain = {.group = reader_blob(rows), .max = DRAIN_LEFTOVER}};
+    }
+    if (resource == LETTERS) {
+        return (struct command){
+            .type = COMMAND_LETTERS,
+            .letters = {.name = reader_blob(rows), .all = true}};
     }
     if (resource == DELAYED) {
         return (struct command){.type = COMMAND_CANCEL,
@@ -204,6 +311,7 @@ static void purge_close(void *state)
 {
     struct purge *p = state;
     retained_cursor_close(&p->retained);
+    buf_close(&p->next);
     buf_close(&p->rows);
 }
 
@@ -217,9 +325,12 @@ void api_tenant_purge(struct request *q)
     }
     if (p->resource == RESOURCES) {
         request_error(q, 400, "BAD_REQUEST",
-                      "cannot purge \"%s\"; use sessions, retained or delayed",
+                      "cannot purge \"%s\"; use sessions, retained, delayed, "
+                      "groups or dead-letters",
                       PARAMETER_TEXT(q, 1));
-    } else if (delayed_filter_parse(q, &from)) {
+    } else if ((p->resource == SESSIONS || p->resource == DELAYED ||
+                request_has_level(q, TENANT_LEVEL, "this purge")) &&
+               delayed_filter_parse(q, &from)) {
         delayed_walk_init(&p->delayed, &from);
         p->delayed.visit = visit_delayed;
         p->delayed.ctx = p;

@@ -1,6 +1,8 @@
 /* DRAIN: drops the waiting messages of a group. */
 #include "base/counter.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/groups/leftover.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
@@ -34,7 +36,8 @@ void machine_do_drain(struct machine *m, const struct command_drain *c,
                       struct machine_result *result)
 {
     struct group *g = groups_named(m->groups, c->group);
-    if (g == NULL) {
+    bool deletes = c->max == DRAIN_LEFTOVER && machine_level(m) >= 4;
+    if (g == NULL || (deletes && !group_is_leftover(g))) {
         result->ignored = true;
         return;
     }
@@ -48,5 +51,10 @@ void machine_do_drain(struct machine *m, const struct command_drain *c,
     drop_lanes(m, g);
     uint64_t waiting = group_waiting(g);
     size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
-    result->id = waiting - groups_drain(m->groups, g, max);
+    bool lingers = group_is_vacant(g); /* any other may be freed now */
+    result->id = waiting - groups_drain(m->groups, g,
+                                        deletes ? DRAIN_LEFTOVER_JOBS : max);
+    if (deletes && lingers && result->id == 0) {
+        groups_linger_end_vacant(m->groups, g);
+    }
 }

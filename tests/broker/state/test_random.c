@@ -1,5 +1,6 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
+#include "broker/state/ground/groups/leftover.h"
 #include "tests/broker/state/random_groups.h"
 #include "tests/broker/state/random_tenants.h"
 #include "tests/broker/state/random_world.h"
@@ -333,9 +334,10 @@ static void do_group(void)
                              .payload = bytes_str("x"),
                              .published_ms = w->f->at.stamp_ms - below(15000),
                              .qos = (uint8_t)(1 + below(2))}}};
+    static const uint32_t sizes[] = {0, 1, 2, DRAIN_LEFTOVER};
     const struct command drain = {.type = COMMAND_DRAIN,
                                   .drain = {.group = bytes_str(names[below(3)]),
-                                            .max = (uint32_t)below(3)}};
+                                            .max = sizes[below(4)]}};
     put(1 + below(2), below(2) == 0 ? &pass : &drain);
     if (w->f->at.level < 3) {
         return;
