@@ -4,6 +4,7 @@
 #include "broker/limits/address.h"
 #include "broker/limits/guesses.h"
 #include "broker/limits/tally.h"
+#include "broker/limits/user_connections.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -13,6 +14,7 @@ struct admission {
     struct tally *addresses;
     struct tally *banned;
     struct guesses *guesses;
+    struct user_connections *users;
 };
 
 struct admission *admission_create(void)
@@ -21,6 +23,7 @@ struct admission *admission_create(void)
     a->addresses = tally_create();
     a->banned = tally_create();
     a->guesses = guesses_create();
+    a->users = user_connections_create();
     return a;
 }
 
@@ -33,6 +36,7 @@ void admission_destroy(struct admission *a)
     tally_destroy(a->addresses);
     tally_destroy(a->banned);
     guesses_destroy(a->guesses);
+    user_connections_destroy(a->users);
     mem_free(a);
 }
 
@@ -98,6 +102,11 @@ bool admission_is_banned(const struct admission *a, const char *address)
 {
     uint64_t key = address_key(address, ADDRESS_WHOLE);
     return key != 0 && tally_count(a->banned, key) > 0;
+}
+
+struct user_connections *admission_users(struct admission *a)
+{
+    return a->users;
 }
 
 struct guesses *admission_guesses(struct admission *a)

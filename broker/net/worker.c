@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "broker/limits/user_connections.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -430,6 +431,7 @@ static void open_host(struct worker *w)
     w->connections.opener = w->opener;
     w->connections.inbox = w->inbox;
     w->connections.policies = w->like;
+    h->users = admission_users(w->opt.admission);
     h->guesses = admission_guesses(w->opt.admission);
     h->mesh = opt->alone ? NULL : new_mesh(w);
     session_host_init(h);

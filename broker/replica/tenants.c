@@ -4,6 +4,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/units.h"
+#include "broker/limits/user_connections.h"
 #include "broker/replica/internal.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/model/backlog.h"
@@ -201,12 +202,29 @@ void replica_tenant_admit_filters(struct replica *r,
     machine_charge_locally(r->machine, x->session, x->remove ? -local : local);
 }
 
+/* The workers count and refuse connections. */
+static void review_connections(struct replica *r, const struct quotas *q)
+{
+    struct user_connections *all = admission_users(r->admission);
+    struct buf user = {0};
+    user_connections_set_share(all, quota_is_shared(q) ? q->share : 100);
+    uint32_t bound = user_connections_poll_refusal(all, &user);
+    if (bound != 0) {
+        quota_refusals_note_connections(q->refusals, buf_bytes(&user), bound,
+                                        replica_now_ms(r));
+        buf_close(&user);
+    }
+}
+
 /* ---- several logins */
 
 void replica_tenants_step(struct replica *r)
 {
     const struct quotas *q = machine_quotas(r->machine);
     r->tenants.measured = false;
+    if (r->admission != NULL) {
+        review_connections(r, q);
+    }
     r->tenants.several |= holdings_poll_several_logins(q->holdings);
     if (!r->tenants.several || q->share == 100 || r->incarnation == 0 ||
         r->installing) {

@@ -1,7 +1,9 @@
 #include "broker/session/core/memory.h"
 
 #include "base/counter.h"
+#include "base/log.h"
 #include "base/mem.h"
+#include "broker/limits/user_connections.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/session.h"
@@ -11,9 +13,35 @@
 static const char cause[] = "the node is near its memory limit; retry later or "
                             "connect to another node";
 
+static bool is_within_user_share(struct session *s)
+{
+    const struct session_host *h = s->host;
+    if (h->users == NULL || h->limits.connections_max == 0) {
+        return true;
+    }
+    struct bytes user = session_username(s);
+    session_extra(s)->user_ticket =
+        user_connections_enter(h->users, user, h->limits.connections_max);
+    if (s->extra->user_ticket != 0) {
+        return true;
+    }
+    char name[128];
+    char *text = mem_printf(
+        "tenant \"%s\" is at its share of global_max_connections",
+        user.len > 0 ? log_escape(name, sizeof name, user.p, user.len)
+                     : "(anonymous)");
+    s->extra->cause = memory_keep_cause(s, text);
+    mem_free(text);
+    counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
+    return false;
+}
+
 bool memory_admits_connect(struct session *s, bool clean_start)
 {
     struct session_host *h = s->host;
+    if (!is_within_user_share(s)) {
+        return false;
+    }
     if (h->memory != SESSION_MEMORY_EXHAUSTED) {
         return true;
     }
@@ -79,6 +107,10 @@ void memory_close(struct session *s)
 {
     if (s->extra != NULL) {
         drop_cause(s);
+    }
+    if (s->extra != NULL && s->extra->user_ticket != 0) {
+        user_connections_leave(s->host->users, s->extra->user_ticket);
+        s->extra->user_ticket = 0;
     }
     if (s->extra != NULL && s->extra->reserve != NULL) {
         assert(*s->extra->reserve > 0);

@@ -19,7 +19,8 @@
 #define MEMORY_TOPIC_BYTES         1024u /* of a topic or a filter */
 #define MEMORY_QOS2_IDS            128u  /* that wait for their PUBREL */
 
-/* Each of these counts a refusal. */
+/* Each of these counts a refusal. A CONNECT must also be within its user's
+ * share of global_max_connections. */
 bool memory_admits_connect(struct session *s, bool clean_start);
 bool memory_admits_subscription(const struct session *s, struct bytes filter);
 /* False: the client is to be disconnected. */
@@ -28,7 +29,8 @@ bool memory_admits_publish(struct session *s, const struct packet_publish *p);
 /* Keeps a copy of a reason string that names a tenant, and returns it. */
 const char *memory_keep_cause(struct session *s, const char *text);
 
-/* Returns the session's place in the reserve, and frees that copy. */
+/* Returns the session's places in the reserve and the share, and frees that
+ * copy. */
 void memory_close(struct session *s);
 
 #endif

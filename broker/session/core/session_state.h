@@ -221,6 +221,7 @@ struct session_extra {
     const char
         *cause;      /* why it ends, if the reason code does not say; static */
     char *tenant_cause; /* of the latest STEP_TENANT_FULL; owned */
+    uint64_t user_ticket; /* see user_connections.h; 0: none */
     bool overflowed; /* it was disconnected for its backlog */
     uint16_t mount_len;
     uint16_t alias_out_max; /* 0: none are given */

@@ -13,6 +13,7 @@ struct quota_refusal {
     uint64_t tenant; /* a hash of its id */
     enum quota_bound bound;
     struct quota_gauge gauge; /* at the latest refusal */
+    bool of_connections;      /* QUOTA_SESSIONS stands for the connections */
     uint64_t count, last_ms;
     char label[QUOTA_LABEL_SIZE];
 };
@@ -28,6 +29,10 @@ struct quota_refusals {
 void quota_refusals_note(struct quota_refusals *all, struct holder_id tenant,
                          enum quota_bound bound, struct quota_gauge gauge,
                          uint64_t now_ms);
+/* A user has met its share of this node's connections. */
+void quota_refusals_note_connections(struct quota_refusals *all,
+                                     struct bytes user, uint32_t bound,
+                                     uint64_t now_ms);
 /* Over all bounds. */
 uint64_t quota_refusals_of(const struct quota_refusals *all,
                            struct holder_id tenant);
