@@ -233,6 +233,11 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(chaos_short chaos_ci chaos_episodes chaos_repeats chaos_one_zone PROPERTIES
     TIMEOUT 900 LABELS chaos RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   deep_only(chaos_ci chaos_episodes chaos_repeats chaos_one_zone)
+  add_test(NAME chaos_tenants COMMAND ${PYTHON3}
+    ${CMAKE_CURRENT_SOURCE_DIR}/tenants/campaign.py --rounds 2)
+  set_tests_properties(chaos_tenants PROPERTIES
+    TIMEOUT 400 LABELS chaos RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  deep_only(chaos_tenants)
 
   # One test for each PLANTED(name) in the product: the campaign must find it.
   if(PLANTED_BUGS)

@@ -132,6 +132,42 @@ class BroadcastTest(DetourCase):
             self.shop.store(*[topics["a"]] * 10, size=1000)
         self.assertIsNotNone(send(self.runaway.client, [topics["b"]] * 300))
 
+    def test_a_flood_of_delayed_broadcasts_delays_only_its_own_tenant(self):
+        self.start_teams("max_queue_memory 1MiB")
+        topic, count = self.widen("b"), 400
+        watcher = device(self.node, "b", "watcher")
+        watcher.subscribe([topic, "b/last"], 1)
+        self.shop.client.subscribe("a/due", 1)
+        for n in range(count):
+            self.runaway.client.publish("$delayed/2/" + topic, b"%4000d" % n, 1, wait=False)
+            for _ in range(50 if n % 50 == 49 else 0):
+                self.assertEqual(self.runaway.client.expect(mqtt.PUBACK).reason, 0)
+        self.runaway.client.publish("$delayed/2/b/last", b"%d" % count, 1)
+        self.shop.store("$delayed/2/a/due")
+        self.assertTrue(self.shop.client.message())
+        self.assertGreater(self.use("b")["delayed"], 0)
+        for n in range(count + 1):
+            self.assertEqual(int(watcher.message().payload), n)
+
+
+@tier.deep_only
+class ConnectionTest(TeamsCase):
+    def test_a_leak_of_connections_stops_at_its_share(self):
+        self.start_teams("global_max_connections 51")
+        leaked = [connect(self.node, "b") for _ in range(40)]
+        self.assertEqual([c.connack.reason for c in leaked], [0] * 39 + [0x97])
+        text = 'tenant "b" is at its share of global_max_connections'
+        self.assertIn(text.encode(), leaked[-1].connack.body)
+        self.shop.order()
+        self.await_alarm("tenant_full/b", text)
+        leaked[0].disconnect()
+        wait_until(lambda: connect(self.node, "b").connack.reason == 0, PATIENCE_S, "there is room")
+
+    def test_a_lone_user_has_all_connections(self):
+        self.start("global_max_connections 50")
+        clients = [connect(self.node, "b") for _ in range(49)]
+        self.assertEqual({c.connack.reason for c in clients}, {0})
+
 
 if __name__ == "__main__":
     unittest.main()

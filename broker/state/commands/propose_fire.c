@@ -16,16 +16,17 @@
 /* The rest of a command and of its authorizations is left to due messages. */
 #define RELEASE_MAX (MACHINE_FIRE_MAX / 2)
 
-/* Must all delayed messages wait? Late is better than lost. Fan-outs that wait
- * for the disk do not count at level 4, where no message can add to them. */
+/* Must all delayed messages wait? Late is better than lost. A shared cluster
+ * holds single messages instead. */
 static bool all_must_wait(const struct machine *m)
 {
     if (machine_clock_holds_timers(&m->clock)) {
         return true;
     }
-    bool crowded = backlog_fanouts_are_full(m, FANOUT_OF_DELAYED);
-    return machine_level(m) >= 4 ? crowded && !backlog_is_full_for_timers(m)
-                                 : crowded || backlog_disk_is_full(m);
+    return machine_level(m) >= 4
+               ? holds_fanouts_are_crowded(m) && !quota_is_shared(m->quotas)
+               : backlog_fanouts_are_full(m, FANOUT_OF_DELAYED) ||
+                     backlog_disk_is_full(m);
 }
 
 uint64_t machine_next_fire(struct machine *m)
@@ -131,18 +132,23 @@ static void release_from(struct review *r, uint64_t receiver)
     }
 }
 
-/* The lists take turns. Those that moved last come in addition, so that they do
- * not wait for a round through very many others. */
+/* The lists take turns. One tenant's line and the lists that moved last come in
+ * addition, so that they do not wait for a round through very many others. */
 static void add_released(struct draft *d, uint64_t now_ms)
 {
     struct fire_cursor *c = &d->m->fire_cursor;
     const struct delayed_holds *holds = delayed_holds(d->m->delayed);
     if (delayed_holds_count(holds) == 0 ||
-        (now_ms < c->review_ms && quota_disk_is_tight(d->m->quotas))) {
+        (now_ms < c->review_ms && (quota_disk_is_tight(d->m->quotas) ||
+                                   holds_fanouts_are_crowded(d->m)))) {
         return;
     }
     struct review r = {.draft = d, .holds = holds};
     const struct delayed_hold last = c->last_released;
+    uint64_t line = holds_pick_tenant_line(d->m, now_ms);
+    if (line != 0) {
+        release_from(&r, line);
+    }
     for (unsigned n = 0; n < REVIEW_RECEIVERS && !is_complete(&r); n++) {
         c->reviewed = delayed_holds_next_receiver(holds, c->reviewed);
         if (c->reviewed == 0) {

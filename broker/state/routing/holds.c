@@ -1,17 +1,24 @@
 #include "broker/state/routing/holds.h"
 
 #include "base/counter.h"
+#include "base/hash.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/quota/disk.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 #include "broker/state/routing/route.h"
 
+/* A line has a hash as its id, above the ids of all receivers. */
+#define TOPIC_LINES  (UINT64_C(6) << 61)
+#define TENANT_LINES (UINT64_C(7) << 61)
+#define LINE_MASK    ((UINT64_C(1) << 60) - 1)
+
 struct survey {
     struct delayed_hold hold;      /* the receivers whose order it keeps */
     struct delayed_hold observers; /* the others */
     uint64_t receivers;
     uint64_t blocker; /* a receiver that would need the disk; 0: none */
+    bool fans_out;
 };
 
 static void add_receiver(struct survey *s, uint64_t id, bool observes,
@@ -80,19 +87,79 @@ static struct survey survey_of(struct machine *m, const struct delayed_view *v)
     }
     uint64_t publisher =
         message->origin != 0 ? message->origin : machine_identity(v->client_id);
-    bool fans_out = receivers > MACHINE_RECEIVERS_FREE ||
-                    fanouts_precede(m->fanouts, publisher, message->topic);
-    if (s.blocker == 0 && fans_out && backlog_is_full_for_timers(m)) {
+    s.fans_out = receivers > MACHINE_RECEIVERS_FREE ||
+                 fanouts_precede(m->fanouts, publisher, message->topic);
+    if (s.blocker == 0 && s.fans_out && backlog_is_full_for_timers(m)) {
         s.blocker = s.hold.receivers[0];
     }
     return s;
 }
 
-bool holds_detain(struct machine *m, const struct delayed_view *v)
+bool holds_fanouts_are_crowded(const struct machine *m)
+{
+    return backlog_fanouts_are_full(m, FANOUT_OF_DELAYED) &&
+           !backlog_is_full_for_timers(m);
+}
+
+static bool adds_to_crowd(struct machine *m, const struct delayed_view *v)
+{
+    return v->message.qos > 0 && holds_fanouts_are_crowded(m) &&
+           quota_is_shared(m->quotas) && survey_of(m, v).fans_out;
+}
+
+uint64_t holds_pick_tenant_line(const struct machine *m, uint64_t draw)
+{
+    const struct delayed_holds *holds = delayed_holds(m->delayed);
+    uint64_t line = delayed_holds_next_receiver(
+        holds, TENANT_LINES | (hash_stable(draw, "line", 4) & LINE_MASK));
+    return line != 0 ? line
+                     : delayed_holds_next_receiver(holds, TENANT_LINES - 1);
+}
+
+static struct delayed_hold lines_of(const struct machine *m,
+                                    const struct delayed_view *v)
+{
+    const struct delayed_owner owner = delayed_owner_of(v);
+    const struct holder_id id =
+        m->quotas->tenant_of(m, holder_login(owner.api, owner.name));
+    uint64_t tenant = hash_stable(id.kind, id.name.p, id.name.len);
+    uint64_t topic = hash_stable(0, v->message.topic.p, v->message.topic.len);
+    return (struct delayed_hold){
+        .count = 2,
+        .receivers = {TENANT_LINES | (tenant & LINE_MASK),
+                      TOPIC_LINES | (topic & LINE_MASK)}};
+}
+
+static bool is_in_line(const struct delayed_view *v)
+{
+    struct delayed_hold hold;
+    return delayed_hold_decode(&hold, v->hold) &&
+           hold.receivers[0] >= TENANT_LINES;
+}
+
+static bool detain_in_line(struct machine *m, const struct delayed_view *v)
+{
+    const struct delayed_holds *holds = delayed_holds(m->delayed);
+    bool waits = adds_to_crowd(m, v);
+    if (!waits && delayed_holds_count(holds) == 0) {
+        return false;
+    }
+    struct delayed_hold hold = lines_of(m, v);
+    for (uint32_t i = 0; i < hold.count && !waits; i++) {
+        waits = delayed_holds_next_turn(holds, hold.receivers[i], 0) != 0;
+    }
+    if (waits) {
+        hold.turn = machine_new_id(m);
+        delayed_hold(m->delayed, v->id, &hold);
+    }
+    return waits;
+}
+
+static bool detain_for_disk(struct machine *m, const struct delayed_view *v)
 {
     const struct delayed_holds *holds = delayed_holds(m->delayed);
     bool full = quota_disk_is_tight(m->quotas);
-    if (machine_level(m) < 4 || (!full && delayed_holds_count(holds) == 0)) {
+    if (!full && delayed_holds_count(holds) == 0) {
         return false;
     }
     struct survey s = survey_of(m, v);
@@ -108,9 +175,17 @@ bool holds_detain(struct machine *m, const struct delayed_view *v)
     return waits;
 }
 
+bool holds_detain(struct machine *m, const struct delayed_view *v)
+{
+    return machine_level(m) >= 4 &&
+           (detain_in_line(m, v) || detain_for_disk(m, v));
+}
+
 bool holds_have_room(struct machine *m, const struct delayed_view *v)
 {
-    return !quota_disk_is_tight(m->quotas) || survey_of(m, v).blocker == 0;
+    return !adds_to_crowd(m, v) &&
+           (!quota_disk_is_tight(m->quotas) || is_in_line(v) ||
+            survey_of(m, v).blocker == 0);
 }
 
 bool holds_may_release(struct machine *m, const struct delayed_view *v)
@@ -120,6 +195,9 @@ bool holds_may_release(struct machine *m, const struct delayed_view *v)
     for (uint32_t i = 0; first && i < hold.count; i++) {
         first = delayed_holds_next_turn(delayed_holds(m->delayed),
                                         hold.receivers[i], 0) == hold.turn;
+    }
+    if (first && is_in_line(v)) {
+        return !detain_for_disk(m, v);
     }
     /* The leader has seen room. If publishers could take it away meanwhile, a
      * steady stream of them would starve the message. */

@@ -9,6 +9,12 @@
  *
  * This covers its first HOLD_RECEIVERS_MAX receivers, groups first. Further
  * ones may use the reserve; see backlog_is_full_for_timers().
+ *
+ * In a shared cluster, a message also waits if it would add to fan-outs that
+ * hold their share of memory. It is then on two lines, the wait lists of its
+ * tenant and of its topic, so only later messages of these wait behind it. Its
+ * queues are checked when it leaves the lines.
+ *
  * Needs machine level 4. Owner: the machine's thread.
  */
 #ifndef BROKER_STATE_ROUTING_HOLDS_H
@@ -18,13 +24,20 @@
 
 struct machine;
 
+/* Must delayed messages add no fan-out? Those that wait for the disk do not
+ * count, because no message can add to them. */
+bool holds_fanouts_are_crowded(const struct machine *m);
+/* One of the tenants' lines, chosen by `draw`; 0 if there is none. */
+uint64_t holds_pick_tenant_line(const struct machine *m, uint64_t draw);
+
 /* Holds a message that has become due, if it must wait. Returns true if so; the
  * view is then no longer valid. */
 bool holds_detain(struct machine *m, const struct delayed_view *v);
-/* Have all receivers of the message room for it? */
+/* Is there the room that a held message waits for? */
 bool holds_have_room(struct machine *m, const struct delayed_view *v);
 /* For a message that the leader releases: is it still held, with no message in
- * front of it, and with room in its queues or in the reserve? */
+ * front of it, and with room in its queues or in the reserve? If not, the
+ * view is no longer valid. */
 bool holds_may_release(struct machine *m, const struct delayed_view *v);
 /* Appends the subscription or client id of the full receiver for which the
  * oldest held message waits. False if there is none. */

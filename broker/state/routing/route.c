@@ -375,11 +375,22 @@ bool machine_route_fits(struct machine *m, const struct message *msg)
     return true;
 }
 
+/* Like fits_fanout_reserve(). It leaves half of backlog_reserves_will(). */
+static bool fits_will_reserve(const struct machine *m, uint64_t session,
+                              struct bytes topic)
+{
+    uint64_t max = backlog_fanouts_max(m, FANOUT_OF_WILL_OR_LETTER) / 4 * 5;
+    uint64_t used = fanouts_bytes(m->fanouts, FANOUT_OF_WILL_OR_LETTER);
+    return quota_is_shared(m->quotas) &&
+           fanouts_bytes_ahead(m->fanouts, session, topic) <
+               quota_left(max, used);
+}
+
 bool machine_blocks_will(struct machine *m, uint64_t session,
                          struct bytes topic)
 {
     if (!backlog_fanouts_are_full(m, FANOUT_OF_WILL_OR_LETTER) ||
-        !topic_name_valid(topic)) {
+        !topic_name_valid(topic) || fits_will_reserve(m, session, topic)) {
         return false;
     }
     filter_index_match(m->subs.index, topic, &m->matches);

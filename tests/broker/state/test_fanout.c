@@ -327,6 +327,20 @@ static void flood_with_wills(uint64_t *conn)
     }
 }
 
+Test(fanout, a_flood_of_wills_leaves_room_in_a_shared_cluster)
+{
+    uint64_t conn = 100;
+    f->at.level = 4;
+    subscribe_all("+", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    flood_with_wills(&conn);
+    cr_assert_eq(open_with_will(200, "other"), 0);
+    (void)fixture_setting(f, "tenant_share", "80");
+    (void)fixture_setting(f, "tenants_shared_until", "9000000000000");
+    flood_with_wills(&conn);
+    cr_assert_neq(open_with_will(201, "other"), 0);
+}
+
 static void lead(void)
 {
     struct buf batch = {0};

@@ -138,6 +138,84 @@ Test(holds, a_publisher_that_fills_the_disk_again_does_not_undo_a_release)
     cr_assert_not(is_pending(id));
 }
 
+static uint64_t schedule_as(const char *user, const char *topic)
+{
+    const struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.delayed = true,
+                    .delay = 10,
+                    .expiry_s = NEVER,
+                    .client_id = bytes_str(user),
+                    .username = bytes_str(user),
+                    .message = {.topic = bytes_str(topic), .qos = 1}}};
+    return fixture_apply(f, 1, &c).id;
+}
+
+/* User b floods a topic that has many receivers. */
+static void schedule_broadcasts(void)
+{
+    (void)fixture_setting(f, "tenant_share", "80");
+    (void)fixture_setting(f, "tenants_shared_until", "9000000000000");
+    (void)fixture_setting(f, "queue_memory_max", "16000");
+    for (unsigned i = 0; i < 100; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "shared_group/g%u/wide", i);
+        (void)fixture_setting(f, name, "declared=true");
+        (void)schedule_as("b", "wide");
+    }
+}
+
+static void finish_fanouts(void)
+{
+    const struct command c = {.type = COMMAND_FANOUT, .fanout_max = UINT32_MAX};
+    for (unsigned i = 0; fixture_backlog(f).fanouts > 0 || fire_all() > 0;
+         i++) {
+        cr_assert_lt(i, 1000);
+        (void)fixture_apply(f, 1, &c);
+    }
+}
+
+Test(holds, crowded_fanouts_hold_only_the_same_tenant_or_topic)
+{
+    declare_groups();
+    schedule_broadcasts();
+    uint64_t same_tenant = schedule_as("b", "0/1/0");
+    uint64_t same_topic = schedule_as("c", "0/1/0");
+    uint64_t other = schedule_as("a", "0/0/1");
+    cr_assert_eq(fire_all(), 1);
+    cr_assert(is_pending(same_tenant) && is_pending(same_topic));
+    cr_assert_not(is_pending(other));
+    cr_assert_eq(fire_all(), 0, "waiting costs no log entries");
+    fixture_reload(f, 1);
+    (void)fixture_setting(f, "tenant_share", "100");
+    finish_fanouts();
+    cr_assert_eq(waiting_in("$share/g99/wide"), 100);
+    cr_assert_eq(waiting_in("$share/g/+/1/+"), 2);
+    fixture_check(f);
+}
+
+Test(holds, a_full_receiver_does_not_stop_its_tenants_line)
+{
+    declare_groups();
+    schedule_broadcasts();
+    uint64_t blocked = schedule_as("b", "1/0/0");
+    uint64_t same_topic = schedule_as("c", "1/0/0");
+    uint64_t behind = schedule_as("c", "0/0/1");
+    (void)fire_all();
+    cr_assert(is_pending(behind));
+    (void)fixture_setting(f, "queue_memory_max", "");
+    set_full(true);
+    (void)fire_all();
+    cr_assert(is_pending(blocked) && is_pending(same_topic));
+    cr_assert_not(is_pending(behind));
+    fixture_reload(f, 1);
+    set_full(false);
+    finish_fanouts();
+    cr_assert_eq(waiting_in("$share/g99/wide"), 100);
+    cr_assert_eq(waiting_in("$share/g/1/+/+"), 22);
+    fixture_check(f);
+}
+
 Test(holds, a_repeating_message_is_held_once)
 {
     declare_groups();
