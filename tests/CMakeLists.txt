@@ -320,6 +320,19 @@ if(TARGET avocetd AND PYTHON3)
 
   rotate(clients interop_libraries interop_transports)
 
+  # The most expensive files take turns, so that the first tier keeps to its time.
+  rotate(artifacts dashboard deploy_chart deploy_files)
+  rotate(releases deploy_upgrade deploy_rollback)
+  rotate(operations system_admin_operate system_cluster system_resources)
+  rotate(sessions system_clean_sessions system_delayed)
+  rotate(disks system_storage system_disk_bounds system_damaged_disks)
+  rotate(loads system_broadcast system_slow_nodes system_growth system_large_lists)
+  rotate(programs interop_examples interop_mosquitto_twin interop_failover)
+  rotate(floods abuse_flood abuse_transports)
+
+  # In the deep tier, each shop runs through every fault.
+  set_tests_properties(system_shop system_shop_libraries PROPERTIES TIMEOUT 900)
+
   # Long tests start first, so that short ones fill the gaps at the end. The longest,
   # and those that take several slots, must not wait until the very end.
   set_tests_properties(system_admin system_admin_operate system_backlog
