@@ -59,7 +59,7 @@ includes broker/state/ground/store "storage|$mqtt"
 includes broker/state/ground/groups "broker/state/ground/store|$mqtt"
 # The layers of the state machine, from the bottom.
 lower="broker/state/ground/(groups|store)|broker/(calendar|filter)|storage|$mqtt"
-for layer in ground quota model routing commands machine salvage; do
+for layer in history ground quota model timeouts routing commands backlog machine salvage; do
     includes "broker/state/$layer" "$lower"
     lower="broker/state/$layer|$lower"
 done

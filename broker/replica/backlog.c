@@ -6,7 +6,7 @@
 #include "broker/replica/internal.h"
 #include "broker/replica/prefetch.h"
 #include "broker/replica/reader.h"
-#include "broker/state/commands/backlog_plan.h"
+#include "broker/state/backlog/backlog_plan.h"
 #include "broker/state/ground/delayed_gone.h"
 #include "broker/state/model/backlog.h"
 #include "cluster/space.h"

@@ -3,7 +3,7 @@
 #ifndef BROKER_REPLICA_HISTORY_H
 #define BROKER_REPLICA_HISTORY_H
 
-#include "broker/state/ground/history_record.h"
+#include "broker/state/history/history_record.h"
 
 struct replica;
 

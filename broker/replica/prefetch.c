@@ -8,7 +8,7 @@
 #include "broker/state/ground/delayed.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/tenants.h"
-#include "broker/state/model/timeout_names.h"
+#include "broker/state/timeouts/timeout_names.h"
 #include "cluster/cluster.h"
 
 #include <stdatomic.h>

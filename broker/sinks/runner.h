@@ -18,7 +18,7 @@ struct sink_report {
     struct buf filtered; /* entry ids that do not match `where`, as uvarints */
     bool screened;       /* by `where`: it says nothing about the destination */
     size_t retry_count;
-    /* For SINK_HOLD; see broker/state/commands/sink_hold.h. */
+    /* For SINK_HOLD; see broker/state/backlog/sink_hold.h. */
     struct sink_spill *spills;
     size_t spill_count;
     struct buf blockers;

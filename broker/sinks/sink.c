@@ -6,7 +6,7 @@
 #include "base/thread.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/runner.h"
-#include "broker/state/commands/set_aside.h"
+#include "broker/state/backlog/set_aside.h"
 #include "broker/state/model/stream_gaps.h"
 
 #include <assert.h>

@@ -35,7 +35,7 @@
 #include "base/hashmap.h"
 #include "base/list.h"
 #include "broker/sinks/rate.h"
-#include "broker/state/commands/sink_hold.h"
+#include "broker/state/backlog/sink_hold.h"
 #include "plugins/sinks/sink.h"
 
 #define SINK_BATCH_BYTES (4u << 20) /* one message may exceed it */

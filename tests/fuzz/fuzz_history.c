@@ -2,7 +2,7 @@
  * and any strings, make a record that reads back and renders as valid JSON. */
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
-#include "broker/state/ground/history_json.h"
+#include "broker/state/history/history_json.h"
 
 #include <assert.h>
 #include <jansson.h>

@@ -1,8 +1,8 @@
-#include "broker/state/commands/backlog_plan.h"
+#include "broker/state/backlog/backlog_plan.h"
 #include "tests/fuzz/scene.h"
 
-#include "broker/state/commands/set_aside.h"
-#include "broker/state/commands/sink_hold.h"
+#include "broker/state/backlog/set_aside.h"
+#include "broker/state/backlog/sink_hold.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/machine_internal.h"

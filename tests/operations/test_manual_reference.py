@@ -27,7 +27,7 @@ class PageTest(unittest.TestCase):
     def test_each_reason_code_of_the_broker_is_listed(self):
         codes = dict(in_source(r"(REASON_\w+) = (0x\w\w)", "broker/mqtt/reason.h"))
         used = in_source(r"REASON_\w+", "broker/session/**/*.c", "broker/replica/*.c",
-                         "broker/state/commands/**/*.c")
+                         "broker/state/commands/*.c", "broker/state/backlog/*.c")
         never_sent = {"REASON_RE_AUTHENTICATE", "REASON_SERVER_MOVED"}
         self.assert_listed("reason-codes.md",
                            [codes[name] for name in used - never_sent if name in codes])

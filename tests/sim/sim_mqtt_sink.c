@@ -3,8 +3,8 @@
  * delivered or as a dead letter, whatever happens to the nodes. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/state/commands/set_aside.h"
-#include "broker/state/commands/sink_hold.h"
+#include "broker/state/backlog/set_aside.h"
+#include "broker/state/backlog/sink_hold.h"
 
 #define NAME   "k"
 #define FILTER "g/#"

@@ -8,7 +8,7 @@
 #include "admin/http/messages/message_row.h"
 #include "base/mem.h"
 #include "broker/calendar/cron.h"
-#include "broker/state/model/timeout_names.h"
+#include "broker/state/timeouts/timeout_names.h"
 
 #include <stdio.h>
 

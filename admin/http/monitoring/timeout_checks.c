@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "base/units.h"
 #include "broker/state/model/settings.h"
-#include "broker/state/model/timeout_names.h"
+#include "broker/state/timeouts/timeout_names.h"
 
 #include <stdio.h>
 

@@ -13,12 +13,12 @@
 #include "broker/state/commands/revoke.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
-#include "broker/state/model/timeout_names.h"
 #include "broker/state/routing/holds.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
+#include "broker/state/timeouts/timeout_names.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
 #define DELAY_MAX_MS (UINT64_C(1) << 60)

@@ -7,9 +7,9 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"
-#include "broker/state/model/step_keys.h"
-#include "broker/state/model/timeout_names.h"
 #include "broker/state/routing/route.h"
+#include "broker/state/timeouts/step_keys.h"
+#include "broker/state/timeouts/timeout_names.h"
 
 /* The message that delayed-cancel names: `out`, or NULL. */
 static const struct delayed_view *find_pending(const struct machine *m,

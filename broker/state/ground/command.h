@@ -318,13 +318,13 @@ struct command_setting {
     struct bytes name;
     struct bytes value; /* empty: removed */
 };
-/* The lists are described in commands/backlog_refill.h. */
+/* The lists are described in backlog/backlog_refill.h. */
 struct command_refill {
     uint64_t epoch; /* of the lanes when they were read; else it is void */
     struct bytes shelves;
     struct bytes runs;
     struct bytes wanted; /* see machine_note_wanted() */
-    struct bytes copies; /* see commands/stream_copy.h; needs machine level 3 */
+    struct bytes copies; /* see backlog/stream_copy.h; needs machine level 3 */
     struct bytes allowed; /* see struct letter_answers; needs machine level 4 */
 };
 /* It is ignored unless the group reads a stream. The group's waiting jobs are
@@ -384,7 +384,7 @@ struct command_sink {
     struct bytes filtered; /* by the sink's `where`; needs machine level 3 */
 };
 
-/* The lists are described in commands/sink_hold.h. The result's id is the
+/* The lists are described in backlog/sink_hold.h. The result's id is the
  * number of entries that have left the head. Its reason is 0x97 if `retries`
  * exceeds the limits of one command; the rest of it stays in the head. */
 struct command_sink_hold {
@@ -426,7 +426,7 @@ struct command {
         struct command_clock clock;
         struct command_shelve_blocked shelve_blocked;
         struct bytes import; /* see import_record.h */
-        struct bytes set_aside; /* see commands/set_aside.h */
+        struct bytes set_aside; /* see backlog/set_aside.h */
     };
 };
 

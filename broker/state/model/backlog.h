@@ -13,9 +13,9 @@
  *   backlog.c                  where a message goes, and the bounds
  *   side_lanes.c               further lanes for a group's blocked jobs
  *   streams.h                  lanes that readers copy from
- *   commands/backlog_side.c    when jobs move there, and back
- *   commands/backlog_plan.c    what the leader reads and proposes
- *   commands/backlog_refill.c  REFILL and SHELVE
+ *   backlog/backlog_side.c    when jobs move there, and back
+ *   backlog/backlog_plan.c    what the leader reads and proposes
+ *   backlog/backlog_refill.c  REFILL and SHELVE
  *
  * Settings (decimal bytes or messages; absent or 0: the default):
  *

@@ -10,8 +10,8 @@
 
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/groups/groups.h"
-#include "broker/state/ground/history_index.h"
-#include "broker/state/ground/history_record.h"
+#include "broker/state/history/history_index.h"
+#include "broker/state/history/history_record.h"
 
 #define HISTORY_LEVEL 3U
 /* The value "false" stops the recording of timers and their jobs. */

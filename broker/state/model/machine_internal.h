@@ -168,9 +168,9 @@ struct machine {
     /* Not replicated: where the leader looks for heads to shelve. */
     struct list idle_queues; /* struct queue.idle */
     uint64_t group_scan_ms;
-    uint64_t crowded_group; /* see commands/backlog_side.h; 0: none */
+    uint64_t crowded_group; /* see backlog/backlog_side.h; 0: none */
     bool nodes_are_busy;    /* see backlog_set_busy() */
-    /* These four: see commands/stream_copy.c. */
+    /* These four: see backlog/stream_copy.c. */
     uint64_t last_reader, copy_credit, copy_paced_until_ms;
     bool readers_are_starved;
     struct ticket tickets[TICKETS_MAX];

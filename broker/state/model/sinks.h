@@ -3,7 +3,7 @@
  * members. The leader reads its waiting entries, and proposes COMMAND_SINK for
  * those that the destination has confirmed or rejected. So a failover changes
  * no entry. Failing messages that crowd the head move to side lanes: see
- * broker/state/commands/sink_hold.h.
+ * broker/state/backlog/sink_hold.h.
  *
  * When a sink is deleted, its backlog becomes dead letters. All of this needs
  * machine level SINK_LEVEL. Owner: the machine's thread. */

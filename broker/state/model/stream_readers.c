@@ -6,7 +6,7 @@
 #include "broker/mqtt/decimal.h"
 #include "broker/mqtt/property.h"
 #include "broker/state/ground/groups/stream_job.h"
-#include "broker/state/ground/history_record.h"
+#include "broker/state/history/history_record.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/side_lanes.h"

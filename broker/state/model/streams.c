@@ -5,7 +5,7 @@
 #include "broker/state/model/streams_private.h"
 
 #include "base/error.h"
-#include "broker/state/ground/history_json.h"
+#include "broker/state/history/history_json.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/model/sinks.h"

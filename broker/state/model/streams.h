@@ -11,7 +11,7 @@
  *   streams.c                 definitions, retention, and reading the state
  *   stream_readers.c          appending, and the positions of readers
  *   commands/streams.c        SETTING, SUBSCRIBE and SEEK
- *   commands/stream_copy.c    what the leader reads for readers that are behind
+ *   backlog/stream_copy.c    what the leader reads for readers that are behind
  *
  * All of this needs machine level STREAM_LEVEL. Views last until the next
  * apply. Owner: the machine's thread. */

@@ -4,7 +4,7 @@
 #ifndef TESTS_BROKER_STATE_BACKLOG_FIXTURE_H
 #define TESTS_BROKER_STATE_BACKLOG_FIXTURE_H
 
-#include "broker/state/commands/backlog_plan.h"
+#include "broker/state/backlog/backlog_plan.h"
 #include "tests/broker/state/machine_fixture.h"
 
 /* `head` is the value of queue_head_max; "" for the default. */

@@ -6,8 +6,8 @@
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams.h"
-#include "broker/state/model/timeout_names.h"
 #include "broker/state/salvage/salvage.h"
+#include "broker/state/timeouts/timeout_names.h"
 #include "tests/storage/scratch.h"
 
 #define SESSIONS     10u /* enough for a fan-out */

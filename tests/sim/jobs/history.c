@@ -1,8 +1,8 @@
 /* Invariant J10: the history agrees with what the consumers did. */
 #include "tests/sim/jobs/jobs.h"
 
-#include "broker/state/ground/history_json.h"
 #include "broker/state/ground/store/lane_read.h"
+#include "broker/state/history/history_json.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/history.h"
 

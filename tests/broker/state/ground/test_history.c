@@ -1,8 +1,8 @@
 /* The history's records and its index. */
 #include "base/hash.h"
 #include "broker/mqtt/property.h"
-#include "broker/state/ground/history_index.h"
-#include "broker/state/ground/history_json.h"
+#include "broker/state/history/history_index.h"
+#include "broker/state/history/history_json.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

@@ -1,13 +1,13 @@
 /* A shop may use the order's number as the key of both its time-out and its
  * payment. So the key of a named schedule is stored with a tag for that name,
  * and a step that cancels the name overlooks it. All other steps see it. */
-#include "broker/state/model/step_keys.h"
+#include "broker/state/timeouts/step_keys.h"
 
 #include "broker/mqtt/step.h"
 #include "broker/state/ground/digest.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/tenants.h"
-#include "broker/state/model/timeout_names.h"
+#include "broker/state/timeouts/timeout_names.h"
 
 enum { TAG_EXTENSION = 1, TAG_SCHEDULE = 2 };
 

@@ -5,8 +5,8 @@
  * key keeps its order, and skips what no longer fits the state. So a change of
  * the choice needs no new feature level. The result's id is the number of jobs
  * that have moved. It needs level 4. Owner: the machine's thread. */
-#ifndef BROKER_STATE_COMMANDS_SET_ASIDE_H
-#define BROKER_STATE_COMMANDS_SET_ASIDE_H
+#ifndef BROKER_STATE_BACKLOG_SET_ASIDE_H
+#define BROKER_STATE_BACKLOG_SET_ASIDE_H
 
 #include "broker/state/model/events.h"
 

@@ -1,8 +1,8 @@
-#include "broker/state/commands/stream_copy.h"
+#include "broker/state/backlog/stream_copy.h"
 
 #include "base/error.h"
-#include "broker/state/commands/backlog_refill.h"
-#include "broker/state/commands/backlog_side.h"
+#include "broker/state/backlog/backlog_refill.h"
+#include "broker/state/backlog/backlog_side.h"
 #include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"

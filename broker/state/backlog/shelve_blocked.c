@@ -1,7 +1,7 @@
 /* SHELVE_BLOCKED, which only level 3 has. Apply chooses the jobs here, so no
  * number may change. SET_ASIDE replaces it. */
-#include "broker/state/commands/backlog_refill.h"
-#include "broker/state/commands/backlog_side.h"
+#include "broker/state/backlog/backlog_refill.h"
+#include "broker/state/backlog/backlog_side.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/side_lanes.h"

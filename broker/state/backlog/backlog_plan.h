@@ -1,8 +1,8 @@
 /* The leader's side of backlogs. One round is: backlog_plan(),
  * lane_read_fetch() on another thread, backlog_propose(). Begin the next when
  * that proposal is applied. Owner: the machine's thread. */
-#ifndef BROKER_STATE_COMMANDS_BACKLOG_PLAN_H
-#define BROKER_STATE_COMMANDS_BACKLOG_PLAN_H
+#ifndef BROKER_STATE_BACKLOG_BACKLOG_PLAN_H
+#define BROKER_STATE_BACKLOG_BACKLOG_PLAN_H
 
 #include "broker/state/commands/propose.h"
 #include "broker/state/model/backlog.h"

@@ -1,8 +1,8 @@
 /* Readers that are behind their stream. The leader reads its lane in a round of
  * backlog_plan.h, and REFILL carries copies of the messages. Applying them
  * moves the reader and removes nothing. Private to this folder. */
-#ifndef BROKER_STATE_COMMANDS_STREAM_COPY_H
-#define BROKER_STATE_COMMANDS_STREAM_COPY_H
+#ifndef BROKER_STATE_BACKLOG_STREAM_COPY_H
+#define BROKER_STATE_BACKLOG_STREAM_COPY_H
 
 #include "broker/state/model/backlog_private.h"
 

@@ -1,8 +1,8 @@
 /* The leader's choice of the jobs that leave a crowded head, in this order:
  * retries that hold up no key, the newest jobs of the large keys, and last the
  * first jobs of keys. Nothing here changes replicated state. */
-#include "broker/state/commands/set_aside.h"
-#include "broker/state/commands/sink_hold.h"
+#include "broker/state/backlog/set_aside.h"
+#include "broker/state/backlog/sink_hold.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/side_lanes.h"

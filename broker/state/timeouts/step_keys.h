@@ -1,7 +1,7 @@
 /* Which steps are duplicates, by their key or by the end of a time-out.
  * Private to broker/state. Owner: the machine's thread. */
-#ifndef BROKER_STATE_MODEL_STEP_KEYS_H
-#define BROKER_STATE_MODEL_STEP_KEYS_H
+#ifndef BROKER_STATE_TIMEOUTS_STEP_KEYS_H
+#define BROKER_STATE_TIMEOUTS_STEP_KEYS_H
 
 #include "broker/state/ground/delayed.h"
 #include "broker/state/model/events.h"

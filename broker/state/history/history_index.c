@@ -1,4 +1,4 @@
-#include "broker/state/ground/history_index.h"
+#include "broker/state/history/history_index.h"
 
 #include "base/hash.h"
 #include "base/mem.h"

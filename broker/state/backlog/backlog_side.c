@@ -1,7 +1,7 @@
-#include "broker/state/commands/backlog_side.h"
+#include "broker/state/backlog/backlog_side.h"
 
-#include "broker/state/commands/backlog_refill.h"
-#include "broker/state/commands/set_aside.h"
+#include "broker/state/backlog/backlog_refill.h"
+#include "broker/state/backlog/set_aside.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/side_lanes.h"
 

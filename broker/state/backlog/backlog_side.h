@@ -1,7 +1,7 @@
 /* When jobs move to side lanes, and when REFILL brings them back. See
  * broker/state/model/side_lanes.h. Private to this folder. */
-#ifndef BROKER_STATE_COMMANDS_BACKLOG_SIDE_H
-#define BROKER_STATE_COMMANDS_BACKLOG_SIDE_H
+#ifndef BROKER_STATE_BACKLOG_BACKLOG_SIDE_H
+#define BROKER_STATE_BACKLOG_BACKLOG_SIDE_H
 
 #include "broker/state/model/backlog_private.h"
 

@@ -6,10 +6,10 @@
  * The index is neither stored nor replicated. It covers the lane from its front
  * up to `next`; after a load, the owner reads the lane to catch up.
  * Owner: the machine's thread. */
-#ifndef BROKER_STATE_GROUND_HISTORY_INDEX_H
-#define BROKER_STATE_GROUND_HISTORY_INDEX_H
+#ifndef BROKER_STATE_HISTORY_HISTORY_INDEX_H
+#define BROKER_STATE_HISTORY_HISTORY_INDEX_H
 
-#include "broker/state/ground/history_record.h"
+#include "broker/state/history/history_record.h"
 
 #define HISTORY_BLOCK_RECORDS 256U
 

@@ -1,4 +1,4 @@
-#include "broker/state/model/timeout_names.h"
+#include "broker/state/timeouts/timeout_names.h"
 
 #include "broker/mqtt/step.h"
 #include "broker/state/ground/digest.h"

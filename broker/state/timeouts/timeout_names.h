@@ -4,8 +4,8 @@
  * A pending message hides its name's end, and every message leaves an end when
  * it goes. So a name that is used again needs no write to clear it. Below
  * feature level 4 nothing is remembered. Owner: the machine's thread. */
-#ifndef BROKER_STATE_MODEL_TIMEOUT_NAMES_H
-#define BROKER_STATE_MODEL_TIMEOUT_NAMES_H
+#ifndef BROKER_STATE_TIMEOUTS_TIMEOUT_NAMES_H
+#define BROKER_STATE_TIMEOUTS_TIMEOUT_NAMES_H
 
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/ended.h"

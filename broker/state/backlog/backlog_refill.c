@@ -1,12 +1,12 @@
 /* REFILL and SHELVE: messages move between lanes and heads. */
-#include "broker/state/commands/backlog_refill.h"
+#include "broker/state/backlog/backlog_refill.h"
 
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/mqtt/identity.h"
+#include "broker/state/backlog/stream_copy.h"
 #include "broker/state/commands/handlers.h"
-#include "broker/state/commands/stream_copy.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/history.h"

@@ -1,10 +1,10 @@
 /* Renders a record of the history as the flat JSON object that
  * docs/guides/history.md describes. Equal input gives equal bytes on every
  * node. Pure. */
-#ifndef BROKER_STATE_GROUND_HISTORY_JSON_H
-#define BROKER_STATE_GROUND_HISTORY_JSON_H
+#ifndef BROKER_STATE_HISTORY_HISTORY_JSON_H
+#define BROKER_STATE_HISTORY_HISTORY_JSON_H
 
-#include "broker/state/ground/history_record.h"
+#include "broker/state/history/history_record.h"
 
 /* The hexadecimal digits of an id. A msgid has a time of as many before it. */
 #define HISTORY_ID_DIGITS 16U

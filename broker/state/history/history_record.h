@@ -5,8 +5,8 @@
  *   1 byte    the outcome, plus 0x80 for a timer
  *   3 bytes   a bit for each field that is not 0 or empty
  *   then      those fields: a number as a uvarint, and a string as a blob */
-#ifndef BROKER_STATE_GROUND_HISTORY_RECORD_H
-#define BROKER_STATE_GROUND_HISTORY_RECORD_H
+#ifndef BROKER_STATE_HISTORY_HISTORY_RECORD_H
+#define BROKER_STATE_HISTORY_HISTORY_RECORD_H
 
 #include "base/bytes.h"
 #include "broker/mqtt/identity.h"

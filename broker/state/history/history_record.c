@@ -1,4 +1,4 @@
-#include "broker/state/ground/history_record.h"
+#include "broker/state/history/history_record.h"
 
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/step.h"

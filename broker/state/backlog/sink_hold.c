@@ -1,4 +1,4 @@
-#include "broker/state/commands/sink_hold.h"
+#include "broker/state/backlog/sink_hold.h"
 
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"

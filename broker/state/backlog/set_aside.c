@@ -1,4 +1,4 @@
-#include "broker/state/commands/set_aside.h"
+#include "broker/state/backlog/set_aside.h"
 
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"

@@ -1,6 +1,6 @@
 /* The lists within REFILL and SHELVE. Private to this folder. */
-#ifndef BROKER_STATE_COMMANDS_BACKLOG_REFILL_H
-#define BROKER_STATE_COMMANDS_BACKLOG_REFILL_H
+#ifndef BROKER_STATE_BACKLOG_BACKLOG_REFILL_H
+#define BROKER_STATE_BACKLOG_BACKLOG_REFILL_H
 
 #include "broker/state/model/backlog_private.h"
 

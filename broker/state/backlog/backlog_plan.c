@@ -1,12 +1,12 @@
 /* The leader's side of backlogs: which lanes to read, and the commands that
  * follow from what was read. Nothing here changes replicated state. */
-#include "broker/state/commands/backlog_plan.h"
+#include "broker/state/backlog/backlog_plan.h"
 
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/state/commands/backlog_refill.h"
-#include "broker/state/commands/backlog_side.h"
-#include "broker/state/commands/stream_copy.h"
+#include "broker/state/backlog/backlog_refill.h"
+#include "broker/state/backlog/backlog_side.h"
+#include "broker/state/backlog/stream_copy.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"

@@ -11,8 +11,8 @@
  *
  * It needs machine level 3, and SET_ASIDE replaces it at level 4. Owner: the
  * machine's thread. */
-#ifndef BROKER_STATE_COMMANDS_SINK_HOLD_H
-#define BROKER_STATE_COMMANDS_SINK_HOLD_H
+#ifndef BROKER_STATE_BACKLOG_SINK_HOLD_H
+#define BROKER_STATE_BACKLOG_SINK_HOLD_H
 
 #include "broker/state/model/sinks.h"
 

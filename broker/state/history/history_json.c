@@ -1,4 +1,4 @@
-#include "broker/state/ground/history_json.h"
+#include "broker/state/history/history_json.h"
 
 #include "base/clock.h"
 #include "base/time/calendar.h"
