@@ -35,11 +35,8 @@
  *   shared.c         delivery to shared groups
  *   forward.c        messages for the other workers of this node
  *   window.c         outbound window and its queue
- *   window_control.c the size of that window
  *   jobs.c           the window and the reservations of shared groups' jobs
  *   job_list.c       one list of reservations for each membership
- *   job_window.c     the size of the job window
- *   job_clock.c      time-outs of sent jobs, $job/extend
  *   job_report.c     PACE, RETURN, TIMED_OUT and RIGHTS for the state machine
  *   job_tick.c       the periodic check: time-outs, silence, stalls
  *   returns.c        acknowledgements from subscribers, COMMAND_ACK
@@ -51,6 +48,10 @@
  *   overflow.c       limits of a subscriber's queue
  *   replay.c         retained messages for new subscriptions
  *   handback.c       revoked and unsent deliveries of shared groups
+ * pacing/      how much a client may have in flight, and for how long
+ *   window_control.c the size of the outbound window
+ *   job_window.c     the size of the job window
+ *   job_clock.c      time-outs of sent jobs, $job/extend
  * core/        shared state, and services that route no message
  *   session_state.c  struct session; finding and ending a session
  *   host_state.c     struct host_state

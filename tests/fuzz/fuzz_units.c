@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "base/units.h"
-#include "broker/session/flow/job_clock.h"
+#include "broker/session/pacing/job_clock.h"
 
 #include <assert.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* The state of one adaptive in-flight window. flow/window_control.h has the
+/* The state of one adaptive in-flight window. pacing/window_control.h has the
  * rule and the functions. Times are the low 32 bits of a clock in milliseconds.
  * Private to broker/session. Owner: the session's worker. */
 #ifndef BROKER_SESSION_CONTAINERS_WINDOW_STATE_H

@@ -18,7 +18,6 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/handback.h"
-#include "broker/session/flow/job_clock.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/flow/replay.h"
@@ -26,6 +25,7 @@
 #include "broker/session/flow/run.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/window.h"
+#include "broker/session/pacing/job_clock.h"
 #include "broker/session/publish/publish.h"
 
 #include <assert.h>

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/share_job.h"
-#include "broker/session/flow/job_state.h"
+#include "broker/session/pacing/job_state.h"
 
 /* How often connections with an active list are checked. */
 #define JOB_TICK_MS 100U

@@ -4,7 +4,7 @@
 #ifndef BROKER_SESSION_FLOW_JOB_REPORT_H
 #define BROKER_SESSION_FLOW_JOB_REPORT_H
 
-#include "broker/session/flow/job_state.h"
+#include "broker/session/pacing/job_state.h"
 #include "broker/state/ground/command.h"
 
 /* A longer commit time does not raise an allowance further. Reservations would

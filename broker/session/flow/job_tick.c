@@ -3,12 +3,12 @@
 #include "base/report/mistake.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/handback.h"
-#include "broker/session/flow/job_clock.h"
 #include "broker/session/flow/job_list.h"
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/window.h"
+#include "broker/session/pacing/job_clock.h"
 
 #include <assert.h>
 

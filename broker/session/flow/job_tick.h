@@ -8,7 +8,7 @@
 #ifndef BROKER_SESSION_FLOW_JOB_TICK_H
 #define BROKER_SESSION_FLOW_JOB_TICK_H
 
-#include "broker/session/flow/job_state.h"
+#include "broker/session/pacing/job_state.h"
 
 #define JOB_STALL_MS 500U
 /* Reservations of a transient group that are passed on per JOB_STALL_MS. */

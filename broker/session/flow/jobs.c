@@ -6,7 +6,6 @@
 #include "broker/session/core/rights.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/handback.h"
-#include "broker/session/flow/job_clock.h"
 #include "broker/session/flow/job_list.h"
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/job_tick.h"
@@ -14,6 +13,7 @@
 #include "broker/session/flow/returns.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/window.h"
+#include "broker/session/pacing/job_clock.h"
 #include "broker/session/session.h"
 
 #include <assert.h>

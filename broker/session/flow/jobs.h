@@ -26,7 +26,7 @@
 
 #include "broker/session/core/publication.h"
 #include "broker/session/flow/delivery.h"
-#include "broker/session/flow/job_state.h"
+#include "broker/session/pacing/job_state.h"
 
 #define JOB_OLDEST_INTERVAL 5U
 /* No place is kept for a rate with longer intervals. */

@@ -12,7 +12,7 @@
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/window.h"
-#include "broker/session/flow/window_control.h"
+#include "broker/session/pacing/window_control.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 

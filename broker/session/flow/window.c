@@ -22,7 +22,7 @@
 #include "broker/session/flow/replay.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/flow/shared.h"
-#include "broker/session/flow/window_control.h"
+#include "broker/session/pacing/window_control.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 

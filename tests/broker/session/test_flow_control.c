@@ -6,7 +6,7 @@
 #include "base/discard.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/overflow.h"
-#include "broker/session/flow/window_control.h"
+#include "broker/session/pacing/window_control.h"
 
 #define KIB ((size_t)1024)
 

@@ -5,7 +5,7 @@
 #ifndef TESTS_BROKER_SESSION_WINDOW_MODEL_H
 #define TESTS_BROKER_SESSION_WINDOW_MODEL_H
 
-#include "broker/session/flow/job_window.h"
+#include "broker/session/pacing/job_window.h"
 
 #include <assert.h>
 #include <stddef.h>

@@ -2,15 +2,15 @@
  * membership's list, unsent), sent, or revoked (timed out or failed, but the
  * client still holds its packet id). jobs.h describes how jobs move. Private to
  * broker/session. Owner: the worker. */
-#ifndef BROKER_SESSION_FLOW_JOB_STATE_H
-#define BROKER_SESSION_FLOW_JOB_STATE_H
+#ifndef BROKER_SESSION_PACING_JOB_STATE_H
+#define BROKER_SESSION_PACING_JOB_STATE_H
 
 #include "base/hashmap.h"
 #include "base/list.h"
 #include "broker/mqtt/share.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/session_state.h"
-#include "broker/session/flow/job_window.h"
+#include "broker/session/pacing/job_window.h"
 
 struct held_job {
     struct list link; /* job_list.reserved, consumer.sent or .revoked */

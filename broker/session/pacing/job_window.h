@@ -27,10 +27,10 @@
  * rule.
  *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
-#ifndef BROKER_SESSION_FLOW_JOB_WINDOW_H
-#define BROKER_SESSION_FLOW_JOB_WINDOW_H
+#ifndef BROKER_SESSION_PACING_JOB_WINDOW_H
+#define BROKER_SESSION_PACING_JOB_WINDOW_H
 
-#include "broker/session/flow/window_control.h"
+#include "broker/session/pacing/window_control.h"
 
 #include <stdbool.h>
 #include <stdint.h>

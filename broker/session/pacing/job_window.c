@@ -1,4 +1,4 @@
-#include "broker/session/flow/job_window.h"
+#include "broker/session/pacing/job_window.h"
 
 #include <assert.h>
 

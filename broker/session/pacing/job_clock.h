@@ -15,10 +15,10 @@
  * A connection that has ever acknowledged out of order is never blocked, nor is
  * one that holds only copies of a single job.
  * Private to broker/session. Owner: the worker. */
-#ifndef BROKER_SESSION_FLOW_JOB_CLOCK_H
-#define BROKER_SESSION_FLOW_JOB_CLOCK_H
+#ifndef BROKER_SESSION_PACING_JOB_CLOCK_H
+#define BROKER_SESSION_PACING_JOB_CLOCK_H
 
-#include "broker/session/flow/job_state.h"
+#include "broker/session/pacing/job_state.h"
 
 /* Appends a job to consumer.sent. */
 void job_clock_start(struct held_job *job);

@@ -12,8 +12,8 @@
  * inflate it. QoS 2 has its own, because it takes two round trips.
  *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
-#ifndef BROKER_SESSION_FLOW_WINDOW_CONTROL_H
-#define BROKER_SESSION_FLOW_WINDOW_CONTROL_H
+#ifndef BROKER_SESSION_PACING_WINDOW_CONTROL_H
+#define BROKER_SESSION_PACING_WINDOW_CONTROL_H
 
 #include "broker/session/containers/window_state.h"
 

@@ -1,4 +1,4 @@
-#include "broker/session/flow/window_control.h"
+#include "broker/session/pacing/window_control.h"
 
 #include <assert.h>
 

@@ -1,4 +1,4 @@
-#include "broker/session/flow/job_clock.h"
+#include "broker/session/pacing/job_clock.h"
 
 #include "broker/session/core/host_state.h"
 
