@@ -91,12 +91,13 @@ includes admin/json base
 includes admin/import "admin/json|$below"
 includes admin/avocetctl "admin/json|$below"
 includes admin/avocetctl/import "admin/(avocetctl|import|json)|$below"
-for folder in definitions deploy history sinks streams tenants traces; do
+for folder in cluster definitions deploy history sinks streams tenants traces; do
     includes admin/avocetctl/$folder "admin/(avocetctl(/import)?|json)|$below"
 done
 includes admin/avocetctl/cli "admin/avocetctl(/[a-z]+)?|admin/json|$below"
 includes admin/http/walk "base"
-core="admin/http/(core|walk)|admin/json|$below"
+includes admin/http/validate "admin/json|$below"
+core="admin/http/(core|validate|walk)|admin/json|$below"
 includes admin/http/core "$core"
 includes admin/http/dispatch "$core"
 core="admin/http/dispatch|$core"

@@ -1,9 +1,9 @@
 /* Command table: membership, evacuation, configuration and listeners. */
 #include "admin/avocetctl/cli/commands.h"
 
-#include "admin/avocetctl/cluster.h"
+#include "admin/avocetctl/cluster/cluster.h"
+#include "admin/avocetctl/cluster/membership.h"
 #include "admin/avocetctl/deploy/deploy.h"
-#include "admin/avocetctl/membership.h"
 #include "admin/avocetctl/offline.h"
 #include "admin/avocetctl/operate.h"
 

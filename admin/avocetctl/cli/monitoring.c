@@ -2,7 +2,7 @@
 #include "admin/avocetctl/cli/commands.h"
 
 #include "admin/avocetctl/bench.h"
-#include "admin/avocetctl/cluster.h"
+#include "admin/avocetctl/cluster/cluster.h"
 #include "admin/avocetctl/simple.h"
 #include "admin/avocetctl/top.h"
 #include "admin/avocetctl/traces/traces.h"

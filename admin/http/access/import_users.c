@@ -9,7 +9,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/multipart.h"
 #include "admin/http/core/records.h"
-#include "admin/http/core/validate_common.h"
+#include "admin/http/validate/validate_common.h"
 #include "base/mem.h"
 
 #include "admin/http/core/wipe.h"

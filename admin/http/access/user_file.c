@@ -1,8 +1,8 @@
 #include "admin/http/access/user_file.h"
 
 #include "admin/http/access/csv.h"
-#include "admin/http/core/validate_common.h"
 #include "admin/http/core/wipe.h"
+#include "admin/http/validate/validate_common.h"
 #include "admin/json/reply.h"
 #include "base/log.h"
 #include "base/text.h"

@@ -7,7 +7,7 @@
 #ifndef ADMIN_HTTP_ACCESS_USER_FILE_H
 #define ADMIN_HTTP_ACCESS_USER_FILE_H
 
-#include "admin/http/core/validate.h"
+#include "admin/http/validate/validate.h"
 
 #define USER_FILE_VALUES_MAX 2000000u /* JSON values */
 

@@ -1,7 +1,7 @@
 #include "admin/http/operations/listener_spec.h"
 
 #include "admin/http/core/records.h"
-#include "admin/http/core/validate_common.h"
+#include "admin/http/validate/validate_common.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

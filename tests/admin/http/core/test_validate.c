@@ -1,7 +1,7 @@
-#include "admin/http/core/validate.h"
+#include "admin/http/validate/validate.h"
 
 #include "admin/http/assets/openapi.h"
-#include "admin/http/core/validate_common.h"
+#include "admin/http/validate/validate_common.h"
 
 #include <criterion/criterion.h>
 

@@ -1,6 +1,6 @@
-#include "admin/avocetctl/cluster.h"
+#include "admin/avocetctl/cluster/cluster.h"
 
-#include "admin/avocetctl/membership.h"
+#include "admin/avocetctl/cluster/membership.h"
 
 #include <stdio.h>
 #include <string.h>

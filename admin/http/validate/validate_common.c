@@ -1,4 +1,4 @@
-#include "admin/http/core/validate_common.h"
+#include "admin/http/validate/validate_common.h"
 
 #include "admin/json/reply.h"
 #include "base/log.h"

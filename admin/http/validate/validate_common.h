@@ -1,8 +1,8 @@
 /* Helpers shared by the query and body validators. Pure. */
-#ifndef ADMIN_HTTP_CORE_VALIDATE_COMMON_H
-#define ADMIN_HTTP_CORE_VALIDATE_COMMON_H
+#ifndef ADMIN_HTTP_VALIDATE_VALIDATE_COMMON_H
+#define ADMIN_HTTP_VALIDATE_VALIDATE_COMMON_H
 
-#include "admin/http/core/validate.h"
+#include "admin/http/validate/validate.h"
 
 /* Sets out->error and returns false. */
 bool validate_fail(struct validation *out, const char *fmt, ...)

@@ -1,8 +1,8 @@
 /* The avocetctl commands that change the membership or the leader. Each starts
  * the change, waits until it is committed, and returns the outcome as an exit
  * code. With --once it returns as soon as the change has started. */
-#ifndef ADMIN_AVOCETCTL_MEMBERSHIP_H
-#define ADMIN_AVOCETCTL_MEMBERSHIP_H
+#ifndef ADMIN_AVOCETCTL_CLUSTER_MEMBERSHIP_H
+#define ADMIN_AVOCETCTL_CLUSTER_MEMBERSHIP_H
 
 #include "admin/avocetctl/call.h"
 

@@ -1,7 +1,7 @@
 /* avocetctl status, nodes and cluster: node state and cluster membership.
  * Each returns an exit code. */
-#ifndef ADMIN_AVOCETCTL_CLUSTER_H
-#define ADMIN_AVOCETCTL_CLUSTER_H
+#ifndef ADMIN_AVOCETCTL_CLUSTER_CLUSTER_H
+#define ADMIN_AVOCETCTL_CLUSTER_CLUSTER_H
 
 #include "admin/avocetctl/call.h"
 

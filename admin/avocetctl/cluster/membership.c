@@ -1,4 +1,4 @@
-#include "admin/avocetctl/membership.h"
+#include "admin/avocetctl/cluster/membership.h"
 
 #include "admin/json/text.h"
 #include "base/clock.h"

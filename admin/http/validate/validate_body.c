@@ -1,5 +1,5 @@
 /* Validation of JSON request bodies; see validate.h. */
-#include "admin/http/core/validate_common.h"
+#include "admin/http/validate/validate_common.h"
 #include "admin/json/reply.h"
 #include "base/log.h"
 #include "base/mem.h"

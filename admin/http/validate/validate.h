@@ -24,8 +24,8 @@
  *                               infinity); a body gets the time in RFC 3339
  *
  * Pure. Recursion is bounded by the depth of the description. */
-#ifndef ADMIN_HTTP_CORE_VALIDATE_H
-#define ADMIN_HTTP_CORE_VALIDATE_H
+#ifndef ADMIN_HTTP_VALIDATE_VALIDATE_H
+#define ADMIN_HTTP_VALIDATE_VALIDATE_H
 
 #include "admin/json/text.h"
 
