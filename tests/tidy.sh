@@ -23,6 +23,7 @@ includes() {
 includes base/os base/os
 includes base base/os
 includes base/tls base
+includes base/net base
 includes base/report base
 includes base/sched base
 includes base/time base
@@ -30,7 +31,7 @@ includes storage "base/os|base"
 common="cluster/common|base/os|base/time|base/tls|base"
 includes cluster/common "$common"
 includes cluster/raft "$common"
-includes cluster/net "base/sched|$common"
+includes cluster/net "base/(net|sched)|$common"
 includes cluster/core "cluster/raft|$common"
 includes cluster/log "cluster/core|storage|$common"
 includes cluster/snapshot "cluster/(core|net)|storage|$common"
@@ -38,7 +39,7 @@ includes cluster "cluster/[a-z]+|storage|$common"
 includes cluster/offline "cluster(/(core|log|net|raft))?|storage|$common"
 includes plugins/api base
 includes plugins/host "plugins/api|base/sched|base"
-includes plugins/kit "plugins/api|base"
+includes plugins/kit "base/net|plugins/api|base"
 for plugin in passwd acl psk subscribe http jwt rewrite webhook; do
     includes "plugins/$plugin" "plugins/kit|plugins/api|base"
 done
@@ -65,7 +66,7 @@ for layer in history ground quota model timeouts routing commands backlog machin
 done
 state="state/[a-z]+"
 includes broker/route "broker/filter|base/tls|$mqtt"
-includes broker/mesh "broker/route|base/tls|$mqtt"
+includes broker/mesh "base/net|broker/route|base/tls|$mqtt"
 includes broker/session/containers "$mqtt"
 session="broker/(session/containers|calendar|mesh|route|$state|limits)|$mqtt"
 includes broker/session "$session"
@@ -80,7 +81,7 @@ includes broker/trace "broker/session|$mqtt"
 includes broker/transport "broker/limits|base/tls|$mqtt"
 includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/(sched|tls)|$mqtt"
 includes broker/config "broker/(net|route)|cluster/common|base/tls|plugins/api|$mqtt"
-includes broker/auth "broker/(config|session|$state)|plugins/(host|api)|$mqtt"
+includes broker/auth "base/net|broker/(config|session|$state)|plugins/(host|api)|$mqtt"
 includes broker/replica/policies "broker/(config|$state)|$mqtt"
 includes broker/replica "broker/(replica/policies|auth|config|route|$state(/store)?|limits|filter)|cluster(/offline)?|plugins/(api|database)|storage|base/tls|$mqtt"
 includes broker/sinks "broker/(replica|config|route|$state)|plugins/sinks(/common)?|$mqtt"

@@ -1,8 +1,8 @@
 #include "broker/auth/ban.h"
 
-#include "base/cidr.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/net/cidr.h"
 
 #include <arpa/inet.h>
 #include <assert.h>

@@ -1,7 +1,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/resolver.h"
+#include "base/net/resolver.h"
 #include "broker/mesh/private.h"
 
 #include <assert.h>

@@ -2,7 +2,7 @@
 #ifndef CLUSTER_ENDPOINT_H
 #define CLUSTER_ENDPOINT_H
 
-#include "base/resolver.h"
+#include "base/net/resolver.h"
 
 #include <stdbool.h>
 

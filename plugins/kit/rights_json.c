@@ -1,7 +1,7 @@
 #include "plugins/kit/rights_json.h"
 
-#include "base/cidr.h"
 #include "base/log.h"
+#include "base/net/cidr.h"
 #include "plugins/kit/pattern.h"
 #include "plugins/kit/selector.h"
 

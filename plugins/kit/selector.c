@@ -1,6 +1,6 @@
 #include "plugins/kit/selector.h"
 
-#include "base/cidr.h"
+#include "base/net/cidr.h"
 #include "plugins/kit/pattern.h"
 
 void selector_add(struct buf *out, enum selector_type type, struct bytes value)

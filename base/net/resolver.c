@@ -1,4 +1,4 @@
-#include "base/resolver.h"
+#include "base/net/resolver.h"
 
 #include "base/error.h"
 #include "base/log.h"

@@ -3,8 +3,8 @@
  *
  * Addresses are "host:port", "[ipv6]:port", or ":port" for any local address.
  * Owner: any thread; a lookup belongs to the thread of its event base. */
-#ifndef BASE_RESOLVER_H
-#define BASE_RESOLVER_H
+#ifndef BASE_NET_RESOLVER_H
+#define BASE_NET_RESOLVER_H
 
 #include <stddef.h>
 #include <sys/socket.h>

@@ -1,4 +1,4 @@
-#include "base/cidr.h"
+#include "base/net/cidr.h"
 
 #include <arpa/inet.h>
 #include <assert.h>

@@ -1,7 +1,7 @@
 /* IP addresses and networks in CIDR notation. IPv4 is represented as
  * IPv4-mapped IPv6, so both spellings of an address compare equal. Pure. */
-#ifndef BASE_CIDR_H
-#define BASE_CIDR_H
+#ifndef BASE_NET_CIDR_H
+#define BASE_NET_CIDR_H
 
 #include "base/bytes.h"
 
