@@ -2,6 +2,7 @@
 
 #include "base/cgroup.h"
 #include "base/log.h"
+#include "base/saturating.h"
 
 #include <assert.h>
 #include <fcntl.h>
@@ -41,11 +42,6 @@ static atomic_bool tight;
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
-}
-
-static uint64_t minus(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
 }
 
 static uint64_t percent(uint64_t value, unsigned share)
@@ -111,10 +107,10 @@ static void refresh_allocator_stats(void)
 static uint64_t usage_of(const uint64_t *statm, uint64_t dirty,
                          uint64_t retained)
 {
-    uint64_t resident = minus(statm[RESIDENT], statm[SHARED] + dirty);
-    uint64_t address = minus(statm[DATA], dirty + retained);
+    uint64_t resident = saturating_sub(statm[RESIDENT], statm[SHARED] + dirty);
+    uint64_t address = saturating_sub(statm[DATA], dirty + retained);
     /* Address space counts from where it has less room left than memory. */
-    address = minus(address, address_limit - atomic_load(&limit));
+    address = saturating_sub(address, address_limit - atomic_load(&limit));
     return resident > address ? resident : address;
 }
 
@@ -123,7 +119,7 @@ static uint64_t usage_of(const uint64_t *statm, uint64_t dirty,
 static void purge_near_limit(const uint64_t *statm, uint64_t dirty)
 {
     uint64_t most = atomic_load(&limit);
-    uint64_t resident = minus(statm[RESIDENT], statm[SHARED]);
+    uint64_t resident = saturating_sub(statm[RESIDENT], statm[SHARED]);
     if (resident >= percent(most, PURGE_PERCENT) &&
         dirty > percent(most, PURGE_MIN_PERCENT)) {
         (void)mallctl("arena.4096.purge", NULL, NULL, NULL, 0);

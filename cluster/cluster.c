@@ -352,13 +352,6 @@ int cluster_member_move(struct cluster *c, uint64_t id, const char *address)
     return core_member_move(c->core, id, address);
 }
 
-int cluster_member_add_as(struct cluster *c, uint64_t id, const char *address,
-                          bool replica)
-{
-    cluster_enter(c);
-    return core_member_add_as(c->core, id, address, replica);
-}
-
 int cluster_member_set_voter(struct cluster *c, uint64_t id, bool voter)
 {
     cluster_enter(c);

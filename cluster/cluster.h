@@ -88,8 +88,6 @@ void cluster_checkpointed(struct cluster *c, struct bytes position);
 /* After events.install: the new state environment (reopened by the user). */
 void cluster_installed(struct cluster *c, struct tables *state);
 int cluster_member_add(struct cluster *c, uint64_t id, const char *address);
-int cluster_member_add_as(struct cluster *c, uint64_t id, const char *address,
-                          bool replica);
 int cluster_member_move(struct cluster *c, uint64_t id, const char *address);
 int cluster_member_remove(struct cluster *c, uint64_t id);
 int cluster_member_set_voter(struct cluster *c, uint64_t id, bool voter);

@@ -1,6 +1,7 @@
 #include "cluster/space.h"
 
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "storage/env.h"
 #include "storage/journal_set.h"
 
@@ -35,12 +36,6 @@ static uint64_t max(uint64_t a, uint64_t b)
 static uint64_t min(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
-}
-
-/* a - b, but not below 0. */
-static uint64_t beyond(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
 }
 
 void space_measure_disk(struct space_store *s, const char *path)
@@ -129,7 +124,7 @@ static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
 
 static uint64_t missing_headroom(const struct space_store *s, uint64_t wanted)
 {
-    return beyond(wanted, beyond(s->allocated, s->file));
+    return saturating_sub(wanted, saturating_sub(s->allocated, s->file));
 }
 
 /* Headroom is allocated while there is space, because whatever fills the disk
@@ -142,7 +137,8 @@ static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
     uint64_t missing =
         missing_headroom(&u->log, log) + missing_headroom(&u->state, state);
     bool fits = u->state.disk_free >= v->reserve / 2 + missing;
-    if (!u->receiving && (fits || beyond(u->ballast, v->ballast) > missing)) {
+    if (!u->receiving &&
+        (fits || saturating_sub(u->ballast, v->ballast) > missing)) {
         v->log_headroom = log;
         v->state_headroom = state;
     }
@@ -153,7 +149,7 @@ static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
 static bool log_runs_alone(const struct space_usage *u)
 {
     uint64_t own = min(u->log.allocated, u->map_size);
-    return u->state_full && beyond(own, u->log.used) > JOURNAL_BYTES;
+    return u->state_full && saturating_sub(own, u->log.used) > JOURNAL_BYTES;
 }
 
 /* Pinned pages are given up before they make the node refuse messages. A few
@@ -172,23 +168,24 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     v.reserve = reserve_of(v.capacity);
     v.ballast = ballast_for(u, v.reserve);
     plan_headroom(u, &v);
-    uint64_t unpinned_room = beyond(file_limit(&u->state, u), u->state.used);
-    v.room = beyond(unpinned_room, u->pinned);
+    uint64_t unpinned_room =
+        saturating_sub(file_limit(&u->state, u), u->state.used);
+    v.room = saturating_sub(unpinned_room, u->pinned);
     v.unpin = must_unpin(u, v.room, v.reserve);
     uint64_t reach = u->state.disk_size == 0
                          ? v.capacity
                          : min(v.capacity, u->own + u->state.disk_free);
-    v.usable = max(beyond(reach, v.reserve), 1);
+    v.usable = max(saturating_sub(reach, v.reserve), 1);
 
     uint64_t log_limit = file_limit(&u->log, u);
     uint64_t log_reserve = min(v.reserve / 2, LOG_RESERVE_MAX);
-    uint64_t log_room = beyond(log_limit, u->log.used);
+    uint64_t log_room = saturating_sub(log_limit, u->log.used);
     uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);
     v.low = unpinned_room < threshold || log_limit < log_reserve;
-    v.log_budget = v.low ? 0 : beyond(log_limit, v.reserve) / 4;
+    v.log_budget = v.low ? 0 : saturating_sub(log_limit, v.reserve) / 4;
 
     /* Pending entries may all become rows. Only a checkpoint tells. */
-    uint64_t slack = beyond(v.room, v.reserve) + v.reserve / 4;
+    uint64_t slack = saturating_sub(v.room, v.reserve) + v.reserve / 4;
     v.hold = u->pending > LOG_STEP_MIN && u->pending > log_room / 4 &&
              !log_runs_alone(u);
     v.checkpoint = u->pending > min(slack / 2, log_room / 8);

@@ -1,6 +1,7 @@
 #include "base/sched/background.h"
 
 #include "base/clock.h"
+#include "base/saturating.h"
 #include "base/thread.h"
 
 #include <assert.h>
@@ -56,12 +57,6 @@ static uint64_t cpu_time_ns(clockid_t clock)
     return (uint64_t)t.tv_sec * NS_PER_SECOND + (uint64_t)t.tv_nsec;
 }
 
-/* The clocks are not read at one instant, so a difference can be negative. */
-static uint64_t saturating_sub(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
-
 static uint64_t foreground_cpu_ns(void)
 {
     registry_lock();
@@ -71,6 +66,7 @@ static uint64_t foreground_cpu_ns(void)
         background_ns += cpu_time_ns(b->cpu_clock);
     }
     registry_unlock();
+    /* The clocks are not read at one instant. */
     return saturating_sub(cpu_time_ns(CLOCK_PROCESS_CPUTIME_ID), background_ns);
 }
 

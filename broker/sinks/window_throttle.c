@@ -30,28 +30,33 @@ void sink_throttle_note_delivery(struct sink_window *w, uint64_t key,
 }
 
 /* The topic's last delivery; 0 if none is known, or if it is throttled. */
-static uint64_t accepted_serial(const struct sink_window *w, uint64_t key)
+static uint64_t accepted_serial(const struct sink_window *w,
+                                const struct sink_slot *s)
 {
+    uint64_t key = s->key;
     const struct sink_accepted *a = &w->accepted[key % SINK_ACCEPTED];
     return a->key == key && u64map_get(&w->throttles, key) == NULL ? a->serial
                                                                    : 0;
 }
 
-/* Moves the topics with a delivery since `serial` to the front, in their order.
- * Returns the last of those deliveries, or `serial`. */
-static uint64_t promote(struct sink_window *w, uint64_t serial)
+typedef uint64_t (*rank_fn)(const struct sink_window *w,
+                            const struct sink_slot *s);
+
+/* Moves the topics with a rank of at least `least` to the front, in their
+ * order. Returns the highest of those ranks, or `least`. */
+static uint64_t promote(struct sink_window *w, rank_fn rank_of, uint64_t least)
 {
-    uint64_t last = serial;
+    uint64_t highest = least;
     struct list *position = &w->fresh;
     LIST_FOREACH_SAFE (it, &w->fresh) {
-        uint64_t accepted = accepted_serial(w, slot_of(it)->key);
-        if (accepted >= serial) {
+        uint64_t rank = rank_of(w, slot_of(it));
+        if (rank >= least) {
             sink_slot_refresh(w, slot_of(it), position);
             position = it;
-            last = max_u64(last, accepted);
+            highest = max_u64(highest, rank);
         }
     }
-    return last;
+    return highest;
 }
 
 /* Hashes the branches of the message's topic: a/ and a/b/ for a/b/c. Returns
@@ -83,9 +88,8 @@ void sink_throttle_note_branches(struct sink_window *w,
     }
 }
 
-/* The leading levels that the message's topic shares with a throttled one. */
-static size_t shared_levels(const struct sink_window *w,
-                            const struct sink_slot *s)
+/* Higher for a topic that shares fewer leading levels with a throttled one. */
+static uint64_t distance(const struct sink_window *w, const struct sink_slot *s)
 {
     uint32_t hashes[BRANCH_BYTES_MAX];
     size_t n = branches_of(s, hashes);
@@ -93,33 +97,18 @@ static size_t shared_levels(const struct sink_window *w,
            w->branches[hashes[n - 1] % SINK_BRANCHES] != hashes[n - 1]) {
         n--;
     }
-    return n;
-}
-
-/* A limit often covers a branch, such as a customer's. Moves the topics that
- * are the farthest from the throttled ones to the front, in their order. */
-static void promote_distant(struct sink_window *w)
-{
-    uint64_t least = UINT64_MAX;
-    LIST_FOREACH_LINK (it, &w->fresh) {
-        least = min_u64(least, shared_levels(w, slot_of(it)));
-    }
-    struct list *position = &w->fresh;
-    LIST_FOREACH_SAFE (it, &w->fresh) {
-        if (shared_levels(w, slot_of(it)) == least) {
-            sink_slot_refresh(w, slot_of(it), position);
-            position = it;
-        }
-    }
+    return BRANCH_BYTES_MAX - n;
 }
 
 void sink_throttle_choose_probe(struct sink_window *w)
 {
-    uint64_t last = promote(w, 1);
-    (void)promote(w, last);
+    uint64_t last = promote(w, accepted_serial, 1);
+    (void)promote(w, accepted_serial, last);
     w->probes_branch = !w->probes_branch;
     if (w->probes_branch) {
-        promote_distant(w);
+        /* A limit often covers a branch, such as a customer's. */
+        uint64_t farthest = promote(w, distance, 0);
+        (void)promote(w, distance, farthest);
     }
 }
 

@@ -1,11 +1,11 @@
 /* GET /history: what happened to timers and jobs, the oldest record first. */
+#include "broker/replica/history.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/time/calendar.h"
 #include "broker/mqtt/topic.h"
-#include "broker/replica/history.h"
 #include "broker/state/history/history_json.h"
 #include "broker/state/model/history.h"
 

@@ -6,6 +6,7 @@
 #include "admin/http/monitoring/history.h"
 #include "admin/http/monitoring/monitor.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/ground/groups/groups.h"
 
 _Static_assert(GROUP_HISTORY_MAX <= RANKING_MAX, "a ranking chooses them");
@@ -144,19 +145,16 @@ static void round_finish(void *owner, struct job *j)
     }
 }
 
-static uint64_t excess(uint64_t a, uint64_t b)
-{
-    return a > b ? a - b : 0;
-}
-
 static void record(struct series *s, const struct reading *now, uint64_t slot,
                    uint64_t previous_slot)
 {
     uint64_t v[MONITORED_COUNT] = {[UNFINISHED] = now->unfinished};
     if (s->slot == previous_slot && s->last.id == now->id) {
-        v[RECEIVED] = excess(now->received, s->last.received);
-        v[FINISHED] = excess(s->last.unfinished + v[RECEIVED], now->unfinished);
-        v[DEAD_LETTERS] = excess(now->dead_letters, s->last.dead_letters);
+        v[RECEIVED] = saturating_sub(now->received, s->last.received);
+        v[FINISHED] =
+            saturating_sub(s->last.unfinished + v[RECEIVED], now->unfinished);
+        v[DEAD_LETTERS] =
+            saturating_sub(now->dead_letters, s->last.dead_letters);
     }
     monitor_add(s->monitor, (slot - 1) * MONITOR_FINE_S, v);
     s->last = *now;

@@ -12,7 +12,6 @@
  * messages that we have not acknowledged. */
 #define ACKS_UNSENT_MAX 16384u
 
-bool acks_idle(const struct session *s);
 /* Reserves the next place in the order; returns its slot number. */
 uint32_t acks_reserve(struct session *s, uint8_t type, uint16_t id,
                       uint32_t hash, enum pending_path path, uint32_t waits);

@@ -9,6 +9,26 @@
 /* The name and the stream_end of each deleted stream, the newest first. */
 #define ENDS_SETTING "stream_ends"
 
+static void write_end(struct buf *out, struct bytes name, struct stream_end end)
+{
+    buf_add_blob(out, name);
+    buf_add_uvarint(out, end.ts);
+    buf_add_uvarint(out, end.count);
+}
+
+/* False after the last entry. */
+static bool read_end(struct reader *r, struct bytes *name,
+                     struct stream_end *end)
+{
+    if (r->failed || reader_left(r) == 0) {
+        return false;
+    }
+    *name = reader_blob(r);
+    end->ts = reader_uvarint(r);
+    end->count = reader_uvarint(r);
+    return true;
+}
+
 void stream_remember_end(struct machine *m, const struct group *stream)
 {
     struct stream_info s;
@@ -17,19 +37,14 @@ void stream_remember_end(struct machine *m, const struct group *stream)
         return;
     }
     struct buf ends = {0};
-    buf_add_blob(&ends, s.name);
-    buf_add_uvarint(&ends, s.last_ts);
-    buf_add_uvarint(&ends, s.next + stream_earlier_end(m, s.name).count);
+    struct stream_end end = {s.last_ts,
+                             s.next + stream_earlier_end(m, s.name).count};
+    write_end(&ends, s.name, end);
     struct reader r = reader_of(machine_setting(m, bytes_str(ENDS_SETTING)));
-    for (size_t n = 1;
-         n < STREAM_ENDS_MAX && !r.failed && reader_left(&r) > 0;) {
-        struct bytes name = reader_blob(&r);
-        uint64_t ts = reader_uvarint(&r);
-        uint64_t count = reader_uvarint(&r);
+    struct bytes name;
+    for (size_t n = 1; n < STREAM_ENDS_MAX && read_end(&r, &name, &end);) {
         if (!bytes_equal(name, s.name)) {
-            buf_add_blob(&ends, name);
-            buf_add_uvarint(&ends, ts);
-            buf_add_uvarint(&ends, count);
+            write_end(&ends, name, end);
             n++;
         }
     }
@@ -42,12 +57,11 @@ struct stream_end stream_earlier_end(const struct machine *m,
                                      struct bytes wanted)
 {
     struct reader r = reader_of(machine_setting(m, bytes_str(ENDS_SETTING)));
-    while (!r.failed && reader_left(&r) > 0) {
-        struct bytes name = reader_blob(&r);
-        uint64_t ts = reader_uvarint(&r);
-        uint64_t count = reader_uvarint(&r);
+    struct bytes name;
+    struct stream_end end;
+    while (read_end(&r, &name, &end)) {
         if (bytes_equal(name, wanted)) {
-            return (struct stream_end){ts, count};
+            return end;
         }
     }
     return (struct stream_end){0};

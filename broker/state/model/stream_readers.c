@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/planted.h"
+#include "base/saturating.h"
 #include "broker/mqtt/decimal.h"
 #include "broker/mqtt/property.h"
 #include "broker/state/ground/groups/stream_job.h"
@@ -436,11 +437,6 @@ static void sift(struct machine *m, const struct ordered *jobs,
     }
 }
 
-static uint64_t excess(uint64_t count, uint64_t part)
-{
-    return count > part ? count - part : 0;
-}
-
 /* What the reader lacks of the deleted streams, from the offset on. */
 static struct stream_gap earlier_gap(const struct sifting *s)
 {
@@ -458,7 +454,7 @@ static struct stream_gap deleted_gap(const struct group *g,
                                      const struct sifting *s)
 {
     struct stream_gap gap = stream_trimmed_since(stream, s->offset);
-    gap.count = excess(gap.count, s->last_copies - s->earlier_kept);
+    gap.count = saturating_sub(gap.count, s->last_copies - s->earlier_kept);
     if (gap.count == 0 && gap.bound != BOUND_EXACT) {
         gap = STREAM_GAP_UNKNOWN;
     }
@@ -479,14 +475,14 @@ static void report_gap(struct machine *m, struct group *g,
                        struct stream_gap deleted, const struct sifting *s)
 {
     struct stream_gap gap = stream_missed_since(&g->stream.at, s->offset);
-    gap.count = excess(gap.count + deleted.count, s->carried);
+    gap.count = saturating_sub(gap.count + deleted.count, s->carried);
     gap.bound |= deleted.bound;
     if ((gap.bound & BOUND_AT_LEAST) != 0 && s->unreported.count > gap.count) {
         gap.count = s->unreported.count;
         /* Unless a kept job precedes it, a part may be before the offset. */
         gap.bound |= s->last_copies > 0 ? s->unreported.bound : BOUND_AT_MOST;
     }
-    uint64_t added = excess(gap.count, s->unreported.count);
+    uint64_t added = saturating_sub(gap.count, s->unreported.count);
     deleted.count = added < deleted.count ? added : deleted.count;
     stream_reader_skip(m, g, deleted);
     set_unreported(m, g, gap.count > 0 ? gap : (struct stream_gap){0});
