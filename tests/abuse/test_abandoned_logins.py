@@ -1,18 +1,15 @@
 """A queued password check is skipped once its client has left or has timed out."""
 import contextlib
 import os
-import pathlib
 import subprocess
-import sys
 import tempfile
 import unittest
 
+import system_modules  # noqa: F401
+import transport
 from abuse import AVOCETD, Cluster, mqtt, raw, until_closed, wait_until
 from certificates import Certificates
 from harness import free_ports
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "conformance"))
-import transport  # noqa: E402
 
 CLIENTS = 40
 PATIENCE_S = 60

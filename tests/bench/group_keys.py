@@ -10,21 +10,19 @@
 """
 import argparse
 import glob
-import os
 import resource
 import selectors
-import sys
 import threading
 import time
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "jobs"))
-from backlog_case import RejectingConsumer, publish_keyed  # noqa: E402
-from consumers import Crowd  # noqa: E402
-from harness import Cluster, wait_until  # noqa: E402
-from job_workers import Worker, all_runs  # noqa: E402
-from mqtt import PUBACK, Client  # noqa: E402
+import system_modules  # noqa: F401
+from backlog_case import RejectingConsumer, publish_keyed
+from consumers import Crowd
+from harness import Cluster, wait_until
+from job_workers import Worker, all_runs
+from mqtt import PUBACK, Client
 
 GROUP = "$share/g/j/#"
 PATH = "/api/v5/shared_groups/" + urllib.parse.quote(GROUP, safe="")

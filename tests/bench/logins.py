@@ -15,18 +15,16 @@ import collections
 import contextlib
 import multiprocessing
 import os
-import pathlib
 import random
 import resource
 import sys
 import time
 
+import system_modules  # noqa: F401
 import brokers
 import harness
 import mqtt
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "sinks"))
-from postgres import PASSWORD, Postgres  # noqa: E402
+from postgres import PASSWORD, Postgres
 
 UNAVAILABLE, BUSY = 0x88, 0x89
 PROBE_INTERVAL_S = 0.002

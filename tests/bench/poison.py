@@ -12,15 +12,13 @@ import sys
 import tempfile
 import time
 
+import system_modules  # noqa: F401
 import brokers
 import harness
-
-sys.path.insert(0, brokers.ROOT + "/tests/chaos")
-
-import history  # noqa: E402
-import workloads_jobs as jobs  # noqa: E402
-from load import Load  # noqa: E402
-from workloads import Producer  # noqa: E402
+import history
+import workloads_jobs as jobs
+from load import Load
+from workloads import Producer
 
 GROUP = "$share/workers/jobs"
 PUBLISHERS = 8

@@ -15,12 +15,12 @@ import sys
 import tempfile
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "system"), str(HERE.parent / "sinks")]
-import harness  # noqa: E402
-import kafka  # noqa: E402
-import postgres  # noqa: E402
+import system_modules  # noqa: F401
+import harness
+import kafka
+import postgres
 
+HERE = pathlib.Path(__file__).resolve().parent
 TOPICS = 1000
 UNKNOWN_TOPIC = 3  # an error code of Kafka
 BATCH_SIZE = 500  # the default of a sink

@@ -6,9 +6,9 @@ import pathlib
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "operations"))
-import incident  # noqa: E402
-from harness import Cluster, wait_until  # noqa: E402
+import system_modules  # noqa: F401
+import incident
+from harness import Cluster, wait_until
 
 
 def verifier_seconds(node):

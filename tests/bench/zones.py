@@ -8,11 +8,10 @@ import struct
 import sys
 import tempfile
 
+import system_modules  # noqa: F401
 import brokers
-
-sys.path.append(brokers.ROOT + "/tests/chaos")
-import links  # noqa: E402
-from world import command  # noqa: E402
+import links
+from world import command
 
 ROUND_TRIP_MS = 2
 SYNC_MS = 2

@@ -26,10 +26,10 @@ import struct
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "system"))
-import mqtt  # noqa: E402
-from harness import PASSWORD  # noqa: E402
-from history import now  # noqa: E402
+import system_modules  # noqa: F401
+import mqtt
+from harness import PASSWORD
+from history import now
 
 PUBLISH_EVERY_US = 50_000
 CONNECT_EVERY_US = 250_000

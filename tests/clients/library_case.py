@@ -4,17 +4,14 @@ import itertools
 import json
 import select
 import socket
-import sys
 import tempfile
 import threading
 import unittest
 import urllib.parse
 
+import system_modules  # noqa: F401
+import harness
 import libraries
-
-sys.path.insert(0, str(libraries.ROOT / "tests/system"))
-
-import harness  # noqa: E402
 
 PATIENCE_S = 60
 NODE, PYTHON, ASYNCIO = ["driver.js"], ["driver.py"], ["driver.py", "async"]

@@ -1,14 +1,11 @@
 """The libraries wait for the end of a rolling upgrade. To 0.3.0, $job/retry is a plain message."""
-import sys
 import unittest
 
+import system_modules  # noqa: F401
 import libraries
+import stored_state
+import tier
 from library_case import NODE, PYTHON, LibraryCase, harness, wait_until
-
-sys.path.insert(0, str(libraries.ROOT / "tests/deploy"))
-
-import stored_state  # noqa: E402
-import tier  # noqa: E402
 
 OLD = stored_state.released_daemon("0.3.0")
 

@@ -9,17 +9,14 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 
 import yaml
 
+import system_modules  # noqa: F401
 import chart
-
-sys.path.insert(0, str(chart.ROOT / "tests/system"))
-
-import harness  # noqa: E402
+import harness
 
 PROGRAMS = pathlib.Path(harness.AVOCETD).resolve().parent
 PATH = "%s:%s" % (PROGRAMS, os.environ["PATH"])

@@ -12,20 +12,18 @@ import os
 import pathlib
 import struct
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 import urllib.parse
 import zoneinfo
 
+import system_modules  # noqa: F401
+import harness
+import mqtt
+from webserver import WebServer
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/system"))
-
-import harness  # noqa: E402
-import mqtt  # noqa: E402
-from webserver import WebServer  # noqa: E402
-
 Release = collections.namedtuple("Release", "commit level")
 RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
             "0.3.0": Release("8807237", 3)}

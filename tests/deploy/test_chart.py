@@ -8,20 +8,17 @@ import shutil
 import socket
 import ssl
 import subprocess
-import sys
 import tempfile
 import unittest
 
 import yaml
 
+import system_modules  # noqa: F401
 import chart
+import mqtt
+import tier
+from audit import Audit
 from chart_release import Release, wait_until
-
-sys.path.insert(0, str(chart.ROOT / "tests/system"))
-
-import mqtt  # noqa: E402
-import tier  # noqa: E402
-from audit import Audit  # noqa: E402
 
 CONFIG = "allow_anonymous true\nworker_threads 1\n"
 ALL_PODS = ["avocet-0", "avocet-1", "avocet-2"]

@@ -1,13 +1,10 @@
 """An upgraded cluster has no shares until its operator turns them on. Old data then counts."""
-import pathlib
-import sys
 import unittest
 
+import system_modules  # noqa: F401
 import stored_state
 from stored_state import harness
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tenants"))
-from teams import PATIENCE_S, Runaway, Shop, TeamsCase, device, send  # noqa: E402
+from teams import PATIENCE_S, Runaway, Shop, TeamsCase, device, send
 
 OLD, _ = stored_state.release_below(4)
 

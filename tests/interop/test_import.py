@@ -9,16 +9,15 @@ import pty
 import shutil
 import struct
 import subprocess
-import sys
 import sysconfig
 import tempfile
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "system"))
-import mqtt  # noqa: E402
-from ctl import ctl  # noqa: E402
-from harness import Cluster  # noqa: E402
-from twin import Broker  # noqa: E402
+import system_modules  # noqa: F401
+import mqtt
+from ctl import ctl
+from harness import Cluster
+from twin import Broker
 
 PLUGIN = "/usr/lib/%s/mosquitto_dynamic_security.so" % sysconfig.get_config_var("MULTIARCH")
 USER_PROPERTY = b"\x26" + mqtt.text("k") + mqtt.text("v")

@@ -2,7 +2,6 @@
 import datetime
 import pathlib
 import struct
-import sys
 import time
 import unittest
 import urllib.parse
@@ -10,9 +9,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 from harness import AVOCETD, Cluster, wait_until
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "jobs"))
-from step_case import step, user_properties  # noqa: E402, F401
+from step_case import step, user_properties  # noqa: F401
 
 HOUR = 3600
 DAY = 24 * HOUR

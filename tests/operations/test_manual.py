@@ -7,15 +7,12 @@ import concurrent.futures
 import os
 import re
 import subprocess
-import sys
 import unittest
 
 import system_modules  # noqa: F401
+import page as performance
 import tier
 from manual import ROOT, Quickstart, blocks, check_output, script_of
-
-sys.path.append(str(ROOT / "tests/bench"))
-import page as performance  # noqa: E402
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
 ALL_PAGES = [*PAGES, ROOT / "CONTRIBUTING.md", *ROOT.glob("tests/*/README.md"),

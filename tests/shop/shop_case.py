@@ -1,15 +1,13 @@
 """Three nodes with the package's configuration and no policy."""
 import pathlib
-import sys
 import time
 import unittest
 
+import system_modules  # noqa: F401
+import harness
+from stored_state import call, set_clock
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests" / folder) for folder in ("system", "deploy", "sinks", "clients")]
-
-import harness  # noqa: E402
-from stored_state import call, set_clock  # noqa: E402
-
 PATIENCE_S = 60
 SET_BY_THE_HARNESS = ("listener", "admin_listener", "persistence_location", "include_dir")
 

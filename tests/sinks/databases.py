@@ -5,12 +5,11 @@ import json
 import pathlib
 import shutil
 import subprocess
-import sys
 import tempfile
 import urllib.parse
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "system"))
-from harness import free_ports, wait_until  # noqa: E402
+import system_modules  # noqa: F401
+from harness import free_ports, wait_until
 
 
 class Server:

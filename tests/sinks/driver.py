@@ -6,14 +6,13 @@ import select
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import types
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "system"))
-from certificates import Certificates  # noqa: E402
-from harness import AVOCETD  # noqa: E402
+import system_modules  # noqa: F401
+from certificates import Certificates
+from harness import AVOCETD
 
 BUILD = pathlib.Path(AVOCETD).resolve().parents[1]
 PATIENCE_S = 120  # for anything that must happen

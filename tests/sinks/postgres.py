@@ -7,11 +7,10 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "system"))
-from harness import free_ports, wait_until  # noqa: E402
+import system_modules  # noqa: F401
+from harness import free_ports, wait_until
 
 PASSWORD = "pg secret'@/1"
 

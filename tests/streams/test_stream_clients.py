@@ -1,18 +1,16 @@
 """Clients, groups and sinks that read streams."""
 import json
 import pathlib
-import sys
 import tempfile
 import unittest
 
-from stream_case import PATIENCE_S, StreamCase, group_path, number_in, user_property
+import system_modules  # noqa: F401
 import mqtt
 import tier
 from api_case import RULES
 from harness import wait_until
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "sinks"))
-from http_service import Service  # noqa: E402
+from http_service import Service
+from stream_case import PATIENCE_S, StreamCase, group_path, number_in, user_property
 
 SMALL_HEAD = ("max_queue_head_messages 16",)  # so that readers fall behind at once
 

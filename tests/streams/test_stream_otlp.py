@@ -1,15 +1,12 @@
 """The history of a time-out and its job arrives at a collector as one trace."""
-import pathlib
-import sys
 import unittest
 
-from stream_case import PATIENCE_S, StreamCase, user_property
+import system_modules  # noqa: F401
 import tier
 from harness import Cluster, wait_until
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "sinks"))
-from http_service import Service  # noqa: E402
-from otlp import attributes_of, spans_of  # noqa: E402
+from http_service import Service
+from otlp import attributes_of, spans_of
+from stream_case import PATIENCE_S, StreamCase, user_property
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 STEPS = ["job acknowledged", "timer fired", "timer scheduled"]

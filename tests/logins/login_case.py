@@ -3,15 +3,14 @@ import hashlib
 import pathlib
 import signal
 import subprocess
-import sys
 import unittest
 
-TESTS = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(TESTS / "system"), str(TESTS / "sinks")]
-import mqtt  # noqa: E402
-from harness import Cluster, wait_until  # noqa: E402
-from postgres import PASSWORD, Postgres  # noqa: E402
+import system_modules  # noqa: F401
+import mqtt
+from harness import Cluster, wait_until
+from postgres import PASSWORD, Postgres
 
+TESTS = pathlib.Path(__file__).resolve().parents[1]
 ACCEPTED, BAD_PASSWORD, NOT_AUTHORIZED, UNAVAILABLE, BUSY = 0, 0x86, 0x87, 0x88, 0x89
 PATIENCE_S = 30
 
