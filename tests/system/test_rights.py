@@ -89,14 +89,16 @@ class RightsTest(unittest.TestCase):
         return "t/%s/%s" % (self.id().split(".")[-1], name)
 
     def next_is(self, client, marker, expected=()):
-        """`client` gets the expected payloads, then the marker."""
-        seen = []
-        while True:
+        """`client` gets the expected payloads and the marker, and nothing else.
+        The marker has another publisher, so it may arrive first."""
+        seen, marked = [], False
+        while not marked or len(seen) < len(expected):
             m = client.message(10)
             self.assertIsNotNone(m, "after %r" % seen)
             if m.payload == marker.encode():
-                break
-            seen.append(m.payload.decode())
+                marked = True
+            else:
+                seen.append(m.payload.decode())
         self.assertEqual(sorted(seen), sorted(expected))
 
     def mark(self, topic="own/marker", marker="marker"):
