@@ -8,6 +8,7 @@ import struct
 import threading
 import time
 
+import system_modules  # noqa: F401
 import mqtt
 from history import now
 
