@@ -16,6 +16,7 @@ sys.path.insert(0, str(chart.ROOT / "tests/system"))
 import tier  # noqa: E402
 
 PREVIOUS_RELEASE = "2c24de0fcd39654bc57d95bd38dbc1fd48f90bcb"  # 0.2.0
+LAST_WITHOUT_GUARD = "880723740168e535fc3e87648286ef8314d0a9b2"  # 0.3.0
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {
     "name": "mqtt", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}
 QUOTA = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "quota"}, "spec": {
@@ -80,6 +81,7 @@ class KubernetesTest(unittest.TestCase):
         self.expect_pods("avocet", 5)
         server.get("service/avocet-external", "networkpolicy/avocet", "servicemonitor/avocet",
                    "prometheusrule/avocet", "poddisruptionbudget/avocet")
+        wait_until(lambda: self.pods("avocet-backup-volume"), "a pod claims the backup volume")
         # helm only warns of unknown fields.
         server.run("kubectl", "apply", "--dry-run=server", "--validate=strict", "-f", "-",
                    stdin=server.run("helm", "template", "other", chart.CHART, everything))
@@ -160,6 +162,23 @@ class KubernetesTest(unittest.TestCase):
                             "--set=quorumGuard=false")
         wait_until(lambda: server.succeeds("kubectl", "scale", "statefulset/size", "--replicas=1"),
                    "the policy no longer applies")
+
+    def test_an_upgrade_needs_no_new_permissions(self):
+        server = self.server
+        server.run("kubectl", "create", "rolebinding", "team", "--clusterrole=cluster-admin",
+                   "--user=team")  # in this namespace only
+        subprocess.run(["git", "archive", f"--output={server.dir}/team.tgz", "--prefix=avocet/",
+                        f"{LAST_WITHOUT_GUARD}:deploy/kubernetes/chart"],
+                       cwd=chart.ROOT, check=True)
+        server.run("helm", "install", "team", "team.tgz", "--kube-as-user=team", "--set=nodes=1",
+                   "--set=resources.limits.memory=1Gi")
+        for values in ("--reuse-values", "--reset-then-reuse-values"):
+            self.helm_with_hook("upgrade", "team", chart.CHART, values, "--kube-as-user=team")
+        for guard in ("true", "auto"):
+            self.helm_with_hook("upgrade", "team", chart.CHART, "--reuse-values",
+                                f"--set=quorumGuard={guard}")
+            self.assertIn("kind: ValidatingAdmission",
+                          server.run("helm", "get", "manifest", "team"))
 
     def test_upgrade_from_the_previous_chart(self):
         server = self.server

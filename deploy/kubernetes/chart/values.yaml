@@ -13,7 +13,8 @@ replicas: 0
 
 # Installs a ValidatingAdmissionPolicy that delays restarts while a pod is not ready, and refuses
 # "kubectl scale". It needs Kubernetes 1.30, and the permission to create that cluster-wide object.
-quorumGuard: true
+# true, false, or auto: a new release gets the policy, and "helm upgrade" keeps what a release has.
+quorumGuard: auto
 
 # Name of the Secret that make-secret.sh creates. Nodes reload it when it changes.
 secret: avocet

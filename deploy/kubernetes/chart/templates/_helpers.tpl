@@ -118,9 +118,15 @@ timeoutSeconds: 5
 {{ .Release.Namespace }}/{{ .Release.Name }}
 {{- end }}
 
-{{/* "true" if the release has the admission policy of guard.yaml. */}}
+{{/* "true" if the release has the admission policy of guard.yaml. A template cannot ask for
+its user's permissions, so with "auto" an upgrade adds no cluster-wide object. */}}
 {{- define "avocet.guarded" -}}
-{{ and (ne (toString .Values.quorumGuard) "false") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+{{- $wanted := toString .Values.quorumGuard }}
+{{- if not (kindIs "bool" .Values.quorumGuard) }}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
+{{- $wanted = empty $installed | ternary "true" (dig "data" "guarded" "false" $installed) }}
+{{- end -}}
+{{ and (eq $wanted "true") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
 {{- end }}
 
 {{/* Changes whenever an upgrade restarts the pods. */}}

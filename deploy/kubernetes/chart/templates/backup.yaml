@@ -1,3 +1,23 @@
+{{- define "avocet.backupVolumePod" -}}
+metadata:
+  labels: {{ merge (dict "app" (print .Release.Name "-backup-volume")) .Values.podLabels | toJson }}
+spec:
+  restartPolicy: Never
+  {{- include "avocet.pod" . | nindent 2 }}
+  {{- with .Values.nodeAffinity }}
+  affinity: {nodeAffinity: {{ toJson . }}}
+  {{- end }}
+  containers:
+    - name: check
+      {{- include "avocet.container" . | nindent 6 }}
+      command: [test, -w, /mnt/backup]
+      resources: {{ toJson .Values.auxiliaryResources }}
+      volumeMounts: [{name: backup, mountPath: /mnt/backup}]
+  volumes:
+    - name: backup
+      persistentVolumeClaim: {claimName: {{ .Release.Name }}-backup}
+{{- end }}
+
 {{- if (.Values.backup).enabled -}}
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -11,6 +31,17 @@ spec:
   storageClassName: {{ quote . }}
   {{- end }}
   resources: {requests: {storage: {{ quote .Values.backup.storage }}}}
+---
+# Most storage classes bind a volume only for a pod. Without this one, "helm --wait" and Argo CD
+# would wait until the first backup. A Job cannot change, so its name follows its content.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-backup-volume-{{ include "avocet.backupVolumePod" . | sha256sum | trunc 8 }}
+  labels: {app: {{ .Release.Name }}}
+spec:
+  template:
+    {{- include "avocet.backupVolumePod" . | nindent 4 }}
 ---
 apiVersion: batch/v1
 kind: CronJob
