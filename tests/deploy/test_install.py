@@ -174,6 +174,15 @@ class InstallTest(unittest.TestCase):
         self.assert_voters(a, *names)
         self.assertEqual(a.run(f"mosquitto_sub -h {names[4]} {LOGIN} -t kept -C 1 -W 60"), "a\n")
 
+    def test_a_failed_install_returns_the_data_that_it_moved_aside(self):
+        a = self.boot("a")
+        a.run("mosquitto_pub -q 1 -r -t kept -m a\n"
+              "echo 'listener 8883' >/etc/avocet/conf.d/mine.conf")
+        self.init("b.test", "a.test", "c.test")
+        self.assertIn("were restored", self.install(a, "--force", status=1))
+        self.assertEqual(a.run("mosquitto_sub -t kept -C 1 -W 20"), "a\n")
+        self.assertNotIn("before-install", a.run("ls /var/lib/avocet"))
+
     def test_the_wait_names_what_is_missing(self):
         a = self.boot("a")
         self.init("a.test", "b.test", "typo.test")

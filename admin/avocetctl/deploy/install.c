@@ -112,28 +112,28 @@ static int check_new_node(struct install *in)
 
 /* ---- the data that the host already has */
 
-/* The log goes last: a repeat after an interruption looks for it. */
-static int set_aside(const char *directory)
+/* The log leaves last and returns first: a repeat after an interruption looks
+ * for it. */
+static bool move_stores(const char *source, const char *target, bool back)
 {
     static const char *const stores[] = {"staging", "state", "log"};
-    char *target = mem_printf("%s/before-install-XXXXXX", directory);
-    bool moved = mkdtemp(target) != NULL;
+    bool moved = true;
     for (size_t i = 0; moved && i < COUNT(stores); i++) {
-        char *from = mem_printf("%s/%s", directory, stores[i]);
-        char *to = mem_printf("%s/%s", target, stores[i]);
+        const char *store = stores[back ? COUNT(stores) - 1 - i : i];
+        char *from = mem_printf("%s/%s", source, store);
+        char *to = mem_printf("%s/%s", target, store);
         moved = !dir_exists(from) || dir_rename(from, to) == 0;
         mem_free(from);
         mem_free(to);
     }
-    int rc = DONE;
-    if (moved && dir_sync(target) == 0 && dir_sync(directory) == 0) {
-        printf("moved the previous data to %s\n", target);
-    } else {
-        rc = control_error("cannot move the previous data to %s: %s", target,
-                           strerror(errno));
+    if (moved && dir_sync(target) == 0 && dir_sync(source) == 0) {
+        printf("moved the previous data %sto %s\n", back ? "back " : "",
+               target);
+        return true;
     }
-    mem_free(target);
-    return rc;
+    (void)control_error("cannot move the previous data from %s to %s: %s",
+                        source, target, strerror(errno));
+    return false;
 }
 
 /* Sets *obsolete to the data directory if the node must start empty. */
@@ -197,6 +197,25 @@ static int configure(const struct layout *layout)
                          "above, and repeat this command");
 }
 
+/* The data moves first, so that a crash cannot leave it with the new files.
+ * After a failure, *intact says whether the data is back in its place. */
+static int configure_empty(const struct layout *layout, const char *directory,
+                           bool *intact)
+{
+    char *aside = mem_printf("%s/before-install-XXXXXX", directory);
+    int rc = DONE;
+    if (mkdtemp(aside) == NULL) {
+        rc = control_error("cannot create %s: %s", aside, strerror(errno));
+    } else if (!move_stores(directory, aside, false) ||
+               configure(layout) != DONE) {
+        rc = FAILED;
+        *intact = move_stores(aside, directory, true);
+        (void)rmdir(aside); /* fails unless it is empty */
+    }
+    mem_free(aside);
+    return rc;
+}
+
 static int become_node(struct install *in)
 {
     if (check_new_node(in) != DONE) {
@@ -206,16 +225,15 @@ static int become_node(struct install *in)
     if (has_systemd() && !systemctl("stop")) {
         return control_error("cannot stop the service avocet");
     }
-    /* The data moves first, so that a crash cannot leave it with the new files.
-     */
     char *obsolete = NULL;
+    bool intact = true;
     int rc = examine_data(in, &obsolete);
-    if (rc == DONE && obsolete != NULL) {
-        rc = set_aside(obsolete);
+    if (rc == DONE) {
+        rc = obsolete != NULL ? configure_empty(&in->layout, obsolete, &intact)
+                              : configure(&in->layout);
     }
     mem_free(obsolete);
-    rc = rc != DONE ? rc : configure(&in->layout);
-    if (rc != DONE && was_running) {
+    if (rc != DONE && was_running && intact) {
         (void)systemctl("start");
     }
     return rc;
