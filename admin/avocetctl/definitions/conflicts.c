@@ -1,22 +1,73 @@
 #include "admin/avocetctl/definitions/conflicts.h"
 
+#include "admin/json/reply.h"
 #include "base/units.h"
-#include "broker/state/model/sinks.h"
+#include "broker/mqtt/stream_filter.h"
+#include "broker/mqtt/topic.h"
+#include "broker/state/model/presence_sinks.h"
 #include "broker/state/model/streams.h"
 #include "broker/state/model/tenants.h"
+#include "plugins/database/database.h"
 
 #include <string.h>
 
-static int check_count(const struct section *s, size_t max)
+/* ---- numbers of entries */
+
+static bool receives_presence(const struct section *s, const char *name)
+{
+    return topic_is_event(json_get_bytes(section_result(s, name), "filter"));
+}
+
+static bool declares_reader(const struct section *s, const char *name)
+{
+    struct topic_filter parsed;
+    return topic_filter_parse(&parsed, bytes_str(name)) == 0 &&
+           stream_is_named_by(parsed.filter) &&
+           !json_is_false(json_object_get(section_result(s, name), "declared"));
+}
+
+static const struct limit {
+    enum section_id section;
+    unsigned max;
+    const char *what;
+    const char *prefix; /* of the names that count */
+    bool (*counts)(const struct section *s, const char *name); /* NULL: all */
+} limits[] = {
+    {SECTION_TENANTS, TENANTS_MAX, "tenants", "", NULL},
+    {SECTION_RULES, DATABASE_MAX, "users with rules", "user:", NULL},
+    {SECTION_RULES, DATABASE_MAX, "clients with rules", "client:", NULL},
+    {SECTION_STREAMS, STREAMS_MAX, "streams", "", NULL},
+    {SECTION_SINKS, SINKS_MAX, "sinks", "", NULL},
+    {SECTION_SINKS, PRESENCE_SINKS_MAX, "presence sinks", "",
+     receives_presence},
+    {SECTION_POLICIES, STREAM_READERS_MAX, "stream readers", "",
+     declares_reader},
+};
+
+/* Entries from an older version may exceed a limit, as long as none is added.
+ */
+static int check_count(const struct section *s, const struct limit *limit)
 {
     json_t *names = json_copy(s->stored);
     (void)json_object_update(names, s->changes);
-    size_t count = json_object_size(names);
+    size_t count = 0;
+    bool grows = false;
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(names, name, value)
+    {
+        if (strncmp(name, limit->prefix, strlen(limit->prefix)) == 0 &&
+            (limit->counts == NULL || limit->counts(s, name))) {
+            count++;
+            grows |= json_object_get(s->stored, name) == NULL;
+        }
+    }
     json_decref(names);
-    return count <= max ? DONE
-                        : control_error("%s: there would be %zu before any "
-                                        "removal; the limit is %zu",
-                                        section_name(s->id), count, max);
+    return count <= limit->max || !grows
+               ? DONE
+               : control_error("%s: there would be %zu before any "
+                               "removal; the limit is %u",
+                               limit->what, count, limit->max);
 }
 
 /* ---- streams */
@@ -150,10 +201,12 @@ static int check_members(const struct section *s, bool prune)
 
 int conflicts_check(const struct section all[SECTIONS], bool prune)
 {
+    for (size_t i = 0; i < COUNT(limits); i++) {
+        if (check_count(&all[limits[i].section], &limits[i]) != DONE) {
+            return FAILED;
+        }
+    }
     bool fits =
-        check_count(&all[SECTION_TENANTS], TENANTS_MAX) == DONE &&
-        check_count(&all[SECTION_STREAMS], STREAMS_MAX) == DONE &&
-        check_count(&all[SECTION_SINKS], SINKS_MAX) == DONE &&
         check_members(&all[SECTION_TENANTS], prune) == DONE &&
         check_disk(&all[SECTION_STREAMS], &all[SECTION_OPTIONS]) == DONE;
     return fits ? DONE : FAILED;
