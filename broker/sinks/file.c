@@ -12,13 +12,18 @@
 #include <assert.h>
 #include <stdio.h>
 
-#define ERROR_SIZE 256u
+#define ERROR_SIZE  256u
+#define MARK_PREFIX "file/" SINK_SETTING
+#define MARK_LEVEL  4U
 
 struct sink_file {
     size_t count;
     struct file_sink {
         char *name;
+        char *mark; /* the name of a setting */
         struct buf record;
+        struct buf
+            expanded; /* the same with its defaults, as the API shows it */
     } sinks[];
 };
 
@@ -50,6 +55,7 @@ static int add_sink(struct sink_file *f, const struct plugin_spec *spec,
 {
     struct file_sink *s = &f->sinks[f->count++];
     s->name = mem_strdup(spec->plugin);
+    s->mark = mem_printf(MARK_PREFIX "%s", s->name);
     if (f->count > SINKS_MAX) {
         (void)snprintf(error, SINK_ERROR_SIZE,
                        "a cluster can have at most %u sinks", SINKS_MAX);
@@ -65,10 +71,15 @@ static int add_sink(struct sink_file *f, const struct plugin_spec *spec,
     if (encode_spec(&s->record, spec, error) != 0) {
         return -1;
     }
-    /* Version 0.2.0 accepted such a filter, so the node must still start. */
     struct sink_record record;
-    if (sink_record_decode(&record, buf_bytes(&s->record)) &&
-        presence_filter_is_void(record.filter)) {
+    bool valid = sink_record_decode(&record, buf_bytes(&s->record));
+    assert(valid);
+    json_t *shown = sink_definition_show(&record);
+    /* It stays empty if the defaults make it too large. */
+    (void)sink_definition_encode(&s->expanded, shown, &record, error);
+    json_decref(shown);
+    /* Version 0.2.0 accepted such a filter, so the node must still start. */
+    if (presence_filter_is_void(record.filter)) {
         log_warning("config",
                     "sink=%s is not created: its filter " PRESENCE_VOID_FILTER,
                     s->name);
@@ -104,9 +115,64 @@ void sink_file_close(struct sink_file *f)
 {
     for (size_t i = 0; f != NULL && i < f->count; i++) {
         mem_free(f->sinks[i].name);
+        mem_free(f->sinks[i].mark);
         buf_close(&f->sinks[i].record);
+        buf_close(&f->sinks[i].expanded);
     }
     mem_free(f);
+}
+
+/* ---- marks */
+
+struct marking {
+    const struct sink_file *file;
+    struct replica *replica;
+};
+
+static void put_mark(struct replica *r, struct bytes mark, struct bytes filter)
+{
+    struct buf command = {0};
+    command_encode(&command, &(struct command){.type = COMMAND_SETTING,
+                                               .setting = {mark, filter}});
+    replica_submit(r, buf_bytes(&command), NULL, NULL);
+    buf_close(&command);
+}
+
+static bool is_marked(const struct machine *m, const struct file_sink *s,
+                      struct bytes filter)
+{
+    return bytes_equal(machine_setting(m, bytes_str(s->mark)), filter);
+}
+
+static bool drop_unlisted(void *ctx, struct bytes mark, struct bytes filter)
+{
+    const struct marking *all = ctx;
+    (void)filter;
+    for (size_t i = 0; all->file != NULL && i < all->file->count; i++) {
+        if (bytes_equal_str(mark, all->file->sinks[i].mark)) {
+            return true;
+        }
+    }
+    put_mark(all->replica, mark, (struct bytes){0});
+    return true;
+}
+
+void sink_file_mark(const struct sink_file *f, struct replica *r)
+{
+    const struct machine *m = replica_machine(r);
+    if (machine_level(m) < MARK_LEVEL) {
+        return;
+    }
+    machine_settings_list(m, bytes_str(MARK_PREFIX), drop_unlisted,
+                          &(struct marking){f, r});
+    for (size_t i = 0; f != NULL && i < f->count; i++) {
+        const struct file_sink *s = &f->sinks[i];
+        struct sink_record stored;
+        if (sink_find(m, bytes_str(s->name), &stored) &&
+            !is_marked(m, s, stored.filter)) {
+            put_mark(r, bytes_str(s->mark), stored.filter);
+        }
+    }
 }
 
 /* ---- proposing */
@@ -125,25 +191,53 @@ static void on_applied(void *name, int status,
     mem_free(name);
 }
 
-/* True if the file's record is to replace the stored one. */
-static bool replaces(const char *name, const struct sink_record *record,
-                     const struct sink_record *stored)
+static bool defines(const struct buf *encoded, const struct sink_record *stored)
 {
-    bool same_filter = bytes_equal(record->filter, stored->filter);
-    if (same_filter && bytes_equal(record->options, stored->options)) {
-        return false;
+    struct sink_record record;
+    return sink_record_decode(&record, buf_bytes(encoded)) &&
+           bytes_equal(record.filter, stored->filter) &&
+           bytes_equal(record.options, stored->options) &&
+           bytes_equal(record.tenant, stored->tenant);
+}
+
+/* True if the file's record is to replace the stored one. */
+static bool replaces(const struct file_sink *s,
+                     const struct sink_record *record,
+                     const struct sink_record *stored, unsigned level)
+{
+    if (defines(&s->record, stored) || defines(&s->expanded, stored)) {
+        /* An equal sink returns to the file. */
+        return !stored->from_file && level >= MARK_LEVEL;
     }
+    bool same_filter = bytes_equal(record->filter, stored->filter);
     if (!same_filter || !stored->from_file) {
         log_warning("config",
                     "the cluster's definition of sink=%s applies, not this "
-                    "node's file: %s; to use the file, delete the sink and "
-                    "reload",
-                    name,
+                    "node's file: %s; to use the file, %s and reload",
+                    s->name,
                     same_filter ? "it was set through the HTTP API"
-                                : "its filter cannot change");
+                                : "its filter cannot change",
+                    same_filter && level >= MARK_LEVEL
+                        ? "set the same values with 'avocetctl sinks set'"
+                        : "delete the sink");
         return false;
     }
     return true;
+}
+
+/* True if the file's record is to be stored, where the cluster has none. */
+static bool creates(const struct machine *m, const struct file_sink *s,
+                    const struct sink_record *record)
+{
+    if (is_marked(m, s, record->filter)) {
+        log_warning("config",
+                    "sink=%s is not created: it was deleted through the HTTP "
+                    "API; remove its lines and reload, then add them again if "
+                    "you need the sink",
+                    s->name);
+        return false;
+    }
+    return !presence_filter_is_void(record->filter);
 }
 
 bool sink_file_propose(const struct sink_file *f, struct replica *r,
@@ -171,8 +265,8 @@ bool sink_file_propose(const struct sink_file *f, struct replica *r,
         }
         bool exists =
             sink_find(replica_machine(r), bytes_str(s->name), &stored);
-        if (exists ? !replaces(s->name, &record, &stored)
-                   : presence_filter_is_void(record.filter)) {
+        if (exists ? !replaces(s, &record, &stored, level)
+                   : !creates(replica_machine(r), s, &record)) {
             continue;
         }
         struct buf command = {0};

@@ -26,6 +26,7 @@ struct sinks {
     const struct sink_file *file; /* NULL: it has no sinks */
     bool file_pending;            /* it is to be proposed */
     unsigned file_level;       /* the feature level when it was last proposed */
+    unsigned marked_level;     /* at the last sink_file_mark(); 0: it is due */
     uint64_t level_warning_ms; /* monotonic; UINT64_MAX: it was logged */
 
     bool stopping;
@@ -89,6 +90,7 @@ void sinks_set_file(struct sinks *all, const struct sink_file *file)
     all->file = file;
     all->file_pending = file != NULL;
     all->file_level = 0;
+    all->marked_level = 0;
     all->level_warning_ms = clock_mono_ms() + LEVEL_WARNING_MS;
 }
 
@@ -124,6 +126,12 @@ static void lead(struct sinks *all)
     } else if (all->generation !=
                sink_generation(replica_machine(all->replica))) {
         follow_settings(all);
+        all->marked_level = 0;
+    }
+    unsigned level = machine_level(replica_machine(all->replica));
+    if (all->marked_level != level) {
+        all->marked_level = level;
+        sink_file_mark(all->file, all->replica);
     }
     if (all->file_pending) {
         propose_file(all);

@@ -1,4 +1,4 @@
-"""avocetctl definitions, and the policies of the configuration file."""
+"""avocetctl definitions, and the policies and sinks of the configuration file."""
 import json
 import pathlib
 import signal
@@ -77,6 +77,8 @@ class DefinitionsTest(unittest.TestCase):
                 ("streams", {"s" * 300: stream("64MiB")}, "invalid stream name"),
                 ("streams", {"s": {**stream("64MiB"), "tenant": "t" * 300}}, "tenant"),
                 ("sinks", {f"s{n}": self.sink for n in range(65)}, "the limit is 64"),
+                ("sinks", {f"s{n}": {**self.sink, "filter": "$events/+"} for n in range(9)},
+                 "presence sinks: there would be 9"),
                 ("sinks", {"s": {**self.sink, "paused": True}}, "paused"),
                 ("policies", {"jobs": {"grace_s": 1}}, "scope"),
                 ("policies", {"$queue/q": {"colour": 1}}, "colour")):
@@ -84,6 +86,14 @@ class DefinitionsTest(unittest.TestCase):
         for text in ("{", "[]", '{"sinks": {}, "sinks": {}}', '{"sinks": hunter2}'):
             self.assertIn("JSON", self.run_file(text, "apply", code=1))
         self.assertEqual(export(self.node), empty)
+
+    @tier.deep_only
+    def test_too_many_stream_readers_change_nothing(self):
+        policies = {f"$share/g{n}/$stream/s": {"declared": True} for n in range(1001)}
+        self.assertRegex(self.run_file({"policies": policies}, "apply", code=1),
+                         "stream readers: there would be 1001.*\n.*nothing was changed")
+        policies.popitem()
+        self.run_file({"policies": policies}, "diff", code=5)
 
     def test_members_and_disk_space_change_hands_in_one_run(self):
         self.file["streams"]["t"] = stream("448MiB")
@@ -133,6 +143,57 @@ class PolicyLinesTest(unittest.TestCase):
         for node in others:
             self.configure(node, 8, "changed")
         self.expect(others[0], kept=2, changed=8, new=7)
+        ctl(others[0], "groups", "unset", "$queue/new")
+        for node in others:  # lines that return apply again
+            self.configure(node, 3, "kept", "removed", "new")
+        self.expect(others[0], kept=3, changed=8, removed=3, new=3)
+
+
+class SinkLinesTest(unittest.TestCase):
+    def setUp(self):
+        self.node = self.enterContext(Cluster(1)).nodes[0]
+
+    def configure(self, retry_max_ms, **filters):
+        node = self.node
+        node.cluster.options = [line for name, topic in filters.items() for line in (
+            f"sink {name}", "sink_opt_type http", f"sink_opt_filter {topic}",
+            f"sink_opt_url http://127.0.0.1:{node.http}/", f"sink_opt_retry_max_ms {retry_max_ms}")]
+        node.write_config(node.cluster.nodes)
+        node.process.send_signal(signal.SIGHUP)
+
+    def expect(self, **wanted):
+        def sinks():
+            rows = self.node.api("/api/v5/sinks")[1].get("data", [])
+            return {row["name"]: row["retry_max_ms"] for row in rows}
+        wait_until(lambda: sinks() == wanted, 30, f"the sinks are {wanted}")
+
+    def test_a_deletion_holds_while_the_file_has_the_sink(self):
+        self.configure(1000, deleted="a", moved="a", kept="a")
+        self.expect(deleted=1000, moved=1000, kept=1000)
+        for name in ("deleted", "moved"):
+            ctl(self.node, "sinks", "delete", name)
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(60)
+        self.configure(2000, deleted="a", moved="b", kept="a")
+        self.expect(moved=2000, kept=2000)
+        self.assertIn("sink=deleted is not created", pathlib.Path(self.node.log).read_text())
+        self.configure(3000, kept="a")
+        self.expect(moved=2000, kept=3000)
+        self.configure(4000, deleted="a")
+        self.expect(deleted=4000, moved=2000, kept=3000)
+
+    @tier.deep_only
+    def test_an_equal_sink_returns_to_the_file(self):
+        self.configure(1000, changed="a", kept="a")
+        self.expect(changed=1000, kept=1000)
+        ctl(self.node, "sinks", "set", "changed", "retry_max_ms=3000")
+        for line, changed in ((2000, 3000), (3000, 3000), (4000, 4000)):
+            self.configure(line, changed="a", kept="a")
+            self.expect(changed=changed, kept=line)
+        self.configure(4000, kept="a\nsink_opt_tenant shop")
+        wait_until(lambda: self.node.api("/api/v5/sinks/kept")[1].get("tenant") == "shop", 30,
+                   "a change of the tenant alone applies")
 
 
 if __name__ == "__main__":

@@ -7,6 +7,8 @@
 
 #define APPLIED_PREFIX "file/"
 #define APPLIED_LEVEL  4U
+/* Precedes the recorded words of a line that has left the file. */
+#define RETIRED '-'
 
 void policy_file_set(struct policy_file *f, const struct config_group *lines,
                      size_t count)
@@ -68,6 +70,11 @@ static void warn_of_line(struct bytes name, const char *cause)
                 LOG_TEXT(name.p, name.len), cause);
 }
 
+static bool is_retired(struct bytes applied)
+{
+    return applied.len > 0 && applied.p[0] == RETIRED;
+}
+
 static void propose_line(struct buf *out, const struct machine *m,
                          struct bytes name, struct bytes line)
 {
@@ -76,6 +83,10 @@ static void propose_line(struct buf *out, const struct machine *m,
     buf_add(&record, name.p, name.len);
     struct bytes applied = machine_setting(m, buf_bytes(&record));
     struct bytes stored = machine_setting(m, name);
+    bool returns = is_retired(applied);
+    if (returns) {
+        applied = bytes_of(applied.p + 1, stored.len > 0 ? applied.len - 1 : 0);
+    }
     bool untouched = same_policy(stored, applied);
     bool owned = untouched || same_policy(stored, line);
     if (!owned) {
@@ -84,13 +95,46 @@ static void propose_line(struct buf *out, const struct machine *m,
                                : "the policy was removed through the HTTP API");
     }
     /* The first record is always made, so that a later removal is noticed. */
-    if ((owned || applied.len == 0) && !bytes_equal(applied, line)) {
+    if (returns ||
+        ((owned || applied.len == 0) && !bytes_equal(applied, line))) {
         put(out, buf_bytes(&record), line);
         if (untouched) {
             put_line(out, name, line, applied);
         }
     }
     buf_close(&record);
+}
+
+struct sweep {
+    struct bytes lines;
+    const struct machine *machine;
+    struct buf *out;
+};
+
+/* A removal holds only while the file has the line. */
+static bool retire_unlisted(void *ctx, struct bytes record,
+                            struct bytes applied)
+{
+    const struct sweep *sweep = ctx;
+    const size_t prefix = strlen(APPLIED_PREFIX);
+    struct bytes name = bytes_of(record.p + prefix, record.len - prefix);
+    struct reader r = reader_of(sweep->lines);
+    while (reader_left(&r) > 0) {
+        if (bytes_equal(reader_blob(&r), name)) {
+            return true;
+        }
+        (void)reader_blob(&r);
+    }
+    if (machine_setting(sweep->machine, name).len == 0) {
+        put(sweep->out, record, (struct bytes){0});
+    } else if (!is_retired(applied)) {
+        struct buf value = {0};
+        buf_add_u8(&value, RETIRED);
+        buf_add(&value, applied.p, applied.len);
+        put(sweep->out, record, buf_bytes(&value));
+        buf_close(&value);
+    }
+    return true;
 }
 
 void policy_file_propose(struct policy_file *f, const struct machine *m,
@@ -100,6 +144,9 @@ void policy_file_propose(struct policy_file *f, const struct machine *m,
         return;
     }
     f->level = machine_level(m);
+    machine_settings_list(m, bytes_str(APPLIED_PREFIX SHARE_SETTING),
+                          retire_unlisted,
+                          &(struct sweep){buf_bytes(&f->lines), m, out});
     struct reader r = reader_of(buf_bytes(&f->lines));
     while (reader_left(&r) > 0) {
         struct bytes name = reader_blob(&r);
