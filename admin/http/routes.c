@@ -126,6 +126,7 @@ const struct route http_routes[] = {
     {HTTP_POST, "/data/export", ROLE_BACKUP, ROUTE_FRESH, api_data_export},
     {HTTP_POST, "/data/export/verified", ROLE_BACKUP, 0,
      api_last_backup_record},
+    READ("/data/export/verified", 0, api_last_backup_get),
     CHANGE(HTTP_POST, "/data/import", ROUTE_FRESH | ROUTE_UPLOAD,
            api_data_import),
 

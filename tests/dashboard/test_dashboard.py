@@ -348,7 +348,9 @@ class DashboardTest(unittest.TestCase):
         directory = self.enterContext(tempfile.TemporaryDirectory())
         self.browser.driver.execute_cdp_cmd("Page.setDownloadBehavior", {
             "behavior": "allow", "downloadPath": directory})
+        self.node.api("/api/v5/data/export/verified", "POST")
         self.go("nodes")
+        self.wait("main p", "Last verified backup", 30)
         self.click(".top button", "Back up")
         self.click("dialog button", "Download")
         backup, = wait_until(lambda: glob.glob(directory + "/*.backup"), 20,

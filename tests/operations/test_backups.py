@@ -73,6 +73,7 @@ class BackupTest(unittest.TestCase):
         self.shell("avocetctl backup - | read -rn 1", 1)
         self.shell("avocetctl backup - >/dev/full", 1)
         self.assertEqual(self.verified_s(), 0)
+        self.assertEqual(self.node.api("/api/v5/data/export/verified")[1], {"verified_at": None})
         self.shell("avocetctl backup - | gzip >backup.gz")
         self.node.kill()
         self.restart()

@@ -2,7 +2,7 @@ import * as api from "../lib/api.js";
 import {backlogFacts, diskUsage, memoryUsage, refusalNotice} from "../lib/capacity.js";
 import {meter} from "../lib/chart.js";
 import {h, show} from "../lib/dom.js";
-import {duration, number} from "../lib/format.js";
+import {duration, number, when} from "../lib/format.js";
 import {addNodeDialog, backupDialog, memberButtons} from "../lib/membership.js";
 import {t} from "../lib/text.js";
 import {attempt, badge, button, code, confirm, dialog, dot, facts, field, input, section, select, table,} from "../lib/ui.js";
@@ -178,8 +178,9 @@ export default {
     const title = h("span");
     const refusal = refusalNotice();
     const backlog = h("div");
+    const backup = h("p", {class: "quiet"});
     page.root.append(
-      refusal.element, about, cards, section(t("backlog"), backlog), section(title, listeners.element));
+      refusal.element, about, backup, cards, section(t("backlog"), backlog), section(title, listeners.element));
     page.aside(api.mayChange() && [
       button(t("backup"), backupDialog),
       button(t("member.add"), () => addNodeDialog(() => refresh()), {icon: "plus"}),
@@ -212,5 +213,9 @@ export default {
             evacuations.find((e) => e.node === n.node), cluster.members.length === 1, acted)));
     }
     page.every(2, refresh);
+    page.every(10, async () => {
+      const {verified_at: at} = await api.get("/data/export/verified");
+      show(backup, at ? t("backup.last", {time: when(at)}) : t("backup.none"));
+    });
   },
 };

@@ -282,6 +282,8 @@ export default {
   "backup": "Back up",
   "backup.about": "The backup contains all messages and password hashes. The browser receives the whole file before saving it, so use “avocetctl backup” for large data.",
   "backup.download": "Download",
+  "backup.last": "Last verified backup: {time}",
+  "backup.none": "No verified backup yet. “avocetctl backup” makes one.",
   "backup.done": "Backup downloaded",
   "listeners": "Listeners",
   "listeners.of": "Listeners of {node}",

@@ -282,6 +282,8 @@ export default {
   "backup": "备份",
   "backup.about": "备份包含所有消息和密码哈希。浏览器会先接收完整文件再保存，数据量大时请使用 “avocetctl backup”。",
   "backup.download": "下载",
+  "backup.last": "最近一次已验证的备份：{time}",
+  "backup.none": "尚无已验证的备份。可使用 “avocetctl backup” 创建。",
   "backup.done": "备份已下载",
   "listeners": "监听器",
   "listeners.of": "{node} 的监听器",

@@ -5,6 +5,18 @@
 #define KIND "backup"
 #define NAME "verified"
 
+static void reply(struct request *q, struct job *j)
+{
+    uint64_t time_s = last_backup_time_s(j);
+    json_t *at = time_s > 0 ? json_time(time_s * 1000) : json_null();
+    request_reply(q, 200, json_pack("{s:o}", "verified_at", at));
+}
+
+void api_last_backup_get(struct request *q)
+{
+    last_backup_read(q, reply);
+}
+
 void api_last_backup_record(struct request *q)
 {
     json_t *record = json_pack("{s:o}", "time_s", json_uint(q->now_ms / 1000));

@@ -5,6 +5,7 @@
 
 #include "admin/http/core/job.h"
 
+void api_last_backup_get(struct request *q);
 void api_last_backup_record(struct request *q);
 
 void last_backup_read(struct request *q, job_done_fn *done);
