@@ -164,6 +164,26 @@ class NamesTest(NamesCase):
         self.assert_duplicate(step(client, self.timeout(), dedup_id="k"))
         self.wait_for(depth=1)
 
+    def test_one_payment_for_several_orders(self):
+        def pay(status, name):
+            return self.call(status, "POST", "/publish", {
+                "topic": self.topic, "payload": name, "dedup_id": "cart",
+                "delayed_cancel": name}).body
+
+        for name in ("cart-1", "cart-2", "cart-3"):
+            self.put(name)
+            self.assertIn("id", pay(200, name))
+            self.assertEqual(self.state(name), "settled")
+            self.assertEqual(pay(200, name), {"duplicate": True})
+            self.put(name)
+            self.assertEqual(pay(200, name), {"duplicate": True})
+            self.call(204, "DELETE", NAMES + name)
+        self.assertEqual(pay(409, "cart-4")["timeout_state"], "unknown")
+        self.put("cart-4")
+        self.call(204, "DELETE", NAMES + "cart-4")
+        self.assertEqual(pay(409, "cart-4")["timeout_state"], "cancelled")
+        self.wait_for(depth=3)
+
     def test_a_payment_with_a_corrected_topic_is_not_refunded(self):
         client, payment = self.connect(), {"dedup_id": "k", "delayed_cancel": self.order}
         self.assert_done(step(client, self.timeout()))

@@ -1,6 +1,9 @@
 /* A shop may use the order's number as the key of both its time-out and its
  * payment. So the key of a named schedule is stored with a tag for that name,
- * and a step that cancels the name overlooks it. All other steps see it. */
+ * and a step that cancels the name overlooks it. All other steps see it.
+ *
+ * One payment may cover several orders. So a payment's key has a tag too, and a
+ * step that cancels another name overlooks it. */
 #include "broker/state/timeouts/step_keys.h"
 
 #include "broker/mqtt/step.h"
@@ -10,6 +13,8 @@
 #include "broker/state/timeouts/timeout_names.h"
 
 enum { TAG_EXTENSION = 1, TAG_SCHEDULE = 2 };
+/* An extension is also a schedule, which leaves this value of the two bits. */
+enum { TAG_PAYMENT = 1, TAG_KIND_MASK = 3 };
 
 static uint32_t tag_of(struct bytes name)
 {
@@ -40,11 +45,43 @@ bool step_ends_timeout(const struct command_publish *p)
     return cancelled_name(p).len > 0 && !extends(p);
 }
 
+static bool pays(const struct command_publish *p)
+{
+    return p->step.cancel.len > 0 && !schedules(p);
+}
+
+static uint32_t payment_tag_of(struct bytes name)
+{
+    return (tag_of(name) & ~(uint32_t)TAG_KIND_MASK) | TAG_PAYMENT;
+}
+
+static bool is_payment_tag(const void *ctx, uint32_t tag)
+{
+    (void)ctx;
+    return (tag & TAG_KIND_MASK) == TAG_PAYMENT;
+}
+
+/* For a key's second and later payments. All tags of a digest collide in the
+ * index, so their number must not grow with the orders. */
+static struct pair digest_with_name(struct pair digest, struct bytes name)
+{
+    return (struct pair){.high = hash_stable(digest.high, name.p, name.len) | 1,
+                         .low = hash_stable(digest.low, name.p, name.len)};
+}
+
 struct pair step_key_digest(const struct machine *m,
                             const struct command_publish *p)
 {
     struct pair digest = p->step.digest;
-    if (schedules(p) && machine_level(m) >= TIMEOUT_STATE_LEVEL) {
+    if (machine_level(m) < TIMEOUT_STATE_LEVEL) {
+        return digest;
+    }
+    if (pays(p)) {
+        if (dedup_has_tagged(m->dedup, digest, 0, is_payment_tag, NULL)) {
+            return digest_with_name(digest, p->step.cancel);
+        }
+        digest.low ^= payment_tag_of(p->step.cancel);
+    } else if (schedules(p)) {
         digest.low ^= tag_of(p->delayed_id) | (extends(p) ? TAG_EXTENSION : 0U);
     }
     return digest;
@@ -54,6 +91,9 @@ static bool tag_counts(const void *ctx, uint32_t tag)
 {
     const struct command_publish *p = ctx;
     struct bytes name = cancelled_name(p);
+    if (is_payment_tag(NULL, tag)) {
+        return p->step.cancel.len == 0 || tag == payment_tag_of(name);
+    }
     return name.len == 0 ||
            (extends(p) ? tag : tag & ~(uint32_t)TAG_EXTENSION) != tag_of(name);
 }
@@ -72,6 +112,11 @@ static bool key_is_known(const struct machine *m,
                    : digest_of(peers[i], p->message.topic,
                                step_key_of(p->message.properties));
         if (dedup_has_tagged(m->dedup, digest, now_ms, tag_counts, p)) {
+            return true;
+        }
+        if (pays(p) &&
+            dedup_is_current(m->dedup, digest_with_name(digest, p->step.cancel),
+                             now_ms)) {
             return true;
         }
     }
