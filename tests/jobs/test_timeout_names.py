@@ -140,6 +140,15 @@ class NamesTest(NamesCase):
         self.assertIn("timeout_state: fired", self.control(
             "publish", self.topic, "x", "--dedup-id", "k", "--delayed-cancel", "now", status=4))
 
+    def test_an_operator_finds_a_name_that_was_set_over_http(self):
+        self.put("sought")
+        path = "/mqtt/delayed/messages?delayed_id="
+        for name, count in (("sought", 1), ("sought&sort=due", 1), ("user:admin/sought", 1),
+                            ("key:other/sought", 0), ("ought", 0)):
+            self.assertEqual(len(self.get(path + name)["data"]), count, name)
+        self.assertIn("cancelled: 1", self.control("delayed", "cancel", "--name", "sought"))
+        self.assertEqual(self.state("sought"), "cancelled")
+
     def test_once_over_mqtt(self):
         client = self.connect()
         self.assert_done(step(client, self.timeout(0, ";once")))

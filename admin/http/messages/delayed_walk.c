@@ -106,7 +106,8 @@ static bool fits(const struct delayed_filter *f, const struct delayed_view *v)
     return (f->client_id.p == NULL ||
             bytes_equal(f->client_id, v->client_id)) &&
            (f->username.p == NULL || bytes_equal(f->username, v->username)) &&
-           (f->name.p == NULL || bytes_equal(f->name, v->name)) &&
+           (f->name.p == NULL || bytes_equal(f->name, v->name) ||
+            bytes_equal(f->name, delayed_short_name(v->name))) &&
            (f->topic.p == NULL || topic_matches(f->topic, v->message.topic));
 }
 
@@ -115,7 +116,7 @@ static struct delayed_fields exact_fields(const struct delayed_filter *f)
 {
     return (struct delayed_fields){
         .topic = topic_name_valid(f->topic) ? f->topic : (struct bytes){0},
-        .name = f->name,
+        .name = delayed_short_name(f->name),
         .client_id = f->client_id,
         .username = f->username};
 }

@@ -398,7 +398,7 @@ static bool id_rises(const struct delayed *d, uint64_t id)
 static void add_id(struct delayed *d, const struct delayed_view *v)
 {
     const struct delayed_fields fields = {.topic = v->message.topic,
-                                          .name = v->name,
+                                          .name = delayed_short_name(v->name),
                                           .client_id = v->client_id,
                                           .username = v->username};
     delayed_ids_add(&d->ids, v->id, &fields);
