@@ -114,6 +114,46 @@ class RestoreTest(ClockCase):
         old = subprocess.check_output([ROOT / "tests/deploy/released.sh", "0.3.0"], text=True)
         self.reconcile(3, old.strip())
 
+    @tier.deep_only
+    def test_the_runbook_can_be_repeated_and_makes_retries_harmless(self):
+        def order(name, options=";once"):
+            answer = step(shop, f"$delayed/900;id={name}{options}/jobs/close/{name}")
+            self.assertEqual(answer.reason, 0)
+
+        def refusal_of_payment(name):
+            answer = step(shop, "jobs/paid", dedup_id=name, delayed_cancel=name)
+            self.assertIn(answer.reason, (0, 0x83))
+            return answer.body if answer.reason else b""
+
+        self.found(1)
+        ctl(self.node, "groups", "set", JOBS, "declared=true")
+        paid, closed = ("paid-before", "paid-after", "paid-new"), ("closed-after", "closed-new")
+        shop = self.connect(username="shop")
+        for name in ("paid-before", "paid-after", "closed-after", "open"):
+            order(name)
+        self.assertFalse(refusal_of_payment("paid-before"))
+        self.back_up()
+        self.restore(0, "--frozen")
+        pathlib.Path(self.cluster.dir, "ended.txt").write_text("\n".join(paid + closed))
+        for commands, _ in blocks(ROOT / "docs/operations/backup.md", "bash",
+                                  heading="Reconcile after a restore"):
+            self.shell(commands)
+
+        shop = self.connect(username="shop")
+        for name in paid * 2:
+            if refusal := refusal_of_payment(name):
+                self.assertRegex(refusal, b"cancelled|unknown")
+                order(name, options="")
+                self.assertFalse(refusal_of_payment(name))
+        for name in closed * 2:
+            order(name)
+            step(shop, f"$delayed/0;id={name}/jobs/close/{name}", "")
+
+        for name in paid + closed:
+            order(name)
+            self.assertEqual(bool(refusal_of_payment(name)), name in closed, name)
+        self.assertEqual(set(self.pending()), {"jobs/close/open"})
+
     def test_no_job_id_is_reused(self):
         def run_jobs():
             worker = self.connect()

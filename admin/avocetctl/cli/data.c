@@ -81,7 +81,8 @@ const struct ctl_command commands_data[] = {
                    "and 'sinks resume' and 'bridges resume' to end the pause.\n"
                    "Runs 'avocetd --restore'. It needs write access to the "
                    "node's files, but no password, and does not accept --url.",
-        .examples = "sudo -u avocet avocetctl restore - <avocet.backup\n"
+        .examples = "sudo -u avocet avocetctl restore --frozen - "
+                    "<avocet.backup\n"
                     "avocetctl restore --paused --config copy.conf "
                     "avocet.backup",
     },
