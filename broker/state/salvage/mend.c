@@ -238,6 +238,26 @@ static void write_sessions(struct mending *m)
     }
 }
 
+/* ---- removed delayed messages */
+
+struct renumbering {
+    struct mending *m;
+    uint64_t last_key;
+};
+
+/* Their journal loads only if its keys have no gap. */
+static int renumber_page(void *ctx, uint64_t key, struct bytes page)
+{
+    struct renumbering *r = ctx;
+    r->last_key = r->last_key == 0 ? key : r->last_key + 1;
+    if (key == r->last_key) {
+        return 0;
+    }
+    buf_add(&r->m->value, page.p, page.len);
+    (void)mend_put(r->m, ROW_DELAYED_GONE, r->last_key);
+    return mend_remove(r->m, ROW_DELAYED_GONE, key);
+}
+
 /* ---- the machine */
 
 static int note_attachment(void *ctx, uint64_t key, struct bytes value)
@@ -274,6 +294,8 @@ int salvage_mend(struct salvage *s)
 {
     struct mending m = {.salvage = s};
     mend_machine(&m);
+    mend_pass(&m, ROW_DELAYED_GONE, renumber_page,
+              &(struct renumbering){.m = &m});
     mend_pass(&m, ROW_GROUP_ENTRY, count_job, &m);
     mend_lanes(&m);
     write_groups(&m);

@@ -565,3 +565,47 @@ Test(salvage, only_the_reported_ends_of_names_are_lost)
     scratch_remove();
     cr_assert(lost > 0 && repaired > 0 && lost + repaired == 8);
 }
+
+/* ---- the journal of removed delayed messages */
+
+static uint64_t lost_page;
+
+static void damage_journal_page(void)
+{
+    struct poke p = poke_table(ROW_DELAYED_GONE);
+    (void)poke_flip(&p, &lost_page, sizeof lost_page, 1);
+    (void)poke_flip(&p, &lost_page, sizeof lost_page, 9);
+    poke_end(&p);
+}
+
+Test(salvage, a_lost_page_of_removals_revives_only_its_own_timers)
+{
+    enum { PAGES = 4, TIMERS = 20 }; /* too few removals for a sweep */
+    char names[TIMERS][2] = {0};
+    scratch_make();
+    for (lost_page = 1; lost_page <= PAGES; lost_page++) {
+        w = (struct world){0};
+        f = fixture_open();
+        f->at.level = 4;
+        for (size_t i = 0; i < TIMERS; i++) {
+            names[i][0] = (char)('a' + i);
+            record_timer(names[i]);
+        }
+        fixture_forget(f);
+        for (size_t i = 0; i < PAGES; i++) {
+            cr_assert_eq(cancel_timer(names[i]), TIMEOUT_NONE);
+            fixture_forget(f);
+        }
+        w.checkpoint = f->at;
+        struct salvage *s = run_salvage(damage_journal_page, SIZE_MAX);
+        cr_assert_eq(salvage_report(s)->lost_rows[ROW_DELAYED_GONE], 1);
+        for (size_t i = 0; i < TIMERS; i++) {
+            bool pending = i >= PAGES || i + 1 == lost_page;
+            cr_assert_eq(cancel_timer(names[i]),
+                         pending ? TIMEOUT_NONE : TIMEOUT_CANCELLED);
+        }
+        salvage_destroy(s);
+        fixture_close(f);
+    }
+    scratch_remove();
+}
