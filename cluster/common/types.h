@@ -130,6 +130,7 @@ struct cluster_member {
     bool live;            /* in the live set as applied here */
     uint64_t incarnation; /* last one known */
     bool linked;          /* control link is up */
+    bool empty;           /* linked, and waits for a snapshot to have data */
     uint64_t match_index; /* leader only */
 };
 

@@ -705,6 +705,7 @@ static void status_members(const struct core *c, struct cluster_status *out)
             .live = roster_is_live(&c->roster, s->id),
             .incarnation = c->roster.nodes[s->id].incarnation,
             .linked = s->id == c->opt.id || core_linked(c, s->id),
+            .empty = (c->blank & CLUSTER_NODE_BIT(s->id)) != 0,
             .match_index = s->id == c->opt.id
                                ? consensus_last(c->raft)
                                : consensus_match(c->raft, s->id)};

@@ -73,6 +73,20 @@ class IdentityTest(unittest.TestCase):
                 node.start()
             wait_until(lambda: "cluster recover" in wait_alarm(survivor, "no_quorum"), 20,
                        "the alarm names the remedy")
+            wait_until(lambda: [m["data"] for m in state(survivor)["members"]] ==
+                       ["empty", "empty", "ok"], 20, "the empty voters are shown")
+
+    @deep_only
+    def test_voters_with_empty_disks_are_not_live(self):
+        with Cluster(3) as cluster:
+            *emptied, survivor = cluster.nodes
+            kill(emptied)
+            for node in emptied:
+                shutil.rmtree(volume(node))
+                node.start()
+            wait_until(lambda: [(m["linked"], m["live"]) for m in state(survivor)["members"]] ==
+                       [(True, False), (True, False), (True, True)], 20, "only one is live")
+            self.assertIn("node 1 is empty", ctl(survivor, "cluster", "status").stderr)
 
     @deep_only
     def test_a_replica_that_was_recovered_by_mistake_stops_no_voter(self):

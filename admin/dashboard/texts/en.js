@@ -270,6 +270,7 @@ export default {
   "data.unreadable": "Unreadable data",
   "data.stale": "Old copy",
   "data.deleted": "Data deleted",
+  "data.empty": "No data",
   "data.foreign": "Different history",
   "member.joining": "Joining",
   "member.leaving": "Leaving",

@@ -270,6 +270,7 @@ export default {
   "data.unreadable": "数据无法读取",
   "data.stale": "旧副本",
   "data.deleted": "数据已删除",
+  "data.empty": "没有数据",
   "data.foreign": "历史不一致",
   "member.joining": "正在加入",
   "member.leaving": "正在移除",

@@ -30,6 +30,29 @@ bool data_health_explains(const struct cluster_status *s, uint64_t node)
            (s->foreign & CLUSTER_NODE_BIT(node)) != 0;
 }
 
+bool data_health_is_live(const struct cluster_status *s,
+                         const struct cluster_member *m)
+{
+    return m->live && !m->empty &&
+           (s->lease || (m->linked && !data_health_explains(s, m->id)));
+}
+
+static enum log_fault own_log_fault(const struct http *h)
+{
+    return cluster_log_fault(replica_cluster(broker_replica(h->broker)));
+}
+
+const char *data_health_storage(const struct http *h,
+                                const struct cluster_status *s)
+{
+    if (s->full) {
+        return "full";
+    }
+    bool intact = s->data_faults[s->id] == CLUSTER_DATA_INTACT &&
+                  own_log_fault(h) == LOG_FAULT_NONE;
+    return intact ? "ok" : "data_fault";
+}
+
 static const char *remedy(const struct cluster_status *s, uint8_t fault)
 {
     bool alone = s->member_count == 1;
@@ -79,8 +102,7 @@ static const char *log_advice(const struct cluster_status *s,
 static void check_log(struct http *h, struct alarms *alarms)
 {
     const struct cluster_status *s = &h->status;
-    enum log_fault fault =
-        cluster_log_fault(replica_cluster(broker_replica(h->broker)));
+    enum log_fault fault = own_log_fault(h);
     if (fault != LOG_FAULT_NONE &&
         s->data_faults[s->id] == CLUSTER_DATA_INTACT) {
         char scratch[32];

@@ -51,9 +51,9 @@ static void status_told(struct request *q, struct job *j)
             q, status,
             json_pack(
                 "{s:s,s:s,s:s,s:s,s:b,s:b,s:s,s:s,s:s,s:s}", "node_name",
-                cfg->node_name, "storage", s->full ? "full" : "ok", "memory",
-                s->refusal == CLUSTER_REFUSES_MEMORY ? "full" : "ok", "health",
-                cluster_cause_name(s->health.causes[s->id]), "paused",
+                cfg->node_name, "storage", data_health_storage(q->http, s),
+                "memory", s->refusal == CLUSTER_REFUSES_MEMORY ? "full" : "ok",
+                "health", cluster_cause_name(s->health.causes[s->id]), "paused",
                 node_health_is_paused(s), "frozen", frozen, "cluster",
                 cfg->cluster_name == NULL ? "" : cfg->cluster_name,
                 "broker_status", state, "app_status",

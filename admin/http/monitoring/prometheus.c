@@ -2,6 +2,7 @@
  * The parameter `names` selects the naming scheme; see prometheus_names.h. */
 #include "admin/http/core/context.h"
 #include "admin/http/monitoring/alarms.h"
+#include "admin/http/monitoring/data_health.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/last_backup.h"
 #include "admin/http/monitoring/metric_help.h"
@@ -72,7 +73,7 @@ static void put_cluster(struct buf *out, const struct http *h)
     const struct cluster_status *s = &h->status;
     uint64_t running = 0;
     for (size_t i = 0; i < s->member_count; i++) {
-        running += s->members[i].live;
+        running += data_health_is_live(s, &s->members[i]);
     }
     put(out, "gauge", "cluster_nodes_running", running,
         "Cluster members that are live.");

@@ -19,6 +19,9 @@ static json_t *data_json(const struct cluster_status *s,
     if ((s->foreign & CLUSTER_NODE_BIT(m->id)) != 0) {
         return json_string("foreign");
     }
+    if (m->voter && m->empty && s->data_faults[m->id] == CLUSTER_DATA_INTACT) {
+        return json_string("empty");
+    }
     return m->linked
                ? json_string(cluster_data_fault_name(s->data_faults[m->id]))
                : json_null();
@@ -37,9 +40,7 @@ static json_t *member_json(struct http *h, const struct cluster_member *m)
         json_string(m->leaving   ? "leaving"
                     : m->joining ? "joining"
                                  : "active"));
-    /* Without a quorum no node can be declared down. */
-    bool takes_part = m->linked && !data_health_explains(&h->status, m->id);
-    set(o, "live", json_boolean(m->live && (h->status.lease || takes_part)));
+    set(o, "live", json_boolean(data_health_is_live(&h->status, m)));
     set(o, "linked", json_boolean(m->linked || self));
     set(o, "behind",
         json_boolean((h->status.behind & CLUSTER_NODE_BIT(m->id)) != 0));
