@@ -6,17 +6,14 @@ import os
 import pathlib
 import re
 import subprocess
-import sys
 import tempfile
 import unittest
 
+import system_modules  # noqa: F401
 import chart
 import hosts
+import tier
 from chart_release import PROGRAMS, wait_until
-
-sys.path.insert(0, str(chart.ROOT / "tests/system"))
-
-import tier  # noqa: E402
 
 BUILD = pathlib.Path(os.environ.get("AVOCET_BUILD", chart.ROOT / "build/dev"))
 LOGIN = '-V 5 -p 8883 --cafile /etc/avocet/api-ca.crt -u app -P "$(cat /etc/avocet/mqtt-password)"'

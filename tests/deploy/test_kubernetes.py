@@ -4,16 +4,13 @@ result in place of a kubelet. test_chart.py runs the containers' commands."""
 import concurrent.futures
 import json
 import subprocess
-import sys
 import unittest
 
+import system_modules  # noqa: F401
 import chart
+import tier
 from chart_release import PATH, wait_until
 from kubernetes_server import MISSING, ControlPlane
-
-sys.path.insert(0, str(chart.ROOT / "tests/system"))
-
-import tier  # noqa: E402
 
 PREVIOUS_RELEASE = "2c24de0fcd39654bc57d95bd38dbc1fd48f90bcb"  # 0.2.0
 LAST_WITHOUT_GUARD = "880723740168e535fc3e87648286ef8314d0a9b2"  # 0.3.0
