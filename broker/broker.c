@@ -39,6 +39,22 @@
 #define BROKER_MACHINE_LEVEL MACHINE_LEVEL_MAX
 #endif
 
+_Static_assert(CONFIG_FEATURE_LEVEL_MAX == MACHINE_LEVEL_MAX,
+               "by default, a node offers its highest level");
+
+static uint32_t offered_level(const struct config *cfg)
+{
+    if (cfg->feature_level >= CONFIG_FEATURE_LEVEL_MAX) {
+        return BROKER_MACHINE_LEVEL;
+    }
+    log_warning("cluster",
+                "cluster_feature_level limits this node to level %u; remove "
+                "the option to use newer features, or if the cluster's level "
+                "is already higher",
+                cfg->feature_level);
+    return cfg->feature_level;
+}
+
 _Static_assert(CONFIG_PACKET_SIZE_MAX + (512u << 10) < CLUSTER_ENTRY_BYTES_MAX,
                "the largest packet and a batch fit into a log entry");
 _Static_assert(CONFIG_LISTENERS_MAX < WORKER_LISTENERS_MAX,
@@ -318,7 +334,7 @@ static int open_replica(struct broker *b, char *error)
                         cfg->gather_interval_us > 0 && cfg->busy_poll_us == 0,
                     .lease_ms = cfg->lease_ms,
                     .map_bytes = cfg->map_bytes,
-                    .level = BROKER_MACHINE_LEVEL},
+                    .level = offered_level(cfg)},
         .data_dir = cfg->data_dir,
         .node_name = cfg->node_name,
         .workers = b->worker_count,

@@ -100,6 +100,7 @@ void config_init(struct config *c)
         .election_ms = 500,
         .heartbeat_ms = 50,
         .lease_ms = 1200,
+        .feature_level = CONFIG_FEATURE_LEVEL_MAX,
         .sources = mem_zalloc(CONFIG_SOURCES_MAX, sizeof(char *)),
         .said = mem_zalloc(config_option_count, sizeof(struct config_said)),
     };

@@ -11,6 +11,8 @@
 
 #include <stdio.h>
 
+#define CONFIG_FEATURE_LEVEL_MAX 4U
+
 #define CONFIG_LISTENERS_MAX 256u
 /* A PUBLISH has to fit into one log entry, behind what its batch holds. */
 #define CONFIG_PACKET_SIZE_MAX 16000000u
@@ -120,6 +122,7 @@ struct config {
     char *cluster_role; /* "voter" or "replica"; NULL: voter */
     bool cluster_join;  /* blank node: wait to be added */
     unsigned election_ms, heartbeat_ms, lease_ms;
+    unsigned feature_level; /* the highest that this node offers */
 
     /* administration */
     char *admin_listener; /* host:port; empty: none */

@@ -81,6 +81,8 @@ const struct config_option config_options[] = {
     {"cluster_election_timeout", CONFIG_U32,
      CONFIG_RESTART | CONFIG_MILLISECONDS, OF_CONFIG(election_ms), .min = 100,
      .max = 60000},
+    {"cluster_feature_level", CONFIG_U32, CONFIG_RESTART,
+     OF_CONFIG(feature_level), .min = 3, .max = CONFIG_FEATURE_LEVEL_MAX},
     {"cluster_heartbeat", CONFIG_U32, CONFIG_RESTART | CONFIG_MILLISECONDS,
      OF_CONFIG(heartbeat_ms), .min = 10, .max = 10000},
     {"cluster_join", CONFIG_BOOL, CONFIG_RESTART, OF_CONFIG(cluster_join)},

@@ -109,6 +109,31 @@ class RollbackTest(stored_state.Checks):
         self.assert_state(node, OLD_LEVEL)
         self.assert_receives(self.resume(node, "later"), LATER)
 
+    @unittest.skipIf(OLD_LEVEL < 3, "cluster_feature_level starts at 3")
+    def test_a_single_node_that_holds_its_level(self):
+        node, = self.old_cluster(1).nodes
+        stored_state.populate(node, OLD_LEVEL)
+        config = pathlib.Path(node.config)
+        plain = config.read_text()
+        held = "cluster_feature_level %d\n" % OLD_LEVEL + plain
+        config.write_text(held)
+        self.install(node, NEW)
+        self.queue_later_messages(node, "later")
+        config.write_text(plain)
+        self.install(node, OLD)
+        self.install(node, NEW)
+        self.wait_for_level(node, NEW_LEVEL)
+
+        node.kill()
+        config.write_text(held)
+        offset = start(node, NEW)
+        self.assertGreater(node.process.wait(PATIENCE_S), 0)
+        self.assertIn("remove the option", log_of(node, offset))
+        config.write_text(plain)
+        self.serve(node, NEW)
+        self.assert_state(node, OLD_LEVEL)
+        self.assert_receives(self.resume(node, "later"), LATER)
+
     def test_a_cluster_member(self):
         cluster = self.old_cluster(3)
         first, second, third = cluster.nodes
