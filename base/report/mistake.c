@@ -7,9 +7,13 @@
 #include <stdatomic.h>
 
 #define NOTE_INTERVAL_MS 1000U
+#define REPEAT_SLOTS     251U
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of `latest` */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of the next two */
 static struct mistake latest[MISTAKE_KINDS];
+static struct repeat {
+    uint64_t key, count;
+} repeats[MISTAKE_KINDS][REPEAT_SLOTS];
 static _Atomic uint64_t noted_ms[MISTAKE_KINDS]; /* monotonic; 0: never */
 
 static bool is_recent(enum mistake_kind kind, uint64_t max_age_ms)
@@ -32,6 +36,20 @@ void mistake_note(enum mistake_kind kind, struct bytes subject)
     latest[kind].subject_len = subject.len;
     (void)pthread_mutex_unlock(&lock);
     atomic_store(&noted_ms[kind], clock_mono_ms());
+}
+
+void mistake_note_repeated(enum mistake_kind kind, struct bytes subject,
+                           uint64_t key, unsigned times)
+{
+    assert((unsigned)kind < MISTAKE_KINDS);
+    struct repeat *slot = &repeats[kind][key % REPEAT_SLOTS];
+    (void)pthread_mutex_lock(&lock);
+    uint64_t count = slot->key == key ? slot->count + 1 : 1;
+    *slot = (struct repeat){key, count};
+    (void)pthread_mutex_unlock(&lock);
+    if (count >= times) {
+        mistake_note(kind, subject);
+    }
 }
 
 bool mistake_find(enum mistake_kind kind, uint64_t max_age_ms,

@@ -15,6 +15,8 @@ enum mistake_kind {
     MISTAKE_QOS0_UNLIMITED,      /* a group */
     MISTAKE_SCHEDULES_CANCELLED, /* their owner */
     MISTAKE_OUTDATED_ZONE,       /* the schedule's topic */
+    MISTAKE_QOS2_LOOP,           /* a client id */
+    MISTAKE_HANGING_MESSAGE,     /* a sink */
     MISTAKE_KINDS
 };
 
@@ -25,6 +27,10 @@ struct mistake {
 
 /* Records each kind at most once a second. Other calls take no lock. */
 void mistake_note(enum mistake_kind kind, struct bytes subject);
+/* Records it from the `times`th call with this key on. A fixed number of keys
+ * is remembered, so many others in between can restart the count. */
+void mistake_note_repeated(enum mistake_kind kind, struct bytes subject,
+                           uint64_t key, unsigned times);
 /* False if the kind was not recorded within the last `max_age_ms`. */
 bool mistake_find(enum mistake_kind kind, uint64_t max_age_ms,
                   struct mistake *out);

@@ -11,6 +11,7 @@
 #include <assert.h>
 
 #define REPLICA_DELIVERIES_CHUNK 512u
+#define QOS2_LOOP_RESENDS        3U
 
 /* Bytes that wait for one worker. Beyond the first, this node's publishers wait
  * for it. Those of other nodes cannot be held without holding up the log: what
@@ -355,6 +356,12 @@ static void on_deliver(void *ctx, const struct machine_delivery *m)
     d->seq = m->seq;
     set_subscription_ids(d, m->subscription_ids, m->subscription_id_count);
     set_message(r, d, m->message, m->job);
+    struct machine_session s;
+    if (m->dup && m->qos == 2 && m->job != NULL &&
+        machine_session_by_id(r->machine, m->session, &s)) {
+        mistake_note_repeated(MISTAKE_QOS2_LOOP, s.client_id, m->job->row.key,
+                              QOS2_LOOP_RESENDS);
+    }
 }
 
 static void on_pubrel(void *ctx, uint64_t node, uint64_t conn, uint64_t session,

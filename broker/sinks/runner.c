@@ -1,7 +1,9 @@
 #include "broker/sinks/runner.h"
 
 #include "base/clock.h"
+#include "base/hash.h"
 #include "base/mem.h"
+#include "base/report/mistake.h"
 #include "base/thread.h"
 #include "broker/sinks/batch.h"
 #include "broker/sinks/definition.h"
@@ -17,6 +19,7 @@
 #define BLOCKERS_MS     50 /* between two looks for keys that should go to disk */
 #define REPORT_MS       50   /* results share a report for so long */
 #define REPORT_MESSAGES 500U /* or until they are so many */
+#define HANG_MS         750U /* below the shortest timeout_s */
 #define NS_PER_S        UINT64_C(1000000000)
 
 /* An item of the runner's inbox. One without messages only wakes the thread. */
@@ -61,6 +64,7 @@ struct sink_runner {
     size_t reported_held;
     uint64_t blockers_ms; /* of the next look */
     bool had_blockers;
+    bool has_delivered;              /* since the last write that hung */
     struct sink_batch_buffer buffer; /* for `where` */
     struct write writes[SINK_CONCURRENCY_MAX];
     struct list idle;
@@ -378,6 +382,31 @@ static void report_window(struct sink_runner *r)
     }
 }
 
+/* Without a pool, all messages wait for a write that hangs. The cause is a
+ * message, not an outage, if it hangs again after others were delivered. */
+static void deliver_and_wait(struct sink_runner *r, struct write *w)
+{
+    const struct sink_connection *c = &r->connection;
+    uint64_t start_ms = clock_mono_ms();
+    c->destination->deliver(c->instance, &w->batch, &w->result);
+    const char *stuck = NULL;
+    for (size_t i = 0; i < w->batch.count; i++) {
+        enum sink_outcome outcome = w->result.outcomes[i];
+        r->has_delivered |= outcome == SINK_DELIVERED;
+        if (stuck == NULL &&
+            (outcome == SINK_RETRY || outcome == SINK_FAILED)) {
+            stuck = w->batch.messages[i].id;
+        }
+    }
+    if (stuck != NULL && r->has_delivered &&
+        clock_mono_ms() - start_ms >= HANG_MS) {
+        r->has_delivered = false;
+        uint64_t sink = hash_bytes(r->name, strlen(r->name));
+        mistake_note_repeated(MISTAKE_HANGING_MESSAGE, bytes_str(r->name),
+                              hash_stable(sink, stuck, strlen(stuck)), 2);
+    }
+}
+
 static void write_next(struct sink_runner *r)
 {
     const struct sink_connection *c = &r->connection;
@@ -385,7 +414,7 @@ static void write_next(struct sink_runner *r)
     follow_group(r);
     while ((w = write_begin(r)) != NULL) {
         if (c->destination->pool == NULL) {
-            c->destination->deliver(c->instance, &w->batch, &w->result);
+            deliver_and_wait(r, w);
             write_finish(r, w);
             return;
         }

@@ -222,6 +222,20 @@ class PostgresqlTest(ProgressCase):
         self.wait_for(backlog=0, state="running")
         self.assertEqual(self.server.sql("SELECT count(*) FROM readings"), ["70200"])
 
+    def test_a_hanging_row_raises_an_alarm(self):
+        self.create(timeout_s=1)
+        self.server.sql("CREATE OR REPLACE FUNCTION hang() RETURNS trigger LANGUAGE plpgsql AS $$ "
+                        "BEGIN IF NEW::text LIKE '%2027%' THEN PERFORM pg_sleep(5); END IF; "
+                        "RETURN NEW; END $$; CREATE TRIGGER hang BEFORE INSERT ON readings "
+                        "FOR EACH ROW EXECUTE FUNCTION hang()")
+        self.publish(["2027"], "hanging")
+
+        def alarms():
+            self.publish(["2026"])
+            return [alarm for alarm in self.get("/alarms")["data"]
+                    if alarm["name"] == "usage_mistake/hanging_message"]
+        self.assertIn(self.name, wait_until(alarms, 180, "the alarm")[0]["message"])
+
     def test_a_new_required_column_raises_an_alarm(self):
         self.create()
         self.server.sql("ALTER TABLE readings ADD unit text NOT NULL")

@@ -90,6 +90,13 @@ class LargeMessageTest(unittest.TestCase):
         self.assert_copies(self.near, self.leader, 2)
         self.assert_undisturbed()
 
+    @deep_only
+    def test_a_long_wait_raises_an_alarm_with_the_remedy(self):
+        for node in (self.near, self.far):
+            self.network.throttle(self.leader.number, node.number, len(PAYLOAD) // 9)
+        self.connect(self.leader, "sender").publish("durable/1", PAYLOAD, qos=1, wait=False)
+        wait_until(lambda: "lower max_packet_size" in self.leader.tail(), PATIENCE, "the alarm")
+
     def test_transient_messages_share_the_path_with_the_log(self):
         reader = self.subscribe(self.near, "reader", "transient")
         durable = self.connect(self.leader, "durable")

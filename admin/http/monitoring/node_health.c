@@ -93,12 +93,14 @@ static void check_progress(struct http *h, struct alarms *alarms)
     } else if (s->lease && node_health_is_stalled(s)) {
         alarms_see(alarms, ALARM_CLUSTER_SLOW, NULL,
                    "this node has applied no log entry for %u s, although "
-                   "entries wait; check the disks of the voters",
+                   "entries wait; check the disks of the voters; if large "
+                   "messages fill a slow link, lower max_packet_size",
                    s->stalled_ms / 1000);
     } else if (s->lease && !s->full && s->waited_ms >= PAUSED_MS) {
         alarms_see(alarms, ALARM_CLUSTER_SLOW, NULL,
                    "this node has waited %u s for a commit; check the disks "
-                   "of the voters and the links between them",
+                   "of the voters and the links between them; if large "
+                   "messages fill a slow link, lower max_packet_size",
                    s->waited_ms / 1000);
     }
 }

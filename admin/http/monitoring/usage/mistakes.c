@@ -41,6 +41,16 @@ static const struct {
         {"outdated_timezone", "a cron schedule for topic",
          "has other time zone rules than this host, and may fire at the wrong "
          "time; update tzdata on all nodes, and schedule it again"},
+    [MISTAKE_QOS2_LOOP] =
+        {"qos2_loop", "consumer",
+         "keeps reconnecting without confirming a QoS 2 job, which MQTT "
+         "requires at every resume, despite max_deliveries; if the job crashes "
+         "it, connect once with a clean session, and subscribe at QoS 1"},
+    [MISTAKE_HANGING_MESSAGE] =
+        {"hanging_message", "sink",
+         "has a message that hangs at each attempt, while its other messages "
+         "wait; look for a locked row or an unavailable partition, lower "
+         "timeout_s, or give such topics a sink of their own"},
 };
 
 static void check_usage(finding_fn *report, void *ctx)
