@@ -8,6 +8,7 @@
 #include "broker/bridge/peer.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/unforwarded.h"
 
 #include <inttypes.h>
 #include <openssl/ssl.h>
@@ -57,7 +58,9 @@ struct pair {
     char *told_down; /* the reason last logged for this outage, or NULL */
     uint64_t local_down_ms; /* since when local attempts fail; 0: they do not */
     bool told_local_down, told_paused;
-    uint64_t discard_log_at_ms, discards_unlogged;
+    struct message_log {
+        uint64_t next_ms, unlogged;
+    } discards, rescues;
 };
 
 static struct pair *pair_of(struct peer *peer, enum side *side)
@@ -144,29 +147,61 @@ static void on_up(struct peer *peer)
     }
 }
 
+static void log_message(struct pair *p, enum side side, struct message_log *log,
+                        const char *what, const struct peer_discard *d)
+{
+    uint64_t now = clock_mono_ms();
+    char line[400];
+    if (now < log->next_ms) {
+        log->unlogged++;
+        return;
+    }
+    (void)snprintf(line, sizeof line,
+                   "%s: %s; topic=%.*s bytes=%zu count=%" PRIu64, what,
+                   d->reason, (int)(d->topic.len < 200 ? d->topic.len : 200),
+                   (const char *)d->topic.p, d->size, log->unlogged + 1);
+    say(p, AVOCET_LOG_WARNING, side, line);
+    log->next_ms = now + DISCARD_LOG_MS;
+    log->unlogged = 0;
+}
+
 static void on_discarded(struct peer *peer, const struct peer_discard *d)
 {
     enum side side;
     struct pair *p = pair_of(peer, &side);
-    uint64_t now = clock_mono_ms();
-    char line[400];
+    if ((d->source & PEER_SOURCE_LETTER) == 0) {
+        count(p, DROPPED);
+    }
+    if (!d->expected) {
+        count(p, DISCARDED);
+        log_message(p, side, &p->discards, "discarded a message", d);
+    }
+}
+
+/* The source gets its acknowledgement when the dead letter is stored. */
+static bool on_rescue(struct peer *peer, const struct peer_discard *d,
+                      const struct packet_publish *m)
+{
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    const char *prefix = side == SIDE_LOCAL ? UNFORWARDED_IN : UNFORWARDED_OUT;
+    if (m->topic.p[0] == '$' || d->size > p->peers[SIDE_LOCAL].packet_max ||
+        m->topic.len + strlen(prefix) > UINT16_MAX) {
+        return false;
+    }
     count(p, DROPPED);
-    if (d->expected) {
-        return;
-    }
-    count(p, DISCARDED);
-    if (now < p->discard_log_at_ms) {
-        p->discards_unlogged++;
-        return;
-    }
-    (void)snprintf(
-        line, sizeof line,
-        "discarded a message: %s; topic=%.*s bytes=%zu count=%" PRIu64,
-        d->reason, (int)(d->topic.len < 200 ? d->topic.len : 200),
-        (const char *)d->topic.p, d->size, p->discards_unlogged + 1);
-    say(p, AVOCET_LOG_WARNING, side, line);
-    p->discard_log_at_ms = now + DISCARD_LOG_MS;
-    p->discards_unlogged = 0;
+    log_message(p, side, &p->rescues, "moving a message to $misaddressed", d);
+    struct buf topic = {0};
+    buf_add_str(&topic, prefix);
+    buf_add(&topic, m->topic.p, m->topic.len);
+    struct packet_publish letter = *m;
+    letter.topic = buf_bytes(&topic);
+    letter.dup = false;
+    (void)peer_publish(&p->peers[SIDE_LOCAL], &letter,
+                       d->source | PEER_SOURCE_LETTER |
+                           (side == SIDE_REMOTE ? PEER_SOURCE_RETURNED : 0));
+    buf_close(&topic);
+    return true;
 }
 
 static void on_message(struct peer *peer, const struct packet_publish *m)
@@ -199,7 +234,8 @@ static void on_message(struct peer *peer, const struct packet_publish *m)
     one.qos = m->qos > 0 ? 1 : 0;
     one.retain =
         m->retain && (side == SIDE_REMOTE || p->settings->outgoing_retain);
-    if (peer_publish(other, &one, peer_source(m))) {
+    if (peer_forward(other, &one, peer_source(m),
+                     side == SIDE_LOCAL ? m->topic : one.topic)) {
         count(p, side == SIDE_LOCAL ? TO_REMOTE : TO_LOCAL);
     }
 }
@@ -208,7 +244,8 @@ static void on_acked(struct peer *peer, uint32_t source)
 {
     enum side side;
     struct pair *p = pair_of(peer, &side);
-    peer_ack(&p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL], source);
+    bool incoming = side == SIDE_LOCAL && (source & PEER_SOURCE_RETURNED) == 0;
+    peer_ack(&p->peers[incoming ? SIDE_REMOTE : SIDE_LOCAL], source);
 }
 
 /* Later and later, by chance, so that many bridges do not come at once. */
@@ -256,13 +293,14 @@ static void on_down(struct peer *peer, const char *why, uint8_t refused)
     enum side side;
     struct pair *p = pair_of(peer, &side);
     /* What came from there comes again. */
-    peer_forget(&p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL]);
+    peer_forget_from(&p->peers[SIDE_LOCAL], side);
+    peer_forget_from(&p->peers[SIDE_REMOTE], side);
     if (side == SIDE_LOCAL) {
         on_local_down(p, why);
         return;
     }
     if (p->was_up && p->settings->local_clean) {
-        peer_disconnect(&p->peers[SIDE_LOCAL]);
+        peer_close(&p->peers[SIDE_LOCAL]);
         peer_forget(peer);
     }
     bool manner = refused != REASON_BAD_USER_OR_PASSWORD &&
@@ -458,6 +496,7 @@ struct pair *pair_create(const struct avocet_host *host,
                                               .message = on_message,
                                               .acked = on_acked,
                                               .discarded = on_discarded,
+                                              .rescue = on_rescue,
                                               .down = on_down};
     static const char *const names[] = {"messages.out", "messages.in",
                                         "messages.dropped", "connected",

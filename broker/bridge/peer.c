@@ -22,6 +22,9 @@ struct parcel {
     uint64_t taken;          /* peer.taken at that time */
     unsigned tries;          /* that failed while there was room for others */
     struct buf packet;
+    uint8_t version; /* of `packet` */
+    size_t local_topic_len;
+    uint8_t local_topic[];
 };
 
 /* ---- life */
@@ -44,6 +47,19 @@ static void drop_parcel(struct peer *p, struct parcel *parcel)
 #define TOO_LARGE    "the packet exceeds the maximum packet size"
 #define DISCONNECTED "not connected"
 
+static bool rescue(struct peer *p, const struct parcel *parcel,
+                   const struct packet_header *h, const struct peer_discard *d)
+{
+    struct packet_publish m;
+    struct bytes body = bytes_of(parcel->packet.data + h->size, h->remaining);
+    if (parcel->id == 0 || parcel->local_topic_len == 0 ||
+        packet_publish_decode(&m, h, parcel->version, body, false) != 0) {
+        return false;
+    }
+    m.topic = bytes_of(parcel->local_topic, parcel->local_topic_len);
+    return p->events->rescue(p, d, &m);
+}
+
 static void discard_parcel(struct peer *p, struct parcel *parcel,
                            const char *reason, bool expected)
 {
@@ -56,10 +72,13 @@ static void discard_parcel(struct peer *p, struct parcel *parcel,
                                        reader_bytes(&body, reader_u16(&body)),
                                    .size = parcel->packet.len,
                                    .reason = reason,
+                                   .source = parcel->source,
                                    .expected = expected};
-    p->events->discarded(p, &d);
-    if (parcel->id != 0) {
-        p->events->acked(p, parcel->source);
+    if (!rescue(p, parcel, &h, &d)) {
+        p->events->discarded(p, &d);
+        if (parcel->id != 0) {
+            p->events->acked(p, parcel->source);
+        }
     }
     drop_parcel(p, parcel);
 }
@@ -79,6 +98,17 @@ void peer_forget(struct peer *p)
 {
     while (!list_empty(&p->parcels)) {
         drop_parcel(p, container_of(p->parcels.next, struct parcel, link));
+    }
+}
+
+void peer_forget_from(struct peer *p, enum side origin)
+{
+    LIST_FOREACH_SAFE (it, &p->parcels) {
+        struct parcel *parcel = container_of(it, struct parcel, link);
+        bool returned = (parcel->source & PEER_SOURCE_RETURNED) != 0;
+        if (returned == (origin == p->side)) {
+            drop_parcel(p, parcel);
+        }
     }
 }
 
@@ -223,13 +253,22 @@ static bool publish_once(struct peer *p, const struct packet_publish *m)
 bool peer_publish(struct peer *p, const struct packet_publish *m,
                   uint32_t source)
 {
+    return peer_forward(p, m, source, (struct bytes){0});
+}
+
+bool peer_forward(struct peer *p, const struct packet_publish *m,
+                  uint32_t source, struct bytes local_topic)
+{
     struct packet_publish one = *m;
     bool kept =
         m->qos > 0 || (p->state != PEER_UP && p->expected_up && !is_full(p));
     if (!kept) {
         return publish_once(p, m);
     }
-    struct parcel *parcel = mem_zalloc(1, sizeof *parcel);
+    struct parcel *parcel = mem_zalloc(1, sizeof *parcel + local_topic.len);
+    (void)bytes_put(parcel->local_topic, local_topic);
+    parcel->local_topic_len = local_topic.len;
+    parcel->version = p->hello.version;
     one.id = m->qos > 0 ? new_id(p) : 0;
     parcel->id = one.id;
     parcel->source = source;
@@ -323,7 +362,9 @@ static const char *take_connack(struct peer *p, struct bytes body,
 static bool waits_for_room(struct peer *p, struct parcel *parcel,
                            uint8_t reason)
 {
-    parcel->tries += parcel->taken != p->taken ? 1 : 0;
+    /* A dead letter may be waiting for the space of the backlog behind it. */
+    bool is_letter = (parcel->source & PEER_SOURCE_LETTER) != 0;
+    parcel->tries += is_letter || parcel->taken != p->taken ? 1 : 0;
     parcel->taken = p->taken;
     if (reason != REASON_QUOTA_EXCEEDED || parcel->tries >= ROOM_TRIES) {
         return false;

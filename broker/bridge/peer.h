@@ -22,6 +22,10 @@
 #define PEER_ANSWERED_MAX (64u << 20)
 #define PEER_PACKET_MAX   (256u << 20)
 
+/* Flags of a `source`. */
+#define PEER_SOURCE_LETTER   0x20000u /* it is to become a dead letter */
+#define PEER_SOURCE_RETURNED 0x40000u /* it came from this same broker */
+
 enum peer_state { PEER_DOWN, PEER_CONNECTING, PEER_GREETING, PEER_UP };
 
 struct peer;
@@ -30,6 +34,7 @@ struct peer_discard {
     struct bytes topic;
     size_t size; /* bytes */
     const char *reason;
+    uint32_t source;
     bool expected; /* QoS 0 while the broker is unreachable or slow */
 };
 
@@ -41,6 +46,10 @@ struct peer_events {
     void (*acked)(struct peer *p, uint32_t source);
     /* A message for this broker is given up. */
     void (*discarded)(struct peer *p, const struct peer_discard *d);
+    /* Precedes discarded() for a QoS 1 message of peer_forward(); `m` has its
+     * local topic. After true, neither discarded() nor acked() follows. */
+    bool (*rescue)(struct peer *p, const struct peer_discard *d,
+                   const struct packet_publish *m);
     /* It was up, or on its way; `refused`: by CONNACK, with its reason. */
     void (*down)(struct peer *p, const char *why, uint8_t refused);
 };
@@ -87,6 +96,9 @@ void peer_subscribe(struct peer *p, const struct packet_filter *filters,
  * either may be called before this returns. False: it is given up already. */
 bool peer_publish(struct peer *p, const struct packet_publish *m,
                   uint32_t source);
+/* The same, for a message that rescue() may save. */
+bool peer_forward(struct peer *p, const struct packet_publish *m,
+                  uint32_t source, struct bytes local_topic);
 /* The connection attempt failed: discards the QoS 0 messages kept for it. */
 void peer_stop_expecting(struct peer *p);
 /* Names a message that was received, for its acknowledgement. */
@@ -94,5 +106,7 @@ uint32_t peer_source(const struct packet_publish *m);
 void peer_ack(struct peer *p, uint32_t source);
 /* What it was given will come again from where it came from. */
 void peer_forget(struct peer *p);
+/* The same, only for the messages that came from `origin`. */
+void peer_forget_from(struct peer *p, enum side origin);
 
 #endif

@@ -112,6 +112,16 @@ class AlarmTest(MistakeCase):
             self.connect().publish(topic, "job", 1)
             worker.message(ack=False)
 
+    def crash_on_a_job(self, name, times):
+        self.put("$queue/" + name, max_deliveries=2)
+        for attempt in range(times):
+            worker = self.connect(name, clean=False, expiry=600)
+            if attempt == 0:
+                worker.subscribe("$queue/" + name, 2)
+                self.connect().publish(name, "job", 2)
+            worker.message(ack=False)
+            worker.close()
+
     def delete_a_key(self, name, **repetition):
         key = self.call(200, "POST", "/api_key", {"name": name}).body
         self.call(200, "PUT", "/mqtt/delayed/names/report",
@@ -125,6 +135,8 @@ class AlarmTest(MistakeCase):
         self.take_a_session("taken", "bob")
         self.pass_a_pause("stored", 1)
         self.pass_a_pause("passed", 0)
+        self.crash_on_a_job("restarted", 3)
+        self.crash_on_a_job("looping", 4)
         self.delete_a_key("single")
         self.delete_a_key("repeating", every_s=600)
         self.call(204, "POST", RULES + "/all", DENY_ALL)
@@ -133,6 +145,7 @@ class AlarmTest(MistakeCase):
                            ("usage_mistake/qos0_unlimited", '"$queue/passed"'),
                            ("usage_mistake/short_timeout", '"worker"'),
                            ("usage_mistake/schedules_cancelled", '"key:repeating"'),
+                           ("usage_mistake/qos2_loop", '"looping"'),
                            ("messages_dropped", "messages.delayed.empty"),
                            ("access_unenforced/user_database", "user_database true")):
             self.assertIn(text, await_alarm(self.node, name))
@@ -183,21 +196,67 @@ class SlowAlarmTest(unittest.TestCase):
             self.assertIn('"report"', await_alarm(node, "usage_mistake/outdated_timezone"))
             self.assertNotEqual(schedule("report", "Home"), before)
 
-    def test_a_bridge_gives_up_a_message(self):
-        full = "shared_group $queue/out/full max_messages=1"
-        remote = self.enterContext(Cluster(1, options=[full])).nodes[0]
-        node = self.enterContext(Cluster(1, options=[
-            "connection up", f"address 127.0.0.1:{remote.mqtt}",
-            "bridge_protocol_version mqttv50", "topic out/# out 1"])).nodes[0]
-        client = mqtt.Client(node.mqtt)
-        self.addCleanup(client.close)
-        for _ in range(2):
-            client.publish("out/full", "job", 1)
 
-        def is_reported():
-            client.publish("out/other", "x", 1)
-            return "messages_dropped/bridge" in alarms(node)
-        wait_until(is_reported, 90, "the alarm")
+@tier.deep_only
+class BridgeTest(unittest.TestCase):
+    FULL = "shared_group $queue/to/full max_messages=1"
+
+    def start(self, *options):
+        return self.enterContext(Cluster(1, options=list(options))).nodes[0]
+
+    def bridge(self, remote, *options):
+        return self.start("connection up", f"address 127.0.0.1:{remote.mqtt}",
+                          "bridge_protocol_version mqttv50", *options)
+
+    def connect(self, node):
+        client = mqtt.Client(node.mqtt, timeout=60)
+        self.addCleanup(client.close)
+        return client
+
+    def refuse_and_replay(self, node, source, destination):
+        wait_until(lambda: "from/#" in str(source.api("/api/v5/subscriptions")), 60, "the bridge")
+        client = self.connect(source)
+        for payload in ("accepted", "refused"):
+            client.publish("from/full", payload, 1)
+
+        def is_kept():
+            client.publish("from/other", "x", 1)
+            return "dead_letters/$misaddressed" in alarms(node)
+        wait_until(is_kept, 90, "the alarm")
+        self.assertNotIn("messages_dropped/bridge", alarms(node))
+        node.kill()
+        node.start()
+        node.wait_serving()
+        destination.api("/api/v5" + group("$queue/to/full"), "PUT", {"max_messages": 9})
+        worker = self.connect(destination)
+        worker.subscribe("$queue/to/full", 1)
+        self.assertEqual(worker.message().payload, b"accepted")
+        self.connect(source).publish("from/full", "later", 1)
+        self.assertEqual(worker.message().payload, b"later")
+        node.api("/api/v5/mqtt/misaddressed/replay", "POST", {})
+        self.assertEqual(worker.message().payload, b"refused")
+
+    def test_an_outgoing_message_is_kept(self):
+        remote = self.start(self.FULL)
+        node = self.bridge(remote, "topic # out 1 from/ to/")
+        self.refuse_and_replay(node, node, remote)
+
+    def test_an_incoming_message_is_kept(self):
+        remote = self.start()
+        node = self.bridge(remote, "topic # in 1 to/ from/", self.FULL)
+        self.refuse_and_replay(node, remote, node)
+
+    def test_rejected_messages_block_no_other_and_a_loss_is_reported(self):
+        remote = self.start("max_packet_size 2000")
+        reader = self.connect(remote)
+        reader.subscribe("out", 1)
+        for level, alarm in ((4, "dead_letters/$misaddressed"), (3, "messages_dropped/bridge")):
+            node = self.bridge(remote, "topic out out 1", f"cluster_feature_level {level}")
+            client = self.connect(node)
+            for payload in ["x" * 3000] * 200 + ["small"]:
+                client.publish("out", payload, 1)
+            self.assertEqual(reader.message().payload, b"small")
+            await_alarm(node, alarm)
 
 
 if __name__ == "__main__":

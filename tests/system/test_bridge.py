@@ -243,6 +243,8 @@ class IncomingTest(unittest.TestCase):
                 sender.publish(topic, "x", 1)
                 return receiver.message(0.3)
             wait_until(lambda: passes(there, here, "x/there"), 20, "it comes")
+            here.close()  # further copies of x/there may still arrive
+            here = mqtt.Client(cluster.nodes[0].mqtt, "sender")
             wait_until(lambda: passes(here, there, "x/here"), 20, "it goes")
             here.close()
             there.close()

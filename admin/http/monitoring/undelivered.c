@@ -32,7 +32,8 @@ static void add_letters(struct buf *out, const struct lane *lane)
         remedy = "start their consumer";
     } else if (bytes_equal_str(name, LETTERS_MISADDRESSED)) {
         what = "misaddressed messages were accepted but not delivered";
-        remedy = "correct the publisher's topic; a replay leaves messages with "
+        remedy = "correct the publisher's topic, or what keeps a bridge from "
+                 "forwarding; a replay leaves messages with "
                  "$delayed or $dedup, so publish those again if they are still "
                  "needed, and delete them from the list; start a consumer for "
                  "the others";

@@ -3,12 +3,25 @@
 #include "base/counter.h"
 #include "base/discard.h"
 #include "broker/mqtt/typos.h"
+#include "broker/mqtt/unforwarded.h"
 #include "broker/session/core/mount.h"
 
 #define MISADDRESSED_LEVEL 4U
 
+static bool is_unforwarded(const struct publishing *w)
+{
+    const struct session *s = w->session;
+    const struct session_access *a = &s->host->access;
+    return (unforwarded_is(w->packet.topic, UNFORWARDED_IN) ||
+            unforwarded_is(w->packet.topic, UNFORWARDED_OUT)) &&
+           a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener);
+}
+
 static const char *error_of(const struct publishing *w)
 {
+    if (is_unforwarded(w)) {
+        return "a bridge could not forward it; the log has the cause";
+    }
     const char *refusal = host_state(w->session->host)->refusal;
     if (refusal != NULL) {
         return refusal;
@@ -30,7 +43,7 @@ bool misaddressed_redirect(struct publishing *w)
         (mount_of(s).len > 0 && !mount_topic(s, &to))) {
         return false;
     }
-    if (publisher_gets_reason(w)) {
+    if (publisher_gets_reason(w) && !is_unforwarded(w)) {
         host_state(s->host)->refusal = error_of(w);
         return false;
     }

@@ -1,6 +1,6 @@
 /* A PUBLISH to $queue/..., $share/... or a malformed $delayed/... whose client
  * cannot be sent a reason code. It is authorized for the topic after those
- * prefixes, and kept in the list $misaddressed.
+ * prefixes, and kept in the list $misaddressed. See also mqtt/unforwarded.h.
  * Private to broker/session. Owner: the worker. */
 #ifndef BROKER_SESSION_PUBLISH_MISADDRESSED_H
 #define BROKER_SESSION_PUBLISH_MISADDRESSED_H

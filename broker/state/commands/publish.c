@@ -3,6 +3,7 @@
 #include "base/planted.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/timer_tag.h"
+#include "broker/mqtt/unforwarded.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
@@ -43,6 +44,9 @@ static uint8_t keep_misaddressed(struct machine *m,
                                           p->listener, p->external_login},
                             .message = p->message};
     letter.message.published_ms = m->at.stamp_ms;
+    if (unforwarded_is(p->address, UNFORWARDED_OUT)) {
+        letter.message.origin = 0; /* No Local would hide it from the bridge */
+    }
     letter.tenant = letter_tenant_of(m, machine_publisher_of(m, p));
     machine_counted(m, COUNTER_MESSAGES_MISADDRESSED);
     letters_keep(m, bytes_str(LETTERS_MISADDRESSED), &letter);

@@ -1,4 +1,5 @@
 #include "broker/mqtt/typos.h"
+#include "broker/mqtt/unforwarded.h"
 
 #include <criterion/criterion.h>
 
@@ -25,4 +26,12 @@ Test(typos, a_similar_prefix_or_a_named_delay_resembles_delayed)
     cr_assert_not(typo_resembles_delayed(bytes_str("a/5;id=a")));
     cr_assert_not(typo_resembles_delayed(bytes_str("a/;id=a/t")));
     cr_assert_not(typo_resembles_delayed(bytes_str("a//t;")));
+}
+
+Test(typos, an_unforwarded_message_needs_its_whole_prefix_and_a_topic)
+{
+    cr_assert(unforwarded_is(bytes_str(UNFORWARDED_IN "a"), UNFORWARDED_IN));
+    cr_assert_not(unforwarded_is(bytes_str(UNFORWARDED_IN), UNFORWARDED_IN));
+    cr_assert_not(
+        unforwarded_is(bytes_str(UNFORWARDED_OUT "a"), UNFORWARDED_IN));
 }
