@@ -8,9 +8,11 @@
 
 #include <assert.h>
 
+/* The lanes' counters have 64 bits, other bytes 48, and counts 32. */
 struct counters {
-    uint64_t bytes[USE_SESSIONS];
-    uint32_t counts[HOLDINGS_USES - USE_SESSIONS];
+    uint64_t lanes[USE_MEMORY];
+    uint32_t low[HOLDINGS_USES - USE_MEMORY];
+    uint16_t high[USE_SESSIONS - USE_MEMORY];
 };
 
 /* A fleet has one for each device, so its size matters. */
@@ -86,15 +88,23 @@ bool holdings_is_stored(const struct holdings *hs)
 
 static uint64_t counted(const struct counters *c, unsigned use)
 {
-    return use < USE_SESSIONS ? c->bytes[use] : c->counts[use - USE_SESSIONS];
+    if (use < USE_MEMORY) {
+        return c->lanes[use];
+    }
+    uint64_t high = use < USE_SESSIONS ? c->high[use - USE_MEMORY] : 0;
+    return high << 32 | c->low[use - USE_MEMORY];
 }
 
 static void count(struct counters *c, unsigned use, int64_t amount)
 {
+    uint64_t sum = counted(c, use) + (uint64_t)amount;
+    if (use < USE_MEMORY) {
+        c->lanes[use] = sum;
+        return;
+    }
+    c->low[use - USE_MEMORY] = (uint32_t)sum;
     if (use < USE_SESSIONS) {
-        c->bytes[use] += (uint64_t)amount;
-    } else {
-        c->counts[use - USE_SESSIONS] += (uint32_t)amount;
+        c->high[use - USE_MEMORY] = (uint16_t)(sum >> 32);
     }
 }
 
