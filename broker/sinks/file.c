@@ -227,13 +227,12 @@ static bool replaces(const struct file_sink *s,
 
 /* True if the file's record is to be stored, where the cluster has none. */
 static bool creates(const struct machine *m, const struct file_sink *s,
-                    const struct sink_record *record)
+                    const struct sink_record *record, bool reloaded)
 {
-    if (is_marked(m, s, record->filter)) {
+    if (!reloaded && is_marked(m, s, record->filter)) {
         log_warning("config",
                     "sink=%s is not created: it was deleted through the HTTP "
-                    "API; remove its lines and reload, then add them again if "
-                    "you need the sink",
+                    "API; remove its lines, or reload to create it again",
                     s->name);
         return false;
     }
@@ -241,7 +240,7 @@ static bool creates(const struct machine *m, const struct file_sink *s,
 }
 
 bool sink_file_propose(const struct sink_file *f, struct replica *r,
-                       unsigned done_level)
+                       unsigned done_level, bool reloaded)
 {
     unsigned level = machine_level(replica_machine(r));
     bool complete = true;
@@ -266,7 +265,7 @@ bool sink_file_propose(const struct sink_file *f, struct replica *r,
         bool exists =
             sink_find(replica_machine(r), bytes_str(s->name), &stored);
         if (exists ? !replaces(s, &record, &stored, level)
-                   : !creates(replica_machine(r), s, &record)) {
+                   : !creates(replica_machine(r), s, &record, reloaded)) {
             continue;
         }
         struct buf command = {0};

@@ -1,6 +1,7 @@
 /* The sinks of a node's configuration file. The leader stores those that the
  * cluster lacks, and updates those that came from a file. It leaves a sink
- * alone once the HTTP API has changed or deleted it, and never deletes one.
+ * alone once the HTTP API has changed it, and never deletes one. A deleted
+ * sink returns with a reload on the leader, but not with an election.
  *
  * From feature level 4, a second setting marks each sink of the file that has
  * existed. It holds the filter, because another filter means another sink. */
@@ -22,7 +23,7 @@ int sink_file_open(struct sink_file **out, const struct config *cfg,
  * handled. Returns false if a sink needs a higher level than the cluster has.
  */
 bool sink_file_propose(const struct sink_file *f, struct replica *r,
-                       unsigned done_level);
+                       unsigned done_level, bool reloaded);
 /* On the leader's cluster thread, after a change of the file, the sinks or the
  * feature level. Updates those marks. `f` may be NULL. */
 void sink_file_mark(const struct sink_file *f, struct replica *r);

@@ -25,6 +25,7 @@ struct sinks {
 
     const struct sink_file *file; /* NULL: it has no sinks */
     bool file_pending;            /* it is to be proposed */
+    bool reloaded;                /* while this node led */
     unsigned file_level;       /* the feature level when it was last proposed */
     unsigned marked_level;     /* at the last sink_file_mark(); 0: it is due */
     uint64_t level_warning_ms; /* monotonic; UINT64_MAX: it was logged */
@@ -88,6 +89,7 @@ static void withdraw_all(struct sinks *all, uint32_t grace_ms)
 void sinks_set_file(struct sinks *all, const struct sink_file *file)
 {
     all->file = file;
+    all->reloaded = all->leading;
     all->file_pending = file != NULL;
     all->file_level = 0;
     all->marked_level = 0;
@@ -105,8 +107,8 @@ static void propose_file(struct sinks *all)
 {
     unsigned level = machine_level(replica_machine(all->replica));
     if (level >= SINK_LEVEL && level > all->file_level) {
-        all->file_pending =
-            !sink_file_propose(all->file, all->replica, all->file_level);
+        all->file_pending = !sink_file_propose(all->file, all->replica,
+                                               all->file_level, all->reloaded);
         all->file_level = level;
     } else if (level < SINK_LEVEL && clock_mono_ms() >= all->level_warning_ms) {
         all->level_warning_ms = UINT64_MAX;
@@ -120,8 +122,8 @@ static void propose_file(struct sinks *all)
 static void lead(struct sinks *all)
 {
     if (!all->leading) {
-        all->leading = true;
         sinks_set_file(all, all->file);
+        all->leading = true;
         follow_settings(all);
     } else if (all->generation !=
                sink_generation(replica_machine(all->replica))) {

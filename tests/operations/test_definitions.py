@@ -167,7 +167,7 @@ class SinkLinesTest(unittest.TestCase):
             return {row["name"]: row["retry_max_ms"] for row in rows}
         wait_until(lambda: sinks() == wanted, 30, f"the sinks are {wanted}")
 
-    def test_a_deletion_holds_while_the_file_has_the_sink(self):
+    def test_a_deleted_sink_returns_with_a_reload_but_not_with_an_election(self):
         self.configure(1000, deleted="a", moved="a", kept="a")
         self.expect(deleted=1000, moved=1000, kept=1000)
         for name in ("deleted", "moved"):
@@ -175,13 +175,13 @@ class SinkLinesTest(unittest.TestCase):
         self.node.kill()
         self.node.start()
         self.node.wait_serving(60)
+        wait_until(lambda: "sink=deleted is not created" in pathlib.Path(self.node.log).read_text(),
+                   30, "the new leader has read its file")
+        self.expect(kept=1000)
         self.configure(2000, deleted="a", moved="b", kept="a")
-        self.expect(moved=2000, kept=2000)
-        self.assertIn("sink=deleted is not created", pathlib.Path(self.node.log).read_text())
+        self.expect(deleted=2000, moved=2000, kept=2000)
         self.configure(3000, kept="a")
-        self.expect(moved=2000, kept=3000)
-        self.configure(4000, deleted="a")
-        self.expect(deleted=4000, moved=2000, kept=3000)
+        self.expect(deleted=2000, moved=2000, kept=3000)
 
     @tier.deep_only
     def test_an_equal_sink_returns_to_the_file(self):
