@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Time-outs for orders that are stored in PostgreSQL, in two variants. See guides/orders-in-postgresql.md.
+"""Time-outs for orders that are stored in PostgreSQL, in two variants.
+See guides/orders-in-postgresql.md.
 
     orders_postgresql.py place ORDER SECONDS     schedule the time-out, then commit
     orders_postgresql.py enqueue ORDER SECONDS   commit it to the outbox instead

@@ -213,9 +213,9 @@ static void dispatch(struct query_pool *pool, uint64_t now_ms)
            (slot = find_slot(pool, SLOT_IDLE)) != NULL) {
         send_query(pool, slot, request, now_ms);
     }
-    if (request != NULL && now_ms >= pool->connect_after_ms &&
-        find_slot(pool, SLOT_CONNECTING) == NULL &&
-        (slot = find_slot(pool, SLOT_CLOSED)) != NULL) {
+    slot = request != NULL ? find_slot(pool, SLOT_CLOSED) : NULL;
+    if (slot != NULL && now_ms >= pool->connect_after_ms &&
+        find_slot(pool, SLOT_CONNECTING) == NULL) {
         slot->state = SLOT_CONNECTING;
         slot->backend.connection.first_host = pool->first_host;
         backend_run(&slot->backend, BACKEND_CONNECT);

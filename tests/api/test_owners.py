@@ -1,5 +1,5 @@
-"""The table "Names and their owners" in docs/operations/security.md: client ids with `session_owner user`,
-names of delayed messages, and the repeating messages of deleted accounts."""
+"""The table "Names and their owners" in docs/operations/security.md: client ids with
+`session_owner user`, names of delayed messages, and the repeating messages of deleted accounts."""
 import concurrent.futures
 import ssl
 import tempfile

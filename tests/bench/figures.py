@@ -304,7 +304,8 @@ def features(options):
     yield ["Feature", "Result"]
     seconds = 2 * options.seconds  # so that keys expire, too
     yield with_and_without(
-        "[`durable_queues`](../guides/shared-subscriptions.md) for clean-session consumers, three nodes",
+        "[`durable_queues`](../guides/shared-subscriptions.md) for clean-session consumers, "
+        "three nodes",
         lambda is_on: queue_cost.measure(3, is_on, seconds), options)
     yield with_and_without(
         "A [deduplication key](../guides/exactly-once.md) on every message, three nodes",
@@ -323,7 +324,8 @@ def features(options):
     for kind, title, per_s in (("http", "HTTP, one message in each request", 25000),
                                ("postgresql", "PostgreSQL", 35000),
                                ("kafka", "Kafka (librdkafka's mock cluster)", 200000)):
-        yield ["[Sink](../guides/sinks.md) to " + title, rounded(sink_rate(kind, per_s, options)) + "/s"]
+        yield ["[Sink](../guides/sinks.md) to " + title,
+               rounded(sink_rate(kind, per_s, options)) + "/s"]
 
 
 # Name: the heading above the table, and the function that measures it.

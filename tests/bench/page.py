@@ -1,4 +1,4 @@
-"""Reads and writes the tables of docs/reference/performance.md, and the README's figures that repeat them.
+"""Reads and writes the tables of docs/reference/performance.md, and the README's figures.
 
 A table is found by the heading above it, and is a list of rows. The first row is its head."""
 import pathlib

@@ -57,7 +57,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct page_tree tree = {.flags = INTEGER_KEYS, .root = ROOT};
     int rc = pages_carve(&file, ROOT, true, &visitor);
     rc |= pages_scan(&file, &(uint8_t){0}, &visitor);
-    for (; tree.depth <= DEPTH_MAX; tree.depth++) {
+    for (; tree.depth <= (uint16_t)DEPTH_MAX; tree.depth++) {
         rc |= pages_walk(&file, &tree, 0, &visitor);
     }
     assert(rc == 0);

@@ -1,4 +1,5 @@
-"""Follows docs/operations/rotation.md and the replacement of a node, under a probe that must lose nothing."""
+"""Follows docs/operations/rotation.md and the replacement of a node,
+under a probe that must lose nothing."""
 import unittest
 
 import system_modules  # noqa: F401

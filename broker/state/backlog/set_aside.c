@@ -126,7 +126,9 @@ static bool index_entry(void *moving, const struct group_entry *e)
 static void move_sink_key(struct moving *v, const struct sink_key *k)
 {
     struct machine *m = v->m;
-    for (size_t i = k->count; i-- > 0 && k->entries[i] >= k->item.entry;) {
+    for (size_t n = k->count; n > 0 && k->entries[n - 1] >= k->item.entry;
+         n--) {
+        size_t i = n - 1;
         struct group_entry *e = groups_entry(m->groups, k->entries[i]);
         bool failed = k->entries[i] == k->item.entry && k->item.attempt != 0;
         const struct key_move move = {

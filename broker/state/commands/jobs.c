@@ -17,7 +17,7 @@ static uint8_t check_search(const struct machine *m, const struct group *g,
         sweeps++;
     }
     bool many = lane_sides_need_sweep(g->sides);
-    uint8_t reason = many ? REASON_SUCCESS : COMMAND_JOBS_NOT_FOUND;
+    uint8_t reason = many ? (uint8_t)REASON_SUCCESS : COMMAND_JOBS_NOT_FOUND;
     for (const struct lane *lane = many ? g->lane : group_next_lane(g, NULL);
          lane != NULL; lane = group_next_lane(g, lane)) {
         if (!lane_is_searchable(lane, retry)) {
