@@ -151,6 +151,9 @@ static void take_uri(struct request *q)
 static enum http_method method_of(enum evhttp_cmd_type type)
 {
     switch ((unsigned)type) {
+    case EVHTTP_REQ_GET:
+    case EVHTTP_REQ_HEAD:
+        return HTTP_GET;
     case EVHTTP_REQ_POST:
         return HTTP_POST;
     case EVHTTP_REQ_PUT:
@@ -158,7 +161,7 @@ static enum http_method method_of(enum evhttp_cmd_type type)
     case EVHTTP_REQ_DELETE:
         return HTTP_DELETE;
     default:
-        return HTTP_GET; /* or HEAD; libevent rejects other methods */
+        return 0; /* no route has it, so the answer is 404 or 405 */
     }
 }
 

@@ -293,9 +293,11 @@ static void open_base(struct http *h)
     evhttp_set_max_headers_size(h->evhttp, HEADERS_MAX);
     evhttp_set_max_body_size(h->evhttp, LARGE_BODY_MAX);
     evhttp_set_timeout(h->evhttp, CONNECTION_IDLE_S);
-    evhttp_set_allowed_methods(h->evhttp, EVHTTP_REQ_GET | EVHTTP_REQ_HEAD |
-                                              EVHTTP_REQ_POST | EVHTTP_REQ_PUT |
-                                              EVHTTP_REQ_DELETE);
+    evhttp_set_allowed_methods(h->evhttp,
+                               EVHTTP_REQ_GET | EVHTTP_REQ_HEAD |
+                                   EVHTTP_REQ_POST | EVHTTP_REQ_PUT |
+                                   EVHTTP_REQ_DELETE | EVHTTP_REQ_PATCH |
+                                   EVHTTP_REQ_OPTIONS);
     evhttp_set_bevcb(h->evhttp, http_connection, h);
     evhttp_set_gencb(h->evhttp, intake_on_request, h);
     h->tick = event_new(h->base, -1, EV_PERSIST, on_tick, h);

@@ -343,7 +343,9 @@ bool v4_translate(struct request *q)
         request_error(q, 404, "NOT_FOUND",
                       "%s \"%s\" is not one of the supported EMQX 4 endpoints; "
                       "use /api/v5, which /api-docs describes",
-                      http_method_name(q->method), BYTES_TEXT(path));
+                      q->method != 0 ? http_method_name(q->method)
+                                     : "this method of",
+                      BYTES_TEXT(path));
     } else if (query_parse(&q->query, buf_bytes(&q->query_text))) {
         rewrite(q, e, &parameters);
     }
