@@ -7,6 +7,7 @@
 #include "broker/replica/internal.h"
 #include "broker/replica/job_properties.h"
 #include "broker/replica/settings_version.h"
+#include "broker/state/quota/refusals.h"
 
 #include <assert.h>
 
@@ -296,6 +297,11 @@ static void on_close_connection(void *ctx, uint64_t node, uint64_t conn,
     x->conn = conn;
     x->session = session;
     x->reason = reason;
+    if (session == 0 && reason == REASON_QUOTA_EXCEEDED) { /* a refused OPEN */
+        const struct quota_refusal *refusal =
+            machine_quotas(r->machine)->refusals->latest;
+        x->cause = refusal != NULL ? quota_refusal_text(refusal) : NULL;
+    }
     replica_post(r, EXCHANGE_CONN_WORKER(conn), &x->item);
 }
 

@@ -229,8 +229,8 @@ static void create(struct request *q, struct job *j)
         json_object_set_new(key, SCOPE_FIELD, json_true());
     } else if (wrong == NULL && tenant.p != NULL &&
                    role_parse(json_get_bytes(key, "role")) != ROLE_PUBLISHER) {
-        wrong = "a tenant without topics does not limit a key, so the role "
-                "must be publisher; set the tenant's topics first";
+        wrong = "only a declared tenant with topics limits a key, so the role "
+                "must be publisher; check the tenant's name, or set its topics";
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);

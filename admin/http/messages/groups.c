@@ -19,6 +19,7 @@
 #include "broker/net/worker.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/stream_gaps.h"
+#include "broker/state/model/tenants.h"
 
 #include <stdlib.h>
 
@@ -40,6 +41,7 @@ struct groups_job {
     uint64_t id, left;   /* of the group; what waits in it */
     uint64_t unfiltered; /* of those: a reader may yet leave them out */
     size_t sinks;        /* counted only for the scope $share */
+    bool tenant_unknown; /* the setting names an undeclared tenant */
     char mismatch[STREAM_MISMATCH_SIZE]; /* with its stream; empty: none */
 };
 
@@ -160,6 +162,8 @@ static void get_run(void *owner, struct job *j)
     buf_clear(&g->setting);
     buf_add(&g->setting, value.p, value.len);
     g->now_ms = replica_now_ms(owner);
+    struct bytes tenant = policies_parse(value).tenant;
+    g->tenant_unknown = tenant.len > 0 && tenant_named(m, tenant) == NULL;
     if (bytes_equal_str(g->wanted, "$share")) {
         sink_each(m, count_sink, g);
     }
@@ -341,6 +345,12 @@ static void get_done(struct request *q, struct job *j)
     }
     if (q->method == HTTP_PUT) {
         warn_of_policy(q, there ? &row : NULL, buf_bytes(&g->setting));
+    }
+    if (q->method == HTTP_PUT && g->tenant_unknown) {
+        request_warn(q,
+                     "tenant \"%s\" is not declared; check the name, or create "
+                     "it with avocetctl tenants set",
+                     BYTES_TEXT(policies_parse(buf_bytes(&g->setting)).tenant));
     }
     if (g->sinks > 0 && policies_parse(buf_bytes(&g->setting)).paused) {
         request_warn(q,

@@ -29,6 +29,7 @@ struct purge {
     struct delayed_walk delayed;
     struct buf next;  /* the group or list of dead letters to visit next */
     uint64_t counted; /* what a dry run reports */
+    bool known;       /* the tenant is declared, or has held something */
     /* Of the current slice. */
     const struct machine *machine;
     struct holder_id target;
@@ -197,6 +198,8 @@ static void slice_run(void *owner, struct job *j)
     const struct holdings *all = machine_quotas(m)->holdings;
     p->machine = m;
     p->target = resolve(m, all, request_parameter(j->request, 0));
+    p->known |= p->target.kind == HOLDER_TENANT ||
+                holdings_find(all, p->target) != NULL;
     p->visited = p->found = p->bytes = 0;
     p->more = false;
     buf_clear(&p->rows);
@@ -235,6 +238,12 @@ static void advance(struct request *q)
         job_cluster(q->http, q, mem_zalloc(1, sizeof(struct job)), slice_run,
                     slice_done);
         return;
+    }
+    if (!p->known) {
+        request_warn(q,
+                     "\"%s\" is not a declared tenant, and no such login holds "
+                     "anything; see avocetctl tenants list",
+                     PARAMETER_TEXT(q, 0));
     }
     json_t *answer = json_pack("{s:o}", "count",
                                json_uint(p->dry_run ? p->counted : q->deleted));
