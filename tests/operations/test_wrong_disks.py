@@ -228,7 +228,9 @@ class OldCopyTest(unittest.TestCase):
             time.sleep(1)
             self.assertEqual(state(absent)["leader"], 0)
             self.assertIn("old copy", get(copied, "/status"))
-            self.assertIn("not_serving", ctl(absent, "nodes").stdout)
+            nodes = ctl(absent, "nodes").stdout
+            self.assertIn("not_serving", nodes)
+            self.assertNotIn("running", nodes)
             self.assertIn("acknowledges no messages", ctl(absent, "cluster", "status").stderr)
             leader.resume()
             wait_whole(cluster)

@@ -43,7 +43,8 @@ int ctl_nodes(const struct control *c)
     int rc = control_call(c, "GET", "/nodes", NULL, &r);
     for (size_t i = 0; !c->json && i < json_array_size(r.body); i++) {
         json_t *node = json_array_get(r.body, i);
-        if (json_is_true(json_object_get(node, "linked"))) {
+        if (json_is_true(json_object_get(node, "linked")) ||
+            json_is_false(json_object_get(node, "lease"))) {
             json_object_set_new(node, "node_status",
                                 json_string("not_serving"));
         }

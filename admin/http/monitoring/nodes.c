@@ -149,6 +149,7 @@ static json_t *info_json(struct http *h)
     set(o, "node", json_bytes(bytes_str(cfg->node_name)));
     set(o, "node_id", json_uint(http_self(h)));
     set(o, "node_status", json_string("running"));
+    set(o, "lease", json_boolean(h->status.lease));
     set(o, "role", json_string("core"));
     set(o, "version", json_string(AVOCET_VERSION));
     set(o, "edition", json_string("Opensource"));
