@@ -78,8 +78,10 @@ def verified_at(node):
 def wait_alarm(node, kind):
     """Returns the message."""
     def find():
-        return next((a["message"] for a in get(node, "/api/v5/alarms")["data"]
-                     if a["name"].split("/")[0] == kind and a["node"] == state(node)["self"]), None)
+        # A node that is starting answers with an error.
+        rows = get(node, "/api/v5/alarms").get("data", [])
+        return next((a["message"] for a in rows if a["name"].split("/")[0] == kind
+                     and a["node"] == state(node).get("self")), None)
     return wait_until(find, 20, f"node {node.number} raises {kind}")
 
 
