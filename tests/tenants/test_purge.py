@@ -76,6 +76,20 @@ class Purge(TeamsCase):
         self.check_purge("a", "dead-letters", 4)
 
     @tier.deep_only
+    def test_dead_letters_stay_with_their_tenant_when_a_name_is_reused(self):
+        self.start()
+        self.api("/tenants/a", "PUT", {"users": ["a"]})
+        self.declare("$queue/jobs", tenant="a", max_age_s=1, on_max_age="dead_letter")
+        self.assertIsNone(send(connect(self.node, "a"), ["jobs"]))
+        wait_until(lambda: self.purge("a", "dead-letters", "--dry-run")["would_delete"],
+                   PATIENCE_S, "the job is a dead letter")
+        self.api("/shared_groups/%24queue%2Fjobs", "DELETE")
+        client = connect(self.node, "b")
+        client.subscribe("$queue/jobs", 1)
+        self.assertEqual(self.purge("b", "dead-letters"), {"deleted": 0})
+        self.check_purge("a", "dead-letters", 1)
+
+    @tier.deep_only
     @unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")
     def test_a_node_without_free_memory_is_purged(self):
         self.start("memory_limit 128MB")

@@ -158,11 +158,11 @@ static void scan_letters(struct purge *p, struct machine *m)
     const struct lane *lane = NULL;
     while ((lane = lanes_named_next(lanes, &pos)) != NULL && !is_complete(p)) {
         const struct bytes name = buf_bytes(&lane->name);
-        /* The group may have changed its tenant since the last letter. */
+        /* An operator may have reassigned the group since the last letter.
+         * A client that only reuses its name does not get the letters. */
         const struct group *g = groups_named(machine_groups(m), name);
-        bool goes = holds(p, g != NULL && g->charge.holder != NULL
-                                 ? g->charge.holder
-                                 : lane->meter.holder);
+        bool assigned = g != NULL && g->charge.holder != g->charge.creator;
+        bool goes = holds(p, assigned ? g->charge.holder : lane->meter.holder);
         p->visited++;
         p->counted += goes ? lane->count : 0;
         if (goes && !p->dry_run) {
