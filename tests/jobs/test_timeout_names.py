@@ -193,6 +193,25 @@ class NamesTest(NamesCase):
         self.assertEqual(pay(409, "cart-4")["timeout_state"], "cancelled")
         self.wait_for(depth=3)
 
+    def test_one_payment_starts_the_next_time_out_of_each_order(self):
+        client = self.connect()
+
+        def pay(n):
+            return step(client, self.timeout(words=f"-ship{n}"), dedup_id="cart",
+                        delayed_cancel=f"{self.order}-{n}")
+
+        for n in range(3):
+            self.assert_done(step(client, self.timeout(words=f"-{n}")))
+            self.assert_done(pay(n))
+            self.assertEqual(self.state(f"{self.order}-{n}?username="), "settled")
+            self.assert_duplicate(pay(n))
+        self.assert_done(step(client, self.topic, dedup_id="cart",
+                              delayed_cancel=f"{self.order}-ship1"))
+        self.assert_done(client.publish(self.timeout(0, "-ship0"), "", 1,
+                                        properties=pairs(dedup_id="cart")))
+        for n in range(3):
+            self.assert_duplicate(pay(n))
+
     def test_a_payment_with_a_corrected_topic_is_not_refunded(self):
         client, payment = self.connect(), {"dedup_id": "k", "delayed_cancel": self.order}
         self.assert_done(step(client, self.timeout()))

@@ -47,7 +47,7 @@ bool step_ends_timeout(const struct command_publish *p)
 
 static bool pays(const struct command_publish *p)
 {
-    return p->step.cancel.len > 0 && !schedules(p);
+    return p->step.cancel.len > 0 && !extends(p);
 }
 
 static uint32_t payment_tag_of(struct bytes name)
@@ -92,7 +92,7 @@ static bool tag_counts(const void *ctx, uint32_t tag)
     const struct command_publish *p = ctx;
     struct bytes name = cancelled_name(p);
     if (is_payment_tag(NULL, tag)) {
-        return p->step.cancel.len == 0 || tag == payment_tag_of(name);
+        return name.len == 0 || tag == payment_tag_of(name);
     }
     return name.len == 0 ||
            (extends(p) ? tag : tag & ~(uint32_t)TAG_EXTENSION) != tag_of(name);
