@@ -26,6 +26,34 @@ class ProgramCase(LibraryCase):
         self.addCleanup(process.kill)
         return process
 
+    def dead_letter_errors(self, count):
+        self.wait_for_group(dead_letters_stored=count)
+        return [letter.get("error") for letter in self.group("/dead_letters")["data"]]
+
+
+class NodeTest(ProgramCase):
+    def test_a_dead_letter_names_the_causes_of_its_error(self):
+        self.group(max_deliveries=1)
+        program = self.folder / "program.js"
+        program.write_text("""
+            const [library, url, topic] = process.argv.slice(2);
+            const loop = new Error('loop');
+            loop.cause = loop;
+            const errors = [
+              new TypeError('fetch failed', { cause: new AggregateError([new Error('down')]) }),
+              loop,
+              Object.assign(new Error(), { message: Object.create(null) }),
+            ];
+            require(library).connect(url, { onError() {} }).then(async (client) => {
+              await client.work(topic, (job) => { throw errors[job.data]; });
+              for (const index of errors.keys()) await client.enqueue(topic, index);
+            });
+            """)
+        self.own(libraries.start(program, CLIENTS / "node", self.url, self.topic))
+        self.assertCountEqual(self.dead_letter_errors(3), [
+            "TypeError: fetch failed; caused by AggregateError; caused by Error: down",
+            "; caused by ".join(["Error: loop"] * 5), "unprintable error"])
+
 
 class PythonTest(ProgramCase):
     def start(self, code):
@@ -36,6 +64,27 @@ class PythonTest(ProgramCase):
             f"client, topic = avocet_client.Client({self.url!r}), {self.topic!r}\n"
             + textwrap.dedent(code))
         return self.own(libraries.start(program, stderr=subprocess.STDOUT))
+
+    def test_a_dead_letter_names_the_causes_of_its_error(self):
+        self.group(max_deliveries=1)
+        self.start("""
+            class StatusError(Exception):
+                def __str__(self):
+                    return 503
+            errors = [RuntimeError(), ValueError("loop"), StatusError()]
+            errors[0].__cause__ = ExceptionGroup("tasks", [OSError("down")])
+            errors[1].__cause__ = errors[1]
+            def handle(job):
+                raise errors[job.data]
+            client.work(topic, handle)
+            for index in range(3):
+                client.enqueue(topic, index)
+            client.run()
+            """)
+        self.assertCountEqual(self.dead_letter_errors(3), [
+            "RuntimeError; caused by ExceptionGroup: tasks (1 sub-exception); "
+            "caused by OSError: down",
+            "; caused by ".join(["ValueError: loop"] * 5), "StatusError"])
 
     def test_parent_and_children_publish_after_a_fork(self):
         self.group(declared=True)

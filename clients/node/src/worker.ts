@@ -37,12 +37,23 @@ export interface WorkOptions {
 
 const EXTEND_INTERVAL_MS = 300; // ack_timeout_s can be set to 1 s at any time
 const ERROR_LENGTH_MAX = 512;
+const CAUSES_MAX = 4;
 const QOS0_BYTES_MAX = 16 << 20; // the broker's window does not limit these messages
 const OVERHEAD_BYTES = 1024;
 
 const callingJob = new AsyncLocalStorage<Delivery>();
 
-const describe = (error: unknown) => error instanceof Error ? String(error) : inspect(error);
+/** An error and its causes. The message of an AvocetError is the whole reason. Never throws. */
+function describe(error: unknown, causes = CAUSES_MAX): string {
+  try {
+    if (!(error instanceof Error)) return inspect(error);
+    const cause: unknown = error instanceof AggregateError ? error.errors[0] : error.cause;
+    if (!cause || causes === 0 || error instanceof AvocetError) return String(error);
+    return `${String(error)}; caused by ${describe(cause, causes - 1)}`;
+  } catch {
+    return 'unprintable error';
+  }
+}
 
 class Delivery implements Job {
   readonly topic: string;

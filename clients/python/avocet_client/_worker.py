@@ -18,8 +18,21 @@ from .errors import AvocetError, PermanentError, RetryError
 
 EXTEND_INTERVAL_S = 0.3  # ack_timeout_s can be set to 1 s at any time
 ERROR_LENGTH_MAX = 512
+CAUSES_MAX = 4
 QOS0_BYTES_MAX = 16 << 20  # the broker's window does not limit these messages
 OVERHEAD_BYTES = 1024
+
+
+def _describe(error: BaseException, causes: int = CAUSES_MAX) -> str:
+    """An error and its causes. The message of an AvocetError is the whole reason."""
+    text = type(error).__name__
+    with contextlib.suppress(Exception):  # a faulty __str__ must not end the connection
+        if message := str(error):
+            text += f": {message}"
+    cause = error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error.__cause__
+    if cause is None or causes == 0 or isinstance(error, AvocetError):
+        return text
+    return f"{text}; caused by {_describe(cause, causes - 1)}"
 
 
 class Job:
@@ -89,7 +102,7 @@ class Job:
         if completed or not self.id:
             return
         topic = f"$job/{'fail' if isinstance(error, PermanentError) else 'retry'}/{self.id}"
-        payload = f"{type(error).__name__}: {error}"[:ERROR_LENGTH_MAX].encode(errors="replace")
+        payload = _describe(error)[:ERROR_LENGTH_MAX].encode(errors="replace")
         properties = {"job-attempt": str(self.attempt)}
         if isinstance(error, RetryError) and error.delay_ms is not None:
             properties["job-delay-ms"] = str(error.delay_ms)
