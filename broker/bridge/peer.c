@@ -50,7 +50,7 @@ static void drop_parcel(struct peer *p, struct parcel *parcel)
 static bool rescue(struct peer *p, const struct parcel *parcel,
                    const struct packet_header *h, const struct peer_discard *d)
 {
-    struct packet_publish m;
+    struct packet_publish m = {0};
     struct bytes body = bytes_of(parcel->packet.data + h->size, h->remaining);
     if (parcel->id == 0 || parcel->local_topic_len == 0 ||
         packet_publish_decode(&m, h, parcel->version, body, false) != 0) {
@@ -268,11 +268,12 @@ bool peer_forward(struct peer *p, const struct packet_publish *m,
     struct parcel *parcel = mem_zalloc(1, sizeof *parcel + local_topic.len);
     (void)bytes_put(parcel->local_topic, local_topic);
     parcel->local_topic_len = local_topic.len;
-    parcel->version = p->hello.version;
+    /* The next connection's version is unknown, and 5.0 omits nothing. */
+    parcel->version = p->state == PEER_UP ? p->hello.version : MQTT_5_0;
     one.id = m->qos > 0 ? new_id(p) : 0;
     parcel->id = one.id;
     parcel->source = source;
-    packet_publish_encode(&parcel->packet, p->hello.version, &one,
+    packet_publish_encode(&parcel->packet, parcel->version, &one,
                           m->properties.raw);
     list_push_back(&p->parcels, &parcel->link);
     p->parcel_count++;
@@ -308,13 +309,35 @@ void peer_ack(struct peer *p, uint32_t source)
     }
 }
 
+/* Encodes it for this connection's version. False if it is not valid. */
+static bool convert(struct peer *p, struct parcel *parcel)
+{
+    struct buf old = parcel->packet;
+    struct packet_header h;
+    struct packet_publish m = {0};
+    (void)packet_header_decode(&h, old.data, old.len, NULL);
+    struct bytes body = bytes_of(old.data + h.size, h.remaining);
+    if (packet_publish_decode(&m, &h, parcel->version, body, false) != 0) {
+        return false;
+    }
+    parcel->version = p->hello.version;
+    parcel->packet = (struct buf){0};
+    packet_publish_encode(&parcel->packet, parcel->version, &m,
+                          m.properties.raw);
+    p->parcel_bytes = p->parcel_bytes - old.len + parcel->packet.len;
+    buf_close(&old);
+    return true;
+}
+
 /* [MQTT-4.4.0-1] */
 static void send_again(struct peer *p)
 {
     LIST_FOREACH_SAFE (it, &p->parcels) {
         struct parcel *parcel = container_of(it, struct parcel, link);
         parcel->sent = false;
-        if (parcel->packet.len > p->packet_max) {
+        if (parcel->version != p->hello.version && !convert(p, parcel)) {
+            discard_parcel(p, parcel, "the packet is malformed", false);
+        } else if (parcel->packet.len > p->packet_max) {
             discard_parcel(p, parcel, TOO_LARGE, false);
         }
     }

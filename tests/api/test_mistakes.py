@@ -241,6 +241,21 @@ class BridgeTest(unittest.TestCase):
         node = self.bridge(remote, "topic # out 1 from/ to/")
         self.refuse_and_replay(node, node, remote)
 
+    def test_a_backlog_crosses_unchanged_after_a_restart(self):
+        remote = self.start("shared_group $queue/out")
+        node = self.bridge(remote, "topic out out 1")
+        remote.terminate()
+        payloads = [b"\0first", b"second"]
+        for payload in payloads:
+            self.connect(node).publish("out", payload, 1)
+        node.terminate()
+        for each in (remote, node):
+            each.start()
+            each.wait_serving()
+        worker = self.connect(remote)
+        worker.subscribe("$queue/out", 1)
+        self.assertEqual([worker.message().payload for _ in payloads], payloads)
+
     def test_an_incoming_message_is_kept(self):
         remote = self.start()
         node = self.bridge(remote, "topic # in 1 to/ from/", self.FULL)
