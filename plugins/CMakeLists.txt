@@ -8,7 +8,7 @@ target_link_libraries(plugins PUBLIC PkgConfig::CRYPT PkgConfig::PCRE2)
 # its configuration names them. They lie where the programs look for them
 # (plugins/host/load.c): ../lib/avocet from there, here as on a system.
 file(GLOB base_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/base/*.c
-  ${PROJECT_SOURCE_DIR}/base/os/*.c)
+  ${PROJECT_SOURCE_DIR}/base/net/*.c ${PROJECT_SOURCE_DIR}/base/os/*.c)
 add_library(base_shared STATIC ${base_sources})
 target_link_libraries(base_shared PUBLIC flags PkgConfig::EVENT)
 set_target_properties(base_shared PROPERTIES POSITION_INDEPENDENT_CODE ON
@@ -36,6 +36,9 @@ function(shared_plugin folder parts)
   add_library(${name}_plugin MODULE)
   target_link_libraries(${name}_plugin PRIVATE ${name}_objects base_shared)
   target_link_options(${name}_plugin PRIVATE -Wl,--exclude-libs,ALL)
+  if(NOT SANITIZE AND NOT FUZZ) # their runtime comes from the program
+    target_link_options(${name}_plugin PRIVATE -Wl,--no-undefined)
+  endif()
   set_target_properties(${name}_objects PROPERTIES POSITION_INDEPENDENT_CODE ON
     C_VISIBILITY_PRESET hidden)
   set_target_properties(${name}_plugin PROPERTIES PREFIX "" OUTPUT_NAME ${name}
