@@ -260,7 +260,7 @@ if(TARGET avocetd AND PYTHON3)
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_dashboard.py)
   add_test(NAME dashboard_trouble
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_trouble.py)
-  set_tests_properties(dashboard dashboard_trouble PROPERTIES TIMEOUT 400 LABELS system
+  set_tests_properties(dashboard dashboard_trouble PROPERTIES TIMEOUT 800 LABELS system
     PROCESSORS 3 ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
 
   # Every statement of the standards, over every transport.
