@@ -1,5 +1,5 @@
-#include "admin/avocetctl/cli/commands.h"
 #include "admin/avocetctl/sinks/sinks.h"
+#include "admin/avocetctl/cli/commands.h"
 
 const struct ctl_command commands_sinks[] = {
     {
