@@ -97,12 +97,15 @@ class InstallTest(unittest.TestCase):
         self.assertIn("401", other.run(curl + "/api/v5/clients", status=22))
 
     def test_the_backup_timer_as_the_manual_sets_it_up(self):
-        a = self.boot("a")
-        self.init("a.test")
-        self.install(a)
+        a, b, c = map(self.boot, "abc")
+        self.init("a.test", "b.test", "c.test")
+        for host in (c, b, a):
+            self.install(host)
         manual = (chart.ROOT / "docs/operations/backup.md").read_text()
-        a.run(re.search("## Schedule backups.*?```bash(.*?)```", manual, re.S)[1]
-              .replace("sudo ", ""))
+        recipe = re.search("## Schedule backups.*?```bash(.*?)```", manual, re.S)[1]
+        for host in (a, b):
+            host.run("timeout 90 sh -c 'until avocetctl status; do sleep 0.2; done'")
+            host.run(recipe.replace("sudo ", "") + "ls /var/lib/avocet-backup/*.backup")
         a.run("systemctl is-active avocet-backup.timer; echo KEEP=2 >>/etc/avocet/backup.env\n"
               "systemctl start avocet-backup; systemctl start avocet-backup")
         self.assertEqual(a.run("stat -c '%U %a' /var/lib/avocet-backup/*"), "avocet 600\n" * 2)
