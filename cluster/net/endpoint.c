@@ -1,5 +1,6 @@
 #include "cluster/net/endpoint.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -24,6 +25,26 @@ bool endpoint_is_loopback(const struct endpoint *e)
                (IN6_IS_ADDR_V4MAPPED(a) && a->s6_addr[12] == IN_LOOPBACKNET);
     }
     return false;
+}
+
+bool endpoint_peer_host(int fd, char *host)
+{
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } peer = {.v6 = {0}};
+    if (getpeername(fd, &peer.any, &(socklen_t){sizeof peer}) != 0) {
+        return false;
+    }
+    int family = peer.any.sa_family;
+    const void *address = &peer.v4.sin_addr;
+    if (family == AF_INET6) {
+        bool mapped = IN6_IS_ADDR_V4MAPPED(&peer.v6.sin6_addr);
+        address = &peer.v6.sin6_addr.s6_addr[mapped ? 12 : 0];
+        family = mapped ? AF_INET : AF_INET6;
+    }
+    return inet_ntop(family, address, host, ENDPOINT_HOST_SIZE) != NULL;
 }
 
 static int open_socket(const struct endpoint *e)

@@ -8,6 +8,11 @@
 
 bool endpoint_is_loopback(const struct endpoint *e);
 
+#define ENDPOINT_HOST_SIZE 64U
+/* Writes the IP address of a connected socket's peer into ENDPOINT_HOST_SIZE
+ * bytes; an IPv4-mapped one as IPv4. False if the connection is gone. */
+bool endpoint_peer_host(int fd, char *host);
+
 /* A non-blocking listening socket, or -1 with errno. */
 int endpoint_listen(const struct endpoint *e);
 /* A non-blocking socket that is connecting (or connected), or -1 with errno. */

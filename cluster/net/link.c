@@ -19,6 +19,9 @@
 #define LINK_SCRATCH_LEN (256u << 10)
 /* Unsent bytes in the socket, which a control frame cannot overtake. */
 #define LINK_UNSENT_BYTES (64u << 10)
+/* Fewer refusals can come from one host with several addresses. */
+#define LINK_RIVALS_LOGGED_FROM 3u
+#define LINK_RIVAL_LOG_MS       60000u
 
 enum link_state {
     LINK_IDLE,       /* no connection; due: when to dial, UINT64_MAX never */
@@ -51,6 +54,9 @@ struct link {
     uint64_t due;
     uint64_t heard_ms, spoke_ms;
     unsigned backoff_ms;
+    bool dialed;     /* while up: this node made the connection */
+    unsigned rivals; /* connections from other hosts since it came up */
+    uint64_t next_rival_log_ms;
 };
 
 struct links {
@@ -182,8 +188,10 @@ static void link_down(struct link *k, const char *why)
     k->links->opt.events->down(k->links->opt.ctx, k->node);
 }
 
-static void link_came_up(struct link *k)
+static void link_came_up(struct link *k, bool dialed)
 {
+    k->dialed = dialed;
+    k->rivals = 0;
     k->state = LINK_UP;
     k->logged = 0;
     k->backoff_ms = LINK_BACKOFF_MIN_MS;
@@ -375,7 +383,7 @@ static void hello_step(struct link *k)
     struct buf rest = k->in;
     k->in = (struct buf){0};
     k->links->used_fallback |= dialed_address(k) == k->fallback;
-    link_came_up(k);
+    link_came_up(k, true);
     long used = link_frames(k, buf_bytes(&rest));
     if (used < 0) {
         link_down(k, "protocol error");
@@ -622,6 +630,35 @@ bool links_used_fallback(const struct links *l)
     return l->used_fallback;
 }
 
+/* True if the link is up, and the accepted socket comes from another host. */
+static bool link_refuses_rival(struct link *k, int fd)
+{
+    char linked[ENDPOINT_HOST_SIZE];
+    char rival[ENDPOINT_HOST_SIZE];
+    if (k->state != LINK_UP || !k->member ||
+        !endpoint_peer_host(k->channel.fd, linked) ||
+        !endpoint_peer_host(fd, rival) || strcmp(linked, rival) == 0) {
+        return false;
+    }
+    uint64_t now_ms = clock_mono_ms();
+    if (!k->dialed) {
+        link_down(k, "another host connected with its node id");
+        k->due = k->member ? now_ms : k->due;
+        return true;
+    }
+    /* If the peer has closed its end, this resets the link. */
+    links_send_control(k->links, k->node, WIRE_PING, (struct bytes){0});
+    if (++k->rivals >= LINK_RIVALS_LOGGED_FROM &&
+        now_ms >= k->next_rival_log_ms) {
+        k->next_rival_log_ms = now_ms + LINK_RIVAL_LOG_MS;
+        log_warning("cluster",
+                    "host %s is refused, because node %llu is linked at %s; if "
+                    "that host was replaced, disable avocet on it",
+                    rival, (unsigned long long)k->node, linked);
+    }
+    return true;
+}
+
 void links_adopt(struct links *l, struct channel *channel, uint64_t node,
                  struct bytes rest)
 {
@@ -629,6 +666,10 @@ void links_adopt(struct links *l, struct channel *channel, uint64_t node,
     if ((k->state == LINK_SECURING || k->state == LINK_HELLO) &&
         dials_first(k)) {
         /* Both dialed, and the peer is answering mine: it will do. */
+        channel_close(channel);
+        return;
+    }
+    if (link_refuses_rival(k, channel->fd)) {
         channel_close(channel);
         return;
     }
@@ -640,7 +681,7 @@ void links_adopt(struct links *l, struct channel *channel, uint64_t node,
     *channel = (struct channel){.fd = -1};
     int rc = event_add(k->readable, NULL);
     assert(rc == 0);
-    link_came_up(k);
+    link_came_up(k, false);
     if (k->state == LINK_UP && rest.len > 0) {
         long used = link_frames(k, rest);
         if (used < 0) {

@@ -132,6 +132,18 @@ class InstallTest(unittest.TestCase):
         self.assertIn("Node 1 serves", self.install(d))
         self.assert_voters(b, "d.test", "b.test", "c.test")
 
+        # The replaced host returns, as after a reboot.
+        replacement = d.run(MAIN_PID)
+        a.run("systemctl start --no-block avocet")
+        for host in (b, c):
+            wait_until(lambda: "is refused, because node 1" in host.run("journalctl -u avocet"),
+                       "the old host is refused")
+        self.assertEqual(d.run(f"for n in $(seq 30); do mosquitto_pub -h d.test {LOGIN} -q 1 "
+                               "-t probe -r -m $n; sleep 0.2; done"), "")
+        self.assert_voters(b, "d.test", "b.test", "c.test")
+        a.run("systemctl stop avocet")
+        self.assertEqual(d.run(MAIN_PID), replacement)
+
         # A repeat keeps the process and the operator's changes, and repairs the key's owner.
         pid = b.run("echo 'max_keepalive 99' >>/etc/avocet/conf.d/cluster.conf; " + MAIN_PID)
         self.install(b)

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "cluster/cluster.h"
 #include "cluster/common/message.h"
+#include "cluster/net/endpoint.h"
 #include "cluster/net/gate.h"
 #include "tests/base/tls/tls_fixture.h"
 #include "tests/support/port.h"
@@ -12,6 +13,7 @@
 #include <criterion/criterion.h>
 #include <event2/event.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -301,6 +303,46 @@ Test(link, a_peer_that_comes_back_is_linked_again)
 static bool twice_up(void)
 {
     return both_up() && one.ups >= 2 && two.ups >= 2;
+}
+
+/* Node 2 accepts a connection of node 1 from 127.0.0.9. Returns its far end. */
+static int arrive_from_another_host(void)
+{
+    char address[32];
+    struct endpoint at;
+    (void)snprintf(address, sizeof address, "127.0.0.9:%u", port_free());
+    cr_assert_eq(endpoint_numeric(address, &at), 0);
+    int listener = endpoint_listen(&at);
+    struct channel channel = {.fd = endpoint_dial(&at)};
+    cr_assert_eq(poll(&(struct pollfd){listener, POLLIN, 0}, 1, PATIENCE_MS), 1);
+    int far = accept(listener, NULL, NULL);
+    close(listener);
+    links_adopt(two.links, &channel, 1, (struct bytes){0});
+    return far;
+}
+
+static bool one_has_a_frame(void)
+{
+    return one.frames > 0;
+}
+
+Test(link, a_replaced_host_cannot_take_the_link_of_its_replacement)
+{
+    end_open(&one, 1, NULL);
+    end_open(&two, 2, NULL);
+    know_each_other();
+    run_until(&one, &two, both_up);
+    links_members(one.links, &one.member, 1); /* from now on, only two dials */
+    close(arrive_from_another_host());
+    run_until(&one, &two, twice_up);
+    for (int i = 0; i < 5; i++) {
+        close(arrive_from_another_host());
+    }
+    links_send(two.links, 1, WIRE_CORE, bytes_str("x"));
+    run_until(&one, &two, one_has_a_frame);
+    cr_assert_eq(two.downs, 1);
+    end_close(&one);
+    end_close(&two);
 }
 
 Test(link, a_full_queue_resets_the_link)
