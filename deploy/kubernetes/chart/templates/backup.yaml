@@ -37,7 +37,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-backup-volume-{{ include "avocet.backupVolumePod" . | sha256sum | trunc 8 }}
+  name: {{ .Release.Name | trunc 40 }}-backup-volume-{{ include "avocet.backupVolumePod" . | sha256sum | trunc 8 }}
   labels: {app: {{ .Release.Name }}}
 spec:
   template:
