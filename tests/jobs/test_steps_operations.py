@@ -167,8 +167,6 @@ class SingleNodeTest(StepCase):
             message = member.message(ack=False)
             jobs.append(user_properties(message)["job-id"])
             member.send(mqtt.packet(mqtt.PUBACK, 0, message.id.to_bytes(2, "big") + b"\x80"))
-        self.assert_refused(step(member, "result", job_ack=jobs[10]), RETRY_LATER, "on disk")
-        self.call(200, "POST", f"{self.path}/messages/{jobs[10]}/retry")
         self.assertEqual(step(member, "result", job_ack=jobs[10]).reason, 0x10)
         self.assertEqual(step(member, "result", job_ack=jobs[10]).reason, FINISHED)
 

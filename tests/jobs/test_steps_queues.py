@@ -62,7 +62,8 @@ class ClusterFullSessionTest(FullSessionTest):
 
 @tier.deep_only
 class RetryTest(StepCase):
-    options = ("max_queue_head_messages 4",
+    """Below level 4, only the range of the ids on disk is known."""
+    options = ("max_queue_head_messages 4", "cluster_feature_level 3",
                "shared_group $queue/failing declared=true job_properties=true on_reject=retry "
                "retry_min_s=600")
 

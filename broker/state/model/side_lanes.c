@@ -128,7 +128,8 @@ void side_lane_append(struct machine *m, struct lane *lane,
 }
 
 /* Call when the entry's record has been added. There are at most as many stubs
- * as there can be key lanes. Beyond that, a late answer is not accepted. */
+ * as there can be key lanes. Beyond that, a late answer is not accepted. An
+ * answer seldom follows a rejection, so rejected jobs get a quarter of them. */
 static void expect_answer(const struct machine *m, const struct group_entry *e,
                           struct lane *lane)
 {
@@ -142,10 +143,11 @@ static void expect_answer(const struct machine *m, const struct group_entry *e,
     if (!may_answer) {
         return;
     }
-    if (has_stubs && lane_stubs_count(m->lanes) < backlog_key_lanes_max(m)) {
+    uint64_t stubs_max = backlog_key_lanes_max(m) / (e->answered ? 4 : 1);
+    if (has_stubs && lane_stubs_count(m->lanes) < stubs_max) {
         lane_stub_add(lane, lane->side->has_key ? lane->front : lane->back - 1,
                       e->row.key, sessions, count);
-    } else {
+    } else if (!e->answered) {
         lane_side_note_job(lane, e->row.key, lane->side->has_key);
     }
 }

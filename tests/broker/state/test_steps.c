@@ -548,7 +548,7 @@ static uint64_t shelve_late_job(void)
     fixture_check(f);
     take_census();
     cr_assert_eq(census[100].place, IN_RETRY_LANE);
-    cr_assert_eq(lane_stubs_count(f->m[0]->lanes), 1, "none for rejected jobs");
+    cr_assert_eq(lane_stubs_count(f->m[0]->lanes), count_in(IN_RETRY_LANE));
     return census[100].job_id;
 }
 
@@ -556,9 +556,9 @@ static void expect_late_job_to_end(void)
 {
     settle();
     cr_assert_eq(group_waiting(the_group()), 99);
-    cr_assert_eq(dropped_in_all() + lane_stubs_count(f->m[0]->lanes), 0);
     consumers[0].answer = NULL;
     pass_seconds(61);
+    cr_assert_eq(dropped_in_all() + lane_stubs_count(f->m[0]->lanes), 0);
     cr_assert_eq(group_unfinished(the_group()), 0);
     cr_assert_eq(jobs[100].deliveries, 1);
 }

@@ -178,7 +178,7 @@ void groups_history_encode(const struct groups *gs, const struct group_entry *e,
 uint32_t groups_late_sessions(const struct group_entry *e,
                               const uint64_t **sessions)
 {
-    if (e->seen == NULL || e->answered) {
+    if (e->seen == NULL) {
         return 0;
     }
     *sessions = e->seen->sessions;

@@ -33,8 +33,8 @@ struct ordered_pos groups_deferred_after(const struct group *g, uint64_t ms);
 /* Appends a waiting entry's history: attempts, back-off, earlier consumers. */
 void groups_history_encode(const struct groups *gs, const struct group_entry *e,
                            struct buf *out);
-/* The sessions that may have had the entry, if one may still acknowledge it.
- * Returns their number, which is at most 16. */
+/* The sessions that may have had the entry. Returns their number, which is at
+ * most 16. */
 uint32_t groups_late_sessions(const struct group_entry *e,
                               const uint64_t **sessions);
 /* Removes a waiting entry that has moved to a side lane. */
