@@ -211,7 +211,7 @@ if(TARGET avocetd AND PYTHON3)
   # A disk that fails, or takes long.
   add_library(faulty_disk MODULE chaos/faulty_disk.c)
   target_compile_definitions(faulty_disk PRIVATE _GNU_SOURCE)
-  set_tests_properties(system_storage system_slow_nodes PROPERTIES ENVIRONMENT
+  set_tests_properties(system_storage system_slow_nodes system_damaged_disks PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
 
   # The fault campaign: tests/chaos/README.md.
@@ -330,8 +330,8 @@ if(TARGET avocetd AND PYTHON3)
   rotate(programs interop_examples interop_mosquitto_twin interop_failover)
   rotate(floods abuse_flood abuse_transports)
 
-  # In the deep tier, each shop runs through every fault.
-  set_tests_properties(system_shop system_shop_libraries PROPERTIES TIMEOUT 900)
+  # In the deep tier, each shop runs through every fault, and a pool has 5,000 connections.
+  set_tests_properties(system_shop system_shop_libraries system_connections PROPERTIES TIMEOUT 900)
 
   # Long tests start first, so that short ones fill the gaps at the end. The longest,
   # and those that take several slots, must not wait until the very end.
