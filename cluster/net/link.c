@@ -8,6 +8,7 @@
 #include "base/rand.h"
 #include "cluster/common/types.h"
 #include "cluster/net/endpoint.h"
+#include "cluster/net/link_host.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -19,9 +20,6 @@
 #define LINK_SCRATCH_LEN (256u << 10)
 /* Unsent bytes in the socket, which a control frame cannot overtake. */
 #define LINK_UNSENT_BYTES (64u << 10)
-/* Fewer refusals can come from one host with several addresses. */
-#define LINK_RIVALS_LOGGED_FROM 3u
-#define LINK_RIVAL_LOG_MS       60000u
 
 enum link_state {
     LINK_IDLE,       /* no connection; due: when to dial, UINT64_MAX never */
@@ -54,9 +52,7 @@ struct link {
     uint64_t due;
     uint64_t heard_ms, spoke_ms;
     unsigned backoff_ms;
-    bool dialed;     /* while up: this node made the connection */
-    unsigned rivals; /* connections from other hosts since it came up */
-    uint64_t next_rival_log_ms;
+    struct link_host host;
 };
 
 struct links {
@@ -188,10 +184,8 @@ static void link_down(struct link *k, const char *why)
     k->links->opt.events->down(k->links->opt.ctx, k->node);
 }
 
-static void link_came_up(struct link *k, bool dialed)
+static void link_came_up(struct link *k)
 {
-    k->dialed = dialed;
-    k->rivals = 0;
     k->state = LINK_UP;
     k->logged = 0;
     k->backoff_ms = LINK_BACKOFF_MIN_MS;
@@ -383,7 +377,10 @@ static void hello_step(struct link *k)
     struct buf rest = k->in;
     k->in = (struct buf){0};
     k->links->used_fallback |= dialed_address(k) == k->fallback;
-    link_came_up(k, true);
+    if (dialed_address(k) == k->address) {
+        link_host_confirm(&k->host, k->channel.fd);
+    }
+    link_came_up(k);
     long used = link_frames(k, buf_bytes(&rest));
     if (used < 0) {
         link_down(k, "protocol error");
@@ -589,6 +586,7 @@ static void link_set_member(struct link *k, const char *address)
     memcpy(k->address, address, len);
     k->address[len] = '\0';
     k->member = true;
+    k->host = (struct link_host){0};
     if (k->state != LINK_UP) {
         k->backoff_ms = LINK_BACKOFF_MIN_MS;
         k->logged = 0;
@@ -630,33 +628,21 @@ bool links_used_fallback(const struct links *l)
     return l->used_fallback;
 }
 
-/* True if the link is up, and the accepted socket comes from another host. */
-static bool link_refuses_rival(struct link *k, int fd)
+static bool link_accepts_host(struct link *k, int fd)
 {
-    char linked[ENDPOINT_HOST_SIZE];
-    char rival[ENDPOINT_HOST_SIZE];
-    if (k->state != LINK_UP || !k->member ||
-        !endpoint_peer_host(k->channel.fd, linked) ||
-        !endpoint_peer_host(fd, rival) || strcmp(linked, rival) == 0) {
-        return false;
-    }
     uint64_t now_ms = clock_mono_ms();
-    if (!k->dialed) {
+    enum link_host_verdict verdict =
+        link_host_check(&k->host, k->node,
+                        k->state == LINK_UP ? k->channel.fd : -1, fd, now_ms);
+    if (verdict == LINK_HOST_REDIAL) {
         link_down(k, "another host connected with its node id");
+        k->failures = 0; /* not the fallback's turn */
         k->due = k->member ? now_ms : k->due;
-        return true;
+    } else if (verdict == LINK_HOST_REFUSE) {
+        /* If the linked peer has closed its end, this resets the link. */
+        links_send_control(k->links, k->node, WIRE_PING, (struct bytes){0});
     }
-    /* If the peer has closed its end, this resets the link. */
-    links_send_control(k->links, k->node, WIRE_PING, (struct bytes){0});
-    if (++k->rivals >= LINK_RIVALS_LOGGED_FROM &&
-        now_ms >= k->next_rival_log_ms) {
-        k->next_rival_log_ms = now_ms + LINK_RIVAL_LOG_MS;
-        log_warning("cluster",
-                    "host %s is refused, because node %llu is linked at %s; if "
-                    "that host was replaced, disable avocet on it",
-                    rival, (unsigned long long)k->node, linked);
-    }
-    return true;
+    return verdict == LINK_HOST_ACCEPT;
 }
 
 void links_adopt(struct links *l, struct channel *channel, uint64_t node,
@@ -669,7 +655,7 @@ void links_adopt(struct links *l, struct channel *channel, uint64_t node,
         channel_close(channel);
         return;
     }
-    if (link_refuses_rival(k, channel->fd)) {
+    if (k->member && !link_accepts_host(k, channel->fd)) {
         channel_close(channel);
         return;
     }
@@ -681,7 +667,7 @@ void links_adopt(struct links *l, struct channel *channel, uint64_t node,
     *channel = (struct channel){.fd = -1};
     int rc = event_add(k->readable, NULL);
     assert(rc == 0);
-    link_came_up(k, false);
+    link_came_up(k);
     if (k->state == LINK_UP && rest.len > 0) {
         long used = link_frames(k, rest);
         if (used < 0) {

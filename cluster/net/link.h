@@ -6,10 +6,8 @@
  * node that knows nobody's address (blank, waiting to be added) is reached by
  * its members, and a pair connects also if only one side can reach the other.
  * An accepted connection replaces what there was: the peer would not have
- * dialed if its end of the old one were alive. But if it comes from another
- * host, two hosts may have the same node id, and the one that answers at the
- * member's address gets the link. Nodes that are no members are not dialed, but
- * may dial.
+ * dialed if its end of the old one were alive. link_host.h has the exception.
+ * Nodes that are no members are not dialed, but may dial.
  *
  * Owner: the cluster thread. Limits: LINK_OUT_MAX bytes wait per link, then it
  * is reset; input is bounded by WIRE_FRAME_MAX. */
