@@ -7,8 +7,8 @@
 /* Longer than the pause between two attempts of the other host. */
 #define CONTEST_MS 2500U
 /* Fewer refusals can come from one host with several addresses. */
-#define REFUSALS_LOGGED_FROM 3U
-#define LOG_INTERVAL_MS      60000U
+#define REFUSALS_OF_A_RIVAL 3U
+#define LOG_INTERVAL_MS     60000U
 
 void link_host_confirm(struct link_host *h, int fd)
 {
@@ -30,17 +30,24 @@ enum link_host_verdict link_host_check(struct link_host *h, uint64_t node,
         return LINK_HOST_ACCEPT;
     }
     if (linked_fd < 0 || !endpoint_peer_host(linked_fd, linked)) {
-        return now_ms < h->contested_until_ms ? LINK_HOST_REFUSE
-                                              : LINK_HOST_ACCEPT;
+        if (now_ms < h->contested_until_ms) {
+            return LINK_HOST_REFUSE;
+        }
+        h->confirmed[0] = '\0'; /* its name may have moved to this host */
+        return LINK_HOST_ACCEPT;
     }
     if (strcmp(accepted, linked) == 0) {
         return LINK_HOST_ACCEPT;
     }
+    bool is_confirmed = strcmp(linked, h->confirmed) == 0;
+    if (is_confirmed && ++h->refusals < REFUSALS_OF_A_RIVAL) {
+        return LINK_HOST_REFUSE;
+    }
     h->contested_until_ms = now_ms + CONTEST_MS;
-    if (strcmp(linked, h->confirmed) != 0) {
+    if (!is_confirmed) {
         return LINK_HOST_REDIAL;
     }
-    if (++h->refusals >= REFUSALS_LOGGED_FROM && now_ms >= h->next_log_ms) {
+    if (now_ms >= h->next_log_ms) {
         h->next_log_ms = now_ms + LOG_INTERVAL_MS;
         log_warning("cluster",
                     "host %s is refused, because node %llu is linked at %s; if "
