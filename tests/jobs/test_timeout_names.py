@@ -179,6 +179,8 @@ class NamesTest(NamesCase):
                 "topic": self.topic, "payload": name, "dedup_id": "cart",
                 "delayed_cancel": name}).body
 
+        self.put("cart-0", delay_s=900, dedup_id="cart")
+        self.addCleanup(self.call, 204, "DELETE", NAMES + "cart-0")
         for name in ("cart-1", "cart-2", "cart-3"):
             self.put(name)
             self.assertIn("id", pay(200, name))

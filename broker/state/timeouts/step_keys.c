@@ -1,6 +1,6 @@
 /* A shop may use the order's number as the key of both its time-out and its
  * payment. So the key of a named schedule is stored with a tag for that name,
- * and a step that cancels the name overlooks it. All other steps see it.
+ * which payments and that name's cancellations overlook. Other steps see it.
  *
  * One payment may cover several orders. So a payment's key has a tag too, and a
  * step that cancels another name overlooks it. */
@@ -93,6 +93,9 @@ static bool tag_counts(const void *ctx, uint32_t tag)
     struct bytes name = cancelled_name(p);
     if (is_payment_tag(NULL, tag)) {
         return name.len == 0 || tag == payment_tag_of(name);
+    }
+    if (pays(p) && (tag & TAG_SCHEDULE) != 0) {
+        return false; /* its own earlier copy would have a payment's tag */
     }
     return name.len == 0 ||
            (extends(p) ? tag : tag & ~(uint32_t)TAG_EXTENSION) != tag_of(name);
