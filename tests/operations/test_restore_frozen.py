@@ -3,6 +3,7 @@ import http.server
 import os
 import pathlib
 import queue
+import re
 import shutil
 import subprocess
 import threading
@@ -113,6 +114,20 @@ class RestoreTest(ClockCase):
     def test_the_runbook_reconciles_a_cluster_from_a_backup_of_0_3_0(self):
         old = subprocess.check_output([ROOT / "tests/deploy/released.sh", "0.3.0"], text=True)
         self.reconcile(3, old.strip())
+
+    @tier.deep_only
+    def test_the_runbook_cancels_the_time_outs_of_an_api_key(self):
+        self.found(1)
+        key = self.node.api("/api/v5/api_key", "POST", {"name": "shop", "role": "publisher"})[1]
+        for name in ("paid", "open"):
+            self.shell(f"""curl -fsS -u {key["api_key"]}:{key["api_secret"]} -X PUT \
+                --json '{{"topic": "jobs/{name}", "payload": "x", "delay_s": 900}}' \
+                $AVOCET_URL/api/v5/mqtt/delayed/names/{name}""")
+        self.back_up()
+        self.restore(DAY, "--frozen")
+        pathlib.Path(self.cluster.dir, "ended.txt").write_text("newer\npaid\n")
+        self.shell(re.search("`(xargs .*)`", (ROOT / "docs/operations/backup.md").read_text())[1])
+        self.assertEqual(set(self.pending()), {"jobs/open"})
 
     @tier.deep_only
     def test_the_runbook_can_be_repeated_and_makes_retries_harmless(self):
