@@ -80,6 +80,11 @@ class BacklogCase(unittest.TestCase):
     def wait_depth(self, subscription, depth):
         wait_until(lambda: self.depth(subscription) == depth, 30, "a depth of %d" % depth)
 
+    def wait_for(self, subscription, **expected):
+        """A job that a consumer has received is in flight until its PUBACK is committed."""
+        wait_until(lambda: expected.items() <= self.call(subscription).items(), 30,
+                   f"the group has {expected}")
+
     def listed(self, subscription):
         """The waiting jobs, read in several pages."""
         rows = []

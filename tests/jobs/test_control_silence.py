@@ -69,6 +69,7 @@ class SilenceTest(ControlCase):
         away = mqtt.Client(self.node.mqtt, "away", clean=False)  # it is further behind
         away.subscribe("backlog", 1)
         away.disconnect()
+        self.node.wait_offline("away", PATIENCE_S)
         self.topic = "backlog"
         self.publish(50)
 
@@ -79,8 +80,6 @@ class SilenceTest(ControlCase):
 
         silent = {"clean", "persistent", "transient"}
         wait_until(lambda: alarms_are(silent), PATIENCE_S, "three alarms")
-        wait_until(lambda: b"consumer_silent/" in monitor.message().payload, PATIENCE_S,
-                   "an alarm is published")
         rows = self.get("/slow_subscriptions")["data"]
         self.assertCountEqual([row["clientid"] for row in rows[:3]], silent)
         self.assertEqual([(row["clientid"], row["silent_ms"]) for row in rows[3:]],
@@ -93,6 +92,8 @@ class SilenceTest(ControlCase):
         holders["clean"][0].ack(mqtt.PUBACK, holders["clean"][1].id)
         holders["transient"][0].close()
         wait_until(lambda: alarms_are({"persistent"}), PATIENCE_S, "two alarms end")
+        wait_until(lambda: b"consumer_silent/" in monitor.message().payload, PATIENCE_S,
+                   "an alarm is published")
 
 
 if __name__ == "__main__":

@@ -44,8 +44,9 @@ class KeyTest(KeyCase):
         consumer = RejectingConsumer(self.crowd, self.nodes[1].mqtt, group)
         self.crowd.wait(100, 120)
         wait_until(lambda: self.call(group, "/keys")["blocked"] == keys, 30, "all keys fail")
-        self.wait_depth(group, 1000)
+        self.wait_for(group, depth=1000, inflight=0)
         consumer.leave()
+        self.wait_for(group, member_count=0)
         return group
 
     def recover(self, group, keys):
@@ -128,7 +129,7 @@ class KeyTest(KeyCase):
         self.set_policy(group, ordered=True, on_reject="retry", retry_min_s=600)
         self.publish("listed", numbered(b"bad", 30), 30)
         RejectingConsumer(self.crowd, self.nodes[1].mqtt, group)
-        wait_until(lambda: self.call(group, "/keys")["blocked"] == 30, 30, "all keys fail")
+        self.wait_for(group, retrying=30)
         listing = ctl(self.nodes[0], "groups", "keys", group)
         self.assertEqual((listing.stdout.count(" retry "), listing.stderr), (30, ""))
         listing = ctl(self.nodes[0], "groups", "keys", group, "--limit", "5")
@@ -143,6 +144,7 @@ class KeyTest(KeyCase):
         self.addCleanup(hung.close)
         hung.subscribe(group, 1)
         self.publish("held", numbered(b"job", 2), 2)
+        self.wait_for(group, inflight=2)
         self.assertCountEqual([(row["key"], row["depth"], row["inflight"], row["clientid"])
                                for row in self.call(group, "/keys")["data"]],
                               [(f"held/{n}", 0, 1, "holder") for n in range(2)])

@@ -35,7 +35,7 @@ class ReplayTest(BacklogCase):
 
         self.crowd.join_group(port, "", group)
         for _ in range(10):
-            self.wait_depth(group, 0)
+            self.wait_for(group, unfinished=0)
             self.replay(group)
         self.assertEqual(self.replay(group), (0, 0, False))
         self.assertCountEqual(self.crowd.wait(550).elements(), bad + good)

@@ -47,8 +47,10 @@ class ShareTest(BacklogCase):
             self.set_policy("$share/g/" + topic, strategy="hash_topic", declared=declared)
             members = [self.member(n, "$share/g/" + topic) for n in range(3)]
             publish_all(self.nodes[0].mqtt, "", topic, numbered(b"job", 300))
+            busy = wait_until(lambda: next((m for m in members if m.message(0.01, False)), None),
+                              30, "a member has the key")
             time.sleep(0.7)  # longer than a stall takes
-            self.assertEqual(sum(m.message(0.1, ack=False) is not None for m in members), 1)
+            self.assertEqual([m.message(0.1, False) for m in members if m is not busy], [None] * 2)
 
     def expect_substitute(self, node, jobs, least):
         """One of the two members of a transient hash group never acknowledges."""

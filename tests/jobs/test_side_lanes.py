@@ -38,7 +38,7 @@ class SideLaneTest(BacklogCase):
         publish_all(port, "p", "retries", good)
         self.crowd.wait(100, 10)
         self.assertEqual(len(consumer.rejected), 168, "no job was retried early")
-        self.wait_depth(group, 168)
+        self.wait_for(group, depth=168, inflight=0)
         ids = {row["msgid"] for row in self.listed(group)}
         self.assertEqual(len(ids), 168)
 

@@ -105,7 +105,7 @@ class RemedyTest(OrderCase):
     def test_the_alarm_and_the_answer_name_the_remedy(self):
         worker = self.member()
         self.schedule(*["soon"] * 120)  # more than one batch of avocetctl
-        self.assertIn("publish those again", self.alarm("dead_letters/$misaddressed"))
+        self.expect_alarm("dead_letters/$misaddressed", "publish those again")
         for selection in ("--all",), ("--topic", self.topic):
             self.shop.publish("$queue/" + self.topic, "job", 1)
             output = ctl(self.node, "dead-letters", "replay", "$misaddressed", *selection).stdout
@@ -140,7 +140,7 @@ class TypoTest(UndeliveredCase):
         for topic in *typos, "$aws/things/1", "delayed/flights/7", "cars/red;id=1/speed":
             shop.publish(topic, "x", 1)
         self.assertEqual(self.get("/metrics?aggregate=true")["messages.misaddressed"], len(typos))
-        self.assertIn(typos[0], self.alarm("messages_dropped"))
+        self.expect_alarm("messages_dropped", typos[0])
 
     def test_a_refusal_names_the_correct_form(self):
         shop = self.connect()

@@ -5,6 +5,7 @@ import unittest
 from step_case import MALFORMED, StepCase, step, user_properties
 from api_case import RULES, USERS
 from control_case import PATIENCE_S
+from ctl import ctl
 from harness import wait_until
 
 UNMATCHED, MISADDRESSED = "/mqtt/delayed/unmatched", "/mqtt/misaddressed"
@@ -26,9 +27,9 @@ class UndeliveredCase(StepCase):
     def alarms(self):
         return {alarm["name"]: alarm["message"] for alarm in self.get("/alarms")["data"]}
 
-    def alarm(self, name):
-        wait_until(lambda: name in self.alarms(), PATIENCE_S, f"the alarm {name}")
-        return self.alarms()[name]
+    def expect_alarm(self, name, text):
+        """An active alarm gets its new text only at the next check."""
+        wait_until(lambda: text in self.alarms().get(name, ""), PATIENCE_S, f"{name}: {text}")
 
 
 class SingleNodeTest(UndeliveredCase):
@@ -99,11 +100,11 @@ class AlarmTest(UndeliveredCase):
             old.publish(topic, "x", 1)
         old.publish("$delayed/900;id=order/empty", "", 1)
         for name in self.group, "$delayed", "$misaddressed":
-            self.assertIn(f"dead-letters replay '{name}' --all", self.alarm("dead_letters/" + name))
-        self.assertIn("raise max_queue_disk", self.alarm("dead_letters_at_risk"))
+            self.expect_alarm("dead_letters/" + name, f"dead-letters replay '{name}' --all")
+        self.expect_alarm("dead_letters_at_risk", "raise max_queue_disk")
         self.assertEqual(self.get("/metrics?aggregate=true")["shared.dead_letters.dropped"], 0)
-        self.assertIn('"$delayed/900" (messages.misaddressed)', self.alarm("messages_dropped"))
-        self.assertIn("give it a payload", self.alarm("messages_dropped"))
+        self.expect_alarm("messages_dropped", '"$delayed/900" (messages.misaddressed)')
+        self.expect_alarm("messages_dropped", "give it a payload")
         for path in UNMATCHED, MISADDRESSED, self.path + "/dead_letters":
             self.call(200, "DELETE", path)
         wait_until(lambda: not any(name.startswith("dead_letters") for name in self.alarms()),
@@ -153,7 +154,7 @@ class LetterTopicTest(UndeliveredCase):
         self.declare(max_age_s=1, on_max_age="dead_letter", dead_letter="unread",
                      keep_dead_letters=False)
         self.publish(1)
-        self.assertIn('1 for "unread"', self.alarm("messages_dropped"))
+        self.expect_alarm("messages_dropped", '1 for "unread"')
 
 
 class PermissionTest(UndeliveredCase):
@@ -176,8 +177,10 @@ class PermissionTest(UndeliveredCase):
         shop.publish("$queue/admin", "forbidden", 1)
         for _ in range(300):  # more than the leader authorizes in one round
             shop.publish("$queue/jobs", "job", 1)
-        shop.publish("$delayed/2/jobs", "time-out", 1)
+        shop.publish("$delayed/1h/jobs", "time-out", 1)
         self.allow("shop", "$queue/jobs")
+        pending, = self.get("/mqtt/delayed/messages")["data"]
+        ctl(self.node, "delayed", "move", pending["msgid"], "+1s")
         self.assertEqual(self.kept(UNMATCHED, 1)[0]["reason"], "denied")
         for path, count in (MISADDRESSED, 300), (UNMATCHED, 1):
             answer = self.replay(path)

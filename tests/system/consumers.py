@@ -93,7 +93,13 @@ class Crowd(threading.Thread):
         while not self.ending:
             with self.lock:
                 socks = list(self.consumers)
-            ready = select.select(socks, [], [], 0.02)[0] if socks else ()
+            try:
+                ready = select.select(socks, [], [], 0.02)[0] if socks else ()
+            except (OSError, ValueError):  # a consumer has left meanwhile
+                with self.lock:
+                    self.consumers = {s: c for s, c in self.consumers.items()
+                                      if s.fileno() >= 0}
+                continue
             if not socks:
                 time.sleep(0.01)
             for sock in ready:

@@ -205,6 +205,7 @@ class DeclaredTest(TeamsCase):
         consumer = connect(self.node, "b")
         consumer.subscribe("$queue/group", 1)
         self.assertTrue(all(consumer.message() for _ in range(10)))
+        wait_until(lambda: self.use("group")["disk_bytes"] < 150_000, PATIENCE_S, "space is freed")
         self.assertIsNone(send(client, ["group"]))
 
 
