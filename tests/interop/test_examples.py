@@ -182,8 +182,6 @@ class ConsumerTest(unittest.TestCase):
         consumer = self.start([java, "-Dlimit=1", *words])
         wait_until(lambda: self.node.api(JOBS)[1]["unfinished"] == 0, 60,
                    "every job is finished")
-        lines = list(consumer.lines.queue)
-        self.assertEqual([lines.count("begin jobs " + job) for job in ("60", "0")], [2, 20])
         letters = self.node.api(JOBS + "/dead_letters")[1]["data"]
         self.assertEqual(len(letters), 2)
         for letter, (reason, error) in zip(letters, errors):
@@ -193,6 +191,8 @@ class ConsumerTest(unittest.TestCase):
         self.cluster.start()
         self.fill(["00"], prefetch=1)
         wait_until(lambda: "done jobs 00" in list(consumer.lines.queue), 60, "it has reconnected")
+        lines = list(consumer.lines.queue)  # the reader thread has now seen all earlier lines
+        self.assertEqual([lines.count("begin jobs " + job) for job in ("60", "0")], [2, 20])
 
     @tier.deep_only
     def test_java_outlives_failures(self):

@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 import threading
+import time
 import unittest
 
 from clock_case import DAY, PATIENCE_S, ClockCase, step, user_properties
@@ -194,17 +195,18 @@ class RestoreTest(ClockCase):
         def receive():
             return {server.ids.get(timeout=PATIENCE_S) for _ in range(3)}
 
-        self.found(1)
+        noon_s = DAY / 2 - time.time() % DAY  # at midnight, the schedule would fire once more
+        self.found(1, noon_s)
         ctl(self.node, "sinks", "set", "shop", "type=http", "filter=close/#",
             f"url=http://127.0.0.1:{server.server_port}/")
         self.publish("$delayed/900/close/delay", f"$delayed/{int(self.now()) + 900}/close/date")
         self.publish("$delayed/900/close/cron", delayed_cron="@daily")
         self.back_up()
-        self.step_clocks(100)
-        self.restart(2 * DAY)
+        self.step_clocks(noon_s + 100)
+        self.restart(noon_s + 2 * DAY)
         original = receive()
         self.assertEqual(len(original), 3)
-        self.assertIn("restore with --frozen", self.restore(3 * DAY))
+        self.assertIn("restore with --frozen", self.restore(noon_s + 3 * DAY))
         self.assertEqual(receive(), original)
 
 

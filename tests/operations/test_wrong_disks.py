@@ -207,6 +207,7 @@ class OldCopyTest(unittest.TestCase):
         shutil.copytree(volume(copied), volume(copied, "snapshot"))
         copied.resume()
         wait_until(lambda: not state(leader)["members"][absent.number - 1]["live"], 20, "down")
+        leader.wait_serving()  # it had no quorum during the copy
         submit(leader, self.sent)
         return leader, absent, copied
 

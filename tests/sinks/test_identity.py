@@ -109,10 +109,11 @@ class PathsTest(IdentityCase):
 
     def test_a_replay_restarts_the_age_and_the_history_links_both_ids(self):
         self.call("PUT", "/sinks/s", {"type": "http", "filter": "t", "url": self.service.url})
-        self.call("PUT", self.group("s"), {"declared": False, "max_age_s": 2, "history": True})
+        self.call("PUT", self.group("s"), {"declared": False, "history": True})
         self.service.answer = lambda request: 400
         self.connect("c").publish("$delayed/5ms;id=order/t", "x", 1)
         self.expect("s", dead_letters=1)
+        self.call("PUT", self.group("s"), {"declared": False, "max_age_s": 2, "history": True})
         time.sleep(2)
         self.replay("s")
         self.expect("s", rejected=2)
