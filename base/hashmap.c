@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/os/prefetch.h"
 
 #include <assert.h>
 
@@ -149,7 +150,7 @@ static struct u64map_slot *u64map_find(const struct u64map *m, uint64_t key)
 void u64map_prefetch(const struct u64map *m, uint64_t key)
 {
     if (m->cap > 0) {
-        __builtin_prefetch(&m->slots[u64map_home(m, key)], 1);
+        prefetch_memory(&m->slots[u64map_home(m, key)]);
     }
 }
 

@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/os/prefetch.h"
 #include "base/planted.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
@@ -27,10 +28,10 @@ static void prefetch_behind(const struct queue *q, uint64_t seq)
     }
     const struct entry *middle = *slot_of(q, seq + PREFETCH_STEP * 2);
     const struct entry *near = *slot_of(q, seq + PREFETCH_STEP);
-    __builtin_prefetch(*slot_of(q, seq + PREFETCH_STEP * 3));
+    prefetch_memory(*slot_of(q, seq + PREFETCH_STEP * 3));
     if (middle != NULL && near != NULL) {
-        __builtin_prefetch(middle->body);
-        __builtin_prefetch(near->body->message);
+        prefetch_memory(middle->body);
+        prefetch_memory(near->body->message);
     }
 }
 

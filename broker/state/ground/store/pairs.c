@@ -1,6 +1,7 @@
 #include "broker/state/ground/store/pairs.h"
 
 #include "base/mem.h"
+#include "base/os/prefetch.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -69,7 +70,7 @@ static uint32_t block_before(const struct pairs *s, size_t block, struct pair p)
     uint32_t at = block_guess(s, block, p);
     for (uint32_t i = at > GUESS_ERROR ? at - GUESS_ERROR : 0;
          i <= at + GUESS_ERROR && i < high; i += CACHE_LINE_PAIRS) {
-        __builtin_prefetch(&pairs[i]);
+        prefetch_memory(&pairs[i]);
     }
     for (uint32_t step = FIRST_STEP; low < high; step *= 2) {
         if (pair_before(pairs[at], p)) {

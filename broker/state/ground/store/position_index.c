@@ -4,6 +4,7 @@
 #include "broker/state/ground/store/position_index.h"
 
 #include "base/mem.h"
+#include "base/os/prefetch.h"
 
 #include <assert.h>
 
@@ -164,8 +165,8 @@ void position_index_prefetch(const struct position_index *index,
             &index->shards[shard_of(hashes[i])];
         if (shard->size > 0) {
             uint32_t home = home_of(shard, tag_of(hashes[i]));
-            __builtin_prefetch(&shard->buckets[home], 1);
-            __builtin_prefetch(&shard->buckets[after(shard, home)], 1);
+            prefetch_memory(&shard->buckets[home]);
+            prefetch_memory(&shard->buckets[after(shard, home)]);
         }
     }
 }
