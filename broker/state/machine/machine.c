@@ -82,7 +82,7 @@ void machine_destroy(struct machine *m)
     wheel_destroy(m->timers);
     wheel_destroy(m->ready);
     wheel_destroy(m->garbage);
-    u64map_close(&m->group_entries);
+    id_index_close(&m->group_entries);
     filter_matches_close(&m->matches);
     buf_close(&m->reasons);
     buf_close(&m->text);

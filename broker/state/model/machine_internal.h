@@ -26,6 +26,7 @@
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/fanouts.h"
 #include "broker/state/ground/retained.h"
+#include "broker/state/ground/store/id_index.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/model/clock.h"
 #include "broker/state/model/events.h"
@@ -144,7 +145,7 @@ struct machine {
     struct wheel *garbage;
 
     /* Queue entries of sessions by the id of their group entry. */
-    struct u64map group_entries;
+    struct id_index group_entries;
     /* For the end of the command, see routing/group_queue.h. */
     struct machine_finished *finished;
     size_t finished_count, finished_cap;

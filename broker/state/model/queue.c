@@ -129,7 +129,7 @@ static void entry_remove(struct machine *m, struct entry *e)
     }
     ring_remove(q, e);
     if (is_groups(e)) {
-        (void)u64map_remove(&m->group_entries, entry_group(e));
+        (void)id_index_remove(&m->group_entries, entry_group(e));
     }
     q->taken -= (e->flags & ENTRY_TAKEN) != 0;
     m->entries--;
@@ -170,7 +170,7 @@ void queue_discard(struct machine *m, struct session *s, uint64_t seq)
 
 enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
 {
-    struct entry *e = u64map_get(&m->group_entries, group_entry);
+    struct entry *e = id_index_get(&m->group_entries, group_entry);
     if (e == NULL) {
         return GROUP_RETURN_UNSEEN;
     }
@@ -189,7 +189,7 @@ enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
         return GROUP_RETURN_SEEN;
     }
     rows_touch(m->rows, &e->row);
-    (void)u64map_remove(&m->group_entries, group_entry);
+    (void)id_index_remove(&m->group_entries, group_entry);
     inflight_sub(q, e);
     e->flags |= ENTRY_TAKEN;
     inflight_add(q, e);
@@ -199,7 +199,7 @@ enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
 
 void queue_withdraw(struct machine *m, uint64_t group_entry)
 {
-    struct entry *e = u64map_get(&m->group_entries, group_entry);
+    struct entry *e = id_index_get(&m->group_entries, group_entry);
     if (e != NULL) {
         struct session *s = e->session;
         entry_remove(m, e);
@@ -226,7 +226,7 @@ void queue_forget_unsent(struct machine *m, struct session *s, uint64_t member,
 
 void queue_detach(struct machine *m, uint64_t group_entry)
 {
-    struct entry *e = u64map_remove(&m->group_entries, group_entry);
+    struct entry *e = id_index_remove(&m->group_entries, group_entry);
     if (e != NULL) {
         rows_touch(m->rows, &e->row);
         e->flags &= (uint8_t)~ENTRY_GROUP;
@@ -235,7 +235,7 @@ void queue_detach(struct machine *m, uint64_t group_entry)
 
 uint64_t queue_handed_seq(const struct machine *m, uint64_t group_entry)
 {
-    const struct entry *e = u64map_get(&m->group_entries, group_entry);
+    const struct entry *e = id_index_get(&m->group_entries, group_entry);
     return e != NULL && is_handed(&e->session->durable->queue, e) ? e->seq : 0;
 }
 
@@ -576,7 +576,8 @@ static void entry_enter(struct machine *m, struct entry *e)
         q->waiting_bytes += message_size(e->body->message);
     }
     if (is_groups(e)) {
-        (void)u64map_put(&m->group_entries, entry_group(e), e);
+        (void)id_index_remove(&m->group_entries, entry_group(e));
+        id_index_add(&m->group_entries, entry_group(e), e);
     }
     q->taken += (e->flags & ENTRY_TAKEN) != 0;
     m->entries++;
