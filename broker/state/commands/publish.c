@@ -104,7 +104,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         context.username = p->username;
     }
     struct route_result r =
-        machine_route_new(m, msg, result->id, context, whole);
+        machine_route_new(m, msg, result->id, &context, whole);
     result->routed = r.routed;
     if (p->delayed && !r.routed) {
         history_rewind(m, mark);

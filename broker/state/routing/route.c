@@ -158,7 +158,7 @@ static uint64_t interested_nodes(const struct machine *m)
 
 /* m->matches and the first `groups` of m->group_ids are the message's. */
 struct plan {
-    struct route_context context;
+    const struct route_context *context;
     size_t groups;
     uint64_t publisher; /* as in struct fanout */
     uint64_t receivers; /* the durable ones; 0 below level 3 */
@@ -169,17 +169,19 @@ static struct group *planned_group(const struct machine *m,
                                    const struct plan *plan, size_t i)
 {
     struct group *g = groups_get(m->groups, m->group_ids[i]);
-    bool skipped = m->group_ids[i] == plan->context.skip_group ||
-                   (plan->context.streamed && g != NULL && g->policy.stream);
+    bool skipped = m->group_ids[i] == plan->context->skip_group ||
+                   (plan->context->streamed && g != NULL && g->policy.stream);
     return skipped ? NULL : g;
 }
 
 /* Only replicated state counts: transient groups differ on a replay. */
-static struct plan plan_of(struct routing *r, struct route_context context)
+static struct plan plan_of(struct routing *r,
+                           const struct route_context *context)
 {
     struct machine *m = r->m;
-    r->awaited = machine_level(m) >= 4 &&
-                 (context.delayed || context.due_ms != 0 || context.conditional);
+    r->awaited =
+        machine_level(m) >= 4 &&
+        (context->delayed || context->due_ms != 0 || context->conditional);
     struct bytes topic = message_topic(r->msg);
     filter_index_rematch(m->subs.index, topic, &m->matches);
     struct plan plan = {.context = context,
@@ -190,9 +192,9 @@ static struct plan plan_of(struct routing *r, struct route_context context)
     }
     if (plan.publisher == 0) {
         /* A dead letter's publisher is its group. */
-        plan.publisher = context.skip_group != 0
-                             ? context.skip_group
-                             : machine_identity(context.publisher);
+        plan.publisher = context->skip_group != 0
+                             ? context->skip_group
+                             : machine_identity(context->publisher);
     }
     plan.receivers = receivers_count(m);
     for (size_t i = 0; i < plan.groups; i++) {
@@ -262,7 +264,7 @@ static bool reaches_sink_or_stream(const struct machine *m,
  * sink needs that. Returns the copy, which the caller releases, or NULL. */
 static struct message *add_publisher(struct routing *r, const struct plan *plan)
 {
-    const struct route_context *context = &plan->context;
+    const struct route_context *context = plan->context;
     bool adds_names = context->adds_publisher && context->publisher.len > 0 &&
                       machine_level(r->m) >= 3;
     if ((!adds_names && r->m->clock.calendar.skew_ms == 0) ||
@@ -285,7 +287,7 @@ static struct message *add_publisher(struct routing *r, const struct plan *plan)
 
 static bool uses_reserve(const struct plan *plan)
 {
-    return plan->context.completes_job || plan->context.settles;
+    return plan->context->completes_job || plan->context->settles;
 }
 
 static struct route_result route(struct routing *r, const struct plan *plan)
@@ -294,7 +296,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     uint64_t on_disk = lanes_totals(m->lanes)->queued;
     struct fanout rest = {.publisher = plan->publisher,
                           .promised = r->promised};
-    route_retained(r, &plan->context);
+    route_retained(r, plan->context);
     uint64_t interested = interested_nodes(m);
     m->concerned |= r->msg->retain ? UINT64_MAX : interested;
     r->matched = interested != 0;
@@ -302,8 +304,8 @@ static struct route_result route(struct routing *r, const struct plan *plan)
         route_sessions(r);
     }
     if (plan->groups > 0) {
-        rest.origin = origin_of(r, plan->context.publisher);
-        rest.origin.due_ms = machine_level(m) >= 3 ? plan->context.due_ms : 0;
+        rest.origin = origin_of(r, plan->context->publisher);
+        rest.origin.due_ms = machine_level(m) >= 3 ? plan->context->due_ms : 0;
         rest.group_count = route_groups(r, plan, &rest.origin);
     }
     uint64_t now_on_disk = lanes_totals(m->lanes)->queued;
@@ -319,11 +321,11 @@ static struct route_result route(struct routing *r, const struct plan *plan)
         rest.groups = m->group_ids;
         rest.flags =
             (r->admission == BACKLOG_ACCEPTED ? FANOUT_ACCEPTED : 0u) |
-            (plan->context.delayed ? FANOUT_DELAYED : 0u) |
+            (plan->context->delayed ? FANOUT_DELAYED : 0u) |
             (r->awaited ? FANOUT_AWAITED : 0u) |
             (uses_reserve(plan) ? FANOUT_RESULT : 0u) |
-            (plan->context.streamed ? FANOUT_STREAMED : 0u) |
-            (plan->context.keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
+            (plan->context->streamed ? FANOUT_STREAMED : 0u) |
+            (plan->context->keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
         result.fanout_bytes =
             (uint32_t)fanout_bytes(fanouts_add(m->fanouts, &rest));
         machine_counted(m, COUNTER_FANOUTS_CREATED);
@@ -337,11 +339,11 @@ static struct route_result route(struct routing *r, const struct plan *plan)
 static bool keep_unmatched(const struct routing *r, const struct plan *plan,
                            const struct message *msg)
 {
-    if (!plan->context.keep_unmatched || r->matched || plan->deferred ||
-        (plan->context.replay && !r->streamed)) {
+    if (!plan->context->keep_unmatched || r->matched || plan->deferred ||
+        (plan->context->replay && !r->streamed)) {
         return false;
     }
-    letters_keep_unmatched(r->m, r->id, msg, r->streamed, plan->context.login);
+    letters_keep_unmatched(r->m, r->id, msg, r->streamed, plan->context->login);
     return true;
 }
 
@@ -354,7 +356,7 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context)
 {
     struct routing r = {.m = m, .msg = msg, .id = id, .admission = accepted(m)};
-    const struct plan plan = plan_of(&r, context);
+    const struct plan plan = plan_of(&r, &context);
     struct message *copy = add_publisher(&r, &plan);
     (void)route(&r, &plan);
     message_unref(copy);
@@ -446,7 +448,7 @@ static bool session_needs_full_disk(const struct routing *r,
 {
     const struct session *s = r->m->hits[0]->session;
     return deliver_queues(r, count) &&
-           !(plan->context.settles && backlog_session_has_reserve(r->m, s)) &&
+           !(plan->context->settles && backlog_session_has_reserve(r->m, s)) &&
            backlog_blocks_session(r->m, s);
 }
 
@@ -457,11 +459,11 @@ static bool group_needs_full_disk(const struct machine *m,
     if (letters_topic_is_full(m, g, uses_reserve(plan))) {
         return true;
     }
-    if (plan->context.settles) {
+    if (plan->context->settles) {
         return backlog_blocks_payment(m, g);
     }
-    return plan->context.completes_job ? backlog_blocks_result(m, g)
-                                       : backlog_blocks_group(m, g);
+    return plan->context->completes_job ? backlog_blocks_result(m, g)
+                                        : backlog_blocks_group(m, g);
 }
 
 /* Beyond its first sessions, a fan-out looks at those that were found full. */
@@ -544,7 +546,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         return true;
     }
     bool met = whole && msg->retain && msg->payload_len > 0 &&
-               !may_retain(m, msg, &plan->context);
+               !may_retain(m, msg, plan->context);
     size_t n = whole || queued ? plan->groups : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
@@ -593,8 +595,8 @@ static bool promise_queue(struct routing *r, const struct plan *plan)
                        session_online(m, m->hits[0]->session);
     }
     /* The connected subscriber may be a full session itself. */
-    bool reaches_one = r->promised != 0 ||
-                       (plan->context.needs_no_queue && !full_online);
+    bool reaches_one =
+        r->promised != 0 || (plan->context->needs_no_queue && !full_online);
     if (!reaches_one && (full > 0 || !receivers_done(&receivers))) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         return false;
@@ -627,17 +629,18 @@ static bool promise_group(struct routing *r, const struct plan *plan,
 }
 
 struct route_result machine_route_new(struct machine *m, struct message *msg,
-                                      uint64_t id, struct route_context context,
+                                      uint64_t id,
+                                      const struct route_context *context,
                                       bool whole)
 {
     struct routing r = {.m = m, .msg = msg, .id = id};
-    r.in_reserve = context.settles && backlog_offers_reserve(m);
+    r.in_reserve = context->settles && backlog_offers_reserve(m);
     const struct plan plan = plan_of(&r, context);
     struct message *copy = add_publisher(&r, &plan);
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (meets_limit(&r, &plan, whole) ||
-        (context.needs_group && !promise_group(&r, &plan, &result)) ||
-        (context.step && !promise_queue(&r, &plan))) {
+        (context->needs_group && !promise_group(&r, &plan, &result)) ||
+        (context->step && !promise_queue(&r, &plan))) {
         charge(m, &plan, 0);
         routing_close(&r);
     } else {

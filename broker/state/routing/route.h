@@ -41,7 +41,8 @@ struct route_result {
 /* Routes a message whose publisher can still be refused. With `whole`, every
  * limit refuses it for all receivers. */
 struct route_result machine_route_new(struct machine *m, struct message *msg,
-                                      uint64_t id, struct route_context context,
+                                      uint64_t id,
+                                      const struct route_context *context,
                                       bool whole);
 /* Routes a message that was accepted earlier to this group alone. Returns the
  * reason code. */
