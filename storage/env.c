@@ -498,8 +498,11 @@ const char *env_path(const struct env *e)
 
 bool env_is_deleted(const struct env *e)
 {
-    struct stat st;
-    return stat(e->file, &st) == 0 ? st.st_ino != e->inode : errno == ENOENT;
+    /* Reading the file's times would make Linux update them at each write. */
+    struct statx st;
+    return statx(AT_FDCWD, e->file, 0, STATX_INO, &st) == 0
+               ? st.stx_ino != e->inode
+               : errno == ENOENT;
 }
 
 uint32_t env_version(const struct env *e)

@@ -48,7 +48,7 @@ void env_close(struct env *e);
 size_t env_fit_map(size_t wanted);
 const char *env_path(const struct env *e);
 /* The data file is no longer at its path, so a restart would not find what is
- * written to it. One stat(2). Any thread. */
+ * written to it. One statx(2). Any thread. */
 bool env_is_deleted(const struct env *e);
 /* The version that it was opened with. */
 uint32_t env_version(const struct env *e);
