@@ -10,6 +10,7 @@
 #include <assert.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <pthread.h>
 #include <stdio.h>
 
 #define KNOWN_MAX 64u
@@ -53,9 +54,19 @@ void auth_destroy(struct auth *a)
     }
 }
 
+static EVP_MD *sha256;
+
+/* With EVP_sha256(), each call would search for the implementation. */
+static void fetch_sha256(void)
+{
+    sha256 = EVP_MD_fetch(NULL, "SHA256", NULL);
+}
+
 void auth_hash(struct bytes secret, uint8_t *out)
 {
-    if (EVP_Digest(secret.p, secret.len, out, NULL, EVP_sha256(), NULL) != 1) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, fetch_sha256);
+    if (EVP_Digest(secret.p, secret.len, out, NULL, sha256, NULL) != 1) {
         fatal("admin", "SHA-256 is not available");
     }
 }
