@@ -90,6 +90,25 @@ class Purge(TeamsCase):
         self.check_purge("a", "dead-letters", 1)
 
     @tier.deep_only
+    def test_a_list_with_letters_of_two_tenants_is_kept(self):
+        self.start()
+        group = "/shared_groups/%24queue%2Fjobs"
+        for name in "ab":
+            self.api("/tenants/" + name, "PUT", {"users": [name]})
+            self.declare("$queue/jobs", tenant=name, max_age_s=1, on_max_age="dead_letter")
+            answer = self.api(f"/tenants/{name}/dead-letters", "DELETE")
+            self.assertEqual(answer["count"], 0)
+            self.assertIsNone(send(connect(self.node, name), ["jobs"] * 2))
+            wait_until(lambda: self.api(group)["depth"] == 0, PATIENCE_S, "the jobs are dead")
+            self.api(group, "DELETE")
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(PATIENCE_S)
+        for name in "ab":
+            self.check_purge(name, "dead-letters", 0)
+        self.check_purge("$queue/jobs", "dead-letters", 4)
+
+    @tier.deep_only
     @unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")
     def test_a_node_without_free_memory_is_purged(self):
         self.start("memory_limit 128MB")

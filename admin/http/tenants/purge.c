@@ -30,6 +30,7 @@ struct purge {
     struct buf next;  /* the group or list of dead letters to visit next */
     uint64_t counted; /* what a dry run reports */
     bool known;       /* the tenant is declared, or has held something */
+    bool spared;      /* one of its groups has dead letters of another holder */
     /* Of the current slice. */
     const struct machine *machine;
     struct holder_id target;
@@ -158,11 +159,9 @@ static void scan_letters(struct purge *p, struct machine *m)
     const struct lane *lane = NULL;
     while ((lane = lanes_named_next(lanes, &pos)) != NULL && !is_complete(p)) {
         const struct bytes name = buf_bytes(&lane->name);
-        /* An operator may have reassigned the group since the last letter.
-         * A client that only reuses its name does not get the letters. */
         const struct group *g = groups_named(machine_groups(m), name);
-        bool assigned = g != NULL && g->charge.holder != g->charge.creator;
-        bool goes = holds(p, assigned ? g->charge.holder : lane->meter.holder);
+        bool goes = holds(p, lane->meter.holder);
+        p->spared |= !goes && g != NULL && holds(p, g->charge.holder);
         p->visited++;
         p->counted += goes ? lane->count : 0;
         if (goes && !p->dry_run) {
@@ -244,6 +243,10 @@ static void advance(struct request *q)
                      "\"%s\" is not a declared tenant, and no such login holds "
                      "anything; see avocetctl tenants list",
                      PARAMETER_TEXT(q, 0));
+    }
+    if (p->spared) {
+        request_warn(q, "lists that hold dead letters of a group's earlier "
+                        "tenant are kept; see avocetctl dead-letters list");
     }
     json_t *answer = json_pack("{s:o}", "count",
                                json_uint(p->dry_run ? p->counted : q->deleted));

@@ -111,6 +111,25 @@ bool letter_decode(struct letter *out, uint32_t lane,
     return valid;
 }
 
+/* A list outlives its group, and another tenant may reuse the name. A list with
+ * letters of several tenants is a tenant of its own, so that the purge of one
+ * cannot delete those of another. */
+static void charge_list(struct machine *m, struct lane *lane,
+                        struct holder *holder)
+{
+    if (lane->count == 0 || lane->meter.holder == holder) {
+        lane_set_holder(lane, holder);
+        return;
+    }
+    const struct holder *tenant = holder_tenant(holder);
+    const struct holder_id own = {HOLDER_GROUP, buf_bytes(&lane->name)};
+    bool same_tenant = tenant == holder_tenant(lane->meter.holder);
+    struct holder *common = holdings_acquire(
+        m->quotas->holdings, same_tenant ? holder_id_of(tenant) : own);
+    lane_set_holder(lane, common);
+    holdings_release(m->quotas->holdings, common);
+}
+
 void letters_keep(struct machine *m, struct bytes name,
                   const struct letter *letter)
 {
@@ -138,7 +157,7 @@ void letters_keep(struct machine *m, struct bytes name,
     lane->letter_ms = m->at.stamp_ms;
     const struct group *g = groups_named(m->groups, name);
     if (g != NULL) {
-        lane_set_holder(lane, g->charge.holder);
+        charge_list(m, lane, g->charge.holder);
     }
     lane_append(lane, &record);
     letter_flood_note(m, lane, letter->tenant,
