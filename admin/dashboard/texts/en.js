@@ -364,7 +364,7 @@ export default {
   "alarm.sink_rejecting": "Sink rejects all messages",
   "alarm.dead_letters": "New dead letters",
   "alarm.dead_letters_at_risk": "Dead letters may soon be deleted",
-  "alarm.delayed_held": "Time-outs wait for a full receiver",
+  "alarm.delayed_held": "Due time-outs are waiting",
   "alarm.delayed_full": "Delayed message limit reached",
   "alarm.group_ended": "Group ended with unfinished jobs",
   "alarm.group_full": "Shared group full",

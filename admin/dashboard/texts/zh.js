@@ -364,7 +364,7 @@ export default {
   "alarm.sink_rejecting": "数据输出的消息全部被拒绝",
   "alarm.dead_letters": "有新的死信",
   "alarm.dead_letters_at_risk": "死信可能即将被删除",
-  "alarm.delayed_held": "超时消息正在等待已满的接收方",
+  "alarm.delayed_held": "已到期的超时消息正在等待",
   "alarm.delayed_full": "延迟消息达到上限",
   "alarm.group_ended": "共享订阅组结束时仍有未完成任务",
   "alarm.group_full": "共享订阅组已满",

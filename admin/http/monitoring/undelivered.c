@@ -2,6 +2,7 @@
 
 #include "admin/http/core/context.h"
 #include "base/mem.h"
+#include "broker/state/quota/refusals.h"
 #include "broker/state/routing/holds.h"
 #include "broker/state/routing/letters.h"
 
@@ -11,6 +12,7 @@
 #define LETTER_NEW_MS     3600000U /* a group's letter raises its alarm so long */
 #define LETTER_ALARMS_MAX 32U      /* for groups, at one time */
 #define AT_RISK_PERCENT   50U      /* of max_queue_disk */
+#define LINE_LATE_MS      5000U /* a shorter wait in a line is only a burst */
 
 /* Frees `text`. */
 static void add_alarm(struct buf *out, enum alarm_kind kind,
@@ -77,6 +79,25 @@ static void sample_risk(struct buf *out, struct machine *m, uint64_t bytes)
     }
 }
 
+static void sample_lines(struct buf *out, struct machine *m, uint64_t count)
+{
+    const struct quotas *q = machine_quotas(m);
+    struct delayed_view v;
+    if (!holds_oldest_in_line(m, &v) || v.due_ms + LINE_LATE_MS > *q->now_ms) {
+        return;
+    }
+    const struct delayed_owner owner = delayed_owner_of(&v);
+    char label[QUOTA_LABEL_SIZE];
+    (void)quota_label(q->tenant_of(m, holder_login(owner.api, owner.name)),
+                      label);
+    add_alarm(out, ALARM_DELAYED_HELD, (struct bytes){0},
+              mem_printf("%" PRIu64
+                         " delayed messages are due, but wait behind "
+                         "others with many receivers; the oldest is of tenant "
+                         "\"%s\"; spread out or cancel its delayed messages",
+                         count, label));
+}
+
 static void sample_holds(struct buf *out, struct machine *m)
 {
     uint64_t count = delayed_holds_count(delayed_holds(machine_delayed(m)));
@@ -90,6 +111,8 @@ static void sample_holds(struct buf *out, struct machine *m)
                        "start its consumer, purge a backlog, or raise "
                        "max_queue_disk",
                        count, BYTES_TEXT(blocker)));
+    } else {
+        sample_lines(out, m, count);
     }
     buf_close(&name);
 }

@@ -13,6 +13,8 @@
 #define TENANT_LINES (UINT64_C(7) << 61)
 #define LINE_MASK    ((UINT64_C(1) << 60) - 1)
 
+#define LINES_SAMPLED 256U
+
 struct survey {
     struct delayed_hold hold;      /* the receivers whose order it keeps */
     struct delayed_hold observers; /* the others */
@@ -222,4 +224,18 @@ bool holds_name_blocker(struct machine *m, struct buf *out)
         buf_add(out, id.p, id.len);
     }
     return blocker != 0;
+}
+
+bool holds_oldest_in_line(struct machine *m, struct delayed_view *out)
+{
+    const struct delayed_holds *holds = delayed_holds(m->delayed);
+    uint64_t line = delayed_holds_next_receiver(holds, TENANT_LINES - 1);
+    uint64_t first = 0;
+    for (unsigned i = 0; line != 0 && i < LINES_SAMPLED; i++) {
+        uint64_t turn = delayed_holds_next_turn(holds, line, 0);
+        first = first == 0 || turn < first ? turn : first;
+        line = delayed_holds_next_receiver(holds, line);
+    }
+    return first != 0 &&
+           delayed_get(m->delayed, delayed_holds_message(holds, first), out);
 }

@@ -42,5 +42,8 @@ bool holds_may_release(struct machine *m, const struct delayed_view *v);
 /* Appends the subscription or client id of the full receiver for which the
  * oldest held message waits. False if there is none. */
 bool holds_name_blocker(struct machine *m, struct buf *out);
+/* Finds the message that has been due longest at the front of a tenant's line.
+ * It looks at up to 256 lines. False if there is none. */
+bool holds_oldest_in_line(struct machine *m, struct delayed_view *out);
 
 #endif
