@@ -1,9 +1,12 @@
-/* Divides a node's global_max_connections among its users: each may have a
- * share of what the others leave. Owner: any thread. */
+/* Divides the connections of a node, and of each listener with a limit, among
+ * the users: each may have a share of what the others leave.
+ * Owner: any thread. */
 #ifndef BROKER_LIMITS_USER_CONNECTIONS_H
 #define BROKER_LIMITS_USER_CONNECTIONS_H
 
 #include "base/bytes.h"
+
+#define USER_CONNECTIONS_LISTENERS 288U
 
 struct admission;
 struct user_connections;
@@ -16,15 +19,30 @@ struct user_connections *admission_users(struct admission *a);
 /* At 100 percent, which is the initial value, connections are only counted. */
 void user_connections_set_share(struct user_connections *all, unsigned percent);
 
-/* Counts a connection on a node that takes `max`. Returns the ticket to leave
- * with, or 0 if the user is at its share. */
-uint64_t user_connections_enter(struct user_connections *all, struct bytes user,
-                                uint32_t max);
-void user_connections_leave(struct user_connections *all, uint64_t ticket);
+/* The connections that the limit on open files allows. 0, which is the initial
+ * value of this and the next: no limit. */
+void user_connections_set_files_max(struct user_connections *all, uint32_t max);
+void user_connections_set_listener_max(struct user_connections *all,
+                                       unsigned listener, uint32_t max);
 
-/* If a connection was refused since the last call, appends the latest such user
- * and returns its bound. Otherwise it returns 0. */
+struct user_connection {
+    struct bytes user, client_id;
+    uint16_t listener; /* USER_CONNECTIONS_LISTENERS: one without a limit */
+};
+
+/* Counts a connection on a node that takes `max` (0: any number), and returns
+ * NULL. If the user is at its share, it returns the static name of the limit.
+ * A takeover of the user's own connection may exceed the share. This call can
+ * change c->listener; leave with the new value. */
+const char *user_connections_enter(struct user_connections *all,
+                                   struct user_connection *c, uint32_t max);
+void user_connections_leave(struct user_connections *all,
+                            const struct user_connection *c);
+
+/* If a connection was refused since the last call, appends the latest such
+ * user, names the limit and returns the user's bound. Otherwise it returns 0.
+ */
 uint32_t user_connections_poll_refusal(struct user_connections *all,
-                                       struct buf *user);
+                                       struct buf *user, const char **limit);
 
 #endif

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/net/connection_private.h"
+#include "broker/session/listener_share.h"
 
 #include <assert.h>
 
@@ -177,6 +178,7 @@ void connection_begin_session(struct connection *c, const char *listener_name,
         .port = peer->port};
     c->state = CONNECTION_OPEN;
     c->session = session_create(cs->host, &p);
+    session_count_towards(c->session, c->listener);
     connection_set_reading(c);
 }
 

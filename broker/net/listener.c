@@ -34,6 +34,9 @@
  * whoever looks after it: a part of all, but not more than are of use. */
 #define RESERVE_PART 16
 #define RESERVE_MAX  128
+/* The same for the descriptors that a node without clients has open. */
+#define OWN_FILES_PART 4
+#define OWN_FILES_MAX  128
 
 struct listener {
     struct event *event;
@@ -323,6 +326,13 @@ static int end_of_clients(void)
     int all = (int)files.rlim_cur;
     int reserve = all / RESERVE_PART;
     return all - (reserve < RESERVE_MAX ? reserve : RESERVE_MAX);
+}
+
+uint32_t listener_clients_max(void)
+{
+    int end = end_of_clients();
+    int own = end / OWN_FILES_PART;
+    return (uint32_t)(end - (own < OWN_FILES_MAX ? own : OWN_FILES_MAX));
 }
 
 static int spare_fd(void)

@@ -24,6 +24,9 @@ struct listener_events {
  * descriptor. */
 bool listener_is_single(const struct listener_options *opt);
 
+/* An estimate of the clients that the limit on open files allows. */
+uint32_t listener_clients_max(void);
+
 /* Binds and listens; `index` is handed to accepted(). Returns 0 or an ERR_*
  * with a sentence in error (256 bytes). */
 int listener_open(struct listener **out, struct event_base *base,

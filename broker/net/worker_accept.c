@@ -2,11 +2,15 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "broker/limits/user_connections.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+
+static_assert(WORKER_LISTENERS_MAX <= USER_CONNECTIONS_LISTENERS,
+              "each listener's connections can be divided");
 
 /* ---- what belongs to listeners */
 
@@ -92,6 +96,8 @@ int worker_add_listener(struct worker *w, const struct worker_listener *l,
     opt->fd = -1;
     opt->connections_max = l->connections_max;
     opt->connections = l->connections;
+    user_connections_set_listener_max(w->host.users, l->place,
+                                      l->connections_max);
     w->like[l->place] = (uint16_t)l->like;
     int rc = listener_open(&w->listeners[l->place], w->base, opt, l->place,
                            &events, error);

@@ -208,10 +208,11 @@ static void review_connections(struct replica *r, const struct quotas *q)
     struct user_connections *all = admission_users(r->admission);
     struct buf user = {0};
     user_connections_set_share(all, quota_is_shared(q) ? q->share : 100);
-    uint32_t bound = user_connections_poll_refusal(all, &user);
+    const char *limit = NULL;
+    uint32_t bound = user_connections_poll_refusal(all, &user, &limit);
     if (bound != 0) {
-        quota_refusals_note_connections(q->refusals, buf_bytes(&user), bound,
-                                        replica_now_ms(r));
+        quota_refusals_note_connections(q->refusals, buf_bytes(&user), limit,
+                                        bound, replica_now_ms(r));
         buf_close(&user);
     }
 }

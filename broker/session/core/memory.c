@@ -6,6 +6,7 @@
 #include "broker/limits/user_connections.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
+#include "broker/session/listener_share.h"
 #include "broker/session/session.h"
 
 #include <assert.h>
@@ -13,24 +14,39 @@
 static const char cause[] = "the node is near its memory limit; retry later or "
                             "connect to another node";
 
+void session_count_towards(struct session *s, unsigned listener)
+{
+    assert(!s->user_counted);
+    s->counted_listener = (uint16_t)listener;
+}
+
+static struct user_connection user_connection_of(const struct session *s)
+{
+    return (struct user_connection){session_username(s), session_client_id(s),
+                                    s->counted_listener};
+}
+
 static bool is_within_user_share(struct session *s)
 {
     const struct session_host *h = s->host;
-    if (h->users == NULL || h->limits.connections_max == 0) {
+    if (h->users == NULL) {
         return true;
     }
-    struct bytes user = session_username(s);
-    session_extra(s)->user_ticket =
-        user_connections_enter(h->users, user, h->limits.connections_max);
-    if (s->extra->user_ticket != 0) {
+    struct user_connection c = user_connection_of(s);
+    const char *limit =
+        user_connections_enter(h->users, &c, h->limits.connections_max);
+    if (limit == NULL) {
+        s->counted_listener = c.listener;
+        s->user_counted = true;
         return true;
     }
     char name[128];
     char *text = mem_printf(
-        "tenant \"%s\" is at its share of global_max_connections",
-        user.len > 0 ? log_escape(name, sizeof name, user.p, user.len)
-                     : "(anonymous)");
-    s->extra->cause = memory_keep_cause(s, text);
+        "tenant \"%s\" is at its share of %s",
+        c.user.len > 0 ? log_escape(name, sizeof name, c.user.p, c.user.len)
+                       : "(anonymous)",
+        limit);
+    session_extra(s)->cause = memory_keep_cause(s, text);
     mem_free(text);
     counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
     return false;
@@ -108,9 +124,10 @@ void memory_close(struct session *s)
     if (s->extra != NULL) {
         drop_cause(s);
     }
-    if (s->extra != NULL && s->extra->user_ticket != 0) {
-        user_connections_leave(s->host->users, s->extra->user_ticket);
-        s->extra->user_ticket = 0;
+    if (s->user_counted) {
+        const struct user_connection c = user_connection_of(s);
+        user_connections_leave(s->host->users, &c);
+        s->user_counted = false;
     }
     if (s->extra != NULL && s->extra->reserve != NULL) {
         assert(*s->extra->reserve > 0);

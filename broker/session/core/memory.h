@@ -20,7 +20,7 @@
 #define MEMORY_QOS2_IDS            128u  /* that wait for their PUBREL */
 
 /* Each of these counts a refusal. A CONNECT must also be within its user's
- * share of global_max_connections. */
+ * share of the connections. */
 bool memory_admits_connect(struct session *s, bool clean_start);
 bool memory_admits_subscription(const struct session *s, struct bytes filter);
 /* False: the client is to be disconnected. */

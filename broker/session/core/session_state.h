@@ -221,7 +221,6 @@ struct session_extra {
     const char
         *cause;      /* why it ends, if the reason code does not say; static */
     char *tenant_cause; /* of the latest STEP_TENANT_FULL; owned */
-    uint64_t user_ticket; /* see user_connections.h; 0: none */
     bool overflowed; /* it was disconnected for its backlog */
     uint16_t mount_len;
     uint16_t alias_out_max; /* 0: none are given */
@@ -257,6 +256,7 @@ struct session {
     bool lagging : 1;  /* see backpressure.h */
     bool in_order : 1; /* QoS 0 queues too, behind retained messages */
     bool window_adapts : 1; /* max_inflight_messages was not set at CONNECT */
+    bool user_counted : 1;  /* in host->users */
     uint16_t window; /* QoS >= 1 messages under way at most */
     uint16_t next_id;
     uint32_t unacked; /* under way */
@@ -284,11 +284,12 @@ struct session {
     bool rooms_counted;  /* a room wants to know what is unacknowledged */
     bool opened;         /* the registry knows the connection */
     bool discard_will, expiry_set;
+    uint8_t version; /* enum mqtt_version; 0 before CONNECT */
     uint16_t alias_max, receive_max; /* as announced */
     uint16_t window_max;             /* see window_init() */
     uint16_t client_receive_max;
     uint16_t listener;
-    uint8_t version; /* enum mqtt_version; 0 before CONNECT */
+    uint16_t counted_listener; /* user_connection.listener */
     bool durable, bound, apart, stayed; /* from the second on: see apart.h */
     uint8_t qos_max;                    /* as announced */
     bool retain_available;

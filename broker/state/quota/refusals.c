@@ -37,21 +37,21 @@ void quota_refusals_note(struct quota_refusals *all, struct holder_id tenant,
 {
     struct quota_refusal *r = record_of(all, tenant, bound);
     r->gauge = gauge;
-    r->of_connections = false;
+    r->connection_limit = NULL;
     r->count++;
     r->last_ms = now_ms > all->now_ms ? now_ms : all->now_ms;
     all->latest = r;
 }
 
 void quota_refusals_note_connections(struct quota_refusals *all,
-                                     struct bytes user, uint32_t bound,
-                                     uint64_t now_ms)
+                                     struct bytes user, const char *limit,
+                                     uint32_t bound, uint64_t now_ms)
 {
     const struct holder_id login = holder_login(false, user);
     quota_refusals_note(all, login, QUOTA_SESSIONS,
                         (struct quota_gauge){bound, bound, QUOTA_OF_SHARE},
                         now_ms);
-    record_of(all, login, QUOTA_SESSIONS)->of_connections = true;
+    record_of(all, login, QUOTA_SESSIONS)->connection_limit = limit;
     all->latest = NULL;
 }
 
@@ -99,9 +99,10 @@ char *quota_refusal_text(const struct quota_refusal *refusal)
         buf_printf(&text, "tenant \"%s\" is at its %s (", refusal->label,
                    info->limit);
     } else {
-        buf_printf(
-            &text, "tenant \"%s\" is at its share of %s (", refusal->label,
-            refusal->of_connections ? "global_max_connections" : info->shared);
+        buf_printf(&text, "tenant \"%s\" is at its share of %s (",
+                   refusal->label,
+                   refusal->connection_limit != NULL ? refusal->connection_limit
+                                                     : info->shared);
     }
     quota_put_amount(&text, refusal->bound, refusal->gauge.bound);
     buf_add(&text, ")", sizeof ")");

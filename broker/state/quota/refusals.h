@@ -13,7 +13,8 @@ struct quota_refusal {
     uint64_t tenant; /* a hash of its id */
     enum quota_bound bound;
     struct quota_gauge gauge; /* at the latest refusal */
-    bool of_connections;      /* QUOTA_SESSIONS stands for the connections */
+    /* Static. Unless NULL, QUOTA_SESSIONS stands for this limit. */
+    const char *connection_limit;
     uint64_t count, last_ms;
     char label[QUOTA_LABEL_SIZE];
 };
@@ -31,8 +32,8 @@ void quota_refusals_note(struct quota_refusals *all, struct holder_id tenant,
                          uint64_t now_ms);
 /* A user has met its share of this node's connections. */
 void quota_refusals_note_connections(struct quota_refusals *all,
-                                     struct bytes user, uint32_t bound,
-                                     uint64_t now_ms);
+                                     struct bytes user, const char *limit,
+                                     uint32_t bound, uint64_t now_ms);
 /* Over all bounds. */
 uint64_t quota_refusals_of(const struct quota_refusals *all,
                            struct holder_id tenant);

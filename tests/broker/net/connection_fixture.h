@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "broker/net/connection_private.h"
+#include "broker/session/listener_share.h"
 
 #include <criterion/criterion.h>
 #include <signal.h>
@@ -42,6 +43,10 @@ static unsigned created, destroyed;
 static bool own_clock; /* host.now_ms is the test's */
 
 /* ---- the session */
+
+void session_count_towards(struct session *s, unsigned listener)
+{
+}
 
 struct session *session_create(struct session_host *h,
                                const struct session_peer *peer)
