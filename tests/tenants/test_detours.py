@@ -1,11 +1,12 @@
 """Dead letters and broadcasts reach a backlog indirectly, and still keep to the shares."""
 import unittest
+import unittest.mock
 import urllib.parse
 
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from harness import wait_until
+from harness import Node, wait_until
 from teams import PATIENCE_S, TeamsCase, connect, device, send
 
 DISK = 8 << 20
@@ -149,6 +150,38 @@ class BroadcastTest(DetourCase):
         for n in range(count + 1):
             self.assertEqual(int(watcher.message().payload), n)
 
+    def test_a_long_wait_behind_delayed_broadcasts_raises_an_alarm(self):
+        self.start_teams("max_queue_memory 1MiB")
+        topic = self.widen("b")
+        self.leave("b", "receiver", topic)
+        topics = ["$delayed/1/" + topic] * 50
+
+        def alarms():
+            return [a["message"] for a in self.api("/alarms")["data"]
+                    if a["name"] == "delayed_held"]
+
+        def flood():
+            for _ in range(4):
+                self.assertIsNone(send(self.runaway.client, topics, 100))
+            return alarms()
+        self.assertIn('tenant "b"', wait_until(flood, PATIENCE_S, "the alarm")[0])
+        wait_until(lambda: self.api("/tenants/b/delayed", "DELETE") and not alarms(),
+                   PATIENCE_S, "the alarm ends")
+
+
+@tier.deep_only
+class QueueMemoryTest(TeamsCase):
+    def test_stuck_consumers_that_fill_the_memory_do_not_stop_others(self):
+        self.start_teams("max_queue_memory 1MiB", f"max_queue_disk {DISK}")
+        stuck = {f"b/{n}": device(self.node, "b", f"stuck{n}") for n in range(100)}
+        for topic, client in stuck.items():
+            client.subscribe(topic, 1)
+        self.exhaust(lambda: send(self.runaway.client, list(stuck), SIZE), 'tenant "b"')
+        node = self.api("/nodes")[0]
+        self.assertGreater(node["backlog_memory_bytes"], node["backlog_memory_limit"])
+        for _ in range(10):
+            self.shop.order()
+
 
 @tier.deep_only
 class ConnectionTest(TeamsCase):
@@ -162,6 +195,38 @@ class ConnectionTest(TeamsCase):
         self.await_alarm("tenant_full/b", text)
         leaked[0].disconnect()
         wait_until(lambda: connect(self.node, "b").connack.reason == 0, PATIENCE_S, "there is room")
+
+    def check_share(self, limit):
+        leaked = []
+
+        def leak():
+            leaked.append(connect(self.node, "b", f"b{len(leaked)}"))
+            return leaked[-1].connack if leaked[-1].connack.reason else None
+        text = f'tenant "b" is at its share of {limit}'
+        self.exhaust(leak, text)
+        for name in ("b0", "b1", "b0"):
+            leaked.append(connect(self.node, "b", name))
+            self.assertEqual(leaked[-1].connack.reason, 0)
+        self.assertIsNotNone(leak())
+        self.shop.order()
+        self.await_alarm("tenant_full/b", text)
+        leaked[2].disconnect()
+        wait_until(lambda: leak() is None, PATIENCE_S, "there is room")
+
+    def test_a_client_takes_over_its_connection_at_the_share(self):
+        self.start_teams("global_max_connections 51")
+        self.check_share("global_max_connections")
+
+    def test_the_limit_of_a_listener_is_divided(self):
+        self.start_teams("max_connections 51")
+        self.check_share("a listener's max_connections")
+
+    def test_open_files_are_divided(self):
+        command = Node.command
+        with unittest.mock.patch.object(
+                Node, "command", lambda node: ["prlimit", "--nofile=256", *command(node)]):
+            self.start_teams()
+        self.check_share("the limit on open files")
 
     def test_a_lone_user_has_all_connections(self):
         self.start("global_max_connections 50")
