@@ -28,7 +28,7 @@ string(JOIN ", " CPACK_DEBIAN_PACKAGE_DEPENDS
   "tzdata-legacy | libc6 (<< 2.37)")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "mosquitto-clients, libpq5, librdkafka1")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
-foreach(file conffiles postinst prerm postrm)
+foreach(file conffiles preinst postinst prerm postrm)
   list(APPEND CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA
     ${CMAKE_CURRENT_SOURCE_DIR}/debian/${file})
 endforeach()

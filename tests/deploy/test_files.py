@@ -107,7 +107,7 @@ class PackageTest(Files):
             "usr/share/doc/avocet/copyright": 0o644,
             "usr/share/doc/avocet/guides/plugins.md": 0o644,
             "DEBIAN/postinst": 0o755, "DEBIAN/prerm": 0o755,
-            "DEBIAN/postrm": 0o755,
+            "DEBIAN/preinst": 0o755, "DEBIAN/postrm": 0o755,
         }
         for name, mode in modes.items():
             with self.subTest(name):
@@ -260,7 +260,7 @@ class CompletionTest(Files):
 class ScriptTest(Files):
     def test_shell_scripts(self):
         maintainer = [DEPLOY / "debian" / n
-                      for n in ("postinst", "prerm", "postrm")]
+                      for n in ("preinst", "postinst", "prerm", "postrm")]
         scripts = [*DEPLOY.glob("**/*.sh"), *ROOT.glob("tests/**/*.sh"),
                    DEPLOY / "completion/avocetctl.bash", *maintainer]
         for path in scripts:
@@ -268,6 +268,37 @@ class ScriptTest(Files):
         self.succeeds("shellcheck", "-S", "warning", "-s", "bash",
                       *set(scripts) - set(maintainer))
         self.succeeds("shellcheck", "-S", "warning", *maintainer)
+
+    def test_an_upgrade_without_a_way_back_warns_first(self):
+        root = self.scratch()
+        (root / "sleep").write_text("#!/bin/sh\nkill -TERM $PPID\n")  # the operator cancels
+        (root / "sleep").chmod(0o755)
+        config = root / "etc/avocet/avocet.conf"
+        config.parent.mkdir(parents=True)
+        master, terminal = os.openpty()
+        self.addCleanup(os.close, master)
+        self.addCleanup(os.close, terminal)
+
+        def preinst(*words, cancelled=False, stdin=terminal, **env):
+            env.update(DPKG_ROOT=root, PATH=f"{root}:{os.environ['PATH']}")
+            done = run(DEPLOY / "debian/preinst", *words, stdin=stdin, env=env)
+            self.assertEqual(done.returncode != 0, cancelled, done.stderr)
+            return done.stderr
+
+        config.write_text("#cluster_feature_level 3\n")
+        for how in ({"cancelled": True}, {"stdin": subprocess.DEVNULL},
+                    {"DEBIAN_FRONTEND": "noninteractive"}):
+            self.assertIn("add 'cluster_feature_level 3'", preinst("upgrade", "0.3.0", **how))
+        for words in (["install"], ["upgrade", "0.4.0"], ["abort-upgrade", "0.3.0"]):
+            self.assertEqual(preinst(*words), "")
+        config.write_text("cluster_feature_level 3\n")
+        self.assertEqual(preinst("upgrade", "0.3.0"), "")
+        self.assertIn("back up", preinst("upgrade", "0.2.0", cancelled=True))
+
+    def test_the_upgrade_warning_knows_the_highest_level(self):
+        previous, = table("deploy/debian/preinst", r"PREVIOUS_LEVEL=(\d+)")
+        highest, = table("deploy/avocet.conf", r"#cluster_feature_level (\d+)")
+        self.assertEqual(int(previous) + 1, int(highest))
 
 
 class OthersTest(Files):
