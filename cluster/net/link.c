@@ -179,7 +179,6 @@ static void link_down(struct link *k, const char *why)
     log_notice("cluster", "link down peer_node=%llu reason=\"%s\"",
                (unsigned long long)k->node, why);
     link_release(k);
-    k->backoff_ms = LINK_BACKOFF_MIN_MS;
     link_schedule(k);
     k->links->opt.events->down(k->links->opt.ctx, k->node);
 }
@@ -188,7 +187,6 @@ static void link_came_up(struct link *k)
 {
     k->state = LINK_UP;
     k->logged = 0;
-    k->backoff_ms = LINK_BACKOFF_MIN_MS;
     k->heard_ms = clock_mono_ms();
     k->spoke_ms = k->heard_ms;
     k->due = k->heard_ms + k->links->opt.dead_ms / 4;
@@ -314,6 +312,10 @@ static void on_progress(void *ctx)
 /* Handles whole frames; returns the bytes used or an error. */
 static long link_frames(struct link *k, struct bytes in)
 {
+    if (in.len > 0) {
+        /* Not at the hello: the peer may still refuse this host after it. */
+        k->backoff_ms = LINK_BACKOFF_MIN_MS;
+    }
     struct link_receiver receiver = {
         .frame = on_frame, .progress = on_progress, .ctx = k};
     return link_queue_receive(&k->queue, in, k->heard_ms, &receiver);

@@ -29,6 +29,7 @@ struct end {
     struct inbox *inbox; /* where the gate posts to */
     struct links *links;
     struct channel_context *tls;
+    bool refuses; /* closes each connection after the hello */
     int ups, downs;
     uint64_t last_node;
     struct buf heard; /* bodies of core frames, one after the other */
@@ -90,7 +91,11 @@ static void on_arrived(void *ctx, struct inbox_item *item)
     struct end *e = ctx;
     cr_assert_eq(item->type, CLUSTER_ARRIVED);
     struct gate_arrival *a = (struct gate_arrival *)(void *)item;
-    links_adopt(e->links, &a->channel, a->intro.from, buf_bytes(&a->rest));
+    if (e->refuses) {
+        channel_close(&a->channel);
+    } else {
+        links_adopt(e->links, &a->channel, a->intro.from, buf_bytes(&a->rest));
+    }
     gate_arrival_free(a);
 }
 
@@ -341,6 +346,27 @@ Test(link, a_replaced_host_cannot_take_the_link_of_its_replacement)
     links_send(two.links, 1, WIRE_CORE, bytes_str("x"));
     run_until(&one, &two, one_has_a_frame);
     cr_assert_eq(two.downs, 1);
+    end_close(&one);
+    end_close(&two);
+}
+
+static bool one_was_refused_six_times(void)
+{
+    return one.downs >= 6;
+}
+
+Test(link, a_host_that_is_refused_after_the_hello_backs_off)
+{
+    end_open(&one, 1, NULL);
+    end_open(&two, 2, NULL);
+    two.refuses = true;
+    uint64_t start_ms = clock_mono_ms();
+    links_members(one.links, &two.member, 1);
+    run_until(&one, &two, one_was_refused_six_times);
+    cr_assert_geq(clock_mono_ms() - start_ms,
+                  (uint64_t)(1 + 2 + 4 + 8 + 16) * LINK_BACKOFF_MIN_MS / 2);
+    two.refuses = false;
+    run_until(&one, &two, both_up);
     end_close(&one);
     end_close(&two);
 }
