@@ -95,6 +95,16 @@ class DefinitionsTest(unittest.TestCase):
         policies.popitem()
         self.run_file({"policies": policies}, "diff", code=5)
 
+    @tier.deep_only
+    def test_a_changed_entry_counts_like_a_new_one(self):
+        policies = {f"$share/g{n}/$stream/s": {"declared": False, "grace_s": 1}
+                    for n in range(1001)}
+        self.run_file({"streams": {"s": stream("64MiB")}, "policies": policies}, "apply")
+        for policy in policies.values():
+            policy["declared"] = True
+        self.assertRegex(self.run_file({"policies": policies}, "apply", code=1),
+                         "stream readers: there would be 1001.*\n.*nothing was changed")
+
     def test_members_and_disk_space_change_hands_in_one_run(self):
         self.file["streams"]["t"] = stream("448MiB")
         self.run_file(self.file, "apply")

@@ -13,17 +13,17 @@
 
 /* ---- numbers of entries */
 
-static bool receives_presence(const struct section *s, const char *name)
+static bool receives_presence(const char *name, const json_t *sink)
 {
-    return topic_is_event(json_get_bytes(section_result(s, name), "filter"));
+    return topic_is_event(json_get_bytes(sink, "filter"));
 }
 
-static bool declares_reader(const struct section *s, const char *name)
+static bool declares_reader(const char *name, const json_t *policy)
 {
     struct topic_filter parsed;
     return topic_filter_parse(&parsed, bytes_str(name)) == 0 &&
            stream_is_named_by(parsed.filter) &&
-           !json_is_false(json_object_get(section_result(s, name), "declared"));
+           !json_is_false(json_object_get(policy, "declared"));
 }
 
 static const struct limit {
@@ -31,7 +31,7 @@ static const struct limit {
     unsigned max;
     const char *what;
     const char *prefix; /* of the names that count */
-    bool (*counts)(const struct section *s, const char *name); /* NULL: all */
+    bool (*counts)(const char *name, const json_t *entry); /* NULL: all */
 } limits[] = {
     {SECTION_TENANTS, TENANTS_MAX, "tenants", "", NULL},
     {SECTION_RULES, DATABASE_MAX, "users with rules", "user:", NULL},
@@ -43,6 +43,13 @@ static const struct limit {
     {SECTION_POLICIES, STREAM_READERS_MAX, "stream readers", "",
      declares_reader},
 };
+
+static bool is_counted(const struct limit *limit, const char *name,
+                       const json_t *entry)
+{
+    return strncmp(name, limit->prefix, strlen(limit->prefix)) == 0 &&
+           (limit->counts == NULL || limit->counts(name, entry));
+}
 
 /* Entries from an older version may exceed a limit, as long as none is added.
  */
@@ -56,10 +63,10 @@ static int check_count(const struct section *s, const struct limit *limit)
     json_t *value = NULL;
     json_object_foreach(names, name, value)
     {
-        if (strncmp(name, limit->prefix, strlen(limit->prefix)) == 0 &&
-            (limit->counts == NULL || limit->counts(s, name))) {
+        if (is_counted(limit, name, section_result(s, name))) {
+            const json_t *stored = json_object_get(s->stored, name);
             count++;
-            grows |= json_object_get(s->stored, name) == NULL;
+            grows |= stored == NULL || !is_counted(limit, name, stored);
         }
     }
     json_decref(names);
