@@ -2,7 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "base/os/prefetch.h"
+#include "base/prefetch.h"
 
 #include <assert.h>
 

@@ -490,10 +490,9 @@ static bool needs_full_disk(struct routing *r, const struct plan *plan)
     }
     bool is_full = backlog_disk_is_full(m);
     uint64_t looks = is_full ? 0 : FANOUT_SESSIONS_CHECKED;
-    bool needs = plan->deferred &&
-                 (is_full
-                      ? !uses_reserve(plan) || backlog_is_full_for_results(m)
-                      : reaches_full_session(r, plan));
+    bool needs = plan->deferred && (is_full ? !uses_reserve(plan) ||
+                                                  backlog_is_full_for_results(m)
+                                            : reaches_full_session(r, plan));
     struct receivers receivers = receivers_begin(m, 0);
     while (!needs && !receivers_done(&receivers) &&
            (!plan->deferred || looks-- > 0)) {

@@ -1,7 +1,7 @@
 #include "broker/state/ground/store/pairs.h"
 
 #include "base/mem.h"
-#include "base/os/prefetch.h"
+#include "base/prefetch.h"
 
 #include <assert.h>
 #include <stdlib.h>

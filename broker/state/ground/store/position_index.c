@@ -4,7 +4,7 @@
 #include "broker/state/ground/store/position_index.h"
 
 #include "base/mem.h"
-#include "base/os/prefetch.h"
+#include "base/prefetch.h"
 
 #include <assert.h>
 

@@ -1,6 +1,6 @@
 /* A hint to load memory into the CPU's cache. Any thread. */
-#ifndef BASE_OS_PREFETCH_H
-#define BASE_OS_PREFETCH_H
+#ifndef BASE_PREFETCH_H
+#define BASE_PREFETCH_H
 
 /* `address` need not be valid. gcc removes the calls of a function whose only
  * effect is __builtin_prefetch(); the empty statement prevents that. */
