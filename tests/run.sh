@@ -177,7 +177,8 @@ suite() {
     directory=$out/${name//[^a-zA-Z0-9]/-}
     mkdir "$directory"
     echo "subdirs(\"$PWD/build/$preset/tests\")" >"$directory/CTestTestfile.cmake"
-    [ "$tier" = deep ] || set -- "$@" -E "$(left_out "$directory" | one_of)"
+    # asan_tests() draws its own sample, which a rotation must not empty.
+    [ "$tier" = deep ] || [ "$preset" = asan ] || set -- "$@" -E "$(left_out "$directory" | one_of)"
     ctest --test-dir "$directory" --output-on-failure "$@" 2>&1 | tee "$directory/log" |
         grep --line-buffered -vE '^ +Start |^Internal ctest|^Test project' || true
     summary=$(grep -E '^[0-9]+% tests passed, [0-9]+ tests failed out of [0-9]+' "$directory/log" |
