@@ -161,7 +161,7 @@ static enum http_method method_of(enum evhttp_cmd_type type)
     case EVHTTP_REQ_DELETE:
         return HTTP_DELETE;
     default:
-        return 0; /* no route has it, so the answer is 404 or 405 */
+        return HTTP_OTHER;
     }
 }
 

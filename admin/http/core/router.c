@@ -13,6 +13,8 @@ const char *http_method_name(enum http_method m)
         return "PUT";
     case HTTP_DELETE:
         return "DELETE";
+    case HTTP_OTHER:
+        break;
     }
     return "?";
 }

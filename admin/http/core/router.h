@@ -9,6 +9,7 @@ struct request;
 
 /* Bits: a route names the methods' single one, a request too. */
 enum http_method {
+    HTTP_OTHER = 0, /* no route has it, so the answer is 404 or 405 */
     HTTP_GET = 1,
     HTTP_POST = 2,
     HTTP_PUT = 4,
