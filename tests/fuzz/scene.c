@@ -96,6 +96,7 @@ static struct command_publish publish_of(const struct cue *c)
                    .mount_len = (c->which & 5) == 5},
         .expiry_s = bit(c, 6) ? 3 : UINT32_MAX,
         .client_id = c->client,
+        .retainer.kind = (c->which & 8) != 0 ? HOLDER_USER : HOLDER_UNKNOWN,
         .message = {.qos = qos_of(c),
                     .retain = bit(c, 2),
                     .topic = PICK(topics, c->which),
@@ -350,6 +351,20 @@ static struct bytes set_aside_of(struct machine *m, struct cue *c)
     return buf_bytes(&c->list);
 }
 
+static struct command_purge purge_of(const struct cue *c)
+{
+    const struct bytes group = PICK(filters, c->which);
+    const struct bytes names[COMMAND_PURGE_KINDS] = {
+        c->client, PICK(topics, c->which), group, group};
+    const struct holder_id tenants[] = {{HOLDER_USER, bytes_str("")},
+                                        {HOLDER_USER, bytes_str("u")},
+                                        {HOLDER_TENANT, bytes_str("t")},
+                                        {HOLDER_GROUP, group}};
+    unsigned kind = c->how % COMMAND_PURGE_KINDS;
+    return (struct command_purge){(enum command_purge_kind)kind,
+                                  tenants[c->how >> 6], names[kind]};
+}
+
 static void command_fill(struct machine *m, struct cue *c, struct command *out)
 {
     const struct machine_session *s = &c->session;
@@ -414,6 +429,9 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         break;
     case COMMAND_DRAIN:
         out->drain = (struct command_drain){filter, c->how};
+        break;
+    case COMMAND_PURGE:
+        out->purge = purge_of(c);
         break;
     case COMMAND_PASS:
         out->pass = (struct command_pass){filter, publish_of(c).message};

@@ -126,6 +126,21 @@ static void operate_jobs(struct mq_node *n, enum command_jobs_action action)
     mq_submit(n, &c);
 }
 
+/* The anonymous user may lose its group. The other purges are those of a user
+ * that holds nothing, so the checkers report whatever they delete. */
+static void operate_purge(struct mq_node *n, enum command_purge_kind kind)
+{
+    const char *const objects[COMMAND_PURGE_KINDS] = {
+        mq_roles[0].id, "r/0", "$share/g/g/#", "$share/g/g/#"};
+    const char *user = kind == COMMAND_PURGE_GROUP ? "" : "absent";
+    if (machine_level(replica_machine(n->replica)) >= 4) {
+        mq_submit(n, &(struct command){
+                         .type = COMMAND_PURGE,
+                         .purge = {kind, holder_login(false, bytes_str(user)),
+                                   bytes_str(objects[kind])}});
+    }
+}
+
 static void operate_group(struct mq_node *n, struct rand *random)
 {
     struct mq_group *g = &n->shared->group;
@@ -153,6 +168,8 @@ static void operate_group(struct mq_node *n, struct rand *random)
             .type = COMMAND_DRAIN,
             .drain = {.group = bytes_str("$share/g/g/#"), .max = 2}};
         mq_submit(n, &c);
+    } else if (what - 2 < COMMAND_PURGE_KINDS) {
+        operate_purge(n, (enum command_purge_kind)(what - 2));
     }
 }
 

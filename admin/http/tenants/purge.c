@@ -23,6 +23,7 @@ static const char *const resources[RESOURCES] = {
 /* The request's state. The cluster thread owns it during a slice. */
 struct purge {
     enum resource resource;
+    struct holder_id target;
     bool dry_run, more;
     uint64_t after; /* the last session or delayed message visited */
     struct retained_cursor retained;
@@ -33,7 +34,7 @@ struct purge {
     bool spared;      /* one of its groups has dead letters of another holder */
     /* Of the current slice. */
     const struct machine *machine;
-    struct holder_id target;
+    uint32_t level;
     size_t visited, found, bytes;
     struct buf rows; /* client ids, topics, message ids or groups */
 };
@@ -81,9 +82,7 @@ static bool visit_session(void *ctx, const struct machine_session *s)
 
 static bool holds(const struct purge *p, const struct holder *h)
 {
-    return h != NULL &&
-           (holder_id_equal(p->target, holder_id_of(h)) ||
-            holder_id_equal(p->target, holder_id_of(holder_tenant(h))));
+    return holder_belongs_to(h, p->target);
 }
 
 static void visit_retained(void *ctx, const struct retained_item *item)
@@ -119,8 +118,7 @@ static bool visit_group(void *ctx, struct group *g)
     struct purge *p = ctx;
     bool goes = group_is_leftover(g) && holds(p, g->charge.holder);
     uint64_t jobs = group_head_count(g);
-    uint64_t commands =
-        goes && !p->dry_run ? jobs / DRAIN_LEFTOVER_JOBS + 1 : 0;
+    uint64_t commands = goes && !p->dry_run ? jobs / COMMAND_PURGE_JOBS + 1 : 0;
     struct buf name = {0};
     p->more = is_complete(p);
     for (; commands > 0 && !is_complete(p); commands--) {
@@ -128,7 +126,7 @@ static bool visit_group(void *ctx, struct group *g)
         groups_full(&name, g);
         buf_add_blob(&p->rows, buf_bytes(&name));
         p->found++;
-        p->visited += jobs < DRAIN_LEFTOVER_JOBS ? jobs : DRAIN_LEFTOVER_JOBS;
+        p->visited += jobs < COMMAND_PURGE_JOBS ? jobs : COMMAND_PURGE_JOBS;
     }
     buf_close(&name);
     p->more |= commands > 0;
@@ -196,7 +194,11 @@ static void slice_run(void *owner, struct job *j)
     struct machine *m = replica_machine(owner);
     const struct holdings *all = machine_quotas(m)->holdings;
     p->machine = m;
-    p->target = resolve(m, all, request_parameter(j->request, 0));
+    p->level = machine_level(m);
+    /* Only once: an emptied holder would give way to one of the same name. */
+    if (p->target.kind == HOLDER_UNKNOWN) {
+        p->target = resolve(m, all, request_parameter(j->request, 0));
+    }
     p->known |= p->target.kind == HOLDER_TENANT ||
                 holdings_find(all, p->target) != NULL;
     p->visited = p->found = p->bytes = 0;
@@ -276,31 +278,25 @@ static void deleted(struct request *q, struct job *j)
     }
 }
 
-static struct command next_deletion(enum resource resource, struct reader *rows)
+static struct command next_deletion(const struct purge *p, struct reader *rows)
 {
-    if (resource == SESSIONS) {
+    static const enum command_purge_kind kinds[RESOURCES] = {
+        [SESSIONS] = COMMAND_PURGE_SESSION,
+        [RETAINED] = COMMAND_PURGE_RETAINED,
+        [GROUPS] = COMMAND_PURGE_GROUP,
+        [LETTERS] = COMMAND_PURGE_LETTERS};
+    if (p->resource == DELAYED) { /* an id never passes to another tenant */
+        return (struct command){.type = COMMAND_CANCEL,
+                                .cancel = {.id = reader_u64(rows)}};
+    }
+    if (p->resource == SESSIONS && p->level < TENANT_LEVEL) {
         return (struct command){
             .type = COMMAND_KICK,
             .kick = {.client_id = reader_blob(rows), .session = true}};
     }
-    if (resource == GROUPS) {
-        return (struct command){
-            .type = COMMAND_DRAIN,
-            .drain = {.group = reader_blob(rows), .max = DRAIN_LEFTOVER}};
-    }
-    if (resource == LETTERS) {
-        return (struct command){
-            .type = COMMAND_LETTERS,
-            .letters = {.name = reader_blob(rows), .all = true}};
-    }
-    if (resource == DELAYED) {
-        return (struct command){.type = COMMAND_CANCEL,
-                                .cancel = {.id = reader_u64(rows)}};
-    }
     return (struct command){
-        .type = COMMAND_PUBLISH,
-        .publish = {.expiry_s = UINT32_MAX,
-                    .message = {.topic = reader_blob(rows), .retain = true}}};
+        .type = COMMAND_PURGE,
+        .purge = {kinds[p->resource], p->target, reader_blob(rows)}};
 }
 
 static void slice_done(struct request *q, struct job *j)
@@ -313,7 +309,7 @@ static void slice_done(struct request *q, struct job *j)
         request_unconfirmed(q);
     } else {
         while (reader_left(&rows) > 0) {
-            const struct command c = next_deletion(p->resource, &rows);
+            const struct command c = next_deletion(p, &rows);
             job_submit(q, &c, 0, deleted);
         }
     }

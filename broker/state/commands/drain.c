@@ -1,8 +1,8 @@
 /* DRAIN: drops the waiting messages of a group. */
+#include "broker/state/commands/drain.h"
+
 #include "base/counter.h"
 #include "broker/state/commands/handlers.h"
-#include "broker/state/ground/groups/leftover.h"
-#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
@@ -32,15 +32,8 @@ static void drop_lanes(struct machine *m, struct group *g)
     }
 }
 
-void machine_do_drain(struct machine *m, const struct command_drain *c,
-                      struct machine_result *result)
+uint64_t machine_drain_group(struct machine *m, struct group *g, size_t max)
 {
-    struct group *g = groups_named(m->groups, c->group);
-    bool deletes = c->max == DRAIN_LEFTOVER && machine_level(m) >= 4;
-    if (g == NULL || (deletes && !group_is_leftover(g))) {
-        result->ignored = true;
-        return;
-    }
     if (g->stream.source != NULL) {
         uint64_t count = group_waiting(g) + group_unread(g);
         g->counts.dropped[GROUP_DROP_DRAINED] += count;
@@ -50,11 +43,17 @@ void machine_do_drain(struct machine *m, const struct command_drain *c,
     }
     drop_lanes(m, g);
     uint64_t waiting = group_waiting(g);
-    size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
-    bool lingers = group_is_vacant(g); /* any other may be freed now */
-    result->id = waiting - groups_drain(m->groups, g,
-                                        deletes ? DRAIN_LEFTOVER_JOBS : max);
-    if (deletes && lingers && result->id == 0) {
-        groups_linger_end_vacant(m->groups, g);
+    return waiting - groups_drain(m->groups, g, max);
+}
+
+void machine_do_drain(struct machine *m, const struct command_drain *c,
+                      struct machine_result *result)
+{
+    struct group *g = groups_named(m->groups, c->group);
+    if (g == NULL) {
+        result->ignored = true;
+        return;
     }
+    size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
+    result->id = machine_drain_group(m, g, max);
 }

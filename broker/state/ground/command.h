@@ -56,8 +56,9 @@ enum command_type {
     COMMAND_CLOCK,     /* the calendar steps, or a freeze ends */
     COMMAND_SET_ASIDE, /* leader: blocked jobs move to side lanes, from level 4
                         */
+    COMMAND_PURGE,     /* administrator: deletes one object of a tenant */
 };
-#define COMMAND_LAST COMMAND_SET_ASIDE
+#define COMMAND_LAST COMMAND_PURGE
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -351,6 +352,24 @@ struct command_letters {
     struct bytes ids; /* unless `all`: u64 each, at most LANE_REQUESTS_MAX */
 };
 
+enum command_purge_kind {
+    COMMAND_PURGE_SESSION,
+    COMMAND_PURGE_RETAINED,
+    /* Only a leftover (groups/leftover.h). It drops the jobs on disk and up to
+     * COMMAND_PURGE_JOBS from memory, and deletes the group once it is empty.
+     * The result's id is the number of jobs that are left. */
+    COMMAND_PURGE_GROUP,
+    COMMAND_PURGE_LETTERS, /* the result's id is their number */
+    COMMAND_PURGE_KINDS
+};
+#define COMMAND_PURGE_JOBS 256U
+/* It is ignored unless the object belongs to `tenant`. */
+struct command_purge {
+    enum command_purge_kind kind;
+    struct holder_id tenant; /* or one login */
+    struct bytes name;       /* a client id, a topic, or a group as for DRAIN */
+};
+
 enum command_jobs_action {
     COMMAND_JOBS_RETRY_ALL, /* ends every back-off of the group */
     COMMAND_JOBS_RETRY,     /* ends one job's back-off */
@@ -423,6 +442,7 @@ struct command {
         struct command_revoke revoke;
         struct command_jobs jobs;
         struct command_seek seek;
+        struct command_purge purge;
         struct command_clock clock;
         struct command_shelve_blocked shelve_blocked;
         struct bytes import; /* see import_record.h */

@@ -21,6 +21,22 @@ void command_drain_decode(struct reader *r, struct command_drain *c)
     c->max = (uint32_t)max;
 }
 
+void command_purge_encode(struct buf *out, const struct command_purge *c)
+{
+    buf_add_u8(out, (uint8_t)c->kind);
+    holder_id_encode(out, c->tenant);
+    buf_add_blob(out, c->name);
+}
+
+void command_purge_decode(struct reader *r, struct command_purge *c)
+{
+    unsigned kind = reader_u8(r);
+    r->failed |= kind >= COMMAND_PURGE_KINDS;
+    c->kind = r->failed ? COMMAND_PURGE_SESSION : (enum command_purge_kind)kind;
+    c->tenant = holder_id_decode(r);
+    c->name = reader_blob(r);
+}
+
 void command_seek_encode(struct buf *out, const struct command_seek *c)
 {
     buf_add_blob(out, c->group);

@@ -53,6 +53,8 @@
       command_sink_hold_decode, machine_do_sink_hold)                          \
     X(SET_ASIDE, set_aside, 4, command_set_aside_encode,                       \
       command_set_aside_decode, machine_do_set_aside)                          \
+    X(PURGE, purge, 4, command_purge_encode, command_purge_decode,             \
+      machine_do_purge)                                                        \
     X(STEP, publish, 3, step_put, step_take, machine_do_step)                  \
     X(SEEK, seek, 3, command_seek_encode, command_seek_decode, machine_do_seek)
 

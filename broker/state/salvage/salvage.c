@@ -220,7 +220,8 @@ static bool removes_by_position(const struct command *c)
 {
     return c->type == COMMAND_ACK || c->type == COMMAND_REFILL ||
            c->type == COMMAND_LETTERS || c->type == COMMAND_SINK ||
-           c->type == COMMAND_JOBS;
+           c->type == COMMAND_JOBS ||
+           (c->type == COMMAND_PURGE && c->purge.kind == COMMAND_PURGE_LETTERS);
 }
 
 /* A job's id may differ in this replay, so its result is published without

@@ -1,4 +1,4 @@
-/* Random policies, and moves of jobs that no leader would choose. */
+/* Random policies, purges, and moves of jobs that no leader would choose. */
 #ifndef TESTS_BROKER_STATE_RANDOM_GROUPS_H
 #define TESTS_BROKER_STATE_RANDOM_GROUPS_H
 
@@ -40,6 +40,19 @@ static inline void random_set_aside(struct bytes group)
     put(1, &(struct command){.type = COMMAND_SET_ASIDE,
                              .set_aside = buf_bytes(&list)});
     buf_close(&list);
+}
+
+static inline void random_purge(const char *group)
+{
+    const char *const names[COMMAND_PURGE_KINDS] = {"c0", "p/a", group, group};
+    const struct holder_id tenants[] = {{HOLDER_USER, bytes_str("user")},
+                                        {HOLDER_TENANT, bytes_str("t")},
+                                        {HOLDER_GROUP, bytes_str(group)}};
+    size_t kind = below(COMMAND_PURGE_KINDS);
+    put(1, &(struct command){.type = COMMAND_PURGE,
+                             .purge = {(enum command_purge_kind)kind,
+                                       tenants[below(3)],
+                                       bytes_str(names[kind])}});
 }
 
 #endif

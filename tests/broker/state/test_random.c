@@ -1,6 +1,5 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
-#include "broker/state/ground/groups/leftover.h"
 #include "tests/broker/state/random_groups.h"
 #include "tests/broker/state/random_tenants.h"
 #include "tests/broker/state/random_world.h"
@@ -334,10 +333,9 @@ static void do_group(void)
                              .payload = bytes_str("x"),
                              .published_ms = w->f->at.stamp_ms - below(15000),
                              .qos = (uint8_t)(1 + below(2))}}};
-    static const uint32_t sizes[] = {0, 1, 2, DRAIN_LEFTOVER};
     const struct command drain = {.type = COMMAND_DRAIN,
                                   .drain = {.group = bytes_str(names[below(3)]),
-                                            .max = sizes[below(4)]}};
+                                            .max = (uint32_t)below(3)}};
     put(1 + below(2), below(2) == 0 ? &pass : &drain);
     if (w->f->at.level < 3) {
         return;
@@ -352,6 +350,7 @@ static void do_group(void)
         .shelve_blocked.group = bytes_str(names[below(3)])};
     put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
     random_set_aside(bytes_str(names[below(3)]));
+    random_purge(names[below(3)]);
 }
 
 /* Mostly small steps of the calendar; seldom one that is held. */

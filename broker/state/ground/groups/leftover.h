@@ -5,12 +5,6 @@
 
 #include "broker/state/ground/groups/groups.h"
 
-/* From feature level 4 on, DRAIN with this `max` is ignored unless the group is
- * a leftover. It drops up to DRAIN_LEFTOVER_JOBS from memory and all from the
- * disk, and deletes the group once it is empty. */
-#define DRAIN_LEFTOVER      (UINT32_MAX - 1)
-#define DRAIN_LEFTOVER_JOBS 256U
-
 /* It has no member, and no policy keeps it. */
 static inline bool group_is_leftover(const struct group *g)
 {

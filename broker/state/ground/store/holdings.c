@@ -118,6 +118,12 @@ void holdings_add(struct holdings *hs, struct holder *h, enum holdings_use use,
     }
 }
 
+bool holder_belongs_to(const struct holder *h, struct holder_id id)
+{
+    return h != NULL && (holder_id_equal(id, holder_id_of(h)) ||
+                         holder_id_equal(id, holder_id_of(holder_tenant(h))));
+}
+
 uint64_t holdings_use(const struct holdings *hs, const struct holder *h,
                       enum holdings_use use)
 {

@@ -94,6 +94,8 @@ struct holder *holdings_find(const struct holdings *hs, struct holder_id id);
 struct holder_id holder_id_of(const struct holder *h);
 /* Its declared tenant, or else the holder itself. */
 const struct holder *holder_tenant(const struct holder *h);
+/* Is `id` this holder, or its declared tenant? False for NULL. */
+bool holder_belongs_to(const struct holder *h, struct holder_id id);
 uint64_t holdings_use(const struct holdings *hs, const struct holder *h,
                       enum holdings_use use);
 uint64_t holdings_total(const struct holdings *hs, enum holdings_use use);

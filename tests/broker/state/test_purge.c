@@ -1,0 +1,146 @@
+/* A purge deletes only what its tenant holds when the command is applied. */
+#include "broker/mqtt/share_defaults.h"
+#include "broker/state/model/tenants.h"
+#include "tests/broker/state/side_world.h"
+
+#define QUEUE "$queue/t/#"
+
+static void open_at_level_4(void)
+{
+    side_world_open();
+    f->at.level = 4;
+    (void)fixture_setting(f, SHARE_DEFAULTS_SETTING, "true");
+}
+
+TestSuite(purge, .init = open_at_level_4, .fini = world_close);
+
+static struct holder_id user(const char *name)
+{
+    return holder_login(false, bytes_str(name));
+}
+
+static struct holder_id tenant(const char *name)
+{
+    return (struct holder_id){HOLDER_TENANT, bytes_str(name)};
+}
+
+/* Its only member is the user of the same name. */
+static void declare_tenant(const char *name, uint64_t max_disk)
+{
+    char *setting = mem_printf(TENANT_SETTING "%s", name);
+    struct buf value = {0};
+    tenant_encode(&value,
+                  &(struct tenant){.member_count = 1,
+                                   .members[0].name = bytes_str(name),
+                                   .limits[TENANT_MAX_DISK] = max_disk});
+    const struct command c = {
+        .type = COMMAND_SETTING,
+        .setting = {bytes_str(setting), buf_bytes(&value)}};
+    cr_assert_not(fixture_apply(f, 1, &c).ignored);
+    buf_close(&value);
+    mem_free(setting);
+}
+
+static struct machine_result
+purge(struct holder_id holder, enum command_purge_kind kind, const char *name)
+{
+    const struct command c = {.type = COMMAND_PURGE,
+                              .purge = {kind, holder, bytes_str(name)}};
+    fixture_check(f);
+    return fixture_apply(f, 1, &c);
+}
+
+/* The client "c" connects, subscribes and disconnects. */
+static void visit(const char *username, uint32_t expiry_s, const char *filter)
+{
+    struct command c = open_command(&(struct open_options){
+        .conn = ++last_conn, .client = "c", .expiry_s = expiry_s});
+    c.open.username = bytes_str(username);
+    (void)fixture_apply(f, 1, &c);
+    (void)SUBSCRIBE(f, .node = 1, .conn = last_conn, .session = f->session,
+                    .filter = filter, .qos = 1);
+    (void)CLOSE(f, .node = 1, .conn = last_conn, .session = f->session);
+    (void)fixture_work(f);
+}
+
+static void retain(const char *username)
+{
+    const struct command c = {.type = COMMAND_PUBLISH,
+                              .publish = {.expiry_s = NEVER,
+                                          .retainer = user(username),
+                                          .message = {.topic = bytes_str("r"),
+                                                      .payload = bytes_str("x"),
+                                                      .retain = true}}};
+    cr_assert_lt(fixture_apply(f, 1, &c).reason, REASON_UNSPECIFIED);
+}
+
+/* Assigns GROUP to the tenant, and lets these jobs of 1 kB age. Returns how
+ * many were accepted. */
+static unsigned make_letters(const char *name, unsigned from, unsigned to)
+{
+    char *policy = mem_printf(
+        "declared=true max_age_s=1 on_max_age=dead_letter tenant=%s", name);
+    set_policy(policy);
+    mem_free(policy);
+    unsigned job = from;
+    for (; job <= to && publish_sized(job, "t/a", 1000, 0).reason == 0; job++) {
+        pass_seconds(2);
+    }
+    return job - from;
+}
+
+Test(purge, spares_a_list_that_has_got_a_letter_of_another_tenant)
+{
+    (void)make_letters("b", 0, 1);
+    cr_assert_eq(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).id, 2);
+    cr_assert_eq(read_letters(GROUP), 0);
+    (void)make_letters("b", 2, 3);
+    (void)make_letters("a", 4, 4);
+    cr_assert(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).ignored);
+    cr_assert(purge(tenant("a"), COMMAND_PURGE_LETTERS, GROUP).ignored);
+    cr_assert_eq(read_letters(GROUP), 3);
+}
+
+Test(purge, spares_a_retained_message_that_another_tenant_has_replaced)
+{
+    retain("b");
+    retain("a");
+    cr_assert(purge(user("b"), COMMAND_PURGE_RETAINED, "r").ignored);
+    cr_assert_eq(retained_count(f->m[0]->retained), 1);
+    declare_tenant("a", 0);
+    cr_assert_not(purge(tenant("a"), COMMAND_PURGE_RETAINED, "r").ignored);
+    cr_assert_eq(retained_count(f->m[0]->retained), 0);
+}
+
+Test(purge, spares_a_session_that_another_tenant_has_taken_over)
+{
+    visit("b", NEVER, "t/#");
+    visit("a", NEVER, "t/#");
+    cr_assert(purge(user("b"), COMMAND_PURGE_SESSION, "c").ignored);
+    pass_seconds(1);
+    cr_assert_neq(session_of(f, "c").id, 0);
+    cr_assert_not(purge(user("a"), COMMAND_PURGE_SESSION, "c").ignored);
+    pass_seconds(1);
+    cr_assert_eq(session_of(f, "c").id, 0);
+}
+
+Test(purge, spares_a_group_that_another_tenant_has_created_again)
+{
+    visit("b", 0, QUEUE);
+    cr_assert_not(purge(user("b"), COMMAND_PURGE_GROUP, QUEUE).ignored);
+    visit("a", 0, QUEUE);
+    publish_jobs(0, 2, 1);
+    cr_assert(purge(user("b"), COMMAND_PURGE_GROUP, QUEUE).ignored);
+    cr_assert_eq(group_waiting(groups_named(f->m[0]->groups, bytes_str(QUEUE))),
+                 3);
+    cr_assert_not(purge(user("a"), COMMAND_PURGE_GROUP, QUEUE).ignored);
+    cr_assert_null(groups_named(f->m[0]->groups, bytes_str(QUEUE)));
+}
+
+Test(purge, spares_a_declared_group)
+{
+    set_policy("declared=true tenant=b");
+    publish_jobs(0, 2, 1);
+    cr_assert(purge(tenant("b"), COMMAND_PURGE_GROUP, GROUP).ignored);
+    cr_assert_eq(group_waiting(the_group()), 3);
+}
