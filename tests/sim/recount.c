@@ -59,12 +59,16 @@ static void count_lane(struct holdings *hs, const struct machine *m,
     if (lane->kind == LANE_SESSION) {
         id = user_of(session_by_id(m, lane->owner));
     } else if (lane->kind == LANE_NAMED || lane->kind == LANE_SIDE) {
-        id = holder_id_of(lane->meter.holder);
+        id = holder_id_of(lane->meter.current.holder);
     } else if (lane->kind != LANE_ORPHAN) {
         id = holder_id_of(groups_get(m->groups, lane->owner)->charge.holder);
     }
-    add(hs, id, USE_LANE_BYTES, lane->meter.own_bytes);
-    add(hs, id, USE_SHARED_BYTES, lane->meter.shared_bytes);
+    add(hs, id, USE_LANE_BYTES, lane->meter.current.own_bytes);
+    add(hs, id, USE_SHARED_BYTES, lane->meter.current.shared_bytes);
+    const struct lane_charge *earlier = &lane->meter.earlier;
+    add(hs, holder_id_of(earlier->holder), USE_LANE_BYTES, earlier->own_bytes);
+    add(hs, holder_id_of(earlier->holder), USE_SHARED_BYTES,
+        earlier->shared_bytes);
     add(hs, id, USE_LANES,
         id.kind != HOLDER_UNKNOWN &&
             (lane->kind == LANE_SESSION || lane->kind == LANE_GROUP));

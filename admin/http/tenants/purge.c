@@ -158,8 +158,9 @@ static void scan_letters(struct purge *p, struct machine *m)
     while ((lane = lanes_named_next(lanes, &pos)) != NULL && !is_complete(p)) {
         const struct bytes name = buf_bytes(&lane->name);
         const struct group *g = groups_named(machine_groups(m), name);
-        bool goes = holds(p, lane->meter.holder);
-        p->spared |= !goes && g != NULL && holds(p, g->charge.holder);
+        bool goes = holds(p, lane_first_holder(lane));
+        p->spared |= !goes && (holds(p, lane->meter.current.holder) ||
+                               (g != NULL && holds(p, g->charge.holder)));
         p->visited++;
         p->counted += goes ? lane->count : 0;
         if (goes && !p->dry_run) {

@@ -52,7 +52,8 @@ static bool purge_letters(struct machine *m, const struct command_purge *c,
                           struct machine_result *result)
 {
     struct lane *lane = lanes_find(m->lanes, c->name);
-    if (lane == NULL || !holder_belongs_to(lane->meter.holder, c->tenant)) {
+    if (lane == NULL ||
+        !holder_belongs_to(lane_first_holder(lane), c->tenant)) {
         return false;
     }
     result->id = lane->count;

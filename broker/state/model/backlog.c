@@ -696,7 +696,9 @@ static bool blocks_at(const struct machine *m, const struct group *g,
     bool has_letters =
         machine_level(m) >= 3 && g->durable && g->policy.dead_letter.len > 0;
     return is_full_at(m, g, percent) &&
-           (g->policy.stream || has_letters || needs_reserved_lane(m, g)) &&
+           (g->policy.stream || has_letters || needs_reserved_lane(m, g) ||
+            (may_fill_disk(g) &&
+             quota_disk_limits_letters(m->quotas, g, percent))) &&
            quota_disk_is_full(m->quotas, quota_of_group(g), percent, true);
 }
 

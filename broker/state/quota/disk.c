@@ -26,8 +26,8 @@ static uint64_t bytes_of_backlog(const struct quotas *q, struct quota_backlog b)
 {
     uint64_t bytes = 0;
     if (b.lane != NULL) {
-        bytes = lanes_metered_bytes(q->lanes, b.lane->meter.own_bytes,
-                                    b.lane->meter.shared_bytes);
+        bytes = lanes_metered_bytes(q->lanes, b.lane->meter.current.own_bytes,
+                                    b.lane->meter.current.shared_bytes);
     }
     if (b.group != NULL) {
         const struct lane_sums sides = lane_sides_sums(b.group->sides);
@@ -121,6 +121,21 @@ bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
         note(q, tenant, &f);
     }
     return full;
+}
+
+bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
+                               unsigned percent)
+{
+    const struct frame f =
+        limit_frame(q, holder_tenant(g->charge.holder), percent);
+    if (f.gauge.use < f.gauge.bound || !g->policy.keep_dead_letters) {
+        return false;
+    }
+    struct buf name = {0};
+    groups_full(&name, g);
+    bool has_letters = lanes_find(q->lanes, buf_bytes(&name)) != NULL;
+    buf_close(&name);
+    return has_letters;
 }
 
 static bool is_at(const struct frame *f, unsigned percent)

@@ -25,6 +25,11 @@ bool quota_disk_is_tight(const struct quotas *q);
 bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
                         unsigned percent, bool notes);
 
+/* Does the group keep and have dead letters, while its tenant is at `percent`
+ * of max_disk? A job that fits into memory could then add to them. */
+bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
+                               unsigned percent);
+
 /* Does a threshold of `percent` (below 90) apply to this backlog? The cluster
  * and its tenant must both be there. Small backlogs of that tenant are spared
  * up to 90 %, and other tenants up to 95 %. A declared limit counts like a

@@ -111,23 +111,27 @@ bool letter_decode(struct letter *out, uint32_t lane,
     return valid;
 }
 
-/* A list outlives its group, and another tenant may reuse the name. A list with
- * letters of several tenants is a tenant of its own, so that the purge of one
- * cannot delete those of another. */
+/* A list outlives its group, and another tenant may reuse the name. The letters
+ * so far then become a tenant of their own, named after the list. So the new
+ * tenant pays for exactly its own letters, and neither can purge the other's.
+ */
 static void charge_list(struct machine *m, struct lane *lane,
                         struct holder *holder)
 {
-    if (lane->count == 0 || lane->meter.holder == holder) {
+    struct holdings *hs = m->quotas->holdings;
+    const struct holder *previous = lane->meter.current.holder;
+    if (lane->count == 0 || previous == holder) {
         lane_set_holder(lane, holder);
-        return;
+    } else if (holder_tenant(previous) == holder_tenant(holder)) {
+        lane_set_holder(lane,
+                        holdings_find(hs, holder_id_of(holder_tenant(holder))));
+    } else {
+        struct holder *own = holdings_acquire(
+            hs, (struct holder_id){HOLDER_GROUP, buf_bytes(&lane->name)});
+        lane_split_charge(lane, own);
+        lane_set_holder(lane, holder);
+        holdings_release(hs, own);
     }
-    const struct holder *tenant = holder_tenant(holder);
-    const struct holder_id own = {HOLDER_GROUP, buf_bytes(&lane->name)};
-    bool same_tenant = tenant == holder_tenant(lane->meter.holder);
-    struct holder *common = holdings_acquire(
-        m->quotas->holdings, same_tenant ? holder_id_of(tenant) : own);
-    lane_set_holder(lane, common);
-    holdings_release(m->quotas->holdings, common);
 }
 
 void letters_keep(struct machine *m, struct bytes name,
@@ -244,10 +248,14 @@ static uint64_t pages_of(const struct machine *m, const struct lane *lane)
 static bool is_spared(const struct machine *m, const struct lane *lane)
 {
     const struct quotas *q = m->quotas;
-    const struct holder *tenant = holder_tenant(lane->meter.holder);
+    const struct holder *tenant = holder_tenant(lane->meter.current.holder);
+    /* An earlier tenant's letters go first, so they must not pay for the other
+     * backlogs of the current one. */
+    uint64_t use = lane->meter.earlier.holder != NULL
+                       ? pages_of(m, lane)
+                       : quota_use(q, tenant, QUOTA_BACKLOG, NULL);
     return quota_is_shared(q) &&
-           (quota_use(q, tenant, QUOTA_BACKLOG, NULL) <=
-                quota_percent(q->max[QUOTA_BACKLOG], LETTERS_DISK_SPARED) ||
+           (use <= quota_percent(q->max[QUOTA_BACKLOG], LETTERS_DISK_SPARED) ||
             quota_disk_spares(q, tenant, LETTERS_DISK_SHARE));
 }
 

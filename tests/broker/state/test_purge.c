@@ -144,3 +144,69 @@ Test(purge, spares_a_declared_group)
     cr_assert(purge(tenant("b"), COMMAND_PURGE_GROUP, GROUP).ignored);
     cr_assert_eq(group_waiting(the_group()), 3);
 }
+
+/* ---- lists with letters of several tenants */
+
+static uint64_t disk_use(const char *name)
+{
+    return quota_measure(f->m[0]->quotas, tenant(name), QUOTA_DISK, NULL).use;
+}
+
+static void share_small_disk(uint64_t max_disk_of_b)
+{
+    set_limit("tenant_share", "80");
+    set_limit("queue_disk_max", "1000000");
+    declare_tenant("a", 0);
+    declare_tenant("b", max_disk_of_b);
+}
+
+Test(purge, max_disk_stops_jobs_that_die_in_memory_until_a_purge)
+{
+    share_small_disk(50000);
+    cr_assert_lt(make_letters("b", 0, 99), 50);
+    cr_assert_not(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).ignored);
+    cr_assert_eq(make_letters("b", 0, 9), 10);
+}
+
+Test(purge, max_disk_stops_a_flood_of_a_mixed_list)
+{
+    share_small_disk(50000);
+    cr_assert_eq(make_letters("a", 0, 99), 100);
+    unsigned accepted = make_letters("b", 100, 999);
+    (void)read_letters(GROUP);
+    cr_assert_eq(jobs[0].letters, 1, "the letters of a are lost");
+    cr_assert(accepted > 20 && accepted < 50, "%u", accepted);
+    fixture_check(f);
+}
+
+Test(purge, a_flood_elsewhere_does_not_trim_a_mixed_list)
+{
+    share_small_disk(0);
+    set_limit("queue_head_max", "1");
+    cr_assert_eq(make_letters("a", 0, 119), 120);
+    cr_assert_eq(make_letters("b", 120, 120), 1);
+    set_policy("declared=true tenant=b");
+    for (unsigned n = 0; publish_sized(121, "t/a", 1000, 0).reason == 0; n++) {
+        cr_assert_lt(n, 2000);
+        pass_seconds(1);
+    }
+    cr_assert_eq(read_letters(GROUP), 121);
+}
+
+Test(purge, a_list_is_mixed_only_until_the_earlier_letters_have_left)
+{
+    (void)make_letters("a", 0, 0);
+    (void)make_letters("c", 1, 1);
+    (void)make_letters("b", 2, 3);
+    uint64_t use = disk_use("b");
+    cr_assert_gt(use, 2000);
+    cr_assert_eq(read_letters(GROUP), 4);
+    for (unsigned job = 2; job-- > 0;) {
+        cr_assert(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).ignored);
+        (void)request_letters(GROUP, false, jobs[job].letter_id);
+        settle();
+        cr_assert_eq(disk_use("b"), use);
+    }
+    cr_assert_eq(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).id, 2);
+    cr_assert_eq(disk_use("b"), 0);
+}

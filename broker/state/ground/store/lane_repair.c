@@ -136,7 +136,7 @@ static uint32_t use_shelf(struct rewriting *w, struct lane_record *record)
 
 /* Adds the record to the lane's counters, unless it is lost. */
 static bool count_record(struct rewriting *w, struct lane *lane,
-                         struct bytes value)
+                         uint32_t position, struct bytes value)
 {
     struct lane_record record;
     if (!lane_record_decode(&record, value) ||
@@ -154,7 +154,7 @@ static bool count_record(struct rewriting *w, struct lane *lane,
     lane->bytes += size;
     lane_meter_add(lane,
                    (struct metered_record){lanes_disk_charge(value.len, false),
-                                           size, record.shelf != 0});
+                                           size, record.shelf != 0, position});
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
     w->lanes->totals.disk_bytes += lanes_disk_charge(value.len, false);
     return true;
@@ -202,7 +202,7 @@ static int rewrite_records(struct rewriting *w, struct lane *lane)
         }
         uint32_t to = is_queue ? lane->front + lane->count : at;
         bool kept = at - suspects.from >= suspects.count &&
-                    count_record(w, lane, value);
+                    count_record(w, lane, to, value);
         if (kept && to != at) {
             add_write(w, (struct table_write){.table = ROW_RECORD,
                                               .key = lane_key(lane, to),

@@ -25,7 +25,9 @@ static void encode_lane(const struct lane *lane, struct buf *out)
     buf_add_u32(out, lane->timed);
     buf_add_uvarint(out, lane->bytes);
     buf_add_uvarint(out, lane->crc_sum);
+    bool is_split = lane->meter.earlier.holder != NULL;
     buf_add_u8(out, (uint8_t)((lane->pinned ? LANE_ROW_PINNED : 0) |
+                              (is_split ? LANE_ROW_SPLIT : 0) |
                               (lane->meter.exact ? LANE_ROW_METERED : 0)));
     buf_add_u32(out, lane->pin);
     lane_meter_encode(lane, out);
@@ -135,7 +137,7 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     lane->pinned = (flags & LANE_ROW_PINNED) != 0;
     lane->meter.exact = (flags & LANE_ROW_METERED) != 0;
     lane->pin = reader_u32(&r);
-    lane_meter_decode(lane, &r);
+    lane_meter_decode(lane, (flags & LANE_ROW_SPLIT) != 0, &r);
     if (lane->kind == LANE_SIDE) {
         lane_side_decode(lane->side, &r);
     }

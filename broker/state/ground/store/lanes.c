@@ -240,6 +240,7 @@ void lane_orphan(struct lane *lane)
         buf_clear(&lane->name);
     }
     ls->totals.queued -= lane_is_queue(lane) ? lane->count : 0;
+    lane_meter_join(lane);
     lane_set_holder(lane, NULL);
     lane->kind = LANE_ORPHAN;
     lane->owner = 0;
@@ -387,7 +388,7 @@ static void put(struct lane *lane, uint32_t position,
     lane_meter_add(lane,
                    (struct metered_record){disk_bytes_of(value.len),
                                            message_parts_size(&record->message),
-                                           stored.shelf != 0});
+                                           stored.shelf != 0, position});
     lane->timed += record->time_ms != 0;
     if (lane->kind == LANE_SIDE) {
         lane_side_recount(lane);
@@ -495,9 +496,9 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     lane->crc_sum -= receipt->crc;
     ls->totals.queued -= lane_is_queue(lane);
     release_disk(ls, disk_bytes_of(receipt->length));
-    lane_meter_remove(
-        lane, (struct metered_record){disk_bytes_of(receipt->length),
-                                      receipt->size, receipt->shelf != 0});
+    lane_meter_remove(lane, (struct metered_record){
+                                disk_bytes_of(receipt->length), receipt->size,
+                                receipt->shelf != 0, position});
     if (lane->kind == LANE_SIDE) {
         lane_stubs_remove(lane, position, position);
         lane_side_recount(lane);

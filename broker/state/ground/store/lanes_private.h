@@ -67,5 +67,6 @@ void lane_decode_counters(struct lane *lane, struct reader *r);
 /* The bits of the byte that follows the counters. */
 #define LANE_ROW_PINNED  1U
 #define LANE_ROW_METERED 2U /* needs machine level 4 */
+#define LANE_ROW_SPLIT   4U /* the same; see lane_split_charge() */
 
 #endif
