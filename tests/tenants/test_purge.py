@@ -18,6 +18,7 @@ class Purge(TeamsCase):
              f"http://127.0.0.1:{self.node.http}", "tenants", "purge", *words], capture_output=True,
             text=True, env=dict(os.environ, AVOCET_ADMIN_PASSWORD=PASSWORD), timeout=PATIENCE_S)
         self.assertEqual(done.returncode, 0, done.stderr)
+        self.warnings = done.stderr
         return json.loads(done.stdout)
 
     def test_only_the_named_tenant_is_purged(self):
@@ -63,6 +64,19 @@ class Purge(TeamsCase):
         self.assertEqual(self.api("/shared_groups")["meta"]["count"], 302)
         self.assertEqual(self.api("/shared_groups/%24queue%2Fa%2F0")["depth"], 1500)
 
+    def test_a_purge_of_groups_warns_about_their_jobs(self):
+        self.start()
+        client = connect(self.node, "b")
+        client.subscribe("$queue/jobs", 1)
+        client.disconnect()
+        wait_until(lambda: self.purge("b", "groups", "--dry-run")["would_delete"],
+                   PATIENCE_S, "it has left")
+        self.assertEqual(self.warnings, "")
+        self.assertIsNone(send(connect(self.node, "a"), ["jobs"]))
+        for options in (["--dry-run"], []):
+            self.purge("b", "groups", *options)
+            self.assertIn("that other tenants published", self.warnings)
+
     @tier.deep_only
     def test_dead_letters_are_purged(self):
         self.start(nodes=3)
@@ -87,7 +101,9 @@ class Purge(TeamsCase):
         client = connect(self.node, "b")
         client.subscribe("$queue/jobs", 1)
         self.assertEqual(self.purge("b", "dead-letters"), {"deleted": 0})
+        self.assertIn("earlier tenant are kept", self.warnings)
         self.check_purge("a", "dead-letters", 1)
+        self.assertEqual(self.warnings, "")
 
     @tier.deep_only
     def test_a_list_with_letters_of_two_tenants_is_kept(self):
@@ -106,6 +122,7 @@ class Purge(TeamsCase):
         self.node.wait_serving(PATIENCE_S)
         for name in "ab":
             self.check_purge(name, "dead-letters", 0)
+        self.assertIn("earlier tenant are kept", self.warnings)
         self.check_purge("$queue/jobs", "dead-letters", 4)
 
     @tier.deep_only

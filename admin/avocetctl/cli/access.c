@@ -231,6 +231,7 @@ const struct ctl_command commands_access[] = {
         .details = "RESOURCE is sessions (also connected ones, with their "
                    "backlogs), groups (undeclared ones without members, with "
                    "their backlogs), dead-letters, retained or delayed. "
+                   "A backlog includes what other tenants published to it. "
                    "NAME is a declared tenant, "
                    "an MQTT user, key:NAME, user:NAME or '(anonymous)'.",
         .examples = "avocetctl tenants purge fleet sessions --dry-run",

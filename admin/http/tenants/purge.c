@@ -32,6 +32,7 @@ struct purge {
     uint64_t counted; /* what a dry run reports */
     bool known;       /* the tenant is declared, or has held something */
     bool spared;      /* one of its groups has dead letters of another holder */
+    bool has_jobs;    /* one of the purged groups has a backlog */
     /* Of the current slice. */
     const struct machine *machine;
     uint32_t level;
@@ -120,6 +121,7 @@ static bool visit_group(void *ctx, struct group *g)
     uint64_t jobs = group_head_count(g);
     uint64_t commands = goes && !p->dry_run ? jobs / COMMAND_PURGE_JOBS + 1 : 0;
     struct buf name = {0};
+    p->has_jobs |= goes && group_waiting(g) > 0;
     p->more = is_complete(p);
     for (; commands > 0 && !is_complete(p); commands--) {
         buf_clear(&name);
@@ -246,6 +248,10 @@ static void advance(struct request *q)
                      "\"%s\" is not a declared tenant, and no such login holds "
                      "anything; see avocetctl tenants list",
                      PARAMETER_TEXT(q, 0));
+    }
+    if (p->has_jobs) {
+        request_warn(q, "purging these groups deletes their waiting jobs, "
+                        "including those that other tenants published");
     }
     if (p->spared) {
         request_warn(q, "lists that hold dead letters of a group's earlier "
