@@ -32,6 +32,25 @@ static const char *remedy_of(enum quota_bound bound)
     return remedies[bound];
 }
 
+static char *alarm_text(const struct quota_refusal *r)
+{
+    char *cause = quota_refusal_text(r);
+    char *text = NULL;
+    if (r->connection_limit != NULL) {
+        text = mem_printf("%s, and cannot connect more clients; close that "
+                          "user's unused connections, or raise the limit",
+                          cause);
+    } else {
+        text =
+            mem_printf("%s, and cannot store more; see avocetctl "
+                       "tenants list, and then %s%s",
+                       cause, remedy_of(r->bound),
+                       r->bound == QUOTA_READERS ? "" : ", or raise the bound");
+    }
+    mem_free(cause);
+    return text;
+}
+
 /* Frees `text`. */
 static void add_alarm(struct buf *out, enum alarm_kind kind, const char *tenant,
                       char *text)
@@ -63,15 +82,7 @@ void tenant_alarms_sample(struct buf *out, const struct machine *m,
         const struct quota_refusal *r = &all->records[i];
         if (r->last_ms + REFUSAL_RECENT_MS > now_ms &&
             is_latest_of_tenant(all, r)) {
-            char *cause = quota_refusal_text(r);
-            add_alarm(out, ALARM_TENANT_FULL, r->label,
-                      mem_printf("%s, and cannot store more; see avocetctl "
-                                 "tenants list, and then %s%s",
-                                 cause, remedy_of(r->bound),
-                                 r->bound == QUOTA_READERS
-                                     ? ""
-                                     : ", or raise the bound"));
-            mem_free(cause);
+            add_alarm(out, ALARM_TENANT_FULL, r->label, alarm_text(r));
             found++;
         }
     }
