@@ -117,14 +117,20 @@ static void leave_pool(struct user_connections *all,
     tally_leave(all->counts, user_key(c, pool));
 }
 
+/* The lower of `max` and what the open files allow; 0: no limit. */
+static uint32_t node_max(const struct user_connections *all, uint32_t max)
+{
+    uint32_t files = atomic_load(&all->pools[NODE_POOL].max);
+    return files != 0 && (max == 0 || files < max) ? files : max;
+}
+
 static const char *enter_node(struct user_connections *all,
                               const struct user_connection *c, uint32_t max)
 {
-    uint32_t files = atomic_load(&all->pools[NODE_POOL].max);
-    if (files != 0 && (max == 0 || files < max)) {
-        return enter_pool(all, c, NODE_POOL, files, "the limit on open files");
-    }
-    return enter_pool(all, c, NODE_POOL, max, "global_max_connections");
+    uint32_t lower = node_max(all, max);
+    return enter_pool(all, c, NODE_POOL, lower,
+                      lower == max ? "global_max_connections"
+                                   : "the limit on open files");
 }
 
 const char *user_connections_enter(struct user_connections *all,
@@ -157,6 +163,23 @@ void user_connections_leave(struct user_connections *all,
     if (c->listener != NODE_POOL) {
         leave_pool(all, c, c->listener);
     }
+}
+
+static bool is_crowded(const struct pool *pool, uint32_t max, uint32_t sockets)
+{
+    uint64_t of_users = atomic_load(&pool->total);
+    return max != 0 && sockets > (of_users + max) / 2;
+}
+
+bool user_connections_is_crowded(const struct user_connections *all,
+                                 struct open_sockets sockets, uint32_t max)
+{
+    assert(sockets.listener < NODE_POOL);
+    const struct pool *pool = &all->pools[sockets.listener];
+    return atomic_load_explicit(&all->share, memory_order_relaxed) < 100 &&
+           (is_crowded(&all->pools[NODE_POOL], node_max(all, max),
+                       sockets.of_node) ||
+            is_crowded(pool, atomic_load(&pool->max), sockets.of_listener));
 }
 
 uint32_t user_connections_poll_refusal(struct user_connections *all,

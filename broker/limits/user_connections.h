@@ -33,11 +33,22 @@ struct user_connection {
 /* Counts a connection on a node that takes `max` (0: any number), and returns
  * NULL. If the user is at its share, it returns the static name of the limit.
  * A takeover of the user's own connection may exceed the share. This call can
- * change c->listener; leave with the new value. */
+ * change c->listener; leave with the new value, and with the same user and
+ * client id. */
 const char *user_connections_enter(struct user_connections *all,
                                    struct user_connection *c, uint32_t max);
 void user_connections_leave(struct user_connections *all,
                             const struct user_connection *c);
+
+struct open_sockets {
+    unsigned listener;
+    uint32_t of_listener, of_node; /* with or without a user */
+};
+
+/* True if shares apply, and sockets without a user hold more than half of what
+ * the users leave, of the listener or of a node that takes `max`. */
+bool user_connections_is_crowded(const struct user_connections *all,
+                                 struct open_sockets sockets, uint32_t max);
 
 /* If a connection was refused since the last call, appends the latest such
  * user, names the limit and returns the user's bound. Otherwise it returns 0.

@@ -42,6 +42,9 @@ struct connections_events {
                     const struct stream_peer *peer, uint64_t *ticket);
     /* A connection is gone, arrived or not. NULL: nobody cares. */
     void (*left)(void *ctx, unsigned listener, uint64_t ticket);
+    /* An ended connection has written everything. False: its slot is needed,
+     * so it does not wait for the peer to close. NULL: it waits. */
+    bool (*may_linger)(void *ctx, unsigned listener);
     void *ctx;
 };
 

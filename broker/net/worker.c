@@ -426,8 +426,11 @@ static void open_host(struct worker *w)
     rand_secret(&seed, sizeof seed);
     rand_seed(&h->rand, seed);
     connections_init(&w->connections, w->base, h);
-    w->connections.events = (struct connections_events){
-        .arrived = worker_on_arrived, .left = worker_on_left, .ctx = w};
+    w->connections.events =
+        (struct connections_events){.arrived = worker_on_arrived,
+                                    .left = worker_on_left,
+                                    .may_linger = worker_may_linger,
+                                    .ctx = w};
     w->connections.opener = w->opener;
     w->connections.inbox = w->inbox;
     w->connections.policies = w->like;

@@ -180,6 +180,20 @@ void worker_on_left(void *ctx, unsigned listener, uint64_t ticket)
     atomic_fetch_sub_explicit(count_of(w, listener), 1, memory_order_relaxed);
 }
 
+/* A program that leaks connections does not close the refused ones either, and
+ * those count towards no user's share. */
+bool worker_may_linger(void *ctx, unsigned listener)
+{
+    struct worker *w = ctx;
+    const struct open_sockets sockets = {
+        .listener = listener,
+        .of_listener = atomic_load(count_of(w, listener)),
+        .of_node = admission_count(w->opt.admission)};
+    return w->draining || w->stopping ||
+           !user_connections_is_crowded(w->host.users, sockets,
+                                        w->host.limits.connections_max);
+}
+
 /* Beyond packet_size_max a frame may hold other packets too. */
 #define WS_FRAME_SLACK (1u << 20)
 

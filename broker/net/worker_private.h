@@ -60,6 +60,7 @@ void worker_on_accepted(void *ctx, unsigned listener, int fd,
 bool worker_on_arrived(void *ctx, unsigned listener,
                        const struct stream_peer *peer, uint64_t *ticket);
 void worker_on_left(void *ctx, unsigned listener, uint64_t ticket);
+bool worker_may_linger(void *ctx, unsigned listener);
 /* A socket that was accepted, here or by another worker. Takes it. */
 void worker_adopt(struct worker *w, unsigned listener, int fd,
                   const struct stream_peer *peer);

@@ -6,7 +6,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from harness import Node, wait_until
+from harness import Node, free_ports, wait_until
 from teams import PATIENCE_S, TeamsCase, connect, device, send
 
 DISK = 8 << 20
@@ -192,7 +192,7 @@ class ConnectionTest(TeamsCase):
         text = 'tenant "b" is at its share of global_max_connections'
         self.assertIn(text.encode(), leaked[-1].connack.body)
         self.shop.order()
-        self.await_alarm("tenant_full/b", text)
+        self.await_alarm("tenant_full/b", text + " (40), and cannot connect more clients")
         leaked[0].disconnect()
         wait_until(lambda: connect(self.node, "b").connack.reason == 0, PATIENCE_S, "there is room")
 
@@ -207,7 +207,8 @@ class ConnectionTest(TeamsCase):
         for name in ("b0", "b1", "b0"):
             leaked.append(connect(self.node, "b", name))
             self.assertEqual(leaked[-1].connack.reason, 0)
-        self.assertIsNotNone(leak())
+        for _ in range(150):  # it does not close the refused sockets either
+            self.assertIsNotNone(leak())
         self.shop.order()
         self.await_alarm("tenant_full/b", text)
         leaked[2].disconnect()
@@ -227,6 +228,42 @@ class ConnectionTest(TeamsCase):
                 Node, "command", lambda node: ["prlimit", "--nofile=256", *command(node)]):
             self.start_teams()
         self.check_share("the limit on open files")
+
+    def test_a_leak_with_one_client_id_leaves_room(self):
+        self.start_teams("global_max_connections 20")
+        leaked = [connect(self.node, "b", "same") for _ in range(40)]
+        self.assertEqual(leaked[-2].expect(mqtt.DISCONNECT).reason, 0x8E)
+        self.shop.order()
+
+    def test_a_listener_that_is_added_again_has_its_new_limit(self):
+        self.start_teams()
+        port, = free_ports(1)
+        clients = []
+        for limit, reasons in ((20, [0] * 16 + [0x97]), (30, [0] * 24 + [0x97]), (0, [0] * 40),
+                               (10, [0] * 8 + [0x97])):
+            self.api("/listeners", "POST", {
+                "type": "tcp", "name": "added", "bind": f"127.0.0.1:{port}",
+                "max_connections": limit or "infinity"})
+            earlier = clients
+            clients = [mqtt.Client(port, version=5, username="b") for _ in reasons]
+            self.assertEqual([c.connack.reason for c in clients], reasons)
+            self.assertEqual(connect(self.node, "b").connack.reason, 0)
+            for client in earlier:
+                client.sock.close()
+            self.api("/listeners/tcp:added", "DELETE")
+        self.assertEqual(self.node.terminate(PATIENCE_S), 0)
+
+    def test_connections_from_before_the_rule_count(self):
+        self.start("global_max_connections 50", "tenant_share 100")
+        self.api("/tenants/team", "PUT", {"users": ["b"]})
+        clients = [connect(self.node, "b") for _ in range(45)]
+        self.assertEqual({c.connack.reason for c in clients}, {0})
+        self.api("/configs", "PUT", {"tenant_share": 80})
+        wait_until(lambda: connect(self.node, "b").connack.reason == 0x97, PATIENCE_S, "it applies")
+        self.api("/tenants/team", "PUT", {"users": ["c"]})
+        for client in clients[:6]:
+            client.disconnect()
+        wait_until(lambda: connect(self.node, "b").connack.reason == 0, PATIENCE_S, "there is room")
 
     def test_a_lone_user_has_all_connections(self):
         self.start("global_max_connections 50")
