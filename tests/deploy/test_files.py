@@ -289,6 +289,7 @@ class ScriptTest(Files):
         for how in ({"cancelled": True}, {"stdin": subprocess.DEVNULL},
                     {"DEBIAN_FRONTEND": "noninteractive"}):
             self.assertIn("add 'cluster_feature_level 3'", preinst("upgrade", "0.3.0", **how))
+        self.assertIn("0.3.0 does not start with", preinst("upgrade", "0.3.0", cancelled=True))
         for words in (["install"], ["upgrade", "0.4.0"], ["abort-upgrade", "0.3.0"]):
             self.assertEqual(preinst(*words), "")
         config.write_text("cluster_feature_level 3\n")
