@@ -34,9 +34,10 @@
  * whoever looks after it: a part of all, but not more than are of use. */
 #define RESERVE_PART 16
 #define RESERVE_MAX  128
-/* The same for the descriptors that a node without clients has open. */
-#define OWN_FILES_PART 4
-#define OWN_FILES_MAX  128
+/* The descriptors that a node without clients has open, with a few peers. */
+#define NODE_FILES     64u
+#define WORKER_FILES   12u
+#define LISTENER_FILES 2u /* in each worker */
 
 struct listener {
     struct event *event;
@@ -328,11 +329,12 @@ static int end_of_clients(void)
     return all - (reserve < RESERVE_MAX ? reserve : RESERVE_MAX);
 }
 
-uint32_t listener_clients_max(void)
+uint32_t listener_clients_max(unsigned workers, size_t listeners)
 {
-    int end = end_of_clients();
-    int own = end / OWN_FILES_PART;
-    return (uint32_t)(end - (own < OWN_FILES_MAX ? own : OWN_FILES_MAX));
+    size_t end = (size_t)end_of_clients();
+    size_t own =
+        NODE_FILES + workers * (WORKER_FILES + listeners * LISTENER_FILES);
+    return (uint32_t)(end - (own < end / 2 ? own : end / 2));
 }
 
 static int spare_fd(void)

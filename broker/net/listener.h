@@ -25,7 +25,7 @@ struct listener_events {
 bool listener_is_single(const struct listener_options *opt);
 
 /* An estimate of the clients that the limit on open files allows. */
-uint32_t listener_clients_max(void);
+uint32_t listener_clients_max(unsigned workers, size_t listeners);
 
 /* Binds and listens; `index` is handed to accepted(). Returns 0 or an ERR_*
  * with a sentence in error (256 bytes). */

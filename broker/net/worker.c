@@ -435,7 +435,8 @@ static void open_host(struct worker *w)
     w->connections.inbox = w->inbox;
     w->connections.policies = w->like;
     h->users = admission_users(w->opt.admission);
-    user_connections_set_files_max(h->users, listener_clients_max());
+    user_connections_set_files_max(
+        h->users, listener_clients_max(opt->workers, opt->listener_count));
     for (unsigned i = 0; i < opt->listener_count; i++) {
         user_connections_set_listener_max(h->users, i,
                                           opt->listeners[i].connections_max);

@@ -222,12 +222,18 @@ class ConnectionTest(TeamsCase):
         self.start_teams("max_connections 51")
         self.check_share("a listener's max_connections")
 
-    def test_open_files_are_divided(self):
+    def check_open_files(self, files, *options):
         command = Node.command
         with unittest.mock.patch.object(
-                Node, "command", lambda node: ["prlimit", "--nofile=256", *command(node)]):
-            self.start_teams()
+                Node, "command", lambda node: ["prlimit", f"--nofile={files}", *command(node)]):
+            self.start_teams(*options)
         self.check_share("the limit on open files")
+
+    def test_open_files_are_divided(self):
+        self.check_open_files(256)
+
+    def test_the_files_of_many_workers_are_not_in_a_share(self):
+        self.check_open_files(1024, "worker_threads 32")
 
     def test_a_leak_with_one_client_id_leaves_room(self):
         self.start_teams("global_max_connections 20")
