@@ -277,5 +277,22 @@ class ConnectionTest(TeamsCase):
         self.assertEqual({c.connack.reason for c in clients}, {0})
 
 
+class DeadLetters(TeamsCase):
+    @tier.deep_only
+    def test_one_dead_letter_does_not_stop_the_timeouts_that_exceed_max_disk(self):
+        self.start()
+        self.api("/tenants/b", "PUT", {"users": ["b"]})
+        self.declare("$queue/due", tenant="b", max_age_s=1, on_max_age="dead_letter")
+        client = connect(self.node, "b")
+        self.assertIsNone(send(client, ["due"]))
+        wait_until(lambda: self.api("/shared_groups/%24queue%2Fdue")["depth"] == 0, PATIENCE_S,
+                   "the job is dead")
+        self.declare("$queue/due", tenant="b", max_age_s=0)
+        self.assertIsNone(send(client, ["$delayed/3/due"] * 20, 10_000))
+        self.api("/tenants/b", "PUT", {"max_disk": 100_000})
+        client.subscribe("$queue/due", 1)
+        self.assertTrue(all(client.message() for _ in range(20)))
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -5,6 +5,8 @@
 
 #define SMALL_BACKLOGS_PERCENT 90U
 #define OTHER_TENANTS_PERCENT  95U
+/* Of max_disk, divided among the tenant's receivers. */
+#define FEW_LETTERS_PERCENT 10U
 
 static uint64_t cluster_use(const struct quotas *q)
 {
@@ -126,16 +128,19 @@ bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
 bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
                                unsigned percent)
 {
-    const struct frame f =
-        limit_frame(q, holder_tenant(g->charge.holder), percent);
+    const struct holder *tenant = holder_tenant(g->charge.holder);
+    const struct frame f = limit_frame(q, tenant, percent);
     if (f.gauge.use < f.gauge.bound || !g->policy.keep_dead_letters) {
         return false;
     }
     struct buf name = {0};
     groups_full(&name, g);
-    bool has_letters = lanes_find(q->lanes, buf_bytes(&name)) != NULL;
+    const struct lane *list = lanes_find(q->lanes, buf_bytes(&name));
     buf_close(&name);
-    return has_letters;
+    uint64_t few = quota_percent(f.gauge.bound, FEW_LETTERS_PERCENT) /
+                   (f.receivers > 0 ? f.receivers : 1);
+    return list != NULL &&
+           bytes_of_backlog(q, (struct quota_backlog){.lane = list}) > few;
 }
 
 static bool is_at(const struct frame *f, unsigned percent)

@@ -26,7 +26,8 @@ bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
                         unsigned percent, bool notes);
 
 /* Does the group keep and have dead letters, while its tenant is at `percent`
- * of max_disk? A job that fits into memory could then add to them. */
+ * of max_disk? A job that fits into memory could then add to them. A few
+ * letters do not count: the tenant may need this group to consume its data. */
 bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
                                unsigned percent);
 
