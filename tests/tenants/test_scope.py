@@ -4,6 +4,9 @@ import tempfile
 import unittest
 from urllib.parse import quote
 
+import system_modules  # noqa: F401
+import tier
+from harness import wait_until
 from teams import PATIENCE_S, TeamsCase
 
 PUBLIC = {"/status", "/login", "/load_rebalance/availability_check"}
@@ -86,6 +89,31 @@ class Scope(TeamsCase):
         self.assertLess(self.call(group("$queue/b/jobs") + "/pause", "POST"), 300)
         self.api("/tenants/b", "DELETE")
         self.assertEqual(self.call("/clients"), 403)
+
+    @tier.deep_only
+    def test_a_key_does_not_reach_the_dead_letters_of_an_earlier_tenant(self):
+        name = "$queue/b/reused"
+        letters = group(name) + "/dead_letters"
+
+        def add_letter():
+            self.api("/publish", "POST", message("b/reused"))
+            wait_until(lambda: self.api(group(name))["depth"] == 0, PATIENCE_S, "the job is dead")
+
+        def statuses():
+            return {self.call(letters), self.call(letters + "/replay", "POST"),
+                    self.call(letters, "DELETE")}
+
+        self.declare(name, tenant="a", max_age_s=1, on_max_age="dead_letter")
+        add_letter()
+        self.api(group(name), "DELETE")
+        self.declare(name, tenant="b", max_age_s=1, on_max_age="dead_letter")
+        self.assertEqual(statuses(), {403})
+        add_letter()
+        self.assertEqual(statuses(), {403})
+        self.assertEqual(self.call(group(name)), 200)
+        self.api(letters, "DELETE")
+        add_letter()
+        self.assertLess(max(statuses()), 300)
 
     def test_members_are_limited_and_keep_their_role(self):
         self.login = self.key("old", role="viewer")

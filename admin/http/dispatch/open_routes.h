@@ -14,6 +14,7 @@ enum scope_check {
     SCOPE_QUERY_TOPIC, /* ?topic= */
     SCOPE_PATH_TOPIC,
     SCOPE_GROUP,
+    SCOPE_LETTERS, /* the group, and all its dead letters */
     SCOPE_STREAM,
     SCOPE_USAGE, /* ?name= */
 };

@@ -10,6 +10,7 @@
 #include "broker/state/ground/store/holdings.h"
 #include "broker/state/model/streams.h"
 #include "broker/state/model/tenants.h"
+#include "broker/state/quota/quota.h"
 #include "plugins/kit/filter.h"
 
 struct scope_job {
@@ -43,18 +44,36 @@ const struct tenant *scope_of(const struct machine *m, bool by_key,
     return t != NULL && t->topic_count > 0 ? t : NULL;
 }
 
-static bool owns_group(struct machine *m, const struct tenant *t,
-                       struct bytes subscription)
+static bool owns(const struct tenant *t, const struct holder *h)
+{
+    return holder_belongs_to(h, (struct holder_id){HOLDER_TENANT, t->name});
+}
+
+/* NULL if the tenant has no such group. */
+static const struct group *find_own_group(struct machine *m,
+                                          const struct tenant *t,
+                                          struct bytes subscription)
 {
     struct topic_filter f;
     if (topic_filter_parse(&f, subscription) != 0 || f.group.len == 0 ||
         !covers(t, f.filter)) {
-        return false;
+        return NULL;
     }
     const struct group *g = groups_find(machine_groups(m), f.group, f.filter);
-    return g != NULL && g->charge.holder != NULL &&
-           holder_id_equal(holder_id_of(holder_tenant(g->charge.holder)),
-                           (struct holder_id){HOLDER_TENANT, t->name});
+    return g != NULL && owns(t, g->charge.holder) ? g : NULL;
+}
+
+/* A list outlives its group. One from below feature level 4 has no holder. */
+static bool owns_letters(struct machine *m, const struct tenant *t,
+                         const struct group *g)
+{
+    struct buf name = {0};
+    groups_full(&name, g);
+    const struct lane *list =
+        lanes_find(machine_quotas(m)->lanes, buf_bytes(&name));
+    buf_close(&name);
+    const struct holder *h = list != NULL ? lane_first_holder(list) : NULL;
+    return h == NULL || owns(t, h);
 }
 
 static bool owns_stream(const struct machine *m, const struct tenant *t,
@@ -68,6 +87,19 @@ static bool owns_stream(const struct machine *m, const struct tenant *t,
 static const char *require(bool condition, const char *refusal)
 {
     return condition ? NULL : refusal;
+}
+
+static const char *check_group(struct machine *m, const struct tenant *t,
+                               const struct request *q)
+{
+    const struct group *g = find_own_group(m, t, request_parameter(q, 0));
+    if (g == NULL) {
+        return "the tenant has no such group within its topics";
+    }
+    return require(route_scope_check(q->route) != SCOPE_LETTERS ||
+                       owns_letters(m, t, g),
+                   "the group has dead letters from before it belonged to the "
+                   "tenant; ask an operator to replay or delete them");
 }
 
 static const char *check_target(struct machine *m, const struct tenant *t,
@@ -90,8 +122,8 @@ static const char *check_target(struct machine *m, const struct tenant *t,
         return require(covers(t, target),
                        "the topic is outside the tenant's topics");
     case SCOPE_GROUP:
-        return require(owns_group(m, t, target),
-                       "the tenant has no such group within its topics");
+    case SCOPE_LETTERS:
+        return check_group(m, t, q);
     case SCOPE_STREAM:
         return require(owns_stream(m, t, target),
                        "the tenant has no such stream within its topics");
