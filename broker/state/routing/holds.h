@@ -42,8 +42,9 @@ bool holds_may_release(struct machine *m, const struct delayed_view *v);
 /* Appends the subscription or client id of the full receiver for which the
  * oldest held message waits. False if there is none. */
 bool holds_name_blocker(struct machine *m, struct buf *out);
-/* Finds the message that has been due longest at the front of a tenant's line.
- * It looks at up to 256 lines. False if there is none. */
+/* Finds the message that has waited longest in a tenant's wait list. To bound
+ * its cost, it compares the lists of at most 256 tenants. False if none waits.
+ */
 bool holds_oldest_in_line(struct machine *m, struct delayed_view *out);
 
 #endif
