@@ -77,6 +77,21 @@ class Purge(TeamsCase):
             self.purge("b", "groups", *options)
             self.assertIn("that other tenants published", self.warnings)
 
+    def test_a_group_that_another_tenant_has_consumed_is_kept(self):
+        self.start()
+        self.api("/tenants/b", "PUT", {"users": ["b*"]})
+        for user, topics in (("b1", ["own", "jobs"]), ("b2", ["own"]), ("a", ["jobs"])):
+            client = connect(self.node, user)
+            client.subscribe(["$queue/" + topic for topic in topics], 1)
+            client.disconnect()
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(PATIENCE_S)
+        self.assertIsNone(send(connect(self.node, "a"), ["jobs"]))
+        self.check_purge("b", "groups", 1)
+        self.assertIn("another tenant has consumed", self.warnings)
+        self.assertEqual(self.api("/shared_groups/%24queue%2Fjobs")["depth"], 1)
+
     @tier.deep_only
     def test_dead_letters_are_purged(self):
         self.start(nodes=3)

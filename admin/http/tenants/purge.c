@@ -32,6 +32,7 @@ struct purge {
     uint64_t counted; /* what a dry run reports */
     bool known;       /* the tenant is declared, or has held something */
     bool spared;      /* one of its groups has dead letters of another holder */
+    bool shared;      /* another tenant has consumed one of its groups */
     bool has_jobs;    /* one of the purged groups has a backlog */
     /* Of the current slice. */
     const struct machine *machine;
@@ -113,11 +114,19 @@ static bool is_complete(const struct purge *p)
            p->rows.len >= SLICE_BYTES;
 }
 
+static bool spare_shared(struct purge *p, const struct group *g)
+{
+    bool shared = group_serves_other_tenant(g);
+    p->shared |= shared;
+    return shared;
+}
+
 /* A group that needs more commands than fit is visited again. */
 static bool visit_group(void *ctx, struct group *g)
 {
     struct purge *p = ctx;
-    bool goes = group_is_leftover(g) && holds(p, g->charge.holder);
+    bool goes = group_is_leftover(g) && holds(p, g->charge.holder) &&
+                !spare_shared(p, g);
     uint64_t jobs = group_head_count(g);
     uint64_t commands = goes && !p->dry_run ? jobs / COMMAND_PURGE_JOBS + 1 : 0;
     struct buf name = {0};
@@ -160,9 +169,10 @@ static void scan_letters(struct purge *p, struct machine *m)
     while ((lane = lanes_named_next(lanes, &pos)) != NULL && !is_complete(p)) {
         const struct bytes name = buf_bytes(&lane->name);
         const struct group *g = groups_named(machine_groups(m), name);
-        bool goes = holds(p, lane_first_holder(lane));
-        p->spared |= !goes && (holds(p, lane->meter.current.holder) ||
-                               (g != NULL && holds(p, g->charge.holder)));
+        bool is_own = holds(p, lane_first_holder(lane));
+        bool goes = is_own && !spare_shared(p, g);
+        p->spared |= !is_own && (holds(p, lane->meter.current.holder) ||
+                                 (g != NULL && holds(p, g->charge.holder)));
         p->visited++;
         p->counted += goes ? lane->count : 0;
         if (goes && !p->dry_run) {
@@ -252,6 +262,11 @@ static void advance(struct request *q)
     if (p->has_jobs) {
         request_warn(q, "purging these groups deletes their waiting jobs, "
                         "including those that other tenants published");
+    }
+    if (p->shared) {
+        request_warn(q, "groups that another tenant has consumed are kept, "
+                        "with their dead letters; use avocetctl groups purge "
+                        "or dead-letters delete");
     }
     if (p->spared) {
         request_warn(q, "lists that hold dead letters of a group's earlier "

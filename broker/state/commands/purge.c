@@ -36,7 +36,7 @@ static bool purge_group(struct machine *m, const struct command_purge *c,
                         struct machine_result *result)
 {
     struct group *g = groups_named(m->groups, c->name);
-    if (g == NULL || !group_is_leftover(g) ||
+    if (g == NULL || !group_is_leftover(g) || group_serves_other_tenant(g) ||
         !holder_belongs_to(g->charge.holder, c->tenant)) {
         return false;
     }
@@ -53,6 +53,7 @@ static bool purge_letters(struct machine *m, const struct command_purge *c,
 {
     struct lane *lane = lanes_find(m->lanes, c->name);
     if (lane == NULL ||
+        group_serves_other_tenant(groups_named(m->groups, c->name)) ||
         !holder_belongs_to(lane_first_holder(lane), c->tenant)) {
         return false;
     }

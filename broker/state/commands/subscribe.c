@@ -98,7 +98,9 @@ static uint8_t join(struct machine *m, struct session *s,
     struct group_member *gm =
         groups_join(m->groups, group_id, id, t->group, t->filter, &options);
     filter_group_add(filter_make(m, t->filter), gm->group);
-    group_set_creator(gm->group, user_of(s, request));
+    if (!options.row.volatile_row) {
+        group_note_consumer(gm->group, user_of(s, request));
+    }
     machine_recharge(m, s);
     if (list_empty(&gm->session_link)) {
         list_push_back(&s->memberships, &gm->session_link);

@@ -137,6 +137,29 @@ Test(purge, spares_a_group_that_another_tenant_has_created_again)
     cr_assert_null(groups_named(f->m[0]->groups, bytes_str(QUEUE)));
 }
 
+Test(purge, spares_a_group_that_another_tenant_has_consumed)
+{
+    visit("b", 0, QUEUE);
+    visit("a", 0, QUEUE);
+    visit("b", 0, QUEUE);
+    publish_jobs(0, 2, 1);
+    cr_assert(purge(user("b"), COMMAND_PURGE_GROUP, QUEUE).ignored);
+    cr_assert(purge(user("a"), COMMAND_PURGE_GROUP, QUEUE).ignored);
+}
+
+Test(purge, spares_the_letters_of_such_a_group_until_it_names_a_tenant)
+{
+    declare_tenant("b", 0);
+    set_policy("linger_s=600 max_age_s=1 on_max_age=dead_letter");
+    visit("b", 0, GROUP);
+    visit("a", 0, GROUP);
+    publish_jobs(0, 2, 1);
+    pass_seconds(2);
+    cr_assert(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).ignored);
+    set_policy("linger_s=600 tenant=b");
+    cr_assert_eq(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).id, 3);
+}
+
 Test(purge, spares_a_declared_group)
 {
     set_policy("declared=true tenant=b");

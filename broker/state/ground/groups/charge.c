@@ -67,16 +67,30 @@ void group_charge_review(struct group *g)
     holdings_release(holdings_of(g), old);
 }
 
-void group_set_creator(struct group *g, struct holder_id user)
+void group_note_consumer(struct group *g, struct holder_id user)
 {
-    if (g->charge.creator != NULL || g->row.volatile_row ||
-        !holdings_is_stored(holdings_of(g))) {
+    struct group_charge *c = &g->charge;
+    struct holdings *hs = holdings_of(g);
+    if (c->has_other_tenant || !holdings_is_stored(hs)) {
         return;
     }
-    rows_touch(g->groups->rows, &g->row);
-    set_counted(g, false);
-    g->charge.creator = holdings_acquire(holdings_of(g), user);
-    group_charge_review(g);
+    struct holder *consumer = holdings_acquire(hs, user);
+    if (c->creator == NULL) {
+        rows_touch(g->groups->rows, &g->row);
+        set_counted(g, false);
+        c->creator = holder_ref(consumer);
+        group_charge_review(g);
+    } else if (holder_tenant(consumer) != holder_tenant(c->creator)) {
+        rows_touch(g->groups->rows, &g->row);
+        c->has_other_tenant = true;
+    }
+    holdings_release(hs, consumer);
+}
+
+bool group_serves_other_tenant(const struct group *g)
+{
+    return g != NULL && g->charge.has_other_tenant &&
+           g->charge.holder == g->charge.creator;
 }
 
 void group_charge_close(struct group *g)

@@ -16,10 +16,15 @@ struct group_charge {
     struct holder *creator; /* a reference; stored from feature level 4 on */
     struct holder *holder;  /* of its lanes; a reference */
     bool counted;
+    bool has_other_tenant; /* one has joined besides the creator's; stored */
 };
 
-/* Does nothing if the group has a creator, or below feature level 4. */
-void group_set_creator(struct group *g, struct holder_id user);
+/* The user has joined through the log. The first one becomes the creator. Does
+ * nothing below feature level 4. */
+void group_note_consumer(struct group *g, struct holder_id user);
+/* Does its creator pay for a backlog that another tenant has consumed? A purge
+ * then keeps the group and its dead letters. False for NULL. */
+bool group_serves_other_tenant(const struct group *g);
 
 /* Private to the groups: after each change of the policy, and at the end. */
 void group_charge_review(struct group *g);

@@ -35,13 +35,14 @@
 
 /* A row has the values of level 3 only while one of them is not 0. So the rows
  * of lower levels stay as they are when the level rises. */
-#define GROUP_TAG_REFUSALS 64u /* in the list of rotors */
-#define GROUP_TAG_POSITION 68u /* the same: group.stream.at */
-#define GROUP_TAG_KEEPS    72u /* the same: group.keeps_backlog; level 4 */
-#define GROUP_TAG_MARKS    76u /* the same: group.stream.marks; level 4 */
-#define GROUP_TAG_LAST_KEY 80u /* the same, from level 4 on */
-#define GROUP_TAG_JOBS     96u /* the same: group.is_job_queue; level 4 */
+#define GROUP_TAG_REFUSALS 64u  /* in the list of rotors */
+#define GROUP_TAG_POSITION 68u  /* the same: group.stream.at */
+#define GROUP_TAG_KEEPS    72u  /* the same: group.keeps_backlog; level 4 */
+#define GROUP_TAG_MARKS    76u  /* the same: group.stream.marks; level 4 */
+#define GROUP_TAG_LAST_KEY 80u  /* the same, from level 4 on */
+#define GROUP_TAG_JOBS     96u  /* the same: group.is_job_queue; level 4 */
 #define GROUP_TAG_CREATOR  100u /* the same: group.charge.creator */
+#define GROUP_TAG_TENANTS  104u /* the same: group.charge.has_other_tenant */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -170,6 +171,9 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
         buf_add_u8(out, GROUP_TAG_CREATOR);
         holder_id_encode(out, holder_id_of(g->charge.creator));
     }
+    if (g->charge.has_other_tenant) {
+        buf_add_u8(out, GROUP_TAG_TENANTS);
+    }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
@@ -284,6 +288,10 @@ static void rotors_take(struct reader *r, struct group *g,
             *creator = holder_id_decode(r);
             continue;
         }
+        if (node == GROUP_TAG_TENANTS) {
+            g->charge.has_other_tenant = true;
+            continue;
+        }
         if (node == GROUP_TAG_KEEPS) {
             g->keeps_backlog = true;
             continue;
@@ -347,6 +355,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->rotor = rotor;
     g->rotors = rotors.rotors;
     g->charge.creator = holdings_acquire(rows_holdings(gs->rows), creator);
+    g->charge.has_other_tenant = rotors.charge.has_other_tenant;
     g->gate = rotors.gate;
     g->last_key = rotors.last_key;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
