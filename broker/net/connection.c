@@ -90,6 +90,9 @@ void connections_init(struct connections *cs, struct event_base *base,
     list_init(&cs->throttled);
     list_init(&cs->claims);
     list_init(&cs->postponed);
+    for (unsigned i = 0; i < CONNECTION_LISTENERS_MAX; i++) {
+        list_init(&cs->draining[i]);
+    }
     connections_watch_begin(cs);
     cs->refill = evtimer_new(base, connections_on_refill, cs);
     if (cs->refill == NULL) {
@@ -209,7 +212,8 @@ void connection_trim_more(struct connection *c)
 {
     const struct connection_more *m = c->more;
     if (m != NULL && m->opening == NULL && m->ticket == 0 &&
-        m->bucket.owner == NULL && m->claim.owner == NULL) {
+        m->bucket.owner == NULL && m->claim.owner == NULL &&
+        m->drain.owner == NULL) {
         mem_free(c->more);
         c->more = NULL;
     }
@@ -277,13 +281,27 @@ void connection_not_beginner(struct connection *c)
     list_remove(&c->link);
 }
 
+static void begin_draining(struct connection *c)
+{
+    assert(c->listener < CONNECTION_LISTENERS_MAX);
+    struct connections *cs = c->set;
+    struct connection_drain *d = &connection_more(c)->drain;
+    *d = (struct connection_drain){.owner = c, .since_ms = cs->host->now_ms};
+    list_init(&d->link);
+    list_push_back(&cs->draining[c->listener], &d->link);
+    if (c->listener >= cs->draining_end) {
+        cs->draining_end = c->listener + 1U;
+    }
+    c->state = CONNECTION_DRAINING;
+    keepalive_set(&cs->wheel, &c->alive, CONNECTION_LINGER_S);
+}
+
 void connection_linger(struct connection *c)
 {
     assert(c->state == CONNECTION_OPENING);
     connection_not_beginner(c);
     connection_unblock(c);
-    c->state = CONNECTION_DRAINING;
-    keepalive_set(&c->set->wheel, &c->alive, CONNECTION_LINGER_S);
+    begin_draining(c);
     connection_drained(c);
 }
 
@@ -304,6 +322,9 @@ void connection_kill(struct connection *c)
 {
     if (c->state == CONNECTION_DEAD) {
         return;
+    }
+    if (c->state == CONNECTION_DRAINING) {
+        list_remove(&c->more->drain.link);
     }
     connection_not_beginner(c);
     c->state = CONNECTION_DEAD;
@@ -433,9 +454,8 @@ static void end_closing(struct connections *cs)
             connection_kill(c); /* nothing that a reset could destroy */
             continue;
         }
-        c->state = CONNECTION_DRAINING;
         list_remove(&c->link);
-        keepalive_set(&cs->wheel, &c->alive, CONNECTION_LINGER_S);
+        begin_draining(c);
         outbox_mark_ack(&c->out);
     }
 }
@@ -456,6 +476,28 @@ void connections_end_sessions(struct connections *cs)
     }
 }
 
+/* The oldest DRAINING connection whose slot is needed, or NULL. Its peer has
+ * had the most time to read the last packets. */
+static struct connection *next_to_evict(struct connections *cs)
+{
+    const struct connections_events *e = &cs->events;
+    if (e->may_linger == NULL) {
+        return NULL;
+    }
+    const struct connection_drain *oldest = NULL;
+    for (unsigned i = 0; i < cs->draining_end; i++) {
+        if (list_empty(&cs->draining[i]) || e->may_linger(e->ctx, i)) {
+            continue;
+        }
+        const struct connection_drain *d =
+            container_of(cs->draining[i].next, struct connection_drain, link);
+        if (oldest == NULL || d->since_ms < oldest->since_ms) {
+            oldest = d;
+        }
+    }
+    return oldest == NULL ? NULL : oldest->owner;
+}
+
 void connections_reap(struct connections *cs)
 {
     LIST_FOREACH_SAFE (link, &cs->dead) {
@@ -463,6 +505,11 @@ void connections_reap(struct connections *cs)
         if (c->session == NULL) {
             connection_free(c);
         }
+    }
+    for (struct connection *c; (c = next_to_evict(cs)) != NULL;) {
+        connection_flush(c); /* its output may have been postponed */
+        connection_kill(c);
+        connection_free(c);
     }
     connections_feed_starved(cs);
 }

@@ -34,6 +34,7 @@ struct connection;
 #define CONNECTION_LINGER_S        5u
 #define CONNECTION_BEGINNERS_MAX   4096u
 #define CONNECTION_BEGINNERS_BYTES (32u << 20)
+#define CONNECTION_LISTENERS_MAX   288u
 
 struct connections_events {
     /* A peer's address is known: may it have a connection? Else it is refused,
@@ -42,8 +43,8 @@ struct connections_events {
                     const struct stream_peer *peer, uint64_t *ticket);
     /* A connection is gone, arrived or not. NULL: nobody cares. */
     void (*left)(void *ctx, unsigned listener, uint64_t ticket);
-    /* An ended connection has written everything. False: its slot is needed,
-     * so it does not wait for the peer to close. NULL: it waits. */
+    /* False: the slots of this listener's DRAINING connections are needed, and
+     * the oldest is closed. NULL: they are never needed. */
     bool (*may_linger)(void *ctx, unsigned listener);
     void *ctx;
 };
@@ -64,6 +65,8 @@ struct connections {
     struct list throttled; /* OPEN, beyond client_bytes_rate */
     struct event *refill;  /* while there are any of those */
     struct list postponed; /* marked outboxes that wait for a later turn */
+    struct list draining[CONNECTION_LISTENERS_MAX]; /* each oldest first */
+    unsigned draining_end; /* the lists from here on were never used */
     struct connections_events events;
     struct refusals refusals;
     struct opener *opener;    /* where streams are opened; NULL: here and now */

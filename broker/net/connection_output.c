@@ -155,11 +155,7 @@ void connection_flush(struct connection *c)
         session_writable(c->session);
     }
     if (c->state == CONNECTION_DRAINING && c->out.bytes == 0) {
-        const struct connections_events *e = &c->set->events;
         connection_drained(c);
-        if (e->may_linger != NULL && !e->may_linger(e->ctx, c->listener)) {
-            connection_kill(c);
-        }
     }
 }
 

@@ -38,6 +38,11 @@ struct connection_more {
         struct connection *owner; /* NULL: not in use */
         struct list link;         /* in the set's claims */
     } claim;
+    struct connection_drain {
+        struct connection *owner; /* NULL: not in use */
+        uint64_t since_ms;
+        struct list link; /* in the set's draining */
+    } drain;
 };
 
 struct connection {

@@ -11,6 +11,8 @@
 
 static_assert(WORKER_LISTENERS_MAX <= USER_CONNECTIONS_LISTENERS,
               "each listener's connections can be divided");
+static_assert(WORKER_LISTENERS_MAX <= CONNECTION_LISTENERS_MAX,
+              "each listener has a list of draining connections");
 
 /* ---- what belongs to listeners */
 

@@ -1,4 +1,6 @@
 """Dead letters and broadcasts reach a backlog indirectly, and still keep to the shares."""
+import socket
+import time
 import unittest
 import unittest.mock
 import urllib.parse
@@ -12,6 +14,7 @@ from teams import PATIENCE_S, TeamsCase, connect, device, send
 DISK = 8 << 20
 SMALL_DISK = (f"max_queue_disk {DISK}", "max_queue_head_messages 1")
 SIZE = 16_000
+LINGER_MIN_S = 3  # 5 s, on a timer with coarse ticks
 WIDE = 8200  # subscriptions: so many always need a fan-out
 
 
@@ -240,6 +243,53 @@ class ConnectionTest(TeamsCase):
         leaked = [connect(self.node, "b", "same") for _ in range(40)]
         self.assertEqual(leaked[-2].expect(mqtt.DISCONNECT).reason, 0x8E)
         self.shop.order()
+
+    def test_a_leak_of_refused_handshakes_leaves_room(self):
+        port, = free_ports(1)
+        self.start_teams("global_max_connections 20", f"listener {port} 127.0.0.1",
+                         "protocol websockets")
+        for _ in range(40):
+            sock = self.enterContext(socket.create_connection(("127.0.0.1", port), PATIENCE_S))
+            sock.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+            self.assertIn(b"HTTP/1.1 4", sock.recv(1000))
+        self.shop.order()
+
+    def test_a_leak_of_subscribers_that_do_not_read_leaves_room(self):
+        self.start_teams("global_max_connections 12")
+        self.assertIsNone(send(self.runaway.client, [f"b/{n}" for n in range(12)], 500_000,
+                               retain=True))
+        leaked = []
+        for _ in range(20):
+            leaked.append(connect(self.node, "b", "same"))
+            leaked[-1].subscribe("b/#")
+            self.assertIsNotNone(leaked[-1].message())
+        self.shop.order()
+
+    def test_ended_connections_give_way_to_later_ones(self):
+        self.start_teams("global_max_connections 51")
+        leaked = [connect(self.node, "b", name) for name in ["same"] * 30 + [""] * 40]
+        self.assertEqual(leaked[-1].connack.reason, 0x97)
+        self.shop.order()
+
+    def test_a_leak_does_not_cost_another_user_its_last_packets(self):
+        self.start_teams("global_max_connections 20")
+        slow = connect(self.node, "a", "slow")
+        slow.subscribe("a/large")
+        self.shop.store("a/large", size=500_000)
+        slow.sock.recv(1, socket.MSG_PEEK)
+        leaked = [connect(self.node, "b", "same") for _ in range(20)]
+        began = time.monotonic()
+        successor = connect(self.node, "a", "slow")
+        for client in (successor, leaked[-1]):
+            client.ping()
+        try:
+            slow.send(mqtt.packet(mqtt.PINGREQ, 0, b""))  # a closed socket answers with a reset
+            self.assertIsNotNone(slow.message())
+            self.assertEqual(slow.expect(mqtt.DISCONNECT).reason, 0x8E)
+        except mqtt.Closed:
+            if time.monotonic() - began < LINGER_MIN_S:
+                raise
+            self.skipTest("the machine stalled for longer than a connection lingers")
 
     def test_a_listener_that_is_added_again_has_its_new_limit(self):
         self.start_teams()
