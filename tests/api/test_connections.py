@@ -1,5 +1,6 @@
 """The connection pools of web backends, over HTTP and HTTPS."""
 import base64
+import concurrent.futures
 import http.client
 import json
 import os
@@ -57,8 +58,12 @@ class PlainTest(unittest.TestCase):
 
     def put_on_all(self, pool, prefix):
         """Returns how many of the connections are kept alive."""
-        for i, connection in enumerate(pool):
-            connection.request("PUT", f"/api/v5/mqtt/delayed/names/{prefix}{i}", TIMEOUT, HEADERS)
+        def put(i):
+            pool[i].request("PUT", f"/api/v5/mqtt/delayed/names/{prefix}{i}", TIMEOUT, HEADERS)
+
+        # One handshake at a time can take longer in all than a node keeps an idle connection.
+        with concurrent.futures.ThreadPoolExecutor(16) as threads:
+            list(threads.map(put, range(len(pool))))
         for connection in pool:
             reply = connection.getresponse()
             self.assertEqual(reply.status, 200, reply.read())
