@@ -178,10 +178,62 @@ uint32_t hash_crc32c_portable(uint32_t crc, const void *p, size_t len)
 
 #if defined(__x86_64__)
 
+/* The instruction has a latency of three cycles, so three stripes are summed
+ * at a time. Three of this size fit the data of a journal's sector. */
+#define CRC_STRIPE_BYTES ((size_t)160)
+
+/* Row k: what byte k of the state becomes after a stripe of zeros. */
+static uint32_t crc_skip_rows[4][256];
+
+__attribute__((target("sse4.2"))) static void crc_fill_skip_rows(void)
+{
+    for (unsigned row = 0; row < 4; row++) {
+        for (uint64_t byte = 0; byte < 256; byte++) {
+            uint64_t state = byte << (8 * row);
+            for (size_t at = 0; at < CRC_STRIPE_BYTES; at += 8) {
+                state = _mm_crc32_u64(state, 0);
+            }
+            crc_skip_rows[row][byte] = (uint32_t)state;
+        }
+    }
+}
+
+static uint64_t crc_skip_stripe(uint64_t state)
+{
+    return crc_skip_rows[0][state & 255] ^ crc_skip_rows[1][state >> 8 & 255] ^
+           crc_skip_rows[2][state >> 16 & 255] ^
+           crc_skip_rows[3][state >> 24 & 255];
+}
+
+/* Advances `state` over `blocks` blocks of three stripes. */
+__attribute__((target("sse4.2"))) static uint64_t
+crc_striped(uint64_t state, const uint8_t *p, size_t blocks)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, crc_fill_skip_rows);
+    for (; blocks > 0; blocks--, p += 3 * CRC_STRIPE_BYTES) {
+        uint64_t second = 0;
+        uint64_t third = 0;
+        for (const uint8_t *at = p; at < p + CRC_STRIPE_BYTES; at += 8) {
+            state = _mm_crc32_u64(state, read_u64(at));
+            second = _mm_crc32_u64(second, read_u64(at + CRC_STRIPE_BYTES));
+            third = _mm_crc32_u64(third, read_u64(at + 2 * CRC_STRIPE_BYTES));
+        }
+        state = crc_skip_stripe(crc_skip_stripe(state) ^ second) ^ third;
+    }
+    return state;
+}
+
 __attribute__((target("sse4.2"))) static uint32_t
 crc_sse42(uint32_t crc, const uint8_t *p, size_t len)
 {
     uint64_t state = ~crc;
+    size_t blocks = len / (3 * CRC_STRIPE_BYTES);
+    if (blocks > 0) {
+        state = crc_striped(state, p, blocks);
+        p += blocks * 3 * CRC_STRIPE_BYTES;
+        len %= 3 * CRC_STRIPE_BYTES;
+    }
     while (len >= 8) {
         state = _mm_crc32_u64(state, read_u64(p));
         p += 8;

@@ -177,7 +177,7 @@ Test(hash, crc32c_by_table_and_by_instruction_agree)
 {
     struct rand rnd;
     rand_seed(&rnd, 9);
-    uint8_t data[300];
+    uint8_t data[1500];
     for (size_t i = 0; i < sizeof data; i++) {
         data[i] = (uint8_t)rand_u64(&rnd);
     }
