@@ -8,6 +8,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define POPULATE_BYTES_MIN (16u << 10)
 
 static void *check(void *p, size_t size)
 {
@@ -21,6 +25,17 @@ void *mem_alloc(size_t size)
 {
     size_t at_least = size == 0 ? 1 : size;
     return check(malloc(at_least), at_least);
+}
+
+void *mem_alloc_populated(size_t size)
+{
+    uint8_t *p = mem_alloc(size);
+    if (size >= POPULATE_BYTES_MIN) {
+        size_t offset = (uintptr_t)p % (size_t)getpagesize();
+        /* Only a hint: Linux before 5.14 refuses it. */
+        (void)madvise(p - offset, size + offset, MADV_POPULATE_WRITE);
+    }
+    return p;
 }
 
 void *mem_zalloc(size_t count, size_t size)

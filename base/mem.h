@@ -9,6 +9,10 @@
 /* Returns `size` bytes, uninitialised. `size` 0 gives a unique pointer. */
 void *mem_alloc(size_t size) __attribute__((malloc, returns_nonnull));
 
+/* As mem_alloc(), for a block that the caller fills at once and that is likely
+ * to get fresh pages. One system call then replaces a fault for each page. */
+void *mem_alloc_populated(size_t size) __attribute__((malloc, returns_nonnull));
+
 /* Returns `count * size` zeroed bytes; stops on overflow of the product. */
 void *mem_zalloc(size_t count, size_t size)
     __attribute__((malloc, returns_nonnull));

@@ -6,7 +6,7 @@
 
 struct log_block *log_block_create(size_t size)
 {
-    struct log_block *b = mem_alloc(sizeof(*b) + size);
+    struct log_block *b = mem_alloc_populated(sizeof(*b) + size);
     b->refs = 1;
     return b;
 }
