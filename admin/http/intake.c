@@ -176,8 +176,11 @@ static bool is_welcome(struct http *h, struct evhttp_request *client)
                            connections_is_loopback(h->connections, client),
                        .names = broker_config(h->broker)->admin_host,
                        .own = own};
-    (void)gethostname(own, sizeof own - 1);
     const char *wrong = origin_wrong(&o);
+    if (wrong != NULL) { /* most requests pass without the system call */
+        (void)gethostname(own, sizeof own - 1);
+        wrong = origin_wrong(&o);
+    }
     if (wrong != NULL) {
         counter_add(COUNTER_ADMIN_REFUSED_ORIGIN, 1);
         evhttp_send_error(client, 403, wrong);
