@@ -52,7 +52,7 @@ void replica_fanout_done(void *replica, uint64_t id, bool matched, bool missed)
 static void answer(struct replica *r, struct fanout_waiter *w)
 {
     struct exchange_fanout *x = w->answer;
-    x->result = replica_result_of(&w->result);
+    replica_copy_result(&x->result, &w->result);
     x->result.fanout_bytes = 0;
     replica_answer(r, EXCHANGE_CONN_WORKER(x->waiter.conn), &x->item);
     mem_free(w);

@@ -514,17 +514,20 @@ void replica_propose_flush(struct replica *r)
     }
 }
 
-struct exchange_result replica_result_of(const struct machine_result *result)
+/* gcc would build a compound literal on the stack, and stall on its copy. */
+void replica_copy_result(struct exchange_result *to,
+                         const struct machine_result *result)
 {
-    return (struct exchange_result){.reason = result->reason,
-                                    .routed = result->routed,
-                                    .missed = result->missed,
-                                    .ignored = result->ignored,
-                                    .refusal = result->refusal,
-                                    .timeout_state = result->timeout_state,
-                                    .duplicate = result->duplicate,
-                                    .fanout_bytes = result->fanout_bytes,
-                                    .id = result->id};
+    *to = (struct exchange_result){0};
+    to->reason = result->reason;
+    to->routed = result->routed;
+    to->missed = result->missed;
+    to->ignored = result->ignored;
+    to->refusal = result->refusal;
+    to->timeout_state = result->timeout_state;
+    to->duplicate = result->duplicate;
+    to->fanout_bytes = result->fanout_bytes;
+    to->id = result->id;
 }
 
 /* The API does not wait for a fan-out: the message is safe, and matched. */
@@ -551,7 +554,7 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
             continue;
         }
         assert(at < n);
-        b->results[i] = replica_result_of(&results[at]);
+        replica_copy_result(&b->results[i], &results[at]);
         if (results[at].quota != NULL) {
             add_cause(b, i, results[at].quota);
         }

@@ -57,7 +57,8 @@ void replica_propose_claims(struct replica *r);
 /* End of turn: hands what was built to the cluster. */
 void replica_propose_flush(struct replica *r);
 /* What a worker needs of a result. */
-struct exchange_result replica_result_of(const struct machine_result *result);
+void replica_copy_result(struct exchange_result *to,
+                         const struct machine_result *result);
 /* The payload was applied with these results. */
 void replica_proposal_applied(struct replica *r, struct replica_proposal *p,
                               uint64_t index, size_t results);

@@ -175,8 +175,8 @@ static struct group *planned_group(const struct machine *m,
 }
 
 /* Only replicated state counts: transient groups differ on a replay. */
-static struct plan plan_of(struct routing *r,
-                           const struct route_context *context)
+static void plan_init(struct plan *plan, struct routing *r,
+                      const struct route_context *context)
 {
     struct machine *m = r->m;
     r->awaited =
@@ -184,31 +184,30 @@ static struct plan plan_of(struct routing *r,
         (context->delayed || context->due_ms != 0 || context->conditional);
     struct bytes topic = message_topic(r->msg);
     filter_index_rematch(m->subs.index, topic, &m->matches);
-    struct plan plan = {.context = context,
-                        .groups = groups_collect(m),
-                        .publisher = r->msg->origin};
+    *plan = (struct plan){.context = context,
+                          .groups = groups_collect(m),
+                          .publisher = r->msg->origin};
     if (machine_level(m) < 3 || r->msg->qos == 0) {
-        return plan;
+        return;
     }
-    if (plan.publisher == 0) {
+    if (plan->publisher == 0) {
         /* A dead letter's publisher is its group. */
-        plan.publisher = context->skip_group != 0
-                             ? context->skip_group
-                             : machine_identity(context->publisher);
+        plan->publisher = context->skip_group != 0
+                              ? context->skip_group
+                              : machine_identity(context->publisher);
     }
-    plan.receivers = receivers_count(m);
-    for (size_t i = 0; i < plan.groups; i++) {
-        const struct group *g = planned_group(m, &plan, i);
-        plan.receivers += g != NULL && deliver_is_durable(r, g);
+    plan->receivers = receivers_count(m);
+    for (size_t i = 0; i < plan->groups; i++) {
+        const struct group *g = planned_group(m, plan, i);
+        plan->receivers += g != NULL && deliver_is_durable(r, g);
     }
     bool affordable =
-        plan.receivers <= MACHINE_RECEIVERS_FREE ||
-        (plan.receivers <= m->receiver_budget &&
-         fanouts_credit_covers(m->fanouts, m->at.stamp_ms, plan.receivers));
-    plan.deferred =
-        plan.receivers > 0 && !PLANTED(fan_out_at_once) &&
-        (!affordable || fanouts_precede(m->fanouts, plan.publisher, topic));
-    return plan;
+        plan->receivers <= MACHINE_RECEIVERS_FREE ||
+        (plan->receivers <= m->receiver_budget &&
+         fanouts_credit_covers(m->fanouts, m->at.stamp_ms, plan->receivers));
+    plan->deferred =
+        plan->receivers > 0 && !PLANTED(fan_out_at_once) &&
+        (!affordable || fanouts_precede(m->fanouts, plan->publisher, topic));
 }
 
 /* Pays for a message that was served or refused at once. */
@@ -356,7 +355,8 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context)
 {
     struct routing r = {.m = m, .msg = msg, .id = id, .admission = accepted(m)};
-    const struct plan plan = plan_of(&r, &context);
+    struct plan plan;
+    plan_init(&plan, &r, &context);
     struct message *copy = add_publisher(&r, &plan);
     (void)route(&r, &plan);
     message_unref(copy);
@@ -634,7 +634,8 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
 {
     struct routing r = {.m = m, .msg = msg, .id = id};
     r.in_reserve = context->settles && backlog_offers_reserve(m);
-    const struct plan plan = plan_of(&r, context);
+    struct plan plan;
+    plan_init(&plan, &r, context);
     struct message *copy = add_publisher(&r, &plan);
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (meets_limit(&r, &plan, whole) ||
