@@ -487,7 +487,8 @@ static void left(void *ctx, unsigned listener, uint64_t ticket)
 Test(stream, an_address_is_asked_for_once_and_given_back)
 {
     bool yes = true;
-    cs.events = (struct connections_events){arrived, left, &yes};
+    cs.events = (struct connections_events){
+        .arrived = arrived, .left = left, .ctx = &yes};
     int fd = open_fake(STREAM_OPEN_DONE);
     cr_assert_str_eq(asked, "10.1.2.3");
     poke(fd);
@@ -502,7 +503,8 @@ Test(stream, an_address_is_asked_for_once_and_given_back)
 Test(stream, an_address_that_has_enough_is_refused)
 {
     bool no = false;
-    cs.events = (struct connections_events){arrived, left, &no};
+    cs.events = (struct connections_events){
+        .arrived = arrived, .left = left, .ctx = &no};
     int fd = open_fake(STREAM_OPEN_DONE);
     end_turn();
     cr_assert_eq(cs.count, 0);
