@@ -47,7 +47,7 @@ struct health_report {
     uint8_t cause;      /* why it is suspended or has handed over, or 0 */
     bool suspended;     /* it was dropped, and waits before it returns */
     bool receiving;     /* it waits for a large entry that is arriving */
-    bool no_room;       /* it is suspended, and discards entries for memory */
+    bool no_room;       /* it is suspended, and discards entries */
     bool saturated;     /* it has been applying entries without a break */
 };
 

@@ -188,9 +188,9 @@ static bool fits(const struct core *c, uint64_t frame_bytes)
 static bool has_no_room(const struct core *c)
 {
     const struct monitor *m = &c->monitor;
-    return monitor_is_frozen(c) ||
-           (m->suspended && m->refused_after == consensus_last(c->raft) &&
-            !fits(c, m->refused_bytes));
+    return m->suspended && (consensus_is_throttled(c->raft) ||
+                            (m->refused_after == consensus_last(c->raft) &&
+                             !fits(c, m->refused_bytes)));
 }
 
 struct health_report monitor_report(const struct core *c)

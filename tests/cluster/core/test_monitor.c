@@ -270,6 +270,22 @@ Test(monitor, entries_are_not_repeated_for_a_node_at_its_memory_limit)
     expect_no_repeats(id);
 }
 
+Test(monitor, entries_are_not_repeated_for_a_node_with_a_full_disk)
+{
+    uint64_t id = follower_id();
+    core_hold_log(nodes[id].core, true);
+    work(leader_id(), 10000);
+    cr_assert_not(status_of(id).lease);
+    propose_large(leader_id());
+    run(1000);
+    nodes[leader_id()].core->opt.world.send = send_and_count;
+    run(5000);
+    cr_assert_lt(bytes_sent, LARGE_BYTES, "%d bytes", (int)bytes_sent);
+    core_hold_log(nodes[id].core, false);
+    cr_assert_lt(time_to_return(id), MONITOR_RETURN_MS + 1000);
+    cr_assert_eq(nodes[id].applied, cookie);
+}
+
 Test(monitor, a_large_entry_is_not_repeated_while_it_has_no_room)
 {
     uint64_t id = follower_id();
