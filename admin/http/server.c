@@ -279,10 +279,15 @@ static void open_base(struct http *h)
 {
     struct event_config *config = event_config_new();
     if (config != NULL) {
-        /* The change list halves the epoll_ctl() calls of a request. */
-        (void)event_config_set_flag(
-            config, EVENT_BASE_FLAG_NOLOCK | EVENT_BASE_FLAG_IGNORE_ENV |
-                        EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST);
+        (void)event_config_set_flag(config, EVENT_BASE_FLAG_NOLOCK |
+                                                EVENT_BASE_FLAG_IGNORE_ENV);
+#ifndef __SANITIZE_THREAD__
+        /* The change list halves the epoll_ctl() calls of a request. It removes
+         * a descriptor after close(), which fails harmlessly. ThreadSanitizer
+         * reports that call if another thread has reused the number. */
+        (void)event_config_set_flag(config,
+                                    EVENT_BASE_FLAG_EPOLL_USE_CHANGELIST);
+#endif
         h->base = event_base_new_with_config(config);
         event_config_free(config);
     }
