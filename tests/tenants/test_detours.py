@@ -123,6 +123,8 @@ class BroadcastTest(DetourCase):
         self.node.wait_serving(PATIENCE_S)
         stuck = device(self.node, "b", "stuck")
         self.assertTrue(all(stuck.message() for _ in range(60)))
+        wait_until(lambda: self.use("b")["backlog_bytes"] < DISK // 2, PATIENCE_S,
+                   "the backlog on disk shrinks")
         self.assertIsNone(send(connect(self.node, "b"), [topic]))
 
     def test_a_flood_of_broadcasts_leaves_room_for_those_of_others(self):
