@@ -116,7 +116,9 @@ class Crowd(threading.Thread):
             while p is not None:
                 consumer.take(consumer.client, p)
                 p = consumer.client.take()
-        except (mqtt.Closed, OSError):  # its node is gone
+        except (mqtt.Closed, OSError) as e:  # its node is gone
+            print(f"consumer {consumer.id!r} of {consumer.filters} lost its connection: {e}",
+                  flush=True)
             self.remove(consumer)
         except Exception as e:
             self.error = e
