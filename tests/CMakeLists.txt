@@ -390,10 +390,12 @@ if(SANITIZE MATCHES "thread")
   if(TEST system_broadcast)
     # Beside other clusters, these no longer get the CPU time that they assume.
     set_tests_properties(system_admin_operate system_broadcast
-      system_clean_sessions PROPERTIES RUN_SERIAL TRUE)
+      system_clean_sessions system_connections system_detours system_gate system_keys
+      system_large_lists system_letter_replay system_side_lanes
+      PROPERTIES RUN_SERIAL TRUE)
     # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
     set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
-    set_property(TEST sinks_broker sinks_presence_events APPEND PROPERTY
+    set_property(TEST sinks_broker sinks_identity sinks_presence_events APPEND PROPERTY
       ENVIRONMENT AVOCET_NO_KAFKA=1)
   endif()
 endif()

@@ -19,6 +19,8 @@ from harness import Cluster, PASSWORD, is_sanitized, wait_until
 HEADERS = {"Authorization": "Basic " + base64.b64encode(b"admin:" + PASSWORD.encode()).decode(),
            "Content-Type": "application/json"}
 TIMEOUT = json.dumps({"topic": "orders/timeout", "payload": "x", "qos": 1, "delay_s": 3600})
+# Under ThreadSanitizer, the CPU time for 5,000 requests is close to their time-out.
+FULL_POOL = tier.DEEP and not is_sanitized("t")
 
 
 def setUpModule():
@@ -28,7 +30,7 @@ def setUpModule():
 
 class PlainTest(unittest.TestCase):
     options = ()
-    pool_size = 5000 if tier.DEEP else 600
+    pool_size = 5000 if FULL_POOL else 600
 
     def new_connection(self):
         return http.client.HTTPConnection("127.0.0.1", self.node.http, timeout=30)
@@ -154,7 +156,7 @@ class PlainTest(unittest.TestCase):
 
 
 class TlsTest(PlainTest):
-    pool_size = 5000 if tier.DEEP else 300
+    pool_size = 5000 if FULL_POOL else 300
 
     @classmethod
     def setUpClass(cls):

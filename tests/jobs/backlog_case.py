@@ -45,9 +45,14 @@ class RejectingConsumer(Consumer):
 
 
 class BacklogCase(unittest.TestCase):
+    # Under ThreadSanitizer, copying many megabytes can outlast the default lease.
+    has_large_backlogs = False
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(3))
+        is_slow = cls.has_large_backlogs and is_sanitized("t")
+        options = ("cluster_election_timeout 2000", "cluster_lease 5000") if is_slow else ()
+        cls.cluster = cls.enterClassContext(Cluster(3, options=options))
         cls.nodes = cls.cluster.nodes
 
     def setUp(self):
@@ -82,8 +87,12 @@ class BacklogCase(unittest.TestCase):
 
     def wait_for(self, subscription, **expected):
         """A job that a consumer has received is in flight until its PUBACK is committed."""
-        wait_until(lambda: expected.items() <= self.call(subscription).items(), 30,
-                   f"the group has {expected}")
+        try:
+            wait_until(lambda: expected.items() <= self.call(subscription).items(), 30,
+                       f"the group has {expected}")
+        except AssertionError as error:
+            error.add_note(f"the group: {self.request(subscription, '', 'GET')}")
+            raise
 
     def listed(self, subscription):
         """The waiting jobs, read in several pages."""
@@ -95,7 +104,14 @@ class BacklogCase(unittest.TestCase):
             if not page["meta"]["hasnext"]:
                 return rows
 
+    def start_nodes(self, *nodes):
+        """A node verifies and loads its backlogs first, which ThreadSanitizer makes slow."""
+        for node in nodes:
+            node.start()
+        for node in nodes:
+            node.wait_serving(120 if is_sanitized("t") else 20)
+
     def restart_all(self):
         for node in self.nodes:
             node.kill()
-        self.cluster.start()
+        self.start_nodes(*self.nodes)

@@ -12,6 +12,8 @@ RATE = 100
 BURST = 11  # 100 ms of unused rate, and one
 CONSUMERS = 12
 PREFETCH = 2
+# Both exceed the 65,536 jobs that a group has in memory.
+LARGE_BACKLOG = 100_000 if is_sanitized("t") else 1_000_000
 
 
 class TimedConsumer(Consumer):
@@ -26,6 +28,8 @@ class TimedConsumer(Consumer):
 
 
 class GateTest(BacklogCase):
+    has_large_backlogs = True
+
     def test_the_rate_holds_with_12_consumers_and_leader_kills(self):
         group, times = "$queue/rate", []
         count, kills, span_s = (2500, 3, 10) if tier.DEEP else (400, 1, 1)
@@ -45,8 +49,7 @@ class GateTest(BacklogCase):
             leader = self.cluster.leader()
             leader.kill()
             self.cluster.leader()
-            leader.start()
-            leader.wait_serving()
+            self.start_nodes(leader)
             join(leader)
         self.crowd.wait(count, 60)
 
@@ -72,7 +75,7 @@ class GateTest(BacklogCase):
 
     def test_a_pause_survives_a_full_restart_with_flat_memory(self):
         group = "$queue/paused"
-        count = 1000000 if tier.DEEP else 2000
+        count = LARGE_BACKLOG if tier.DEEP else 2000
         self.set_policy(group, paused=True)
         self.crowd.join_group(self.nodes[1].mqtt, "", group)
         publish_all(self.nodes[0].mqtt, "p", "paused", numbered(b"job", count, 100), window=1000)

@@ -35,6 +35,8 @@ class KeyCase(BacklogCase):
 
 
 class KeyTest(KeyCase):
+    has_large_backlogs = True
+
     def fail_keys(self, name, keys):
         """20 MB of jobs wait behind the first job of each key."""
         group = f"$queue/{name}/#"

@@ -28,6 +28,8 @@ class StuckConsumer(Consumer):
 
 
 class SideLaneTest(BacklogCase):
+    has_large_backlogs = True
+
     def test_168_large_jobs_that_wait_for_a_retry_hold_up_no_healthy_job(self):
         group, port = "$queue/retries", self.nodes[0].mqtt
         bad, good = numbered(b"bad", 168, 100000), numbered(b"good", 100)

@@ -212,6 +212,7 @@ class DatabaseTest(IdentityCase):
                             for row in server.query("SELECT * FROM " + name)] for name in names)
         self.assertEqual((found, len(found)), (expected, 50))
 
+    @unittest.skipIf(os.environ.get("AVOCET_NO_KAFKA"), "ThreadSanitizer crashes in librdkafka")
     def test_kafka(self):
         kafka = self.enterContext(MockKafka())
         names = "undisturbed", "repaired"
