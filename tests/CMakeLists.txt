@@ -104,6 +104,10 @@ if(NOT SANITIZE MATCHES "thread")
   foreach(file ${unit_sources})
     unit_test(${file})
   endforeach()
+  if(SANITIZE) # each then takes up to a minute of CPU time, beside other tests
+    set_tests_properties(broker_state_test_random broker_state_test_side_lanes
+      broker_state_test_side_lanes_random PROPERTIES TIMEOUT 600)
+  endif()
 endif()
 
 # A plugin whose callbacks tests set, and where the example is. Not linked with
