@@ -192,7 +192,7 @@ def groups(t):
     with t.fill("declare"):
         declare(t, t.keys)
     t.restart()
-    t.routes("/shared_groups", "/backlogs", "/prometheus")
+    t.routes("/shared_groups", "/shared_policies", "/tenant_usage", "/backlogs", "/prometheus")
     t.send("queue a job", publish(f"orders/{KEY}", bytes(64)))
     with t.measured("change a policy", len(t.some)):
         declare(t, t.some, max_deliveries=3)
