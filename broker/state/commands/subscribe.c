@@ -65,6 +65,29 @@ static void scatter_packet_ids(struct machine *m, struct session *s,
     q->first = q->next = q->handed + 1;
 }
 
+/* Members from below feature level 4 are noted when the group gets a creator.
+ */
+static void note_consumers(struct machine *m, struct group *g,
+                           struct holder_id user)
+{
+    bool had_creator = g->charge.creator != NULL;
+    group_note_consumer(g, user);
+    if (had_creator || g->charge.creator == NULL) {
+        return;
+    }
+    LIST_FOREACH_LINK (it, &g->members) {
+        const struct group_member *gm =
+            container_of(it, struct group_member, link);
+        const struct session *s = session_by_id(m, gm->session);
+        /* A replay of the log does not know the user of a volatile session. */
+        if (s != NULL && !gm->row.volatile_row &&
+            (gm->session & MACHINE_VOLATILE_BIT) == 0) {
+            group_note_consumer(
+                g, holder_login(false, session_text(s, SESSION_USERNAME)));
+        }
+    }
+}
+
 static uint8_t join(struct machine *m, struct session *s,
                     const struct topic_filter *t,
                     const struct command_filter *c,
@@ -99,7 +122,7 @@ static uint8_t join(struct machine *m, struct session *s,
         groups_join(m->groups, group_id, id, t->group, t->filter, &options);
     filter_group_add(filter_make(m, t->filter), gm->group);
     if (!options.row.volatile_row) {
-        group_note_consumer(gm->group, user_of(s, request));
+        note_consumers(m, gm->group, user_of(s, request));
     }
     machine_recharge(m, s);
     if (list_empty(&gm->session_link)) {

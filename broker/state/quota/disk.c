@@ -5,7 +5,7 @@
 
 #define SMALL_BACKLOGS_PERCENT 90U
 #define OTHER_TENANTS_PERCENT  95U
-/* Of max_disk, divided among the tenant's receivers. */
+/* Of max_disk, divided among the tenant's lists of dead letters. */
 #define FEW_LETTERS_PERCENT 10U
 
 static uint64_t cluster_use(const struct quotas *q)
@@ -137,8 +137,11 @@ bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
     groups_full(&name, g);
     const struct lane *list = lanes_find(q->lanes, buf_bytes(&name));
     buf_close(&name);
+    /* Lists are not counted by tenant, so this is an estimate. */
+    uint64_t lists = lanes_named_count(q->lanes);
+    lists = f.receivers < lists ? f.receivers : lists;
     uint64_t few = quota_percent(f.gauge.bound, FEW_LETTERS_PERCENT) /
-                   (f.receivers > 0 ? f.receivers : 1);
+                   (lists > 0 ? lists : 1);
     return list != NULL &&
            bytes_of_backlog(q, (struct quota_backlog){.lane = list}) > few;
 }

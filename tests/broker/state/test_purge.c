@@ -50,11 +50,12 @@ purge(struct holder_id holder, enum command_purge_kind kind, const char *name)
     return fixture_apply(f, 1, &c);
 }
 
-/* The client "c" connects, subscribes and disconnects. */
-static void visit(const char *username, uint32_t expiry_s, const char *filter)
+/* The client connects, subscribes and disconnects. */
+static void visit_as(const char *client, const char *username,
+                     uint32_t expiry_s, const char *filter)
 {
     struct command c = open_command(&(struct open_options){
-        .conn = ++last_conn, .client = "c", .expiry_s = expiry_s});
+        .conn = ++last_conn, .client = client, .expiry_s = expiry_s});
     c.open.username = bytes_str(username);
     (void)fixture_apply(f, 1, &c);
     (void)SUBSCRIBE(f, .node = 1, .conn = last_conn, .session = f->session,
@@ -63,14 +64,22 @@ static void visit(const char *username, uint32_t expiry_s, const char *filter)
     (void)fixture_work(f);
 }
 
-static void retain(const char *username)
+static void visit(const char *username, uint32_t expiry_s, const char *filter)
 {
-    const struct command c = {.type = COMMAND_PUBLISH,
-                              .publish = {.expiry_s = NEVER,
-                                          .retainer = user(username),
-                                          .message = {.topic = bytes_str("r"),
-                                                      .payload = bytes_str("x"),
-                                                      .retain = true}}};
+    visit_as("c", username, expiry_s, filter);
+}
+
+static void retain_sized(const char *username, size_t bytes)
+{
+    static const uint8_t payload[60000];
+    cr_assert_leq(bytes, sizeof payload);
+    const struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = NEVER,
+                    .retainer = user(username),
+                    .message = {.topic = bytes_str("r"),
+                                .payload = bytes_of(payload, bytes),
+                                .retain = true}}};
     cr_assert_lt(fixture_apply(f, 1, &c).reason, REASON_UNSPECIFIED);
 }
 
@@ -103,8 +112,8 @@ Test(purge, spares_a_list_that_has_got_a_letter_of_another_tenant)
 
 Test(purge, spares_a_retained_message_that_another_tenant_has_replaced)
 {
-    retain("b");
-    retain("a");
+    retain_sized("b", 1);
+    retain_sized("a", 1);
     cr_assert(purge(user("b"), COMMAND_PURGE_RETAINED, "r").ignored);
     cr_assert_eq(retained_count(f->m[0]->retained), 1);
     declare_tenant("a", 0);
@@ -160,6 +169,19 @@ Test(purge, spares_the_letters_of_such_a_group_until_it_names_a_tenant)
     cr_assert_eq(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).id, 3);
 }
 
+Test(purge_after_upgrade, spares_the_letters_of_an_earlier_member,
+     .init = side_world_open, .fini = world_close)
+{
+    visit_as("earlier", "a", NEVER, GROUP);
+    f->at.level = 4;
+    set_policy("max_age_s=1 on_max_age=dead_letter");
+    visit("b", 0, GROUP);
+    publish_jobs(0, 2, 1);
+    pass_seconds(2);
+    cr_assert(purge(user("b"), COMMAND_PURGE_LETTERS, GROUP).ignored);
+    cr_assert_eq(read_letters(GROUP), 3);
+}
+
 Test(purge, spares_a_declared_group)
 {
     set_policy("declared=true tenant=b");
@@ -189,6 +211,19 @@ Test(purge, max_disk_stops_jobs_that_die_in_memory_until_a_purge)
     cr_assert_lt(make_letters("b", 0, 99), 50);
     cr_assert_not(purge(tenant("b"), COMMAND_PURGE_LETTERS, GROUP).ignored);
     cr_assert_eq(make_letters("b", 0, 9), 10);
+}
+
+Test(purge, one_letter_closes_no_queue_of_a_tenant_with_many_sessions)
+{
+    share_small_disk(0);
+    for (char client[] = "a"; client[0] <= 'z'; client[0]++) {
+        visit_as(client, "b", NEVER, "other");
+    }
+    cr_assert_eq(make_letters("b", 0, 0), 1);
+    retain_sized("b", 60000);
+    declare_tenant("b", 50000);
+    cr_assert_gt(disk_use("b"), 50000);
+    cr_assert_eq(make_letters("b", 1, 1), 1);
 }
 
 Test(purge, max_disk_stops_a_flood_of_a_mixed_list)
