@@ -22,6 +22,7 @@ import durable
 import history_cost
 import loads
 import mosquitto
+import node_worker
 import orders
 import queue_cost
 import rabbitmq
@@ -300,6 +301,13 @@ def sink_rate(kind, per_s, options):
     return brokers.lasting(options.seconds, per_s, measure)
 
 
+def worker_library(options):
+    yield ["Concurrency", "Avocet: jobs/s", "BullMQ: jobs/s"]
+    load = types.SimpleNamespace(jobs=round(30000 * options.scale), nodes=3, rounds=options.rounds)
+    for concurrency in (8, 100):
+        yield [str(concurrency), *map(rounded, node_worker.measure(concurrency, load))]
+
+
 def features(options):
     yield ["Feature", "Result"]
     seconds = 2 * options.seconds  # so that keys expire, too
@@ -332,6 +340,7 @@ def features(options):
 TABLES = {
     "machine": ("Performance", machine),
     "orders": ("Order time-outs", order_timeouts),
+    "worker": ("A Node.js worker", worker_library),
     "durable": ("Durable messages", on_loopback),
     "zones": ("Across three zones", across_zones),
     "devices": ("Device traffic", devices),

@@ -42,6 +42,14 @@ def bullmq(**task):
         return task["jobs"] / (result["ended_s"] - result["began_s"])
 
 
+def measure(concurrency, options):
+    """Returns the median jobs a second of Avocet and of BullMQ."""
+    subprocess.run([brokers.ROOT + "/tests/clients/build.sh"], check=True)
+    task = {"jobs": options.jobs, "concurrency": concurrency}
+    rounds = [(avocet(options, **task), bullmq(**task)) for _ in range(options.rounds)]
+    return map(statistics.median, zip(*rounds))
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("concurrency", type=int, nargs="*", default=[8, 100])
@@ -49,12 +57,9 @@ def main():
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
-    subprocess.run([brokers.ROOT + "/tests/clients/build.sh"], check=True)
     print(page.line(["Concurrency", "Avocet: jobs/s", "BullMQ: jobs/s", "Ratio"]))
     for concurrency in options.concurrency:
-        task = {"jobs": options.jobs, "concurrency": concurrency}
-        rounds = [(avocet(options, **task), bullmq(**task)) for _ in range(options.rounds)]
-        ours, theirs = map(statistics.median, zip(*rounds))
+        ours, theirs = measure(concurrency, options)
         print(page.line([str(concurrency), *map(brokers.text, (ours, theirs, ours / theirs))]),
               flush=True)
 
