@@ -121,6 +121,8 @@ static bool print_lost_rows(const struct salvage_report *state)
         [ROW_LANE] = "header(s) or write buffer(s) of backlogs",
         [ROW_DELAYED_GONE] = "list(s) of fired and cancelled delayed messages, "
                              "which may fire again",
+        [ROW_RETAINED_GONE] =
+            "list(s) of removed retained messages, which may be retained again",
     };
     bool any = false;
     for (size_t table = 0; table < TABLE_MAX; table++) {

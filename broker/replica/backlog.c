@@ -7,7 +7,7 @@
 #include "broker/replica/prefetch.h"
 #include "broker/replica/reader.h"
 #include "broker/state/backlog/backlog_plan.h"
-#include "broker/state/ground/delayed_gone.h"
+#include "broker/state/ground/retained_gone.h"
 #include "broker/state/model/backlog.h"
 #include "cluster/space.h"
 
@@ -103,8 +103,10 @@ static uint64_t page_load(const struct replica *r)
 void replica_backlog_step(struct replica *r)
 {
     if (page_load(r) >= PAGES_LOAD_CHECKPOINT ||
-        delayed_gone_awaits_checkpoint(
-            delayed_gone(machine_delayed(r->machine)))) {
+        removals_awaits_checkpoint(
+            delayed_removals(machine_delayed(r->machine))) ||
+        removals_awaits_checkpoint(
+            retained_gone(machine_retained(r->machine))->removals)) {
         checkpoint_ask(r->checkpoint);
     }
     ask_measure(r);

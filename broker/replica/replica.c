@@ -449,7 +449,9 @@ static bool before_sleep(void *ctx)
         more |=
             checkpoint_step(r->checkpoint, clock_boot_ms(), r->log_bytes, hold);
         more |= lanes_step(machine_lanes(r->machine));
-        more |= prefetch_step(r->prefetch, replica_now_ms(r));
+        uint64_t now_ms = replica_now_ms(r);
+        more |= retained_step(machine_retained(r->machine), now_ms);
+        more |= prefetch_step(r->prefetch, now_ms);
     }
     more |= r->apply_waits && can_apply(r, r->omitted);
     forget_view(r);

@@ -8,9 +8,9 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "broker/state/ground/delayed.h"
-#include "broker/state/ground/delayed_gone.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/retained.h"
+#include "broker/state/ground/store/removals.h"
 #include "broker/state/model/backlog.h"
 #include "tests/fuzz/damage.h"
 #include "tests/fuzz/scene.h"
@@ -51,7 +51,7 @@ static void state_open(struct state *s)
         .assign = on_assign, .unassign = on_unassign, .changed = on_changed};
     s->rows = rows_create();
     s->bodies = bodies_create(s->rows);
-    s->retained = retained_create(s->rows, s->bodies);
+    s->retained = retained_create(s->rows, s->bodies, NULL);
     s->delayed = delayed_create(s->rows, &(struct delayed_options){0});
     s->groups = groups_create(s->rows, s->bodies, &events);
 }
@@ -76,7 +76,7 @@ static int load(struct state *s, enum row_table table, uint64_t key,
     case ROW_DELAYED:
         return delayed_load(s->delayed, key, value);
     case ROW_DELAYED_GONE:
-        return delayed_gone_load(delayed_gone(s->delayed), key, value);
+        return removals_load(delayed_removals(s->delayed), key, value);
     case ROW_GROUP:
         return groups_load_group(s->groups, key, value);
     case ROW_GROUP_MEMBER:
@@ -202,11 +202,13 @@ static const struct tables_view *sound_disk(void)
         struct machine_at at;
         struct machine *m = scene_create(&at);
         scene_checkpoint(&disk, m);
-        /* The scene keeps delayed messages in memory, so it lists none as gone.
-         */
-        scene_write(&disk, &(struct table_write){.table = ROW_DELAYED_GONE,
-                                                 .key = 1,
-                                                 .value = bytes_str("an id...")});
+        /* The scene removes nothing that is stored, so it writes no journal. */
+        struct table_write page = {.table = ROW_DELAYED_GONE,
+                                   .key = 1,
+                                   .value = bytes_str("an id...")};
+        scene_write(&disk, &page);
+        page.table = ROW_RETAINED_GONE;
+        scene_write(&disk, &page);
         machine_destroy(m);
         unsigned tables = 0;
         for (size_t i = 0; i < disk.n; i++) {

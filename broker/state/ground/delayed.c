@@ -50,7 +50,7 @@ struct delayed {
     struct pairs by_name; /* hash of user and name, id; the named ones */
     struct delayed_owners owners;
     struct delayed_holds holds;
-    struct delayed_gone *gone;
+    struct delayed_gone gone;
     uint64_t peak;
     /* Of those that are being loaded, to be added all at once. */
     struct loading {
@@ -89,7 +89,7 @@ struct delayed *delayed_create(struct rows *rs,
     d->rows = rs;
     d->opt = *opt;
     d->wheel = wheel_create(0);
-    d->gone = delayed_gone_create(rs, &d->ids);
+    delayed_gone_init(&d->gone, rs, &d->ids);
     list_init(&d->unwritten);
     rows_set_encoder(rs, ROW_DELAYED, encode_row, NULL);
     return d;
@@ -109,7 +109,7 @@ void delayed_destroy(struct delayed *d)
     u64map_close(&d->items);
     mem_free(d->loading_due.pairs);
     mem_free(d->loading_name.pairs);
-    delayed_gone_destroy(d->gone);
+    delayed_gone_close(&d->gone);
     delayed_ids_close(&d->ids);
     pairs_close(&d->by_due);
     pairs_close(&d->held);
@@ -330,7 +330,7 @@ bool delayed_step(struct delayed *d, uint64_t now_ms, uint64_t near_ms)
     }
     bool more = has_room_near(d) && approach(d, now_ms + near_ms);
     more |= forget(d);
-    more |= delayed_gone_step(d->gone, now_ms);
+    more |= delayed_gone_step(&d->gone, now_ms);
     more |= delayed_ids_step(&d->ids);
     return more;
 }
@@ -485,8 +485,8 @@ void delayed_hold(struct delayed *d, uint64_t id,
 static bool defers_deletion(const struct delayed *d, const struct item *item)
 {
     return d->opt.read != NULL && d->opt.level != NULL &&
-           *d->opt.level >= DELAYED_GONE_LEVEL && item->row.stored &&
-           !item->row.listed && item->len <= DELAYED_GONE_BYTES_MAX;
+           *d->opt.level >= REMOVALS_LEVEL && item->row.stored &&
+           !item->row.listed && item->len <= REMOVALS_ROW_BYTES_MAX;
 }
 
 void delayed_remove(struct delayed *d, uint64_t id)
@@ -500,7 +500,7 @@ void delayed_remove(struct delayed *d, uint64_t id)
     delayed_value_charge(d->rows, &v, -1);
     d->bytes -= item->len;
     if (defers_deletion(d, item)) {
-        delayed_gone_add(d->gone, id, item->len);
+        delayed_gone_add(&d->gone, id, item->len);
     } else {
         delayed_ids_remove(&d->ids, id, false);
         rows_remove(d->rows, &item->row);
@@ -653,9 +653,9 @@ struct delayed_ids *delayed_ids(struct delayed *d)
     return &d->ids;
 }
 
-struct delayed_gone *delayed_gone(struct delayed *d)
+struct removals *delayed_removals(struct delayed *d)
 {
-    return d->gone;
+    return d->gone.removals;
 }
 
 uint64_t delayed_reset_peak(struct delayed *d)
@@ -728,7 +728,7 @@ int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
     if (delayed_value_decode(value, id, &v) != 0 || !id_rises(d, id)) {
         return ERR_CORRUPT;
     }
-    if (delayed_gone_lists(d->gone, id)) {
+    if (removals_lists(d->gone.removals, id)) {
         delayed_ids_add(&d->ids, id, NULL);
         return 0;
     }
@@ -757,7 +757,7 @@ int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
 
 void delayed_loaded(struct delayed *d)
 {
-    delayed_gone_loaded(d->gone);
+    removals_loaded(d->gone.removals);
     loading_end(&d->loading_due, &d->by_due);
     loading_end(&d->loading_name, &d->by_name);
 }

@@ -96,7 +96,7 @@ bool delayed_find_unique(const struct delayed *d, struct bytes name,
 const struct delayed_owners *delayed_owners(const struct delayed *d);
 const struct delayed_holds *delayed_holds(const struct delayed *d);
 struct delayed_ids *delayed_ids(struct delayed *d);
-struct delayed_gone *delayed_gone(struct delayed *d);
+struct removals *delayed_removals(struct delayed *d);
 /* The highest count since the last call. Not replicated. */
 uint64_t delayed_reset_peak(struct delayed *d);
 /* By id, after `after` (0: from the start). Each costs a microsecond or more:

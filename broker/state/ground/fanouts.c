@@ -414,7 +414,7 @@ int fanouts_load(struct fanouts *fs, uint64_t key, struct bytes value)
     if (key == 0) {
         return load_credit(fs, &r);
     }
-    struct fanout f = {.body = bodies_get(fs->bodies, key)};
+    struct fanout f = {.body = bodies_resolve(fs->bodies, key)};
     f.flags = reader_u8(&r);
     f.ticket = reader_uvarint(&r);
     f.publisher = reader_uvarint(&r);

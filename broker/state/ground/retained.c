@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/state/ground/retained_gone.h"
 #include "broker/state/ground/store/ordered.h"
 
 #include <assert.h>
@@ -10,6 +11,8 @@
 struct retained {
     struct rows *rows;
     struct bodies *bodies;
+    const uint32_t *level;
+    struct retained_gone gone;
     struct hashmap by_topic;
     struct ordered topics;           /* items, by the levels of their topics */
     struct retained_item **expiring; /* binary heap by (expires_ms, id) */
@@ -39,11 +42,14 @@ static void encode_retained(void *ctx, const struct row *row, struct buf *out)
     }
 }
 
-struct retained *retained_create(struct rows *rs, struct bodies *bodies)
+struct retained *retained_create(struct rows *rs, struct bodies *bodies,
+                                 const uint32_t *level)
 {
     struct retained *r = mem_zalloc(1, sizeof *r);
     r->rows = rs;
     r->bodies = bodies;
+    r->level = level;
+    retained_gone_init(&r->gone, rs, bodies);
     rows_set_encoder(rs, ROW_RETAINED, encode_retained, NULL);
     return r;
 }
@@ -60,6 +66,7 @@ void retained_destroy(struct retained *r)
     }
     ordered_close(&r->topics);
     hashmap_close(&r->by_topic);
+    retained_gone_close(&r->gone);
     mem_free(r->expiring);
     mem_free(r);
 }
@@ -240,6 +247,19 @@ static void item_link(struct retained *r, struct retained_item *item)
                    item);
 }
 
+static bool defers_deletion(const struct retained *r)
+{
+    return r->level != NULL && *r->level >= REMOVALS_LEVEL;
+}
+
+static void item_remove_row(struct retained *r, struct retained_item *item)
+{
+    if (defers_deletion(r)) {
+        retained_gone_add(&r->gone, &item->row, item->body);
+    }
+    rows_remove(r->rows, &item->row);
+}
+
 void retained_set(struct retained *r, uint64_t id, struct body *body,
                   uint64_t index, struct holder_id publisher)
 {
@@ -251,7 +271,12 @@ void retained_set(struct retained *r, uint64_t id, struct body *body,
         item_link(r, item);
         return;
     }
-    rows_touch(r->rows, &item->row);
+    if (defers_deletion(r)) { /* an appended row rewrites no page */
+        item_remove_row(r, item);
+        rows_add(r->rows, &item->row, ROW_RETAINED, id);
+    } else {
+        rows_touch(r->rows, &item->row);
+    }
     struct retained_item old = *item;
     expiry_forget(r, item);
     item_fill(r, item, body, index, publisher);
@@ -264,7 +289,7 @@ static void item_remove(struct retained *r, struct retained_item *item)
     ordered_remove(&r->topics,
                    ordered_find(&r->topics, before_topic, &topic, item));
     hashmap_remove(&r->by_topic, &item->node);
-    rows_remove(r->rows, &item->row);
+    item_remove_row(r, item);
     item_empty(r, item);
     mem_free(item);
 }
@@ -288,7 +313,7 @@ const struct retained_item *retained_get(const struct retained *r,
 int retained_load(struct retained *r, uint64_t id, struct bytes value)
 {
     struct reader reader = reader_of(value);
-    struct body *body = bodies_get(r->bodies, reader_u64(&reader));
+    struct body *body = bodies_resolve(r->bodies, reader_u64(&reader));
     uint64_t index = reader_u64(&reader);
     const struct holder_id publisher = reader_left(&reader) > 0
                                            ? holder_id_decode(&reader)
@@ -302,6 +327,25 @@ int retained_load(struct retained *r, uint64_t id, struct bytes value)
     item_fill(r, item, body, index, publisher);
     item_link(r, item);
     return 0;
+}
+
+void retained_supersede(struct retained *r, struct bytes value)
+{
+    struct reader reader = reader_of(value);
+    struct body *body = bodies_resolve(r->bodies, reader_u64(&reader));
+    if (body != NULL) {
+        (void)retained_clear(r, message_topic(body->message));
+    }
+}
+
+struct retained_gone *retained_gone(struct retained *r)
+{
+    return &r->gone;
+}
+
+bool retained_step(struct retained *r, uint64_t now_ms)
+{
+    return retained_gone_step(&r->gone, r->topics.count, now_ms);
 }
 
 uint64_t retained_count(const struct retained *r)

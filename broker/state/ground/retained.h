@@ -19,11 +19,13 @@ struct retained_item {
     size_t expiry_at;   /* own place among those that expire + 1, or 0 */
 };
 
-struct retained *retained_create(struct rows *rs, struct bodies *bodies);
+/* `level` points to the machine's feature level; NULL means 1. */
+struct retained *retained_create(struct rows *rs, struct bodies *bodies,
+                                 const uint32_t *level);
 void retained_destroy(struct retained *r);
 
 /* Replaces what the topic had; takes its own reference on body. `id` is the
- * row key when new. */
+ * row key when new, and from level 4 on always. */
 void retained_set(struct retained *r, uint64_t id, struct body *body,
                   uint64_t index, struct holder_id publisher);
 /* True if there was one. */
@@ -32,6 +34,12 @@ const struct retained_item *retained_get(const struct retained *r,
                                          struct bytes topic);
 /* After the bodies; ERR_CORRUPT. */
 int retained_load(struct retained *r, uint64_t id, struct bytes value);
+/* Before retained_load(): clears an older message with the topic of this row.
+ */
+void retained_supersede(struct retained *r, struct bytes value);
+struct retained_gone *retained_gone(struct retained *r);
+/* Deletes some rows of removed messages. True if more can be done at once. */
+bool retained_step(struct retained *r, uint64_t now_ms);
 uint64_t retained_count(const struct retained *r);
 /* Sum of message_size(). */
 uint64_t retained_bytes(const struct retained *r);

@@ -45,7 +45,7 @@ struct machine *machine_create(const struct machine_options *opt)
     m->history = history_recorder_create();
     backlog_review_limits(m);
     list_init(&m->idle_queues);
-    m->retained = retained_create(m->rows, m->bodies);
+    m->retained = retained_create(m->rows, m->bodies, &m->level);
     const struct delayed_options delayed = {
         .read = opt->read, .ctx = opt->ctx, .level = &m->level};
     m->delayed = delayed_create(m->rows, &delayed);

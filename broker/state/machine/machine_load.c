@@ -4,8 +4,8 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "broker/state/ground/delayed_gone.h"
 #include "broker/state/ground/ended.h"
+#include "broker/state/ground/retained_gone.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/machine/machine.h"
@@ -72,20 +72,36 @@ static int load_machine(struct machine *m, uint64_t id, struct bytes value)
     return reader_done(&r) && (m->live & 1) == 0 && id == 1 ? 0 : ERR_CORRUPT;
 }
 
+static int load_retained_gone(struct machine *m, uint64_t key,
+                              struct bytes value)
+{
+    return m->level >= REMOVALS_LEVEL
+               ? removals_load(retained_gone(m->retained)->removals, key, value)
+               : ERR_CORRUPT;
+}
+
 static int load_body(struct machine *m, uint64_t id, struct bytes value)
 {
-    return bodies_load(m->bodies, id, value);
+    return retained_gone_skips(retained_gone(m->retained), ROW_BODY, id)
+               ? 0
+               : bodies_load(m->bodies, id, value);
 }
 
 static int load_retained(struct machine *m, uint64_t id, struct bytes value)
 {
+    if (retained_gone_skips(retained_gone(m->retained), ROW_RETAINED, id)) {
+        return 0;
+    }
+    if (m->lacks_rows) { /* a page of ROW_RETAINED_GONE may be among them */
+        retained_supersede(m->retained, value);
+    }
     return retained_load(m->retained, id, value);
 }
 
 static int load_delayed_gone(struct machine *m, uint64_t key,
                              struct bytes value)
 {
-    return delayed_gone_load(delayed_gone(m->delayed), key, value);
+    return removals_load(delayed_removals(m->delayed), key, value);
 }
 
 static int load_delayed(struct machine *m, uint64_t id, struct bytes value)
@@ -147,6 +163,8 @@ static const struct loader {
     {ROW_SETTING, "setting", settings_load},
     {ROW_LANE, "backlog", load_lane},
     {ROW_JOB_STUB, "stub of a job", load_job_stub},
+    {ROW_RETAINED_GONE, "page of removed retained messages",
+     load_retained_gone},
     {ROW_BODY, "message", load_body},
     {ROW_SESSION, "session", session_load},
     {ROW_SUBSCRIPTION, "subscription", subscription_load},
@@ -155,16 +173,18 @@ static const struct loader {
     {ROW_GROUP_MEMBER, "group member", load_member},
     {ROW_GROUP_ENTRY, "group entry", load_group_entry},
     {ROW_ENTRY, "queue entry", entry_load},
-    {ROW_RETAINED, "retained message", load_retained},
     {ROW_DELAYED_GONE, "page of removed delayed messages", load_delayed_gone},
     {ROW_DELAYED, "delayed message", load_delayed},
     {ROW_FANOUT, "fan-out", load_fanout},
+    /* It may drop a body, so it follows all others that refer to one. */
+    {ROW_RETAINED, "retained message", load_retained},
     {ROW_DEDUP, "page of deduplication keys", load_dedup},
     {ROW_ENDED, "page of ended names", load_ended},
 };
 
 struct loading {
     struct machine *m;
+    struct tables_view *view;
     const struct loader *loader;
     uint64_t key;
 };
@@ -175,6 +195,38 @@ static int load_row(void *ctx, uint64_t key, struct bytes value)
     l->key = key;
     rows_note_loaded(l->m->rows, l->loader->table, key, value.len);
     return l->loader->load(l->m, key, value);
+}
+
+/* If this fails, the row that refers to the body reports the error. */
+static void load_skipped_body(void *ctx, uint64_t id)
+{
+    const struct loading *l = ctx;
+    struct bytes value;
+    if (id != 0 && tables_view_get(l->view, ROW_BODY, id, &value) == 0) {
+        (void)bodies_load(l->m->bodies, id, value);
+    }
+}
+
+static int load_tables(struct machine *m, struct tables_view *v, char *error)
+{
+    struct loading l = {.m = m, .view = v};
+    int status = 0;
+    bodies_on_missing(m->bodies, load_skipped_body, &l);
+    for (size_t i = 0; status == 0 && i < sizeof loaders / sizeof *loaders;
+         i++) {
+        l.loader = &loaders[i];
+        l.key = 0;
+        status = tables_view_foreach(v, (uint8_t)l.loader->table, load_row, &l);
+    }
+    bodies_on_missing(m->bodies, NULL, NULL);
+    removals_loaded(retained_gone(m->retained)->removals);
+    if (status != 0) {
+        (void)snprintf(error, ERROR_SIZE,
+                       "state: the row of a %s (key %llu) cannot be loaded: %s",
+                       l.loader->name, (unsigned long long)l.key,
+                       error_text(status));
+    }
+    return status;
 }
 
 /* ---- what the rows imply */
@@ -323,21 +375,12 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
     /* The row of this machine is the stored one from here on. */
     rows_remove(m->rows, &m->row);
     rows_adopt(m->rows, &m->row, ROW_MACHINE, 1);
-    for (size_t i = 0; i < sizeof loaders / sizeof loaders[0]; i++) {
-        struct loading l = {.m = m, .loader = &loaders[i]};
-        int status =
-            tables_view_foreach(v, (uint8_t)l.loader->table, load_row, &l);
-        if (status != 0) {
-            (void)snprintf(error, ERROR_SIZE,
-                           "state: the row of a %s (key %llu) cannot be "
-                           "loaded: %s",
-                           l.loader->name, (unsigned long long)l.key,
-                           error_text(status));
-            return status;
-        }
+    int status = load_tables(m, v, error);
+    if (status != 0) {
+        return status;
     }
     bool has_lanes = lanes_enabled_ms(m->lanes) != 0;
-    int status = has_lanes == (m->level >= 2) ? link_lanes(m) : ERR_CORRUPT;
+    status = has_lanes == (m->level >= 2) ? link_lanes(m) : ERR_CORRUPT;
     status = status != 0 ? status : lanes_load_tails(m->lanes, v);
     status = status != 0 ? status : streams_link(m);
     if (status != 0) {

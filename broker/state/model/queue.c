@@ -702,7 +702,7 @@ int entry_load(struct machine *m, uint64_t id, struct bytes value)
     struct session *s = session_by_id(m, reader_uvarint(&r));
     uint64_t seq = reader_uvarint(&r);
     struct queue_new n = {0};
-    n.body = bodies_get(m->bodies, reader_uvarint(&r));
+    n.body = bodies_resolve(m->bodies, reader_uvarint(&r));
     n.qos = reader_u8(&r);
     uint8_t flags = reader_u8(&r);
     n.subscription_id_count = (size_t)reader_uvarint(&r);

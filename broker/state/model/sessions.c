@@ -679,7 +679,7 @@ static void numbers_take(struct reader *r, struct session *s)
 
 static void will_take(struct machine *m, struct reader *r, struct session *s)
 {
-    struct body *body = bodies_get(m->bodies, reader_uvarint(r));
+    struct body *body = bodies_resolve(m->bodies, reader_uvarint(r));
     s->will_delay_s = (uint32_t)reader_uvarint(r);
     s->will_expiry_s = (uint32_t)reader_uvarint(r);
     if (body == NULL) {

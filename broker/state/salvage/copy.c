@@ -213,6 +213,7 @@ struct referrers {
     struct copying *copying;
     struct tables_view *view;
     uint8_t table;
+    struct u64map gone; /* the ids in ROW_RETAINED_GONE */
 };
 
 static uint64_t body_of(uint8_t table, uint64_t key, struct bytes value)
@@ -234,12 +235,23 @@ static uint64_t body_of(uint8_t table, uint64_t key, struct bytes value)
     }
 }
 
+static int note_gone(void *ctx, uint64_t key, struct bytes page)
+{
+    struct referrers *r = ctx;
+    for (struct reader ids = reader_of(page);
+         reader_left(&ids) >= sizeof(uint64_t);) {
+        (void)u64map_put(&r->gone, reader_u64(&ids), r);
+    }
+    return 0;
+}
+
 static int plan_if_missing(void *ctx, uint64_t key, struct bytes value)
 {
     const struct referrers *r = ctx;
     const struct table_row body = {.table = ROW_BODY,
                                    .key = body_of(r->table, key, value)};
-    if (body.key != 0 &&
+    bool gone = r->table == ROW_RETAINED && u64map_get(&r->gone, key) != NULL;
+    if (body.key != 0 && !gone &&
         tables_view_get(r->view, ROW_BODY, body.key, &value) == ERR_NOTFOUND) {
         plan_blank(r->copying, &body, (struct bytes){0});
     }
@@ -251,11 +263,13 @@ static int plan_missing_bodies(struct copying *c, struct tables_view *view)
 {
     static const uint8_t tables[] = {ROW_GROUP_ENTRY, ROW_ENTRY, ROW_RETAINED,
                                      ROW_FANOUT, ROW_SESSION};
-    int rc = 0;
+    struct referrers r = {.copying = c, .view = view};
+    int rc = tables_view_foreach(view, ROW_RETAINED_GONE, note_gone, &r);
     for (size_t i = 0; rc == 0 && i < sizeof tables; i++) {
-        struct referrers r = {c, view, tables[i]};
+        r.table = tables[i];
         rc = tables_view_foreach(view, r.table, plan_if_missing, &r);
     }
+    u64map_close(&r.gone);
     return rc;
 }
 

@@ -238,14 +238,15 @@ static void write_sessions(struct mending *m)
     }
 }
 
-/* ---- removed delayed messages */
+/* ---- journals of removals */
 
 struct renumbering {
     struct mending *m;
+    enum row_table table;
     uint64_t last_key;
 };
 
-/* Their journal loads only if its keys have no gap. */
+/* A journal loads only if its keys have no gap. */
 static int renumber_page(void *ctx, uint64_t key, struct bytes page)
 {
     struct renumbering *r = ctx;
@@ -254,8 +255,14 @@ static int renumber_page(void *ctx, uint64_t key, struct bytes page)
         return 0;
     }
     buf_add(&r->m->value, page.p, page.len);
-    (void)mend_put(r->m, ROW_DELAYED_GONE, r->last_key);
-    return mend_remove(r->m, ROW_DELAYED_GONE, key);
+    (void)mend_put(r->m, r->table, r->last_key);
+    return mend_remove(r->m, r->table, key);
+}
+
+static void mend_journal(struct mending *m, enum row_table table)
+{
+    mend_pass(m, table, renumber_page,
+              &(struct renumbering){.m = m, .table = table});
 }
 
 /* ---- the machine */
@@ -294,8 +301,8 @@ int salvage_mend(struct salvage *s)
 {
     struct mending m = {.salvage = s};
     mend_machine(&m);
-    mend_pass(&m, ROW_DELAYED_GONE, renumber_page,
-              &(struct renumbering){.m = &m});
+    mend_journal(&m, ROW_DELAYED_GONE);
+    mend_journal(&m, ROW_RETAINED_GONE);
     mend_pass(&m, ROW_GROUP_ENTRY, count_job, &m);
     mend_lanes(&m);
     write_groups(&m);

@@ -385,6 +385,8 @@ static inline void fixture_forget_frozen(struct fixture *f, uint64_t frozen)
     machine_destroy(loaded);
     while (delayed_step(machine_delayed(f->m[1]), f->at.stamp_ms, 1)) {
     }
+    while (retained_step(machine_retained(f->m[1]), f->at.stamp_ms)) {
+    }
     while (lanes_step(machine_lanes(f->m[1]))) {
     }
 }

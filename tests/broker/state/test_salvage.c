@@ -566,13 +566,14 @@ Test(salvage, only_the_reported_ends_of_names_are_lost)
     cr_assert(lost > 0 && repaired > 0 && lost + repaired == 8);
 }
 
-/* ---- the journal of removed delayed messages */
+/* ---- the journals of removals */
 
+static enum row_table journal = ROW_DELAYED_GONE;
 static uint64_t lost_page;
 
 static void damage_journal_page(void)
 {
-    struct poke p = poke_table(ROW_DELAYED_GONE);
+    struct poke p = poke_table(journal);
     (void)poke_flip(&p, &lost_page, sizeof lost_page, 1);
     (void)poke_flip(&p, &lost_page, sizeof lost_page, 9);
     poke_end(&p);
@@ -603,6 +604,45 @@ Test(salvage, a_lost_page_of_removals_revives_only_its_own_timers)
             bool pending = i >= PAGES || i + 1 == lost_page;
             cr_assert_eq(cancel_timer(names[i]),
                          pending ? TIMEOUT_NONE : TIMEOUT_CANCELLED);
+        }
+        salvage_destroy(s);
+        fixture_close(f);
+    }
+    scratch_remove();
+}
+
+Test(salvage, a_lost_page_of_removals_replaces_no_newer_retained_message)
+{
+    enum { PAGES = 3, TOPICS = 20 }; /* too few removals for a sweep */
+    char topics[TOPICS][2] = {0};
+    journal = ROW_RETAINED_GONE;
+    scratch_make();
+    for (lost_page = 1; lost_page <= PAGES; lost_page++) {
+        w = (struct world){0};
+        f = fixture_open();
+        f->at.level = 4;
+        for (size_t i = 0; i < TOPICS; i++) {
+            topics[i][0] = (char)('a' + i);
+            (void)PUBLISH(f, .topic = topics[i], .payload = "old",
+                          .retain = true);
+        }
+        fixture_forget(f);
+        for (size_t i = 0; i < PAGES; i++) {
+            (void)PUBLISH(f, .topic = topics[i], .payload = "new",
+                          .retain = true);
+            (void)PUBLISH(f, .topic = topics[PAGES + i], .retain = true);
+            fixture_forget(f);
+        }
+        w.checkpoint = f->at;
+        struct salvage *s = run_salvage(damage_journal_page, SIZE_MAX);
+        cr_assert_eq(salvage_report(s)->lost_rows[ROW_RETAINED_GONE], 1);
+        const struct retained *all = f->m[0]->retained;
+        cr_assert_eq(retained_count(all), TOPICS - PAGES + 1);
+        for (size_t i = 0; i < PAGES; i++) {
+            const struct retained_item *item =
+                retained_get(all, bytes_str(topics[i]));
+            cr_assert(
+                bytes_equal_str(message_payload(item->body->message), "new"));
         }
         salvage_destroy(s);
         fixture_close(f);

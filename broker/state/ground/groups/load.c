@@ -499,7 +499,7 @@ static bool entry_decode(const struct groups *gs, struct bytes value,
 {
     struct reader r = reader_of(value);
     out->group = groups_get(gs, reader_uvarint(&r));
-    out->body = bodies_get(gs->bodies, reader_uvarint(&r));
+    out->body = bodies_resolve(gs->bodies, reader_uvarint(&r));
     out->member = reader_uvarint(&r);
     return history_decode(gs, r, out) && out->group != NULL &&
            (out->group->durable || gs->level >= 2) &&

@@ -15,6 +15,8 @@ struct bodies {
     struct id_index map;
     uint64_t bytes;
     uint64_t queued_bytes;
+    bodies_missing_fn *missing;
+    void *missing_ctx;
 };
 
 static void encode_body(void *ctx, const struct row *row, struct buf *out)
@@ -125,6 +127,22 @@ uint64_t bodies_queued_bytes(const struct bodies *b)
 struct body *bodies_get(const struct bodies *b, uint64_t id)
 {
     return id_index_get(&b->map, id);
+}
+
+void bodies_on_missing(struct bodies *b, bodies_missing_fn *fn, void *ctx)
+{
+    b->missing = fn;
+    b->missing_ctx = ctx;
+}
+
+struct body *bodies_resolve(struct bodies *b, uint64_t id)
+{
+    struct body *body = bodies_get(b, id);
+    if (body == NULL && b->missing != NULL) {
+        b->missing(b->missing_ctx, id);
+        return bodies_get(b, id);
+    }
+    return body;
 }
 
 int bodies_load(struct bodies *b, uint64_t id, struct bytes value)

@@ -39,6 +39,11 @@ struct body *bodies_get(const struct bodies *b, uint64_t id);
  * nobody did. Returns 0 or ERR_CORRUPT. */
 int bodies_load(struct bodies *b, uint64_t id, struct bytes value);
 void bodies_sweep(struct bodies *b);
+/* bodies_get() for a row that is being loaded. If the body is missing, it first
+ * calls the function that is set, which may load it. */
+struct body *bodies_resolve(struct bodies *b, uint64_t id);
+typedef void bodies_missing_fn(void *ctx, uint64_t id);
+void bodies_on_missing(struct bodies *b, bodies_missing_fn *fn, void *ctx);
 
 uint64_t bodies_count(const struct bodies *b);
 /* Sum of message_size(). */

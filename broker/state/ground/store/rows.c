@@ -314,6 +314,20 @@ void rows_touch(struct rows *rs, struct row *r)
     enlist(rs, r);
 }
 
+static bool needs_deletion(const struct row *r)
+{
+    return r->stored && !(r->table == ROW_RETAINED && PLANTED(deleted_returns));
+}
+
+bool rows_abandon(struct row *r)
+{
+    if (r->listed || !needs_deletion(r)) {
+        return false;
+    }
+    r->stored = false;
+    return true;
+}
+
 void rows_remove(struct rows *rs, struct row *r)
 {
     if (is_frozen(rs, r)) {
@@ -322,12 +336,11 @@ void rows_remove(struct rows *rs, struct row *r)
     if (is_dirty(rs, r)) {
         delist(rs, r);
     }
-    if (!r->stored || (r->table == ROW_RETAINED && PLANTED(deleted_returns))) {
+    if (!needs_deletion(r)) {
         return;
     }
     r->stored = false;
-    page_dirty(&rs->pages, r->table, r->page);
-    rows_delete_adjacent(rs, (enum row_table)r->table, r->key);
+    rows_delete_on(rs, (enum row_table)r->table, r->key, r->page);
 }
 
 /* A generation may delete millions of records, each lane's in order of key. */
@@ -346,7 +359,13 @@ static bool extend_last(struct tombstones *t, enum row_table table,
 
 void rows_delete(struct rows *rs, enum row_table table, uint64_t key)
 {
-    page_dirty(&rs->pages, table, page_guess(table, key));
+    rows_delete_on(rs, table, key, page_guess(table, key));
+}
+
+void rows_delete_on(struct rows *rs, enum row_table table, uint64_t key,
+                    uint16_t page)
+{
+    page_dirty(&rs->pages, table, page);
     rows_delete_adjacent(rs, table, key);
 }
 

@@ -37,9 +37,10 @@ enum row_table {
     ROW_SHELF_REFS,
     ROW_FANOUT, /* this and further tables need machine level 3 */
     ROW_DEDUP,
-    ROW_DELAYED_GONE, /* needs machine level 4 */
-    ROW_ENDED,        /* needs machine level 4 */
-    ROW_JOB_STUB,     /* needs machine level 4 */
+    ROW_DELAYED_GONE,  /* needs machine level 4 */
+    ROW_ENDED,         /* needs machine level 4 */
+    ROW_JOB_STUB,      /* needs machine level 4 */
+    ROW_RETAINED_GONE, /* needs machine level 4 */
     ROW_TABLES
 };
 #define ROW_LANE_TABLES_END (ROW_SHELF_REFS + 1)
@@ -97,8 +98,14 @@ void rows_note_loaded(struct rows *rs, enum row_table table, uint64_t key,
 void rows_touch(struct rows *rs, struct row *r);
 /* Before the object is freed. */
 void rows_remove(struct rows *rs, struct row *r);
+/* Makes the rows_remove() that follows leave the row on the disk. False, and no
+ * effect, unless the row is stored and unchanged. */
+bool rows_abandon(struct row *r);
 /* Deletes a stored row that has no object in memory. */
 void rows_delete(struct rows *rs, enum row_table table, uint64_t key);
+/* The same for an abandoned row whose `page` is known. */
+void rows_delete_on(struct rows *rs, enum row_table table, uint64_t key,
+                    uint16_t page);
 /* The same for a row on a page that this generation has already changed. */
 void rows_delete_adjacent(struct rows *rs, enum row_table table, uint64_t key);
 /* A better estimate of the value's size than the table's usual one; encoding

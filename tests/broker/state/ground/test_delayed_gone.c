@@ -3,7 +3,7 @@
 #include "base/hash.h"
 #include "base/rand.h"
 #include "broker/state/ground/delayed.h"
-#include "broker/state/ground/delayed_gone.h"
+#include "broker/state/ground/store/removals.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -40,8 +40,8 @@ static void restart(void)
     int rc = 0;
     for (uint64_t key = 0; key < IDS; key++) {
         if (w.journal[key].len > 0) {
-            rc |= delayed_gone_load(delayed_gone(w.delayed), key,
-                                    buf_bytes(&w.journal[key]));
+            rc |= removals_load(delayed_removals(w.delayed), key,
+                                buf_bytes(&w.journal[key]));
         }
     }
     for (uint64_t id = 0; id <= w.last_id; id++) {
@@ -57,7 +57,7 @@ static void restart(void)
 static void set_up(void)
 {
     hash_init();
-    w.level = DELAYED_GONE_LEVEL;
+    w.level = REMOVALS_LEVEL;
     restart();
 }
 
@@ -177,7 +177,7 @@ Test(delayed_gone, a_crash_neither_revives_nor_loses_a_message)
         if (w.pending[id]) {
             delayed_move(w.delayed, id, FAR_MS + round);
         }
-        w.now_ms += DELAYED_GONE_AGE_MS / 8;
+        w.now_ms += REMOVALS_AGE_MS / 8;
         (void)delayed_step(w.delayed, w.now_ms, 0);
         if (round < 2 || rand_below(&random, 3) == 0) {
             advance_checkpoint();
@@ -188,7 +188,7 @@ Test(delayed_gone, a_crash_neither_revives_nor_loses_a_message)
         }
     }
     for (unsigned i = 0; i < 6; i++) {
-        w.now_ms += DELAYED_GONE_AGE_MS;
+        w.now_ms += REMOVALS_AGE_MS;
         checkpoint();
     }
     cr_assert_eq(stored(w.messages), delayed_count(w.delayed));
@@ -240,9 +240,9 @@ Test(delayed_gone, a_search_is_right_before_during_and_after_indexing)
 
 Test(delayed_gone, a_malformed_journal_is_refused)
 {
-    struct delayed_gone *g = delayed_gone(w.delayed);
-    cr_assert_eq(delayed_gone_load(g, 5, bytes_str("1234567")), ERR_CORRUPT);
-    cr_assert_eq(delayed_gone_load(g, 5, bytes_str("12345678")), 0);
-    cr_assert_eq(delayed_gone_load(g, 7, bytes_str("abcdefgh")), ERR_CORRUPT);
-    cr_assert_eq(delayed_gone_load(g, 6, bytes_str("12345678")), ERR_CORRUPT);
+    struct removals *g = delayed_removals(w.delayed);
+    cr_assert_eq(removals_load(g, 5, bytes_str("1234567")), ERR_CORRUPT);
+    cr_assert_eq(removals_load(g, 5, bytes_str("12345678")), 0);
+    cr_assert_eq(removals_load(g, 7, bytes_str("abcdefgh")), ERR_CORRUPT);
+    cr_assert_eq(removals_load(g, 6, bytes_str("12345678")), ERR_CORRUPT);
 }

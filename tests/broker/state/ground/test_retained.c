@@ -20,7 +20,7 @@ static struct fixture fixture_open(void)
     hash_init();
     struct fixture f = {.rows = rows_create()};
     f.bodies = bodies_create(f.rows);
-    f.retained = retained_create(f.rows, f.bodies);
+    f.retained = retained_create(f.rows, f.bodies, NULL);
     return f;
 }
 

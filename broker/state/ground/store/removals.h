@@ -1,0 +1,56 @@
+/* Deferred deletion of rows that are removed in random order.
+ *
+ * Deleting each row at once would rewrite a page for it. Instead its id is
+ * appended to a journal, and a load skips the rows that the journal lists. When
+ * a third of the rows are gone, or after REMOVALS_AGE_MS, a sweep deletes them
+ * in order of key. It then deletes the journal up to where the sweep began. Ids
+ * are never reused, so an id that outlasts its row is harmless.
+ *
+ * The journal differs between nodes, and is not part of the replicated state.
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_STORE_REMOVALS_H
+#define BROKER_STATE_GROUND_STORE_REMOVALS_H
+
+#include "broker/state/ground/store/rows.h"
+
+#define REMOVALS_LEVEL  4u
+#define REMOVALS_AGE_MS 600000u
+/* A larger row is deleted at once, because few others share its page. */
+#define REMOVALS_ROW_BYTES_MAX 1024u
+
+struct removals_sweep {
+    uint64_t next_id, last_id; /* the range that is left */
+    uint64_t pages;            /* changed in this generation */
+};
+
+/* What the owner of the rows passes to each step. */
+struct removals_owner {
+    size_t gone, live; /* rows */
+    uint64_t last_id;  /* no row that is gone has a higher one */
+    /* Deletes some rows that are gone, and updates next_id and pages. Returns
+     * false at the end of the range. */
+    bool (*sweep)(void *ctx, struct removals_sweep *s);
+    void *ctx;
+};
+
+/* `journal` is a table for this object alone. Borrows `rs`. */
+struct removals *removals_create(struct rows *rs, enum row_table journal);
+
+/* Loads a page of the journal, in order of key. Returns 0 or ERR_CORRUPT. */
+int removals_load(struct removals *r, uint64_t key, struct bytes value);
+/* Does the loaded journal list this id? False after removals_loaded(). */
+bool removals_lists(const struct removals *r, uint64_t id);
+void removals_loaded(struct removals *r);
+
+/* Each id may be added once. */
+void removals_add(struct removals *r, uint64_t id);
+
+/* Sweeps a slice if that is due. Returns true if more can be done at once. */
+bool removals_step(struct removals *r, const struct removals_owner *owner,
+                   uint64_t now_ms);
+/* True if the sweep continues only when the next checkpoint has begun. */
+bool removals_awaits_checkpoint(const struct removals *r);
+
+void removals_destroy(struct removals *r);
+
+#endif
