@@ -56,7 +56,6 @@ static void close_chunk(struct replica_outgoing *o)
     }
     d->backlog = &o->backlog;
     atomic_fetch_add_explicit(&o->backlog, d->bytes, memory_order_relaxed);
-    o->previous_count = d->count;
     link_item(&o->items, &d->item);
     o->deliveries = NULL;
 }
@@ -163,9 +162,7 @@ struct exchange_delivery *replica_delivery(struct replica *r, unsigned worker)
     }
     if (o->deliveries == NULL) {
         o->deliveries = mem_zalloc(1, sizeof(*o->deliveries));
-        struct exchange_deliveries *d = o->deliveries;
-        d->item.type = EXCHANGE_DELIVERIES;
-        d->v = mem_grow(NULL, &d->cap, o->previous_count, sizeof *d->v);
+        o->deliveries->item.type = EXCHANGE_DELIVERIES;
     }
     return exchange_deliveries_add(o->deliveries);
 }

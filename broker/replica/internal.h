@@ -51,7 +51,6 @@ struct replica_outgoing {
         struct inbox_item *first, *last;
     } items, answers;                       /* see replica_answer() */
     struct exchange_deliveries *deliveries; /* open chunk, not linked yet */
-    size_t previous_count;  /* of the last chunk; sizes the next one */
     _Atomic size_t backlog; /* memory that waits for the worker, bytes */
     const struct message
         *counted; /* last of `items` in that: its deliveries share it */

@@ -1,12 +1,9 @@
 #include "broker/route/exchange.h"
 
 #include "base/mem.h"
-#include "base/prefetch.h"
 
 #include <assert.h>
 #include <unistd.h>
-
-#define PREFETCH_DISTANCE 2u
 
 static void close_fd(int fd)
 {
@@ -184,13 +181,6 @@ struct exchange_delivery *exchange_deliveries_add(struct exchange_deliveries *d)
 {
     if (d->count == d->cap) {
         d->v = mem_grow(d->v, &d->cap, d->count + 1, sizeof *d->v);
-    }
-    /* The caller's atomic message_ref() waits for the stores into its slot. */
-    if (d->count + PREFETCH_DISTANCE < d->cap) {
-        const struct exchange_delivery *later =
-            &d->v[d->count + PREFETCH_DISTANCE];
-        prefetch_memory(later);
-        prefetch_memory(&later->message);
     }
     struct exchange_delivery *added = &d->v[d->count++];
     *added = (struct exchange_delivery){0};
