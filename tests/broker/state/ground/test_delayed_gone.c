@@ -3,7 +3,7 @@
 #include "base/hash.h"
 #include "base/rand.h"
 #include "broker/state/ground/delayed.h"
-#include "broker/state/ground/store/removals.h"
+#include "broker/state/ground/delayed_gone.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
