@@ -67,11 +67,7 @@ static const struct group *find_own_group(struct machine *m,
 static bool owns_letters(struct machine *m, const struct tenant *t,
                          const struct group *g)
 {
-    struct buf name = {0};
-    groups_full(&name, g);
-    const struct lane *list =
-        lanes_find(machine_quotas(m)->lanes, buf_bytes(&name));
-    buf_close(&name);
+    const struct lane *list = group_letters(machine_quotas(m)->lanes, g);
     const struct holder *h = list != NULL ? lane_first_holder(list) : NULL;
     return h == NULL || owns(t, h);
 }

@@ -77,10 +77,7 @@ static void list_drop(struct job *j)
 
 static uint64_t stored_letters(struct machine *m, const struct group *g)
 {
-    struct buf name = {0};
-    groups_full(&name, g);
-    const struct lane *lane = lanes_find(machine_lanes(m), buf_bytes(&name));
-    buf_close(&name);
+    const struct lane *lane = group_letters(machine_lanes(m), g);
     return lane == NULL ? 0 : lane->count;
 }
 

@@ -5,10 +5,8 @@
 static void sample_group(struct sink_sample *s, struct replica *r,
                          const struct group *g)
 {
-    struct buf subscription = {0};
-    groups_full(&subscription, g);
     const struct lane *letters =
-        lanes_find(machine_lanes(replica_machine(r)), buf_bytes(&subscription));
+        group_letters(machine_lanes(replica_machine(r)), g);
     uint64_t oldest_ms = group_oldest_ms(g);
     uint64_t now_ms = replica_now_ms(r);
     s->group_paused = g->policy.paused;
@@ -23,7 +21,6 @@ static void sample_group(struct sink_sample *s, struct replica *r,
     s->rejected =
         g->counts.dead_letters + g->counts.dropped[GROUP_DROP_DELIVERIES];
     s->dead_letters = letters != NULL ? letters->count : 0;
-    buf_close(&subscription);
 }
 
 static void add_sink(void *ctx, struct bytes name,

@@ -133,10 +133,7 @@ bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
     if (f.gauge.use < f.gauge.bound || !g->policy.keep_dead_letters) {
         return false;
     }
-    struct buf name = {0};
-    groups_full(&name, g);
-    const struct lane *list = lanes_find(q->lanes, buf_bytes(&name));
-    buf_close(&name);
+    const struct lane *list = group_letters(q->lanes, g);
     /* Lists are not counted by tenant, so this is an estimate. */
     uint64_t lists = lanes_named_count(q->lanes);
     lists = f.receivers < lists ? f.receivers : lists;

@@ -162,6 +162,15 @@ void groups_full(struct buf *out, const struct group *g)
     buf_add(out, g->filter.p, g->filter.len);
 }
 
+const struct lane *group_letters(const struct lanes *ls, const struct group *g)
+{
+    struct buf name = {0};
+    groups_full(&name, g);
+    const struct lane *list = lanes_find(ls, buf_bytes(&name));
+    buf_close(&name);
+    return list;
+}
+
 struct group *groups_named(const struct groups *gs, struct bytes full)
 {
     struct topic_filter t;
