@@ -21,6 +21,7 @@ import keyload
 import page
 import usage
 from brokers import mqtt
+from commit_cost import thread_cpu_us
 from keyload import KEY, over_http, over_mqtt, publish, subscribe
 
 GROWTH_MAX = 2
@@ -101,6 +102,24 @@ class Trial:
         with self.measured(title, len(self.some)):
             over_mqtt(self.nodes, packet, self.some, window=10, **options)
 
+    def checkpoints_cpu_s(self):
+        """The CPU time that it takes to write the changes that no checkpoint has yet."""
+        before_us = thread_cpu_us(self.node, "checkpoint")
+        applied = self.node.call("/cluster")["applied_index"]
+        self.node.client("last").publish("devices/last", b"x", qos=1, retain=True)
+        brokers.wait_until(lambda: self.node.call("/cluster")["checkpoint_index"] >= applied,
+                           60, "a checkpoint")
+        return (thread_cpu_us(self.node, "checkpoint") - before_us) / 1e6
+
+    def send_to_all(self, title, packet):
+        """send() may end before its checkpoint or a sweep begins. This includes both."""
+        title += ", for all and with checkpoints"
+        keys = random.Random(3).sample(self.keys, self.size)
+        with self.measured(title, self.size):
+            over_mqtt(self.nodes, packet, keys, window=10)
+        cost_s, wait_s = self.found[title]
+        self.found[title] = (cost_s + self.checkpoints_cpu_s() / self.size, wait_s)
+
     def restart(self):
         assert self.node.terminate(120) == 0
         self.node.start()
@@ -163,6 +182,7 @@ def sessions(t):
     t.restart()
     t.routes("/clients?", "/subscriptions", "/topics", "/slow_subscriptions")
     t.send("queue a message", publish(f"devices/{KEY}", bytes(64)))
+    t.send_to_all("queue a message", publish(f"devices/{KEY}", bytes(64)))
 
 
 def subscriptions(t):
@@ -181,6 +201,8 @@ def retained(t):
     t.routes("/mqtt/retainer/messages?")
     t.send("replace", publish(f"devices/{KEY}", bytes(65), retain=True))
     t.send("clear", publish(f"devices/{KEY}", retain=True))
+    t.send_to_all("replace", publish(f"devices/{KEY}", bytes(64), retain=True))
+    t.send_to_all("clear", publish(f"devices/{KEY}", retain=True))
 
 
 def declare(t, keys, **policy):
@@ -194,6 +216,7 @@ def groups(t):
     t.restart()
     t.routes("/shared_groups", "/shared_policies", "/tenant_usage", "/backlogs", "/prometheus")
     t.send("queue a job", publish(f"orders/{KEY}", bytes(64)))
+    t.send_to_all("queue a job", publish(f"orders/{KEY}", bytes(64)))
     with t.measured("change a policy", len(t.some)):
         declare(t, t.some, max_deliveries=3)
 
