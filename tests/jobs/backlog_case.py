@@ -6,7 +6,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 from consumers import Consumer, Crowd
-from harness import Cluster, is_sanitized, wait_until
+from harness import Cluster, bulk_options, is_sanitized, wait_until
 
 
 def numbered(name, count, size=0):
@@ -45,13 +45,11 @@ class RejectingConsumer(Consumer):
 
 
 class BacklogCase(unittest.TestCase):
-    # Under ThreadSanitizer, copying many megabytes can outlast the default lease.
     has_large_backlogs = False
 
     @classmethod
     def setUpClass(cls):
-        is_slow = cls.has_large_backlogs and is_sanitized("t")
-        options = ("cluster_election_timeout 2000", "cluster_lease 5000") if is_slow else ()
+        options = bulk_options() if cls.has_large_backlogs else ()
         cls.cluster = cls.enterClassContext(Cluster(3, options=options))
         cls.nodes = cls.cluster.nodes
 

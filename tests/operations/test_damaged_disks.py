@@ -12,7 +12,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from harness import Cluster, wait_until
+from harness import Cluster, bulk_options, is_sanitized, wait_until
 from incident import (consume, declare, get, jobs, submit, verified_at, volume, wait_alarm,
                       wait_logged, wait_whole, worker)
 from test_storage import FAULTY_DISK, daemon, small_disk
@@ -75,7 +75,8 @@ class DamageTest(unittest.TestCase):
     @deep_only
     def test_a_consumer_reaches_the_damage_first(self):
         sent = jobs("job", 3000, 2000)
-        with Cluster(3) as cluster:
+        # A job in the head is not read from the disk.
+        with Cluster(3, options=["max_queue_head_messages 100"]) as cluster:
             follower = cluster.followers()[0]
             damaged = self.damage_leader(cluster, sent)
             self.assertEqual(consume(follower), sent)
@@ -113,7 +114,7 @@ class DamageTest(unittest.TestCase):
     @deep_only
     def test_a_lagging_follower_needs_a_damaged_log_entry(self):
         sent = jobs("job", 140, 600_000)  # more than the log's cache
-        with Cluster(3) as cluster:
+        with Cluster(3, options=bulk_options()) as cluster:
             leader, (lagging, lost) = cluster.leader(), cluster.followers()
             declare(leader)
             lagging.terminate()
@@ -123,7 +124,7 @@ class DamageTest(unittest.TestCase):
             lost.kill()
             lagging.start()
             wait_logged(leader, "an old log entry is damaged")
-            lagging.wait_serving()
+            lagging.wait_serving(120 if is_sanitized("t") else 20)
             self.assertTrue(consume(lagging) == sent)
 
     @deep_only

@@ -1,6 +1,7 @@
 """Whole-process tests: real avocetd processes on free loopback ports, in a
 directory of their own, ended by pid."""
 import base64
+import functools
 import json
 import os
 import re
@@ -20,10 +21,16 @@ AVOCETD = os.environ.get("AVOCETD", "build/dev/admin/avocetd")
 PASSWORD = "test-password-1"
 
 
+@functools.cache
 def is_sanitized(kinds="at"):
     """Then most of a node's memory is the sanitizer's. `kinds`: "a" for ASan, "t" for TSan."""
     with open(AVOCETD, "rb") as program:
         return re.search(b"__[%s]san_init" % kinds.encode(), program.read()) is not None
+
+
+def bulk_options():
+    """Under ThreadSanitizer, copying many megabytes can outlast the default lease."""
+    return ("cluster_election_timeout 2000", "cluster_lease 5000") if is_sanitized("t") else ()
 
 
 def wait_until(condition, seconds, what):

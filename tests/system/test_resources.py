@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 import mqtt
-from harness import AVOCETD, Cluster, is_sanitized, wait_until
+from harness import AVOCETD, Cluster, bulk_options, is_sanitized, wait_until
 from test_storage import data, small_disk
 
 QUOTA_EXCEEDED = 0x97
@@ -175,14 +175,14 @@ class AddressSpaceTest(unittest.TestCase):
 
 class CatchUpTest(unittest.TestCase):
     def test_an_absent_node_catches_up_from_the_log_on_disk(self):
-        with Cluster(3) as c:
+        with Cluster(3, options=bulk_options()) as c:
             leader, absent = c.leader(), c.followers()[0]
             absent.kill()
             p = mqtt.Client(leader.mqtt, "filler", version=5, timeout=30)
             for i in range(500):
                 publish(p, "kept/%d" % i, b"%d:" % i + bytes(SIZE), True)
             absent.start()
-            absent.wait_serving()
+            absent.wait_serving(120 if is_sanitized("t") else 20)
             s = mqtt.Client(absent.mqtt, "reader", timeout=10)
             s.subscribe("kept/7", 1)
             self.assertEqual(s.message().payload, b"7:" + bytes(SIZE))
