@@ -122,7 +122,8 @@ static bool print_lost_rows(const struct salvage_report *state)
         [ROW_DELAYED_GONE] = "list(s) of fired and cancelled delayed messages, "
                              "which may fire again",
         [ROW_RETAINED_GONE] =
-            "list(s) of removed retained messages, which may be retained again",
+            "list(s) of removed or replaced retained messages, "
+            "which may return, or be reported as lost",
     };
     bool any = false;
     for (size_t table = 0; table < TABLE_MAX; table++) {

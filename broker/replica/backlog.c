@@ -1,5 +1,6 @@
 #include "broker/replica/backlog.h"
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/replica/history.h"
@@ -45,6 +46,8 @@
 #define HEADS_DISK_DIVISOR 8u
 #define HEADS_DISK_MIN     (8u << 20)
 #define BOUNDS_CHECK_MS    1000u
+
+#define SPACE_CHECK_MS 100u
 
 void replica_backlog_start(struct replica *r)
 {
@@ -100,13 +103,35 @@ static uint64_t page_load(const struct replica *r)
     return rows_dirty_page_bytes(machine_rows(r->machine)) * 100 / max;
 }
 
+/* The margin lets a sweep end before the node would refuse messages. */
+static bool space_is_short(const struct replica *r)
+{
+    struct cluster_status status;
+    cluster_status(r->cluster, &status);
+    return status.disk.available <
+           2 * status.disk.reserve + status.disk.used / 4;
+}
+
+/* Returns true if a sweep needs a checkpoint. */
+static bool review_removals(struct replica *r)
+{
+    struct removals *delayed = delayed_removals(machine_delayed(r->machine));
+    struct removals *retained =
+        retained_gone(machine_retained(r->machine))->removals;
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms >= r->space_due_ms) {
+        r->space_due_ms = now_ms + SPACE_CHECK_MS;
+        bool urgent = space_is_short(r);
+        removals_set_urgent(delayed, urgent);
+        removals_set_urgent(retained, urgent);
+    }
+    return removals_awaits_checkpoint(delayed) ||
+           removals_awaits_checkpoint(retained);
+}
+
 void replica_backlog_step(struct replica *r)
 {
-    if (page_load(r) >= PAGES_LOAD_CHECKPOINT ||
-        removals_awaits_checkpoint(
-            delayed_removals(machine_delayed(r->machine))) ||
-        removals_awaits_checkpoint(
-            retained_gone(machine_retained(r->machine))->removals)) {
+    if (review_removals(r) || page_load(r) >= PAGES_LOAD_CHECKPOINT) {
         checkpoint_ask(r->checkpoint);
     }
     ask_measure(r);

@@ -91,6 +91,25 @@ class DiskTest(Recovery):
             consumer = mqtt.Client(node.mqtt, "consumer", clean=False)
             self.assertTrue(consumer.connack.present)
 
+    def remove_a_quarter_of_a_full_store(self, stored, removed, retain):
+        def send(topic, first, payload):
+            for i in range(first, first + 50):
+                p.publish(topic % i, payload, 1, retain=retain, wait=False)
+            return max(p.expect(mqtt.PUBACK).reason for _ in range(50)) < 0x80
+
+        with Cluster(1, options=["storage_map_size 24000000"]) as c:
+            p = mqtt.Client(c.nodes[0].mqtt, "p", version=5, timeout=30)
+            count = next(i for i in range(0, 40000, 50) if not send(stored, i, bytes(800)))
+            for first in range(0, count // 4, 50):
+                self.assertTrue(send(removed, first, b""))
+            wait_until(lambda: publish(p, "x", b"x", True) < 0x80, 20, "publishing resumes")
+
+    def test_clearing_small_retained_messages_frees_a_full_store(self):
+        self.remove_a_quarter_of_a_full_store("kept/%d", "kept/%d", True)
+
+    def test_cancelling_small_timeouts_frees_a_full_store(self):
+        self.remove_a_quarter_of_a_full_store("$delayed/900;id=%d/t", "$delayed/0;id=%d/t", False)
+
     def test_a_backlog_drains_after_another_program_filled_the_disk(self):
         c = Cluster(1, options=["max_queue_memory 2000000"])
         node = c.nodes[0]

@@ -486,7 +486,8 @@ static bool defers_deletion(const struct delayed *d, const struct item *item)
 {
     return d->opt.read != NULL && d->opt.level != NULL &&
            *d->opt.level >= REMOVALS_LEVEL && item->row.stored &&
-           !item->row.listed && item->len <= REMOVALS_ROW_BYTES_MAX;
+           !item->row.listed && item->len <= REMOVALS_ROW_BYTES_MAX &&
+           !removals_is_urgent(d->gone.removals);
 }
 
 void delayed_remove(struct delayed *d, uint64_t id)

@@ -24,8 +24,8 @@ struct retained *retained_create(struct rows *rs, struct bodies *bodies,
                                  const uint32_t *level);
 void retained_destroy(struct retained *r);
 
-/* Replaces what the topic had; takes its own reference on body. `id` is the
- * row key when new, and from level 4 on always. */
+/* Replaces what the topic had; takes its own reference on body. `id` becomes
+ * the row's key. Below level 4, a replacement keeps the old key. */
 void retained_set(struct retained *r, uint64_t id, struct body *body,
                   uint64_t index, struct holder_id publisher);
 /* True if there was one. */
@@ -34,8 +34,8 @@ const struct retained_item *retained_get(const struct retained *r,
                                          struct bytes topic);
 /* After the bodies; ERR_CORRUPT. */
 int retained_load(struct retained *r, uint64_t id, struct bytes value);
-/* Before retained_load(): clears an older message with the topic of this row.
- */
+/* For a salvage, before retained_load(): clears an older message with the topic
+ * of this row. */
 void retained_supersede(struct retained *r, struct bytes value);
 struct retained_gone *retained_gone(struct retained *r);
 /* Deletes some rows of removed messages. True if more can be done at once. */

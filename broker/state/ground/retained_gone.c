@@ -3,7 +3,10 @@
 #include <assert.h>
 
 #define SWEEP_SLICE     256u /* messages that one step deletes */
+
+/* An entry of `ids` has the retained row's page in its lowest bits. */
 #define BODY_PAGE_SHIFT 16u
+#define HAS_BODY        (UINT64_C(1) << 32)
 
 void retained_gone_init(struct retained_gone *g, struct rows *rs,
                         struct bodies *bodies)
@@ -17,8 +20,8 @@ void retained_gone_init(struct retained_gone *g, struct rows *rs,
 static uint64_t page_bits(const struct row *row)
 {
     assert(row->table == ROW_BODY || row->table == ROW_RETAINED);
-    return (uint64_t)row->page
-           << (row->table == ROW_BODY ? BODY_PAGE_SHIFT : 0);
+    uint64_t page = row->page;
+    return row->table == ROW_BODY ? HAS_BODY | page << BODY_PAGE_SHIFT : page;
 }
 
 bool retained_gone_skips(struct retained_gone *g, enum row_table table,
@@ -43,7 +46,8 @@ void retained_gone_add(struct retained_gone *g, struct row *row,
                        struct body *body)
 {
     /* The keys differ if the message replaced another below REMOVALS_LEVEL. */
-    if (row->key != body->row.key || !rows_abandon(row)) {
+    if (row->key != body->row.key || removals_is_urgent(g->removals) ||
+        !rows_abandon(row)) {
         return;
     }
     uint64_t pages = page_bits(row);
@@ -61,7 +65,7 @@ static void delete_body(struct retained_gone *g, uint64_t id, uint16_t page)
     if (body != NULL && body->row.stored) {
         return;
     }
-    /* A body that has come back is written after the deletion, if it lasts. */
+    /* A body restored from a backlog must be written after this deletion. */
     if (body != NULL) {
         rows_touch(g->rows, &body->row);
     }
@@ -80,7 +84,10 @@ static bool sweep_slice(void *ctx, struct removals_sweep *s)
         uint64_t before = rows_dirty_page_bytes(g->rows);
         s->next_id = next->high;
         rows_delete_on(g->rows, ROW_RETAINED, next->high, (uint16_t)next->low);
-        delete_body(g, next->high, (uint16_t)(next->low >> BODY_PAGE_SHIFT));
+        if ((next->low & HAS_BODY) != 0) {
+            delete_body(g, next->high,
+                        (uint16_t)(next->low >> BODY_PAGE_SHIFT));
+        }
         s->pages += (rows_dirty_page_bytes(g->rows) - before) / ROWS_PAGE_BYTES;
         (void)pairs_remove(&g->ids, *next);
     }

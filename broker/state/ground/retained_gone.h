@@ -1,9 +1,9 @@
 /* Deferred deletion of the rows of retained messages: see store/removals.h.
  *
  * One id names a row of ROW_RETAINED and the row of its body. A queue may share
- * that body, or bring it back from a backlog. So the sweep keeps a body that is
- * in memory, and a load reads a listed body when another row refers to it.
- * Owner: the machine's thread. */
+ * that body, or bring it back from a backlog. So a body that is in memory
+ * survives the sweep, and a load reads a listed body when another row refers to
+ * it. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_RETAINED_GONE_H
 #define BROKER_STATE_GROUND_RETAINED_GONE_H
 

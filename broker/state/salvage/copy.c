@@ -27,6 +27,7 @@ struct copying {
     struct table_write *writes;
     size_t count, cap, bytes;
     struct u64map bodies, records; /* struct blank by key */
+    struct u64map lost_retained;   /* keys; some may be of removed messages */
 };
 
 static int flush(struct copying *c)
@@ -203,6 +204,10 @@ static int copy_damaged(struct copying *c, const struct table_row *row,
         (void)u64map_put(&s->damaged_buffers, row->key, s);
         return write_row(c, row);
     }
+    if (row->table == ROW_RETAINED) {
+        (void)u64map_put(&c->lost_retained, row->key, c);
+        return 0;
+    }
     give_up_rows(s, row->table, 1);
     return 0;
 }
@@ -240,7 +245,9 @@ static int note_gone(void *ctx, uint64_t key, struct bytes page)
     struct referrers *r = ctx;
     for (struct reader ids = reader_of(page);
          reader_left(&ids) >= sizeof(uint64_t);) {
-        (void)u64map_put(&r->gone, reader_u64(&ids), r);
+        uint64_t id = reader_u64(&ids);
+        (void)u64map_put(&r->gone, id, r);
+        (void)u64map_remove(&r->copying->lost_retained, id);
     }
     return 0;
 }
@@ -375,6 +382,10 @@ int salvage_copy(struct salvage *s, struct tables *from)
     view = NULL;
     rc = rc != 0 ? rc : tables_view_open(s->tables, &view);
     rc = rc != 0 ? rc : plan_missing_bodies(&c, view);
+    if (c.lost_retained.count > 0) {
+        give_up_rows(s, ROW_RETAINED, c.lost_retained.count);
+    }
+    u64map_close(&c.lost_retained);
     if (rc == 0) {
         rc = tables_view_foreach(view, ROW_GROUP_ENTRY, adopt_qos, &c);
     }

@@ -3,7 +3,7 @@
 #include "tests/broker/state/backlog_fixture.h"
 
 #include "base/rand.h"
-#include "broker/state/ground/store/removals.h"
+#include "broker/state/ground/retained_gone.h"
 #include "broker/state/model/machine_internal.h"
 
 static struct fixture *f;
@@ -92,6 +92,40 @@ Test(retained_gone, below_level_4_rows_are_changed_in_place)
     cr_assert_gt(pages_for_3000_changes(), 3000 / 2);
     cr_assert_eq(stored(ROW_BODY), bodies_count(f->m[0]->bodies));
     cr_assert_eq(stored(ROW_RETAINED_GONE), 0);
+}
+
+static void leave_one_of_ten_to_the_sweep(void)
+{
+    for (uint64_t i = 0; i < 10; i++) {
+        retain(i, 100);
+    }
+    fixture_forget(f);
+    retain(0, 0);
+    fixture_forget(f);
+    fixture_forget(f);
+    cr_assert_eq(stored(ROW_BODY), 10);
+}
+
+Test(retained_gone, a_restart_does_not_postpone_the_sweep)
+{
+    leave_one_of_ten_to_the_sweep();
+    fixture_reload(f, 1);
+    fixture_forget(f);
+    fixture_forget(f);
+    cr_assert_eq(stored(ROW_BODY), 9);
+}
+
+Test(retained_gone, nothing_is_left_on_a_disk_that_is_nearly_full)
+{
+    leave_one_of_ten_to_the_sweep();
+    struct removals *removals = retained_gone(f->m[1]->retained)->removals;
+    removals_set_urgent(removals, true);
+    cr_assert(retained_step(f->m[1]->retained, f->at.stamp_ms));
+    cr_assert(removals_awaits_checkpoint(removals));
+    retain(1, 0);
+    fixture_forget(f);
+    cr_assert_eq(stored(ROW_BODY), 8);
+    cr_assert_not(removals_awaits_checkpoint(removals));
 }
 
 /* The session is behind, so bodies return from its backlog after their retained

@@ -649,3 +649,38 @@ Test(salvage, a_lost_page_of_removals_replaces_no_newer_retained_message)
     }
     scratch_remove();
 }
+
+static uint64_t retained_keys[6];
+
+static void damage_two_retained_rows(void)
+{
+    struct poke p = poke_table(ROW_RETAINED);
+    for (size_t i = 0; i < 2; i++) {
+        (void)poke_flip(&p, &retained_keys[i], sizeof *retained_keys, 1);
+        (void)poke_flip(&p, &retained_keys[i], sizeof *retained_keys, 9);
+    }
+    poke_end(&p);
+}
+
+Test(salvage, the_row_of_a_cleared_retained_message_is_no_loss)
+{
+    scratch_make();
+    f = fixture_open();
+    f->at.level = 4;
+    for (size_t i = 0; i < sizeof retained_keys / sizeof *retained_keys; i++) {
+        const char topic[] = {(char)('a' + i), '\0'};
+        retained_keys[i] =
+            PUBLISH(f, .topic = topic, .payload = "x", .retain = true).id;
+    }
+    fixture_forget(f);
+    (void)PUBLISH(f, .topic = "a", .retain = true);
+    fixture_forget(f);
+    w.checkpoint = f->at;
+    struct salvage *s = run_salvage(damage_two_retained_rows, SIZE_MAX);
+    cr_assert_eq(salvage_report(s)->damaged_rows, 2);
+    cr_assert_eq(reported(salvage_report(s), SALVAGE_RETAINED, 0), 1);
+    cr_assert_eq(retained_count(f->m[0]->retained), 4);
+    salvage_destroy(s);
+    fixture_close(f);
+    scratch_remove();
+}

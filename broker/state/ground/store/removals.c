@@ -25,7 +25,7 @@ struct removals {
     struct list unwritten;        /* pages, by key */
     struct pairs loading;         /* id, 0 */
     uint64_t due_ms;              /* of the next sweep; 0: not set */
-    bool sweeping, behind;
+    bool sweeping, behind, urgent;
     struct removals_sweep sweep;
     uint64_t end_key;    /* the sweep covers the journal below this key */
     uint64_t generation; /* that `added` and the sweep's pages count for */
@@ -68,6 +68,7 @@ int removals_load(struct removals *r, uint64_t key, struct bytes value)
     }
     r->first_key = first ? key : r->first_key;
     r->next_key = key + 1;
+    r->due_ms = 1; /* its age is unknown */
     for (struct reader ids = reader_of(value); reader_left(&ids) > 0;) {
         uint64_t id = reader_u64(&ids);
         if (removals_lists(r, id)) {
@@ -155,6 +156,16 @@ static void truncate_journal(struct removals *r, uint64_t end_key)
 
 /* ---- the sweep */
 
+void removals_set_urgent(struct removals *r, bool urgent)
+{
+    r->urgent = urgent;
+}
+
+bool removals_is_urgent(const struct removals *r)
+{
+    return r->urgent;
+}
+
 static void begin_if_due(struct removals *r, const struct removals_owner *owner,
                          uint64_t now_ms)
 {
@@ -162,7 +173,7 @@ static void begin_if_due(struct removals *r, const struct removals_owner *owner,
         return;
     }
     r->due_ms = r->due_ms != 0 ? r->due_ms : now_ms + REMOVALS_AGE_MS;
-    if (now_ms >= r->due_ms || 2 * owner->gone >= owner->live) {
+    if (r->urgent || now_ms >= r->due_ms || 2 * owner->gone >= owner->live) {
         r->due_ms = 0;
         r->sweeping = true;
         r->sweep.next_id = 0;
@@ -173,8 +184,13 @@ static void begin_if_due(struct removals *r, const struct removals_owner *owner,
 
 bool removals_awaits_checkpoint(const struct removals *r)
 {
-    return r->sweeping && r->generation == rows_generation(r->rows) &&
-           r->sweep.pages >= SWEEP_PAGES + (r->behind ? r->added / 2 : 0);
+    if (r->generation != rows_generation(r->rows)) {
+        return false;
+    }
+    if (!r->sweeping) {
+        return r->urgent && r->sweep.pages > 0;
+    }
+    return r->sweep.pages >= SWEEP_PAGES + (r->behind ? r->added / 2 : 0);
 }
 
 bool removals_step(struct removals *r, const struct removals_owner *owner,

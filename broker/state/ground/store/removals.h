@@ -2,9 +2,9 @@
  *
  * Deleting each row at once would rewrite a page for it. Instead its id is
  * appended to a journal, and a load skips the rows that the journal lists. When
- * a third of the rows are gone, or after REMOVALS_AGE_MS, a sweep deletes them
- * in order of key. It then deletes the journal up to where the sweep began. Ids
- * are never reused, so an id that outlasts its row is harmless.
+ * a third of the rows are gone, after REMOVALS_AGE_MS, or after a load, a sweep
+ * deletes them in order of key. It then deletes the journal up to where it
+ * began. Ids are never reused, so an id that outlasts its row is harmless.
  *
  * The journal differs between nodes, and is not part of the replicated state.
  * Owner: the machine's thread. */
@@ -42,13 +42,19 @@ int removals_load(struct removals *r, uint64_t key, struct bytes value);
 bool removals_lists(const struct removals *r, uint64_t id);
 void removals_loaded(struct removals *r);
 
+/* While disk space is short, a sweep begins at once, and the owner must delete
+ * rows itself. */
+void removals_set_urgent(struct removals *r, bool urgent);
+bool removals_is_urgent(const struct removals *r);
+
 /* Each id may be added once. */
 void removals_add(struct removals *r, uint64_t id);
 
 /* Sweeps a slice if that is due. Returns true if more can be done at once. */
 bool removals_step(struct removals *r, const struct removals_owner *owner,
                    uint64_t now_ms);
-/* True if the sweep continues only when the next checkpoint has begun. */
+/* True if the sweep needs a checkpoint to continue, or to free space urgently.
+ */
 bool removals_awaits_checkpoint(const struct removals *r);
 
 void removals_destroy(struct removals *r);
