@@ -47,7 +47,11 @@
 #define HEADS_DISK_MIN     (8u << 20)
 #define BOUNDS_CHECK_MS    1000u
 
-#define SPACE_CHECK_MS 100u
+#define DISK_CHECK_MS 100u
+/* A sweep copies the pages that it changes, and the state's file never shrinks.
+ * So each checkpoint of a sweep takes only this part of the free space. */
+#define SWEEP_SPACE_DIVISOR 128u
+#define SWEEP_PAGES_MIN     16u
 
 void replica_backlog_start(struct replica *r)
 {
@@ -103,35 +107,37 @@ static uint64_t page_load(const struct replica *r)
     return rows_dirty_page_bytes(machine_rows(r->machine)) * 100 / max;
 }
 
-/* The margin lets a sweep end before the node would refuse messages. */
-static bool space_is_short(const struct replica *r)
+/* Returns true if the sweep needs a checkpoint. It pauses for a backup or a
+ * snapshot, which would pin every page that it replaces. */
+static bool pace_sweep(const struct replica *r, struct removals *removals)
 {
-    struct cluster_status status;
-    cluster_status(r->cluster, &status);
-    return status.disk.available <
-           2 * status.disk.reserve + status.disk.used / 4;
+    const struct cluster_disk *disk = &r->disk;
+    bool urgent = disk->available < 2 * disk->reserve + disk->used / 4;
+    uint64_t pages = SWEEP_PAGES_MIN +
+                     disk->available / SWEEP_SPACE_DIVISOR / ROWS_PAGE_BYTES;
+    removals_set_pace(removals, urgent,
+                      cluster_streaming(r->cluster) ? 0 : pages);
+    return removals_awaits_checkpoint(removals);
 }
 
-/* Returns true if a sweep needs a checkpoint. */
-static bool review_removals(struct replica *r)
+static bool pace_sweeps(struct replica *r)
 {
-    struct removals *delayed = delayed_removals(machine_delayed(r->machine));
-    struct removals *retained =
-        retained_gone(machine_retained(r->machine))->removals;
     uint64_t now_ms = clock_boot_ms();
-    if (now_ms >= r->space_due_ms) {
-        r->space_due_ms = now_ms + SPACE_CHECK_MS;
-        bool urgent = space_is_short(r);
-        removals_set_urgent(delayed, urgent);
-        removals_set_urgent(retained, urgent);
+    if (now_ms >= r->disk_due_ms) {
+        struct cluster_status status;
+        cluster_status(r->cluster, &status);
+        r->disk = status.disk;
+        r->disk_due_ms = now_ms + DISK_CHECK_MS;
     }
-    return removals_awaits_checkpoint(delayed) ||
-           removals_awaits_checkpoint(retained);
+    bool waits = pace_sweep(r, delayed_removals(machine_delayed(r->machine)));
+    waits |=
+        pace_sweep(r, retained_gone(machine_retained(r->machine))->removals);
+    return waits;
 }
 
 void replica_backlog_step(struct replica *r)
 {
-    if (review_removals(r) || page_load(r) >= PAGES_LOAD_CHECKPOINT) {
+    if (pace_sweeps(r) || page_load(r) >= PAGES_LOAD_CHECKPOINT) {
         checkpoint_ask(r->checkpoint);
     }
     ask_measure(r);

@@ -121,7 +121,8 @@ struct replica {
     uint64_t bounds_due_ms; /* cluster time of the next look at the bounds */
     struct cluster_stores reviewed_stores; /* as of the last look */
     uint64_t measured_disk_bytes; /* see replica_backlog_step() */
-    uint64_t space_due_ms; /* boot time of the next check of the free space */
+    struct cluster_disk disk;     /* paces the sweeps of removed rows */
+    uint64_t disk_due_ms;         /* boot time of its next update */
 
     struct replica_routes routes;
     struct replica_subscriptions subscriptions;

@@ -37,7 +37,7 @@ static bool sweep_slice(void *ctx, struct removals_sweep *s)
     struct delayed_gone *g = ctx;
     const struct pairs *all = &g->ids->all;
     struct pairs_pos pos = pairs_seek(all, (struct pair){s->next_id, 0});
-    for (size_t n = 0; n < SWEEP_SLICE; n++) {
+    for (size_t n = 0; n < SWEEP_SLICE && s->pages < s->pages_max; n++) {
         const struct pair *entry = pairs_at(all, pos);
         if (entry == NULL || entry->high > s->last_id) {
             g->page_dirty = false;

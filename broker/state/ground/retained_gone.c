@@ -2,7 +2,7 @@
 
 #include <assert.h>
 
-#define SWEEP_SLICE     256u /* messages that one step deletes */
+#define SWEEP_SLICE 256u /* messages that one step deletes */
 
 /* An entry of `ids` has the retained row's page in its lowest bits. */
 #define BODY_PAGE_SHIFT 16u
@@ -75,7 +75,7 @@ static void delete_body(struct retained_gone *g, uint64_t id, uint16_t page)
 static bool sweep_slice(void *ctx, struct removals_sweep *s)
 {
     struct retained_gone *g = ctx;
-    for (size_t n = 0; n < SWEEP_SLICE; n++) {
+    for (size_t n = 0; n < SWEEP_SLICE && s->pages < s->pages_max; n++) {
         const struct pair *next = pairs_at(
             &g->ids, pairs_seek(&g->ids, (struct pair){s->next_id, 0}));
         if (next == NULL || next->high > s->last_id) {

@@ -119,13 +119,35 @@ Test(retained_gone, nothing_is_left_on_a_disk_that_is_nearly_full)
 {
     leave_one_of_ten_to_the_sweep();
     struct removals *removals = retained_gone(f->m[1]->retained)->removals;
-    removals_set_urgent(removals, true);
+    removals_set_pace(removals, true, 0);
+    cr_assert_not(retained_step(f->m[1]->retained, f->at.stamp_ms));
+    cr_assert_not(removals_awaits_checkpoint(removals));
+    removals_set_pace(removals, true, 16);
     cr_assert(retained_step(f->m[1]->retained, f->at.stamp_ms));
     cr_assert(removals_awaits_checkpoint(removals));
     retain(1, 0);
     fixture_forget(f);
     cr_assert_eq(stored(ROW_BODY), 8);
     cr_assert_not(removals_awaits_checkpoint(removals));
+}
+
+Test(retained_gone, a_sweep_copies_no_more_pages_than_the_disk_has_room_for)
+{
+    for (uint64_t i = 0; i < 400; i++) {
+        retain(i, 800);
+    }
+    fixture_forget(f);
+    for (uint64_t i = 0; i < 400; i += 4) {
+        retain(i, 0);
+    }
+    removals_set_pace(retained_gone(f->m[1]->retained)->removals, true, 16);
+    for (unsigned i = 0; i < 10; i++) {
+        fixture_forget(f);
+        /* The last message and the journal may each add one. */
+        cr_assert_leq(rows_dirty_page_bytes(f->m[1]->rows) / ROWS_PAGE_BYTES,
+                      18);
+    }
+    cr_assert_eq(stored(ROW_BODY), 300);
 }
 
 /* The session is behind, so bodies return from its backlog after their retained

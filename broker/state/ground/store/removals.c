@@ -25,7 +25,8 @@ struct removals {
     struct list unwritten;        /* pages, by key */
     struct pairs loading;         /* id, 0 */
     uint64_t due_ms;              /* of the next sweep; 0: not set */
-    bool sweeping, behind, urgent;
+    bool sweeping, urgent;
+    uint64_t pace; /* pages in a generation */
     struct removals_sweep sweep;
     uint64_t end_key;    /* the sweep covers the journal below this key */
     uint64_t generation; /* that `added` and the sweep's pages count for */
@@ -54,6 +55,7 @@ struct removals *removals_create(struct rows *rs, enum row_table journal)
     r->table = journal;
     r->first_key = 1;
     r->next_key = 1;
+    r->pace = SWEEP_PAGES;
     list_init(&r->unwritten);
     rows_set_encoder(rs, r->table, encode_page, NULL);
     return r;
@@ -68,7 +70,7 @@ int removals_load(struct removals *r, uint64_t key, struct bytes value)
     }
     r->first_key = first ? key : r->first_key;
     r->next_key = key + 1;
-    r->due_ms = 1; /* its age is unknown */
+    r->due_ms = 1; /* at once, because the journal's age is unknown */
     for (struct reader ids = reader_of(value); reader_left(&ids) > 0;) {
         uint64_t id = reader_u64(&ids);
         if (removals_lists(r, id)) {
@@ -156,8 +158,9 @@ static void truncate_journal(struct removals *r, uint64_t end_key)
 
 /* ---- the sweep */
 
-void removals_set_urgent(struct removals *r, bool urgent)
+void removals_set_pace(struct removals *r, bool urgent, uint64_t pages)
 {
+    r->pace = pages < SWEEP_PAGES ? pages : SWEEP_PAGES;
     r->urgent = urgent;
 }
 
@@ -184,13 +187,8 @@ static void begin_if_due(struct removals *r, const struct removals_owner *owner,
 
 bool removals_awaits_checkpoint(const struct removals *r)
 {
-    if (r->generation != rows_generation(r->rows)) {
-        return false;
-    }
-    if (!r->sweeping) {
-        return r->urgent && r->sweep.pages > 0;
-    }
-    return r->sweep.pages >= SWEEP_PAGES + (r->behind ? r->added / 2 : 0);
+    return r->generation == rows_generation(r->rows) && r->sweep.pages > 0 &&
+           (r->sweeping ? r->sweep.pages >= r->sweep.pages_max : r->urgent);
 }
 
 bool removals_step(struct removals *r, const struct removals_owner *owner,
@@ -199,8 +197,9 @@ bool removals_step(struct removals *r, const struct removals_owner *owner,
     forget_written(r);
     follow_generation(r);
     begin_if_due(r, owner, now_ms);
-    r->behind = owner->gone > 2 * owner->live;
-    if (!r->sweeping || removals_awaits_checkpoint(r)) {
+    bool behind = owner->gone > 2 * owner->live;
+    r->sweep.pages_max = r->pace + (behind ? r->added / 2 : 0);
+    if (!r->sweeping || r->sweep.pages >= r->sweep.pages_max) {
         return false;
     }
     if (!owner->sweep(owner->ctx, &r->sweep)) {

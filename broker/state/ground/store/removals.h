@@ -20,15 +20,15 @@
 
 struct removals_sweep {
     uint64_t next_id, last_id; /* the range that is left */
-    uint64_t pages;            /* changed in this generation */
+    uint64_t pages, pages_max; /* changed in this generation */
 };
 
 /* What the owner of the rows passes to each step. */
 struct removals_owner {
     size_t gone, live; /* rows */
     uint64_t last_id;  /* no row that is gone has a higher one */
-    /* Deletes some rows that are gone, and updates next_id and pages. Returns
-     * false at the end of the range. */
+    /* Deletes some rows that are gone, until `pages` reaches its limit, and
+     * updates next_id. Returns false at the end of the range. */
     bool (*sweep)(void *ctx, struct removals_sweep *s);
     void *ctx;
 };
@@ -42,9 +42,10 @@ int removals_load(struct removals *r, uint64_t key, struct bytes value);
 bool removals_lists(const struct removals *r, uint64_t id);
 void removals_loaded(struct removals *r);
 
-/* While disk space is short, a sweep begins at once, and the owner must delete
- * rows itself. */
-void removals_set_urgent(struct removals *r, bool urgent);
+/* If `urgent`, a sweep begins at once, and callers delete rows instead of
+ * calling removals_add(). A sweep changes at most `pages` in a generation,
+ * unless it is far behind; 0 pauses it. */
+void removals_set_pace(struct removals *r, bool urgent, uint64_t pages);
 bool removals_is_urgent(const struct removals *r);
 
 /* Each id may be added once. */
@@ -53,8 +54,7 @@ void removals_add(struct removals *r, uint64_t id);
 /* Sweeps a slice if that is due. Returns true if more can be done at once. */
 bool removals_step(struct removals *r, const struct removals_owner *owner,
                    uint64_t now_ms);
-/* True if the sweep needs a checkpoint to continue, or to free space urgently.
- */
+/* True if the sweep needs a checkpoint to continue, or to free space. */
 bool removals_awaits_checkpoint(const struct removals *r);
 
 void removals_destroy(struct removals *r);
