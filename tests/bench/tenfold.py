@@ -120,10 +120,16 @@ class Trial:
         cost_s, wait_s = self.found[title]
         self.found[title] = (cost_s + self.checkpoints_cpu_s() / self.size, wait_s)
 
+    def reader_is_idle(self):
+        before_us = thread_cpu_us(self.node, "reader")
+        time.sleep(0.3)
+        return thread_cpu_us(self.node, "reader") == before_us
+
     def restart(self):
         assert self.node.terminate(120) == 0
         self.node.start()
         self.node.wait_serving(300)
+        brokers.wait_until(self.reader_is_idle, 300, "the history's index is rebuilt")
         self.found["restart"] = (self.cpu_s() / self.size, 0)
 
     def call(self, path):
