@@ -6,6 +6,8 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
 
@@ -14,7 +16,7 @@
 /* Of texts in an answer to another node, which holds 16 MiB: JSON may make six
  * bytes of one. */
 #define LOCAL_BYTES_MAX (2u << 20)
-/* /topics keeps the topics seen in memory. */
+/* /topics visits every topic that matches, to count it. */
 #define TOPICS_MAX       200000u
 #define TOPICS_BYTES_MAX (64u << 20)
 
@@ -29,7 +31,7 @@ struct walk {
     bool ids_once;
     struct bytes last_id; /* points into rows */
     bool topics;
-    json_t *seen; /* topics: a set */
+    struct u64map seen; /* topics: their keyed hashes */
     size_t seen_bytes;
     bool overflowed; /* a worker's slice could not hold all its rows */
     struct page page;
@@ -43,28 +45,31 @@ static void walk_close(void *state)
 {
     struct walk *w = state;
     json_decref(w->rows);
-    json_decref(w->seen);
+    u64map_close(&w->seen);
 }
 
 static void walk_workers(struct request *q);
 static void walk_peers(struct request *q);
 
-/* A topic counts once per node, or per offline session. */
+/* A topic counts once per node, or per offline session. The walk meets each
+ * subscription of a session once, so only those of nodes are remembered. */
+static bool is_new_topic(struct walk *w, const struct sub *s)
+{
+    if (s->node == 0) {
+        return true;
+    }
+    uint64_t key = hash_bytes(s->topic.p, s->topic.len) + s->node;
+    return u64map_put(&w->seen, key, w) == NULL;
+}
+
 static void take_topic(struct request *q, struct walk *w, const struct sub *s)
 {
-    struct buf key = {0};
-    buf_printf(&key, "%llu ", (unsigned long long)s->node);
-    if (s->node == 0) {
-        buf_add(&key, s->client_id.p, s->client_id.len);
-        buf_add_u8(&key, ' ');
+    if (!is_new_topic(w, s)) {
+        return;
     }
-    buf_add(&key, s->topic.p, s->topic.len);
-    buf_add_u8(&key, 0);
-    const char *text = (const char *)key.data;
-    bool is_new = json_object_get(w->seen, text) == NULL &&
-                  json_object_set_new(w->seen, text, json_true()) == 0;
-    w->seen_bytes += is_new ? key.len : 0;
-    if (is_new && sub_window_offer(&w->window)) {
+    size_t bytes = s->topic.len + (s->node == 0 ? s->client_id.len : 0);
+    w->seen_bytes += bytes;
+    if (sub_window_offer(&w->window)) {
         json_t *row = json_object();
         json_object_set_new(row, "topic", json_bytes(s->topic));
         if (s->node == 0) {
@@ -72,10 +77,9 @@ static void take_topic(struct request *q, struct walk *w, const struct sub *s)
         } else {
             json_object_set_new(row, "node", node_name_json(q->http, s->node));
         }
-        w->bytes += key.len;
+        w->bytes += bytes;
         json_array_append_new(w->rows, row);
     }
-    buf_close(&key);
 }
 
 static void add_row(struct request *q, struct walk *w, struct sub s)
@@ -115,7 +119,7 @@ static void take_rows(struct request *q, const struct sub_scan *scan)
 
 static bool too_many(const struct walk *w)
 {
-    return w->topics && (json_object_size(w->seen) > TOPICS_MAX ||
+    return w->topics && (w->window.matched > TOPICS_MAX ||
                          w->seen_bytes > TOPICS_BYTES_MAX || w->overflowed);
 }
 
@@ -348,7 +352,6 @@ static struct walk *walk_begin(struct request *q)
 {
     struct walk *w = request_state(q, sizeof *w, walk_close);
     w->rows = json_array();
-    w->seen = json_object();
     const char *wrong = sub_filter_parse(&w->filter, q->http, &q->query);
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
