@@ -12,9 +12,11 @@
 #define PENDING_BIT   UINT64_C(0x0000000000000001)
 
 #define SCAN_BLOCKS 128u /* that one call scans */
-#define INDEX_SLICE                                                            \
-    1024u /* entries of by_topic that one call adds or visits                  \
-           */
+/* Entries of by_topic that one call visits, or adds at least. */
+#define INDEX_SLICE 1024u
+/* Building the index gets about as much time as the scans that lack it. */
+#define INDEX_PER_SCAN  96u
+#define INDEX_SLICE_MAX 12288u
 /* Fewer searches are an operator's, and are not worth the memory. */
 #define SEARCHES_BEFORE_INDEX 100u
 
@@ -153,7 +155,7 @@ static enum delayed_search search_all(const struct delayed_ids *ids,
     return DELAYED_SEARCH_PAUSED;
 }
 
-enum delayed_search delayed_ids_search(const struct delayed_ids *ids,
+enum delayed_search delayed_ids_search(struct delayed_ids *ids,
                                        struct delayed_pattern pattern,
                                        uint64_t *cursor)
 {
@@ -162,20 +164,26 @@ enum delayed_search delayed_ids_search(const struct delayed_ids *ids,
     }
     /* Messages that are told apart by name often share one topic. */
     bool by_topic = (pattern.mask & (TOPIC_BITS | NAME_BITS)) == TOPIC_BITS;
-    return by_topic && ids->indexed_below == UINT64_MAX
-               ? search_index(ids, pattern, cursor)
-               : search_all(ids, pattern, cursor);
+    if (by_topic && ids->indexed_below == UINT64_MAX) {
+        return search_index(ids, pattern, cursor);
+    }
+    ids->topic_scans += by_topic;
+    return search_all(ids, pattern, cursor);
 }
 
 bool delayed_ids_step(struct delayed_ids *ids)
 {
+    size_t slice = ids->topic_scans * INDEX_PER_SCAN;
+    slice = slice < INDEX_SLICE ? INDEX_SLICE : slice;
+    slice = slice > INDEX_SLICE_MAX ? INDEX_SLICE_MAX : slice;
+    ids->topic_scans = 0;
     if (ids->topic_searches < SEARCHES_BEFORE_INDEX ||
         ids->indexed_below == UINT64_MAX) {
         return false;
     }
     struct pairs_pos pos = seek(ids, ids->indexed_below);
     const struct pair *entry = pairs_at(&ids->all, pos);
-    for (size_t n = 0; entry != NULL && n < INDEX_SLICE; n++) {
+    for (size_t n = 0; entry != NULL && n < slice; n++) {
         if (entry->low != DELAYED_GONE) {
             pairs_add(&ids->by_topic, topic_entry(*entry));
         }

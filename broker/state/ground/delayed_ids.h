@@ -21,6 +21,7 @@ struct delayed_ids {
     struct pairs by_topic;  /* the topic's part of the signature, id */
     uint64_t indexed_below; /* by_topic has the ids below this one */
     unsigned topic_searches;
+    size_t topic_scans; /* calls that lacked the index since the last step */
 };
 
 struct delayed_fields {
@@ -55,7 +56,7 @@ struct delayed_pattern delayed_ids_pattern(struct delayed_ids *ids,
 bool delayed_ids_matches(const struct delayed_ids *ids,
                          struct delayed_pattern pattern, uint64_t id);
 /* Advances *cursor to the next id that matches, or some way towards it. */
-enum delayed_search delayed_ids_search(const struct delayed_ids *ids,
+enum delayed_search delayed_ids_search(struct delayed_ids *ids,
                                        struct delayed_pattern pattern,
                                        uint64_t *cursor);
 

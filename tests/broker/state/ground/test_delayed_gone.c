@@ -238,6 +238,18 @@ Test(delayed_gone, a_search_is_right_before_during_and_after_indexing)
     cr_assert_eq(ids->by_topic.count, delayed_count(w.delayed));
 }
 
+Test(delayed_gone, many_searches_speed_up_the_index)
+{
+    add(24000);
+    for (unsigned turn = 0; turn < 2; turn++) {
+        for (uint64_t topic = 0; topic < 128; topic++) {
+            check_search(topic);
+        }
+        (void)delayed_step(w.delayed, 0, 0);
+    }
+    cr_assert_eq(delayed_ids(w.delayed)->by_topic.count, 24000);
+}
+
 Test(delayed_gone, a_malformed_journal_is_refused)
 {
     struct removals *g = delayed_removals(w.delayed);
