@@ -59,7 +59,7 @@ static void expect_no_garbage_in_the_end(void)
     cr_assert_eq(stored(ROW_RETAINED_GONE), 0);
 }
 
-static uint64_t pages_for_3000_changes(void)
+static uint64_t pages_for_5000_changes(void)
 {
     enum { DEVICES = 4000 };
     for (uint64_t i = 0; i < DEVICES; i++) {
@@ -67,7 +67,7 @@ static uint64_t pages_for_3000_changes(void)
     }
     fixture_forget(f);
     uint64_t bytes = 0;
-    for (uint64_t i = 1; i <= 3000; i++) {
+    for (uint64_t i = 1; i <= 5000; i++) {
         retain(i * 2477 % DEVICES, i % 4 == 0 ? 0 : 100);
         if (i % 100 == 0) {
             bytes += rows_dirty_page_bytes(f->m[1]->rows);
@@ -79,8 +79,8 @@ static uint64_t pages_for_3000_changes(void)
 
 Test(retained_gone, scattered_changes_share_their_pages)
 {
-    cr_assert_lt(pages_for_3000_changes(), 3000 / 5);
-    cr_assert_leq(stored(ROW_BODY), bodies_count(f->m[0]->bodies) * 3 / 2);
+    cr_assert_lt(pages_for_5000_changes(), 5000 / 8);
+    cr_assert_leq(stored(ROW_BODY), bodies_count(f->m[0]->bodies) * 2);
     fixture_reload(f, 1);
     cr_assert_eq(rows_dirty_count(f->m[1]->rows), 0);
     expect_no_garbage_in_the_end();
@@ -89,7 +89,7 @@ Test(retained_gone, scattered_changes_share_their_pages)
 Test(retained_gone, below_level_4_rows_are_changed_in_place)
 {
     f->at.level = 3;
-    cr_assert_gt(pages_for_3000_changes(), 3000 / 2);
+    cr_assert_gt(pages_for_5000_changes(), 5000 / 2);
     cr_assert_eq(stored(ROW_BODY), bodies_count(f->m[0]->bodies));
     cr_assert_eq(stored(ROW_RETAINED_GONE), 0);
 }

@@ -176,7 +176,7 @@ static void begin_if_due(struct removals *r, const struct removals_owner *owner,
         return;
     }
     r->due_ms = r->due_ms != 0 ? r->due_ms : now_ms + REMOVALS_AGE_MS;
-    if (r->urgent || now_ms >= r->due_ms || 2 * owner->gone >= owner->live) {
+    if (r->urgent || now_ms >= r->due_ms || owner->gone >= owner->live) {
         r->due_ms = 0;
         r->sweeping = true;
         r->sweep.next_id = 0;

@@ -2,7 +2,7 @@
  *
  * Deleting each row at once would rewrite a page for it. Instead its id is
  * appended to a journal, and a load skips the rows that the journal lists. When
- * a third of the rows are gone, after REMOVALS_AGE_MS, or after a load, a sweep
+ * half of the rows are gone, after REMOVALS_AGE_MS, or after a load, a sweep
  * deletes them in order of key. It then deletes the journal up to where it
  * began. Ids are never reused, so an id that outlasts its row is harmless.
  *

@@ -211,8 +211,8 @@ static size_t pages_for_27000_cancellations(void)
 
 Test(delayed_gone, scattered_cancellations_share_their_pages)
 {
-    cr_assert_lt(pages_for_27000_cancellations(), 27000 / 4);
-    cr_assert_leq(stored(w.messages), 4500);
+    cr_assert_lt(pages_for_27000_cancellations(), 27000 / 7);
+    cr_assert_leq(stored(w.messages), 2 * delayed_count(w.delayed));
 }
 
 Test(delayed_gone, below_level_4_rows_are_deleted_at_once)
