@@ -54,7 +54,7 @@ def headlines():
          "%s per second (RabbitMQ with quorum queues: %s)"
          % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
         ["Their latency at 20,000 per second",
-         "%s median, %s p99" % (cell(*paced, "Median"), cell(*paced, "p99"))],
+         "median %s, p99 %s" % (cell(*paced, "Median"), cell(*paced, "p99"))],
         ["Longest wait of a publisher whose node, the leader, is killed",
          cell("Failover", "Publish acknowledged, client of the killed node", "Longest")],
         ["CPU time per message with 5,000 devices, QoS 1",
