@@ -117,6 +117,12 @@ static void forget_places(struct tables *t)
     }
 }
 
+/* Rows of these tables are read by key only if they must exist. */
+static bool is_read_on_demand(uint8_t table)
+{
+    return table == ROW_DELAYED || table == ROW_BODY;
+}
+
 static void index_rows(struct tables *t)
 {
     struct sim_node *account = hardware_memory_account(NULL);
@@ -124,7 +130,7 @@ static void index_rows(struct tables *t)
     struct stored_row row;
     for (uintptr_t at = 1; row_next(&r, &row);
          at = 1 + (uintptr_t)(r.p - t->rows.data)) {
-        if (row.table == ROW_DELAYED || row.table >= ROW_RECORD) {
+        if (is_read_on_demand(row.table) || row.table >= ROW_RECORD) {
             (void)u64map_put(&t->places[row.table], row.key, (void *)at);
         }
     }
@@ -198,7 +204,7 @@ int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
         index_rows(t);
     }
     uintptr_t at = (uintptr_t)u64map_get(&t->places[table], key);
-    assert(table == ROW_DELAYED ? at != 0 : table >= ROW_RECORD);
+    assert(is_read_on_demand(table) ? at != 0 : table >= ROW_RECORD);
     if (at == 0) {
         return ERR_NOTFOUND;
     }
