@@ -485,8 +485,8 @@ void delayed_hold(struct delayed *d, uint64_t id,
 static bool defers_deletion(const struct delayed *d, const struct item *item)
 {
     return d->opt.read != NULL && d->opt.level != NULL &&
-           *d->opt.level >= REMOVALS_LEVEL && item->row.stored &&
-           !item->row.listed && item->len <= REMOVALS_ROW_BYTES_MAX &&
+           *d->opt.level >= REMOVALS_LEVEL &&
+           item->len <= REMOVALS_ROW_BYTES_MAX &&
            !removals_is_urgent(d->gone.removals);
 }
 
@@ -500,7 +500,7 @@ void delayed_remove(struct delayed *d, uint64_t id)
                           delayed_repeats(&v));
     delayed_value_charge(d->rows, &v, -1);
     d->bytes -= item->len;
-    if (defers_deletion(d, item)) {
+    if (defers_deletion(d, item) && rows_abandon(&item->row)) {
         delayed_gone_add(&d->gone, id, item->len);
     } else {
         delayed_ids_remove(&d->ids, id, false);

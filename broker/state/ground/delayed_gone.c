@@ -61,11 +61,9 @@ static bool sweep_slice(void *ctx, struct removals_sweep *s)
 
 bool delayed_gone_step(struct delayed_gone *g, uint64_t now_ms)
 {
-    const struct pair *last = pairs_last(&g->ids->all);
     const struct removals_owner owner = {.gone = g->ids->gone,
                                          .live = delayed_ids_count(g->ids),
-                                         .last_id =
-                                             last != NULL ? last->high : 0,
+                                         .ids = &g->ids->all,
                                          .sweep = sweep_slice,
                                          .ctx = g};
     return removals_step(g->removals, &owner, now_ms);

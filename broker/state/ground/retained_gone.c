@@ -96,11 +96,9 @@ static bool sweep_slice(void *ctx, struct removals_sweep *s)
 
 bool retained_gone_step(struct retained_gone *g, size_t live, uint64_t now_ms)
 {
-    const struct pair *last = pairs_last(&g->ids);
     const struct removals_owner owner = {.gone = g->ids.count,
                                          .live = live,
-                                         .last_id =
-                                             last != NULL ? last->high : 0,
+                                         .ids = &g->ids,
                                          .sweep = sweep_slice,
                                          .ctx = g};
     return removals_step(g->removals, &owner, now_ms);

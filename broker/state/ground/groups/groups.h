@@ -459,7 +459,7 @@ struct group *groups_find(const struct groups *gs, struct bytes name,
 void groups_full(struct buf *out, const struct group *g);
 /* By that; NULL when there is none, or it is no such text. */
 struct group *groups_named(const struct groups *gs, struct bytes full);
-/* The list of dead letters with the group's name; NULL when there is none. */
+/* Returns the list of dead letters that has the group's name, or NULL. */
 const struct lane *group_letters(const struct lanes *ls, const struct group *g);
 struct group *groups_get(const struct groups *gs, uint64_t id);
 size_t groups_count(const struct groups *gs);

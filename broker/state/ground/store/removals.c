@@ -2,7 +2,6 @@
 
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/state/ground/store/pairs.h"
 
 #define ID_BYTES       8u
 #define PAGE_BYTES_MAX 4064u
@@ -177,10 +176,11 @@ static void begin_if_due(struct removals *r, const struct removals_owner *owner,
     }
     r->due_ms = r->due_ms != 0 ? r->due_ms : now_ms + REMOVALS_AGE_MS;
     if (r->urgent || now_ms >= r->due_ms || owner->gone >= owner->live) {
+        const struct pair *last = pairs_last(owner->ids);
         r->due_ms = 0;
         r->sweeping = true;
         r->sweep.next_id = 0;
-        r->sweep.last_id = owner->last_id;
+        r->sweep.last_id = last != NULL ? last->high : 0;
         r->end_key = r->next_key;
     }
 }

@@ -11,6 +11,7 @@
 #ifndef BROKER_STATE_GROUND_STORE_REMOVALS_H
 #define BROKER_STATE_GROUND_STORE_REMOVALS_H
 
+#include "broker/state/ground/store/pairs.h"
 #include "broker/state/ground/store/rows.h"
 
 #define REMOVALS_LEVEL  4u
@@ -25,8 +26,8 @@ struct removals_sweep {
 
 /* What the owner of the rows passes to each step. */
 struct removals_owner {
-    size_t gone, live; /* rows */
-    uint64_t last_id;  /* no row that is gone has a higher one */
+    size_t gone, live;       /* rows */
+    const struct pairs *ids; /* includes each row that is gone, id in `high` */
     /* Deletes some rows that are gone, until `pages` reaches its limit, and
      * updates next_id. Returns false at the end of the range. */
     bool (*sweep)(void *ctx, struct removals_sweep *s);
