@@ -107,7 +107,7 @@ class BacklogCase(unittest.TestCase):
         for node in nodes:
             node.start()
         for node in nodes:
-            node.wait_serving(120 if is_sanitized("t") else 20)
+            node.wait_serving()
 
     def restart_all(self):
         for node in self.nodes:

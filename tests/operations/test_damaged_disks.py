@@ -12,7 +12,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from harness import Cluster, bulk_options, is_sanitized, wait_until
+from harness import Cluster, bulk_options, wait_until
 from incident import (consume, declare, get, jobs, submit, verified_at, volume, wait_alarm,
                       wait_logged, wait_whole, worker)
 from test_storage import FAULTY_DISK, daemon, small_disk
@@ -124,7 +124,7 @@ class DamageTest(unittest.TestCase):
             lost.kill()
             lagging.start()
             wait_logged(leader, "an old log entry is damaged")
-            lagging.wait_serving(120 if is_sanitized("t") else 20)
+            lagging.wait_serving()
             self.assertTrue(consume(lagging) == sent)
 
     @deep_only

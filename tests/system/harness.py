@@ -176,6 +176,8 @@ class Node:
                 raise AssertionError("node %d ended:\n%s"
                                      % (self.number, self.tail()))
             return self.serving()
+        if is_sanitized("t"):  # loading a large store takes several times as long
+            seconds *= 6
         wait_until(ready, seconds, "node %d serves\n%s"
                    % (self.number, self.tail()))
 

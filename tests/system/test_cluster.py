@@ -8,7 +8,7 @@ import unittest
 
 import mqtt
 from audit import Audit
-from harness import Cluster, is_sanitized, make_certificates, wait_until
+from harness import Cluster, make_certificates, wait_until
 
 
 class ClusterTest(unittest.TestCase):
@@ -278,7 +278,7 @@ class FaultTest(unittest.TestCase):
             "/api/v5/cluster/members", "POST",
             {"id": node.number, "address": "127.0.0.1:%d" % node.peer})
         self.assertIn(status, (200, 201, 202, 204), reply)
-        node.wait_serving(120 if is_sanitized("t") else 30)
+        node.wait_serving(30)
         return node
 
     def test_a_blank_node_joins_and_catches_up(self):

@@ -201,7 +201,7 @@ class CatchUpTest(unittest.TestCase):
             for i in range(500):
                 publish(p, "kept/%d" % i, b"%d:" % i + bytes(SIZE), True)
             absent.start()
-            absent.wait_serving(120 if is_sanitized("t") else 20)
+            absent.wait_serving()
             s = mqtt.Client(absent.mqtt, "reader", timeout=10)
             s.subscribe("kept/7", 1)
             self.assertEqual(s.message().payload, b"7:" + bytes(SIZE))
