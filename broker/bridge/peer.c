@@ -411,7 +411,9 @@ static const char *take_puback(struct peer *p, struct bytes body)
         if (parcel->id != a.id || !parcel->sent) {
             continue;
         }
-        p->taken += a.reason < 0x80 ? 1 : 0;
+        /* A stored dead letter does not show that a backlog has room. */
+        bool is_letter = (parcel->source & PEER_SOURCE_LETTER) != 0;
+        p->taken += a.reason < 0x80 && !is_letter ? 1 : 0;
         if (a.reason < 0x80) {
             p->events->acked(p, parcel->source);
             drop_parcel(p, parcel);

@@ -193,3 +193,38 @@ Test(peer, two_that_are_full_get_room_again)
     cr_assert_eq(to.parcel_count, 0);
     buf_close(&acks);
 }
+
+/* Lets the broker accept a message with this source, and then refuse the
+ * message with the packet id 1 for lack of room. */
+static void accept_and_refuse(uint32_t source, uint64_t now_ms)
+{
+    const struct packet_publish m = {.qos = 1, .topic = bytes_str("a")};
+    const struct bytes none = {0};
+    struct buf acks = {0};
+    step(now_ms);
+    (void)peer_publish(&from, &m, source);
+    packet_ack_encode(&acks, MQTT_5_0, PACKET_PUBACK, from.last_id, 0, none);
+    packet_ack_encode(&acks, MQTT_5_0, PACKET_PUBACK, 1, REASON_QUOTA_EXCEEDED,
+                      none);
+    cr_assert_eq(write(broker, acks.data, acks.len), (ssize_t)acks.len);
+    step(now_ms);
+    buf_close(&acks);
+}
+
+Test(peer, dead_letters_do_not_count_against_a_message_that_waits_for_room)
+{
+    const struct packet_publish m = {.qos = 1, .topic = bytes_str("a")};
+    uint64_t now_ms = 0;
+    from.hello.version = MQTT_5_0;
+    (void)peer_publish(&from, &m, 1);
+    for (int i = 0; i < 20; i++) {
+        accept_and_refuse(2 | PEER_SOURCE_LETTER, now_ms += 1001);
+    }
+    cr_assert_eq(discards, 0);
+    cr_assert_eq(from.parcel_count, 1);
+    for (int i = 0; i < 10; i++) {
+        accept_and_refuse(2, now_ms += 1001);
+    }
+    cr_assert_eq(discards, 1);
+    cr_assert_eq(from.parcel_count, 0);
+}
