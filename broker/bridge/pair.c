@@ -169,12 +169,16 @@ static void on_discarded(struct peer *peer, const struct peer_discard *d)
 {
     enum side side;
     struct pair *p = pair_of(peer, &side);
+    const char *what = "discarded a message";
     if ((d->source & PEER_SOURCE_LETTER) == 0) {
         count(p, DROPPED);
+    } else {
+        what = "discarded a message that $misaddressed refused (the list needs "
+               "feature level 4 and disk space)";
     }
     if (!d->expected) {
         count(p, DISCARDED);
-        log_message(p, side, &p->discards, "discarded a message", d);
+        log_message(p, side, &p->discards, what, d);
     }
 }
 
@@ -197,6 +201,7 @@ static bool on_rescue(struct peer *peer, const struct peer_discard *d,
     struct packet_publish letter = *m;
     letter.topic = buf_bytes(&topic);
     letter.dup = false;
+    letter.retain = false; /* or a replay would replace a newer value */
     (void)peer_publish(&p->peers[SIDE_LOCAL], &letter,
                        d->source | PEER_SOURCE_LETTER |
                            (side == SIDE_REMOTE ? PEER_SOURCE_RETURNED : 0));
