@@ -56,6 +56,23 @@ class QueueTest(ApiCase):
             payloads += [row["payload"] for row in page["data"]]
             position = page["meta"]["position"]
         self.assertEqual(payloads, [str(i) for i in range(100)])
+        for limit in (1, 30, 100, 101):  # and by the rule of all other lists
+            path = f"/clients/away/mqueue_messages?payload=plain&limit={limit}"
+            pages = [self.get(path)]
+            while pages[-1]["meta"]["hasnext"] and len(pages) <= 100:
+                pages.append(self.get(path + "&cursor=" + pages[-1]["meta"]["cursor"]))
+            self.assertFalse(pages[-1]["meta"]["hasnext"])
+            self.assertEqual([row["payload"] for page in pages for row in page["data"]], payloads)
+
+    def test_a_refused_publish_is_answered_as_described(self):
+        document = self.get("/openapi.json")
+        self.call(200, "PUT", group_path("$queue/full"), {"max_messages": 1})
+        message = {"topic": "full", "payload": "x", "qos": 1}
+        self.call(200, "POST", "/publish", message)
+        for path, body in (("/publish", message), ("/publish/bulk", [message, message])):
+            described = document["paths"][path]["post"]["responses"]["503"]["content"]
+            jsonschema.validate(self.call(503, "POST", path, body).body, dict(
+                described["application/json"]["schema"], components=document["components"]))
 
     def test_dead_letters_are_listed_replayed_and_deleted(self):
         path = group_path("$share/g/jobs")

@@ -149,6 +149,19 @@ static json_t *response_of(const char *description, const char *type)
     return o;
 }
 
+/* With "answer_in_errors", an error's body can also be the usual answer. */
+static json_t *error_of(const char *description, const json_t *what)
+{
+    json_t *o = response_of(description, "Error");
+    if (json_is_true(json_object_get(what, "answer_in_errors"))) {
+        json_object_set_new(o, "content",
+                            json_pack("{s:{s:{s:[o,o]}}}", "application/json",
+                                      "schema", "anyOf", schema_of("Error"),
+                                      schema_of(text_of(what, "answer"))));
+    }
+    return o;
+}
+
 /* An operation returns its "status", those in "also", and the common ones. */
 static json_t *answers_of(const json_t *what, json_t *statuses)
 {
@@ -161,9 +174,11 @@ static json_t *answers_of(const json_t *what, json_t *statuses)
         if (can_return(what, status) ||
             json_is_true(json_object_get(entry, "common"))) {
             const char *answer = status == 204 ? "" : text_of(what, "answer");
+            const char *description = text_of(entry, "description");
             json_object_set_new(all, code,
-                                response_of(text_of(entry, "description"),
-                                            status >= 400 ? "Error" : answer));
+                                status >= 400
+                                    ? error_of(description, what)
+                                    : response_of(description, answer));
         }
     }
     json_object_set_new(all, "default", response_of("Error", "Error"));

@@ -28,6 +28,7 @@ struct queue_job {
     enum payload payload;
     bool found;
     bool busy;                     /* the disk could not be read now */
+    bool more;                     /* the listing of the disk ended early */
     const struct machine *machine; /* on the cluster thread */
     uint64_t start, last, count;
     struct buf rows;
@@ -97,6 +98,7 @@ static void lane_listed(void *ctx, int status, bool more, uint32_t next)
 {
     struct queue_job *w = ctx;
     w->busy = status != 0;
+    w->more = more;
     job_back(&w->job);
 }
 
@@ -172,6 +174,11 @@ static void queue_done(struct request *q, struct job *j)
         meta, "position",
         json_sprintf("%llu",
                      (unsigned long long)(w->count == 0 ? w->after : w->last)));
+    bool hasnext = w->count > 0 && (is_full(w) || w->busy || w->more);
+    json_object_set_new(meta, "hasnext", json_boolean(hasnext));
+    if (hasnext) {
+        json_object_set(meta, "cursor", json_object_get(meta, "position"));
+    }
     request_reply(q, 200,
                   json_pack("{s:o,s:o}", "data", rows_json(w), "meta", meta));
 }
@@ -211,14 +218,17 @@ static void list(struct request *q, bool inflight)
     w->payload_max = PAYLOAD_SHOWN_MAX;
     char error[UNITS_ERROR_SIZE];
     struct bytes size = query_get(&q->query, "max_payload_bytes");
-    struct bytes position = query_get(&q->query, "position");
+    /* EMQX calls it position, and the other lists call it cursor. */
+    const char *after =
+        query_get(&q->query, "cursor").len > 0 ? "cursor" : "position";
+    struct bytes position = query_get(&q->query, after);
     (void)take_number(&q->query, "limit", MESSAGES_MAX, &w->limit);
     (void)take_payload(&q->query, &w->payload); /* both were validated */
-    if (!take_number(&q->query, "position", UINT64_MAX, &w->after)) {
+    if (!take_number(&q->query, after, UINT64_MAX, &w->after)) {
         request_error(q, 400, "BAD_REQUEST",
-                      "invalid position \"%s\"; pass meta.position of the "
-                      "previous response",
-                      LOG_TEXT(position.p, position.len));
+                      "invalid %s \"%s\"; pass meta.%s of the previous "
+                      "response",
+                      after, LOG_TEXT(position.p, position.len), after);
     } else if (size.p != NULL &&
                units_parse_size(size, &w->payload_max, error) != 0) {
         request_error(q, 400, "BAD_REQUEST", "invalid max_payload_bytes: %s",
