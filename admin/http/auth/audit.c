@@ -201,10 +201,18 @@ static void told(struct request *q, struct peers *p)
 {
     struct page page;
     json_t *all = own_rows(q->http->audit);
+    size_t answered = 1;
     for (size_t i = 0; i < p->count; i++) {
         if (p->v[i].ok && json_is_array(p->v[i].body)) {
             (void)json_array_extend(all, p->v[i].body);
+            answered++;
         }
+    }
+    if (answered < q->http->status.member_count) {
+        request_warn(q,
+                     "this list has the entries of only %zu of %zu nodes; "
+                     "read the logs of the nodes that are down",
+                     answered, q->http->status.member_count);
     }
     if (request_page(q, &page)) {
         request_reply(q, 200, page_latest_first(&page, all, "created_at"));

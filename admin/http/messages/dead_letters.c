@@ -135,6 +135,7 @@ struct progress {
     uint64_t ambiguous; /* their invalid topic has a delay or a key */
     uint64_t until_ms;  /* boot time */
     bool pending, full;
+    bool unknown; /* no group and no list has this name */
 };
 
 static void reply_changed(struct request *q, const struct progress *p)
@@ -154,6 +155,10 @@ static void reply_changed(struct request *q, const struct progress *p)
     if (p->ambiguous > 0) {
         json_object_set_new(o, "ambiguous", json_uint(p->ambiguous));
     }
+    if (p->unknown && p->changed == 0) {
+        request_warn(q, "\"%s\" is not a group, and has no dead letters",
+                     BYTES_TEXT(p->name));
+    }
     request_reply(q, p->pending ? 202 : 200, o);
 }
 
@@ -164,6 +169,8 @@ static void progress_run(void *owner, struct job *j)
     const struct lane *lane = lanes_find(machine_lanes(m), p->name);
     p->remaining = lane != NULL ? lane->count : 0;
     p->pending = lane != NULL && lane->request_count > 0;
+    p->unknown = lane == NULL && !letters_are_groupless(p->name) &&
+                 groups_named(machine_groups(m), p->name) == NULL;
     if (p->ticket == 0) {
         return;
     }
@@ -213,7 +220,7 @@ static void committed(struct request *q, struct job *j)
     if (s->status != 0) {
         request_unconfirmed(q);
     } else if (s->ignored) {
-        reply_changed(q, &(struct progress){0});
+        await_progress(q, 0, 0);
     } else if (s->reason == REASON_NO_MATCHING_SUBSCRIBERS) {
         request_error(q, 409, "CONFLICT",
                       "group \"%s\" has no consumer and is not declared; start "
