@@ -3,13 +3,14 @@ import pathlib
 import shutil
 import subprocess
 import tempfile
+import time
 import unittest
 import urllib.parse
 
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from api_case import ApiCase, RULES, USERS
+from api_case import ApiCase, RULES, USERS, send
 from harness import AVOCETD, Cluster, wait_until
 
 DENY_ALL = {"rules": [{"permission": "deny", "action": "all", "topic": "#"}]}
@@ -52,6 +53,13 @@ class WarningTest(MistakeCase):
         self.assertEqual(self.put("$queue/a", max_deliveries=5, prefetch=1, paused=True), "")
         self.assertRegex(self.put("$queue/a", grace_s=1), "removes: max_deliveries, prefetch$")
         self.assertEqual(self.put("$queue/a", grace_s=2, prefetch=1), "")
+
+    def test_the_dead_letters_of_a_misspelt_group(self):
+        self.put("$queue/mail", declared=True)
+        for method, route in (("POST", "/dead_letters/replay"), ("DELETE", "/dead_letters")):
+            self.assertEqual(self.call(200, method, group("$queue/mail") + route).warnings, [])
+            warning, = self.call(200, method, group("$queue/mial") + route).warnings
+            self.assertIn('"$queue/mial" is not a group', warning)
 
     def test_removing_a_policy_reports_the_end_of_its_pause(self):
         for paused, warnings in ((False, []), (True, ["removing this policy also ends its pause"])):
@@ -96,6 +104,15 @@ class AlarmTest(MistakeCase):
         self.connect().publish(client_id, "unacknowledged", 1)
         self.connect(client_id, clean=False, expiry=600, username=second_user)
 
+    def return_as_another_user(self, client_id, clean):
+        first = self.connect(client_id, clean=False, expiry=600, username="token-1")
+        first.subscribe(client_id, 1)
+        first.disconnect()
+        wait_until(lambda: not self.get("/clients/" + client_id)["connected"], 20,
+                   "the client is offline")
+        self.connect().publish(client_id, "waiting", 1)
+        return self.connect(client_id, clean=clean, expiry=600, username="token-2")
+
     def pass_a_pause(self, topic, qos):
         self.put("$queue/" + topic, declared=True)
         self.connect().subscribe("$queue/" + topic, 1)
@@ -132,6 +149,8 @@ class AlarmTest(MistakeCase):
     def test_each_alarm_names_the_mistake_and_not_the_correct_use_before_it(self):
         self.wait_behind_a_long_job()
         self.take_a_session("resumed", "alice")
+        renewed = self.return_as_another_user("renewed", False)
+        self.assertEqual(renewed.message().payload, b"waiting")
         self.take_a_session("taken", "bob")
         self.pass_a_pause("stored", 1)
         self.pass_a_pause("passed", 0)
@@ -149,6 +168,10 @@ class AlarmTest(MistakeCase):
                            ("messages_dropped", "messages.delayed.empty"),
                            ("access_unenforced/user_database", "user_database true")):
             self.assertIn(text, await_alarm(self.node, name))
+        time.sleep(1)  # a node notes one mistake of a kind in a second
+        self.return_as_another_user("discarded", True)
+        wait_until(lambda: '"discarded"' in alarms(self.node)["usage_mistake/session_taken"], 60,
+                   "the alarm names the discarded session")
 
 
 @tier.deep_only
@@ -177,9 +200,19 @@ class SlowAlarmTest(unittest.TestCase):
         node.api("/api/v5/publish", "POST", {"topic": "jobs", "payload": "x"})
         self.assertIn('"$queue/jobs"', await_alarm(node, "usage_mistake/qos0_unlimited"))
 
+    def test_the_audit_list_says_that_it_omits_a_node(self):
+        with Cluster(3) as cluster:
+            node = cluster.leader()
+            self.assertEqual(send(node, "GET", "/api/v5/audit").warnings, [])
+            cluster.followers()[0].kill()
+            warning, = wait_until(lambda: send(node, "GET", "/api/v5/audit").warnings, 60,
+                                  "a warning")
+            self.assertIn("only 2 of 3 nodes", warning)
+
     def test_changed_time_zone_rules(self):
         zones = self.enterContext(tempfile.TemporaryDirectory())
-        shutil.copy("/usr/share/zoneinfo/Europe/Berlin", zones + "/Home")
+        for zone in ("/Home", "/Office"):
+            shutil.copy("/usr/share/zoneinfo/Europe/Berlin", zones + zone)
         cluster = Cluster(1)
         node = cluster.nodes[0]
         node.env["TZDIR"] = zones
@@ -194,7 +227,17 @@ class SlowAlarmTest(unittest.TestCase):
             before = schedule("report", "Home")
             shutil.copy("/usr/share/zoneinfo/Asia/Tokyo", zones + "/Home")
             self.assertIn('"report"', await_alarm(node, "usage_mistake/outdated_timezone"))
+            for number in range(6):
+                schedule(f"later-{number}", "UTC")
+            schedule("summary", "Office")
+            shutil.copy("/usr/share/zoneinfo/Asia/Tokyo", zones + "/Office")
+            # The check stays at this schedule, and so does not reach the next outdated one.
+            for _ in range(10):
+                self.assertIn('"report"', alarms(node)["usage_mistake/outdated_timezone"])
+                time.sleep(0.5)
             self.assertNotEqual(schedule("report", "Home"), before)
+            wait_until(lambda: '"summary"' in alarms(node)["usage_mistake/outdated_timezone"], 60,
+                       "the next outdated schedule")
 
 
 @tier.deep_only
@@ -260,6 +303,21 @@ class BridgeTest(unittest.TestCase):
         remote = self.start()
         node = self.bridge(remote, "topic # in 1 to/ from/", self.FULL)
         self.refuse_and_replay(node, remote, node)
+
+    def test_a_replay_does_not_replace_a_newer_retained_message(self):
+        remote = self.start("max_packet_size 2000")
+        node = self.bridge(remote, "topic state out 1")
+        client = self.connect(node)
+        for payload in (b"old" * 1000, b"new"):
+            client.publish("state", payload, 1, retain=True)
+        await_alarm(node, "dead_letters/$misaddressed")
+        client.subscribe("state", 1)
+        self.assertEqual(client.message().payload, b"new")
+        node.api("/api/v5/mqtt/misaddressed/replay", "POST", {})
+        self.assertEqual(client.message().payload, b"old" * 1000)
+        late = self.connect(node)
+        late.subscribe("state", 1)
+        self.assertEqual(late.message().payload, b"new")
 
     def test_rejected_messages_block_no_other_and_a_loss_is_reported(self):
         remote = self.start("max_packet_size 2000")

@@ -600,9 +600,10 @@ static void sample_done(struct request *q, struct job *j)
     s->checks->delayed = s->delayed;
     timeout_checks_close(&s->checks->timeouts);
     s->checks->timeouts = s->timeouts;
-    mistakes_check_zones(buf_bytes(&s->zones));
+    if (mistakes_check_zones(buf_bytes(&s->zones))) {
+        s->checks->zone_cursor = s->zone_cursor;
+    }
     buf_close(&s->zones);
-    s->checks->zone_cursor = s->zone_cursor;
     s->checks->sampling = false;
 }
 

@@ -189,16 +189,6 @@ static bool will_is_due(const struct machine *m, const struct session *s)
                                     d->will_due_ms <= m->at.stamp_ms);
 }
 
-static void report_other_user(struct machine *m, const struct session *s,
-                              const struct command_open *o)
-{
-    if (s->durable != NULL && m->opt.events->mistake != NULL &&
-        s->durable->queue.inflight + queue_waiting(&s->durable->queue) > 0 &&
-        !bytes_equal(session_text(s, SESSION_USERNAME), o->username)) {
-        m->opt.events->mistake(m->opt.ctx, MISTAKE_SESSION_TAKEN, o->client_id);
-    }
-}
-
 /* The session, if there is one, has no owner that could object any more. */
 static void session_give(struct machine *m, struct session *s,
                          const struct opening *o)
@@ -207,7 +197,6 @@ static void session_give(struct machine *m, struct session *s,
         session_begin(m, o, 0);
         return;
     }
-    report_other_user(m, s, o->open);
     uint64_t skipped_ids = packet_ids_to_skip(m, s);
     if (s->node != 0) {
         session_detach(m, s);
@@ -365,9 +354,23 @@ static void tell_lost(struct machine *m, const struct session *s,
     m->opt.events->client_lost(m->opt.ctx, &lost);
 }
 
+/* A client that resumes an offline session may be the same device with a new
+ * token as its user name, and is not reported. */
+static void report_other_user(struct machine *m, const struct session *s,
+                              const struct command_open *o)
+{
+    if (s != NULL && s->durable != NULL && m->opt.events->mistake != NULL &&
+        s->durable->queue.inflight + queue_waiting(&s->durable->queue) > 0 &&
+        (session_online(m, s) || is_fresh(m, s, o)) &&
+        machine_has_other_user(m, o, m->at.stamp_ms)) {
+        m->opt.events->mistake(m->opt.ctx, MISTAKE_SESSION_TAKEN, o->client_id);
+    }
+}
+
 static void session_open(struct machine *m, struct session *s,
                          const struct opening *o)
 {
+    report_other_user(m, s, o->open);
     if (s != NULL && session_online(m, s)) {
         session_claim(m, s, o);
         return;

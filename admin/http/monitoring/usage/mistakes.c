@@ -22,8 +22,9 @@ static const struct {
     [MISTAKE_SESSION_TAKEN] =
         {"session_taken", "client id",
          "had waiting messages when another user connected with it, so the "
-         "first user has lost them; to refuse such connections, run: avocetctl "
-         "config set session_owner=user"},
+         "first user has lost them; unless your devices change their user "
+         "names, refuse such connections with: avocetctl config set "
+         "session_owner=user"},
     [MISTAKE_SHORT_TIMEOUT] =
         {"short_timeout", "consumer",
          "had a job time out behind a longer job of another group, and may run "
@@ -148,13 +149,15 @@ static bool is_outdated(struct bytes stored, uint64_t now_ms)
     return outdated;
 }
 
-void mistakes_check_zones(struct bytes sample)
+bool mistakes_check_zones(struct bytes sample)
 {
     struct reader in = reader_of(sample);
     while (reader_left(&in) > 0) {
         struct bytes topic = reader_blob(&in);
         if (is_outdated(reader_blob(&in), clock_wall_ms())) {
             mistake_note(MISTAKE_OUTDATED_ZONE, topic);
+            return false;
         }
     }
+    return true;
 }

@@ -26,7 +26,9 @@ void mistakes_check(struct mistakes *m, finding_fn *report, void *ctx);
  * which starts at zero and wraps around. */
 void mistakes_sample_zones(struct buf *out, const struct delayed *delayed,
                            struct pair *cursor);
-/* Compares such a sample with this host's time zone data. */
-void mistakes_check_zones(struct bytes sample);
+/* Compares such a sample with this host's time zone data. Returns false if a
+ * schedule is outdated. The caller then keeps its cursor, so that the alarm
+ * lasts until that schedule is corrected. */
+bool mistakes_check_zones(struct bytes sample);
 
 #endif
