@@ -131,6 +131,8 @@ class HistoryTest(HistoryCase):
                                "scheduled", "cancelled"], delayed_id=name)
         self.assertEqual(column(records, "reason"),
                          [None, None, None, "operator", "operator", None, "step"])
+        lines = ctl(self.node, "history", "--name", name).stdout.splitlines()
+        self.assertEqual([line for line in lines if "settled by a payment" in line], lines[-1:])
         self.assertEqual(set(column(records, "owner")), {"user:admin"})
 
     def test_a_dead_letter_keeps_its_name_through_a_replay(self):

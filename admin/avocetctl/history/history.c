@@ -131,7 +131,13 @@ static void add_detail(struct buf *details, const json_t *record,
 static void add_details(json_t *record)
 {
     struct buf details = {0};
-    add_detail(&details, record, "", "reason");
+    const char *reason = json_string_value(json_object_get(record, "reason"));
+    /* Beside the outcome "cancelled", this must not read as a withdrawal. */
+    if (reason != NULL && strcmp(reason, "step") == 0) {
+        buf_printf(&details, "settled by a payment or another step");
+    } else {
+        add_detail(&details, record, "", "reason");
+    }
     add_detail(&details, record, "", "error");
     add_detail(&details, record, "jobs: ", "count");
     add_detail(&details, record, "due ", "due_at");

@@ -637,7 +637,7 @@ export default {
   "history.reason.late": "After the job was taken back",
   "history.reason.disconnected": "The consumer disconnected",
   "history.reason.withdrawn": "Withdrawn from the consumer",
-  "history.reason.step": "By delayed-cancel",
+  "history.reason.step": "Settled by a payment or another step",
   "history.reason.operator": "By an operator",
   "history.reason.revoked": "Its owner was deleted",
   "history.reason.expired": "The message expired",

@@ -637,7 +637,7 @@ export default {
   "history.reason.late": "任务被收回后才确认",
   "history.reason.disconnected": "消费者已断开连接",
   "history.reason.withdrawn": "已从消费者处收回",
-  "history.reason.step": "通过 delayed-cancel",
+  "history.reason.step": "已由付款或其他步骤结清",
   "history.reason.operator": "由运维人员操作",
   "history.reason.revoked": "所有者已被删除",
   "history.reason.expired": "消息已过期",
