@@ -293,9 +293,9 @@ demo_sink() {
     api PUT /sinks/demo '{"type": "http", "filter": "demo/+/close", "url": "http://127.0.0.1:'"$port"'/close"}' >/dev/null ||
         die "cannot create the sink"
     say "   Created a sink for demo/+/close:  PUT /api/v5/sinks/demo"
-    api PUT /mqtt/delayed/names/order-43 '{"topic": "demo/43/close", "payload": "not paid in time", "qos": 1, "delay_s": 2}' >/dev/null ||
+    api PUT /mqtt/delayed/names/order-13 '{"topic": "demo/13/close", "payload": "not paid in time", "qos": 1, "delay_s": 2}' >/dev/null ||
         die "cannot schedule the time-out"
-    say "   Scheduled a time-out in 2 seconds: PUT /api/v5/mqtt/delayed/names/order-43"
+    say "   Scheduled a time-out in 2 seconds: PUT /api/v5/mqtt/delayed/names/order-13"
     wait "$service" || die "the time-out did not reach the service"
     say "   The service was called, and printed: $(tail -n 1 "$1")"
     # Deleting the sink before it has acknowledged the message would make that a dead letter.
@@ -348,18 +348,18 @@ demo() {
         -W 15 -C 2 -v >"$tmp/order" &
     sub_a=$!
     sleep 1
-    mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-41/orders/41/close' -m 'not paid in time'
-    mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-42/orders/42/close' -m 'not paid in time'
-    say "   Scheduled time-outs for orders 41 and 42 on node 1: \$delayed/5;id=order-41/orders/41/close"
-    [ -z "$(pay 41 "$key")$(pay 41 "$key")" ] || die "the payment of order 41 was refused"
-    say "   Sent the payment of order 41 to node 3, twice, with dedup-id and delayed-cancel."
+    mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-11/orders/11/close' -m 'not paid in time'
+    mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-12/orders/12/close' -m 'not paid in time'
+    say "   Scheduled time-outs for orders 11 and 12 on node 1: \$delayed/5;id=order-11/orders/11/close"
+    [ -z "$(pay 11 "$key")$(pay 11 "$key")" ] || die "the payment of order 11 was refused"
+    say "   Sent the payment of order 11 to node 3, twice, with dedup-id and delayed-cancel."
     kill_node 1 | sed 's/^/   /'
     wait "$sub_a" || die "the delayed message did not arrive"
     got=$(cut -d' ' -f1 "$tmp/order" | paste -sd' ')
-    [ "$got" = 'orders/41/paid orders/42/close' ] || die "expected one outcome for each order, but received: $got"
+    [ "$got" = 'orders/11/paid orders/12/close' ] || die "expected one outcome for each order, but received: $got"
     sed 's/^/   Received on node 2: /' "$tmp/order"
-    [[ $(pay 42 "$key") == *'Implementation specific'* ]] || die "the late payment of order 42 was not refused"
-    say "   The payment of order 42 came after its time-out, and was refused with 0x83."
+    [[ $(pay 12 "$key") == *'Implementation specific'* ]] || die "the late payment of order 12 was not refused"
+    say "   The payment of order 12 came after its time-out, and was refused with 0x83."
     start_node 1
     wait_healthy 1
     say "   Restarted node 1."
