@@ -21,6 +21,7 @@
 /* A shorter outage of the local connection is normal during a failover. */
 #define LOCAL_QUIET_MS 3000u
 #define DISCARD_LOG_MS 1000u
+#define STALL_S        60u
 
 /* How the other broker is greeted: one that refuses the first way is asked in
  * the next. */
@@ -31,7 +32,15 @@ enum manner {
     MANNER_COUNT,
 };
 
-enum metric { TO_REMOTE, TO_LOCAL, DROPPED, CONNECTS, DISCARDED, METRIC_COUNT };
+enum metric {
+    TO_REMOTE,
+    TO_LOCAL,
+    DROPPED,
+    CONNECTS,
+    DISCARDED,
+    STALLED,
+    METRIC_COUNT
+};
 
 struct pair {
     const struct avocet_host *host;
@@ -61,6 +70,11 @@ struct pair {
     struct message_log {
         uint64_t next_ms, unlogged;
     } discards, rescues;
+    struct wait {
+        uint32_t cause; /* the oldest packet id, or not connected; 0: none */
+        unsigned seconds;
+    } waits[2]; /* by enum side */
+    uint64_t next_watch_ms;
 };
 
 static struct pair *pair_of(struct peer *peer, enum side *side)
@@ -421,6 +435,48 @@ static bool may_connect_remote(struct pair *p)
     return !paused && p->peers[SIDE_LOCAL].state == PEER_UP;
 }
 
+static void log_stall(struct pair *p, enum side side,
+                      const struct peer_oldest *oldest)
+{
+    char line[400];
+    int len = snprintf(
+        line, sizeof line, "stalled for %u s: %s", p->waits[side].seconds,
+        oldest->refused             ? "the destination is full"
+        : is_ready(&p->peers[side]) ? "a message is not acknowledged"
+                                    : "not connected");
+    if (oldest->id != 0) {
+        (void)snprintf(line + len, sizeof line - (size_t)len,
+                       "; oldest message: topic=%.*s bytes=%zu",
+                       (int)(oldest->topic.len < 200 ? oldest->topic.len : 200),
+                       (const char *)oldest->topic.p, oldest->size);
+    }
+    say(p, AVOCET_LOG_WARNING, side, line);
+}
+
+/* Once a second. A new connection alone does not end a stall, because the
+ * oldest message may be what ends each connection. */
+static void watch_progress(struct pair *p, bool runs)
+{
+    bool stalled = false;
+    for (unsigned side = 0; side < 2; side++) {
+        const struct peer_oldest oldest = peer_oldest(&p->peers[side]);
+        struct wait *w = &p->waits[side];
+        uint32_t cause = !runs                       ? 0
+                         : oldest.id != 0            ? oldest.id
+                         : is_ready(&p->peers[side]) ? 0
+                                                     : UINT32_MAX;
+        w->seconds = cause != 0 && cause == w->cause ? w->seconds + 1 : 0;
+        w->cause = cause;
+        stalled |= w->seconds >= STALL_S;
+        if (w->seconds != 0 && w->seconds % STALL_S == 0) {
+            log_stall(p, (enum side)side, &oldest);
+        }
+    }
+    if (stalled) {
+        count(p, STALLED);
+    }
+}
+
 /* Connects what is down and due; without the lead nothing is connected. The
  * local side comes first, so that it can receive the remote's first messages.
  */
@@ -449,6 +505,10 @@ static void look(struct pair *p)
     }
     atomic_store(&p->identity.connected,
                  local_ready && is_ready(&p->peers[SIDE_REMOTE]));
+    if (clock_mono_ms() >= p->next_watch_ms) {
+        p->next_watch_ms = clock_mono_ms() + 1000;
+        watch_progress(p, leads && !atomic_load(&p->paused));
+    }
 }
 
 static void run(void *arg)
@@ -503,9 +563,9 @@ struct pair *pair_create(const struct avocet_host *host,
                                               .discarded = on_discarded,
                                               .rescue = on_rescue,
                                               .down = on_down};
-    static const char *const names[] = {"messages.out", "messages.in",
-                                        "messages.dropped", "connected",
-                                        "messages.discarded"};
+    static const char *const names[] = {
+        "messages.out", "messages.in",        "messages.dropped",
+        "connected",    "messages.discarded", "stalled_seconds"};
     struct pair *p = mem_zalloc(1, sizeof *p);
     p->host = host;
     p->local = local;

@@ -1,5 +1,6 @@
 #include "broker/bridge/peer.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
 
@@ -9,8 +10,10 @@
 #define READS_MAX   16u /* of a step, so that the other side has its turn */
 #define GREETING_MS 10000u
 #define DUP         0x08u
+#define RETAIN      0x01u
 #define ROOM_MS     1000u /* before a broker that had no room is asked again */
 #define ROOM_TRIES  10u
+#define TOPIC_SLOTS 1024u
 
 /* A message that is not acknowledged, as it is sent. */
 struct parcel {
@@ -18,7 +21,8 @@ struct parcel {
     uint16_t id; /* 0: QoS 0, kept only until it is sent */
     uint32_t source;
     bool sent;
-    uint64_t rests_until_ms; /* there was no room for it */
+    uint64_t topic_hash;
+    uint64_t rests_until_ms; /* there was no room for it; 0: never refused */
     uint64_t taken;          /* peer.taken at that time */
     unsigned tries;          /* that failed while there was room for others */
     struct buf packet;
@@ -60,16 +64,35 @@ static bool rescue(struct peer *p, const struct parcel *parcel,
     return p->events->rescue(p, d, &m);
 }
 
+static struct bytes topic_of(const struct parcel *parcel,
+                             struct packet_header *h)
+{
+    (void)packet_header_decode(h, parcel->packet.data, parcel->packet.len,
+                               NULL);
+    struct reader body =
+        reader_of(bytes_of(parcel->packet.data + h->size, h->remaining));
+    return reader_bytes(&body, reader_u16(&body));
+}
+
+struct peer_oldest peer_oldest(const struct peer *p)
+{
+    struct packet_header h;
+    if (list_empty(&p->parcels)) {
+        return (struct peer_oldest){0};
+    }
+    const struct parcel *first =
+        container_of(p->parcels.next, struct parcel, link);
+    return (struct peer_oldest){.id = first->id,
+                                .refused = first->rests_until_ms != 0,
+                                .topic = topic_of(first, &h),
+                                .size = first->packet.len};
+}
+
 static void discard_parcel(struct peer *p, struct parcel *parcel,
                            const char *reason, bool expected)
 {
     struct packet_header h;
-    (void)packet_header_decode(&h, parcel->packet.data, parcel->packet.len,
-                               NULL);
-    struct reader body =
-        reader_of(bytes_of(parcel->packet.data + h.size, h.remaining));
-    const struct peer_discard d = {.topic =
-                                       reader_bytes(&body, reader_u16(&body)),
+    const struct peer_discard d = {.topic = topic_of(parcel, &h),
                                    .size = parcel->packet.len,
                                    .reason = reason,
                                    .source = parcel->source,
@@ -205,9 +228,12 @@ bool peer_reads(const struct peer *p, const struct peer *other)
            ((!is_full(other) || first) && p->out.len < PEER_ANSWERED_MAX);
 }
 
-/* As many as the broker takes at a time [MQTT-3.3.4-9]. */
+/* As many as the broker takes at a time [MQTT-3.3.4-9]. A message does not pass
+ * one of its topic that waits for a retry. Topics that share a slot only delay
+ * each other until then. */
 static void send_parcels(struct peer *p)
 {
+    bool waits[TOPIC_SLOTS] = {0};
     LIST_FOREACH_SAFE (it, &p->parcels) {
         struct parcel *parcel = container_of(it, struct parcel, link);
         if (p->state != PEER_UP || p->flying >= p->flying_max) {
@@ -216,7 +242,9 @@ static void send_parcels(struct peer *p)
         if (parcel->id == 0) {
             buf_add(&p->out, parcel->packet.data, parcel->packet.len);
             drop_parcel(p, parcel);
-        } else if (!parcel->sent && parcel->rests_until_ms <= p->now_ms) {
+        } else if (parcel->rests_until_ms > p->now_ms) {
+            waits[parcel->topic_hash % TOPIC_SLOTS] = true;
+        } else if (!parcel->sent && !waits[parcel->topic_hash % TOPIC_SLOTS]) {
             buf_add(&p->out, parcel->packet.data, parcel->packet.len);
             parcel->packet.data[0] |= DUP; /* the next time */
             parcel->sent = true;
@@ -273,6 +301,7 @@ bool peer_forward(struct peer *p, const struct packet_publish *m,
     one.id = m->qos > 0 ? new_id(p) : 0;
     parcel->id = one.id;
     parcel->source = source;
+    parcel->topic_hash = hash_bytes(m->topic.p, m->topic.len);
     packet_publish_encode(&parcel->packet, parcel->version, &one,
                           m->properties.raw);
     list_push_back(&p->parcels, &parcel->link);
@@ -380,23 +409,63 @@ static const char *take_connack(struct peer *p, struct bytes body,
     return NULL;
 }
 
+static bool is_letter(const struct parcel *parcel)
+{
+    return (parcel->source & PEER_SOURCE_LETTER) != 0;
+}
+
+/* A retry must not replace the value of a later message that is in flight. */
+static void yield_retained_value(const struct peer *p, struct parcel *refused)
+{
+    for (const struct list *it = refused->link.next;
+         it != &p->parcels && (refused->packet.data[0] & RETAIN) != 0;
+         it = it->next) {
+        const struct parcel *later = container_of(it, struct parcel, link);
+        if (later->sent && later->topic_hash == refused->topic_hash &&
+            (later->packet.data[0] & RETAIN) != 0) {
+            refused->packet.data[0] &= (uint8_t)~RETAIN;
+        }
+    }
+}
+
 /* A disk or a queue that is full has room later. One that is refused again and
  * again, while others are taken, is at fault itself: too large, say. */
 static bool waits_for_room(struct peer *p, struct parcel *parcel,
                            uint8_t reason)
 {
     /* A dead letter may be waiting for the space of the backlog behind it. */
-    bool is_letter = (parcel->source & PEER_SOURCE_LETTER) != 0;
-    parcel->tries += is_letter || parcel->taken != p->taken ? 1 : 0;
+    parcel->tries += is_letter(parcel) || parcel->taken != p->taken ? 1 : 0;
     parcel->taken = p->taken;
     if (reason != REASON_QUOTA_EXCEEDED || parcel->tries >= ROOM_TRIES) {
         return false;
     }
-    parcel->rests_until_ms = p->now_ms + ROOM_MS;
+    /* All refused messages are retried together, and so in order. */
+    if (p->retry_ms <= p->now_ms) {
+        p->retry_ms = p->now_ms + ROOM_MS;
+    }
+    parcel->rests_until_ms = p->retry_ms;
     parcel->packet.data[0] &= (uint8_t)~DUP; /* it was not taken */
     parcel->sent = false;
     p->flying--;
+    yield_retained_value(p, parcel);
     return true;
+}
+
+/* A successful retry shows that the destination is only slow, so the other
+ * messages begin their count again. A stored dead letter shows nothing. */
+static void note_accepted(struct peer *p, const struct parcel *accepted)
+{
+    if (is_letter(accepted)) {
+        return;
+    }
+    if (accepted->rests_until_ms == 0) {
+        p->taken++;
+        return;
+    }
+    LIST_FOREACH_LINK (it, &p->parcels) {
+        struct parcel *parcel = container_of(it, struct parcel, link);
+        parcel->tries = is_letter(parcel) ? parcel->tries : 0;
+    }
 }
 
 static const char *take_puback(struct peer *p, struct bytes body)
@@ -411,10 +480,8 @@ static const char *take_puback(struct peer *p, struct bytes body)
         if (parcel->id != a.id || !parcel->sent) {
             continue;
         }
-        /* A stored dead letter does not show that a backlog has room. */
-        bool is_letter = (parcel->source & PEER_SOURCE_LETTER) != 0;
-        p->taken += a.reason < 0x80 && !is_letter ? 1 : 0;
         if (a.reason < 0x80) {
+            note_accepted(p, parcel);
             p->events->acked(p, parcel->source);
             drop_parcel(p, parcel);
         } else if (!waits_for_room(p, parcel, a.reason)) {

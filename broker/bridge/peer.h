@@ -68,7 +68,8 @@ struct peer {
     struct list parcels; /* not acknowledged, in order */
     size_t parcel_count, parcel_bytes;
     unsigned flying, flying_max; /* of them sent; what the broker takes */
-    uint64_t taken;              /* messages, ever */
+    uint64_t taken;              /* messages accepted at the first attempt */
+    uint64_t retry_ms;           /* when refused messages are sent again */
     uint32_t packet_max;         /* the same, bytes of a packet */
     uint32_t packet_limit;       /* configured bound of packet_max; 0: none */
     unsigned subscribing;        /* SUBSCRIBE packets not yet acknowledged */
@@ -101,6 +102,15 @@ bool peer_forward(struct peer *p, const struct packet_publish *m,
                   uint32_t source, struct bytes local_topic);
 /* The connection attempt failed: discards the QoS 0 messages kept for it. */
 void peer_stop_expecting(struct peer *p);
+/* The first message that is not acknowledged. `topic` is valid until the next
+ * call of another function. */
+struct peer_oldest {
+    uint16_t id;  /* 0: there is none, or it has QoS 0 */
+    bool refused; /* for lack of room */
+    struct bytes topic;
+    size_t size; /* bytes */
+};
+struct peer_oldest peer_oldest(const struct peer *p);
 /* Names a message that was received, for its acknowledgement. */
 uint32_t peer_source(const struct packet_publish *m);
 void peer_ack(struct peer *p, uint32_t source);

@@ -1,6 +1,7 @@
 """A use that must be accepted, but rarely does what was meant, gets a warning or an alarm."""
 import pathlib
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -247,9 +248,9 @@ class BridgeTest(unittest.TestCase):
     def start(self, *options):
         return self.enterContext(Cluster(1, options=list(options))).nodes[0]
 
-    def bridge(self, remote, *options):
+    def bridge(self, remote, *options, version="mqttv50"):
         return self.start("connection up", f"address 127.0.0.1:{remote.mqtt}",
-                          "bridge_protocol_version mqttv50", *options)
+                          "bridge_protocol_version " + version, *options)
 
     def connect(self, node):
         client = mqtt.Client(node.mqtt, timeout=60)
@@ -318,6 +319,35 @@ class BridgeTest(unittest.TestCase):
         late = self.connect(node)
         late.subscribe("state", 1)
         self.assertEqual(late.message().payload, b"new")
+
+    def test_each_kind_of_stall_raises_an_alarm_until_it_ends(self):
+        remote = self.start("max_packet_size 2000", self.FULL)
+        gone = self.start()
+        healthy, down = (self.bridge(each, "topic out out 1") for each in (remote, gone))
+        full = self.bridge(remote, "remote_clientid full", "topic to/full out 1")
+        large = self.bridge(remote, "remote_clientid large", "topic big out 1", version="mqttv311")
+        gone.terminate()
+        for _ in range(2):
+            self.connect(full).publish("to/full", "job", 1)
+        for payload in ("x" * 5000, "small"):
+            self.connect(large).publish("big", payload, 1)
+        stalled = {down: "not connected", full: "the destination is full", large: "topic=big"}
+        for node, cause in stalled.items():
+            wait_until(lambda: "bridge_stalled" in alarms(node), 120, cause)
+            self.assertRegex(pathlib.Path(node.log).read_text(), "stalled for 60 s: .*" + cause)
+        self.assertEqual(alarms(healthy), {})
+
+        gone.start()
+        remote.api("/api/v5" + group("$queue/to/full"), "PUT", {"max_messages": 9})
+        reader = self.connect(remote)
+        reader.subscribe("big", 1)
+        config = pathlib.Path(large.config)
+        config.write_text(config.read_text().replace(
+            "topic big out 1", "topic big out 1\nbridge_max_packet_size 2000"))
+        large.process.send_signal(signal.SIGHUP)
+        self.assertEqual(reader.message().payload, b"small")
+        for node in stalled:
+            wait_until(lambda: "bridge_stalled" not in alarms(node), 90, "the alarm ends")
 
     def test_rejected_messages_block_no_other_and_a_loss_is_reported(self):
         remote = self.start("max_packet_size 2000")

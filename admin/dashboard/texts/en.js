@@ -370,6 +370,7 @@ export default {
   "alarm.group_full": "Shared group full",
   "alarm.group_limit": "Too many groups without consumers",
   "alarm.access_unenforced": "Users or rules are not enforced",
+  "alarm.bridge_stalled": "Bridge stalled",
   "alarm.usage_mistake": "Probable mistake in use",
   "alarm.group_no_stream": "Group without a matching stream",
   "alarm.group_qos0": "QoS 0 on a queue",

@@ -370,6 +370,7 @@ export default {
   "alarm.group_full": "共享订阅组已满",
   "alarm.group_limit": "无消费者的共享订阅组过多",
   "alarm.access_unenforced": "用户或规则未生效",
+  "alarm.bridge_stalled": "桥接停滞",
   "alarm.usage_mistake": "可能的使用错误",
   "alarm.group_no_stream": "共享组没有匹配的消息流",
   "alarm.group_qos0": "队列使用了 QoS 0",

@@ -51,6 +51,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_QOS2_UNCONFIRMED] = "qos2_unconfirmed",
         [ALARM_UNENFORCED] = "access_unenforced",
         [ALARM_USAGE_MISTAKE] = "usage_mistake",
+        [ALARM_BRIDGE_STALLED] = "bridge_stalled",
         [ALARM_AUTHENTICATION] = "authentication_unavailable",
         [ALARM_SINK_FAILING] = "sink_failing",
         [ALARM_SINK_REJECTING] = "sink_rejecting",

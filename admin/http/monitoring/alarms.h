@@ -62,6 +62,7 @@ enum alarm_kind {
     ALARM_HISTORY_FLOODED,
     ALARM_UNENFORCED,
     ALARM_USAGE_MISTAKE,
+    ALARM_BRIDGE_STALLED,
     ALARM_KINDS
 };
 /* "no_quorum" … */

@@ -460,7 +460,8 @@ static void report_finding(void *alarms, enum finding kind, const char *name,
     static const enum alarm_kind kinds[] = {
         [FINDING_USAGE] = ALARM_USAGE_MISTAKE,
         [FINDING_UNENFORCED] = ALARM_UNENFORCED,
-        [FINDING_DISCARD] = ALARM_DROPS};
+        [FINDING_DISCARD] = ALARM_DROPS,
+        [FINDING_STALL] = ALARM_BRIDGE_STALLED};
     alarms_see(alarms, kinds[kind], name, "%s", message);
 }
 

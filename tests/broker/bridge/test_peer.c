@@ -2,7 +2,10 @@
  * is the broker, at the other end of a pair of sockets. */
 #include "broker/bridge/peer.h"
 
+#include "broker/mqtt/reason.h"
+
 #include <criterion/criterion.h>
+#include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -194,37 +197,110 @@ Test(peer, two_that_are_full_get_room_again)
     buf_close(&acks);
 }
 
-/* Lets the broker accept a message with this source, and then refuse the
- * message with the packet id 1 for lack of room. */
-static void accept_and_refuse(uint32_t source, uint64_t now_ms)
+/* ---- a destination without room */
+
+static uint16_t publish(const char *topic, bool retain, uint32_t source)
 {
-    const struct packet_publish m = {.qos = 1, .topic = bytes_str("a")};
-    const struct bytes none = {0};
-    struct buf acks = {0};
-    step(now_ms);
+    const struct packet_publish m = {
+        .qos = 1, .retain = retain, .topic = bytes_str(topic)};
+    from.hello.version = MQTT_5_0;
     (void)peer_publish(&from, &m, source);
-    packet_ack_encode(&acks, MQTT_5_0, PACKET_PUBACK, from.last_id, 0, none);
-    packet_ack_encode(&acks, MQTT_5_0, PACKET_PUBACK, 1, REASON_QUOTA_EXCEEDED,
-                      none);
-    cr_assert_eq(write(broker, acks.data, acks.len), (ssize_t)acks.len);
-    step(now_ms);
-    buf_close(&acks);
+    return from.last_id;
 }
 
-Test(peer, dead_letters_do_not_count_against_a_message_that_waits_for_room)
+static void answer(uint16_t id, uint8_t reason, uint64_t now_ms)
 {
-    const struct packet_publish m = {.qos = 1, .topic = bytes_str("a")};
-    uint64_t now_ms = 0;
-    from.hello.version = MQTT_5_0;
-    (void)peer_publish(&from, &m, 1);
-    for (int i = 0; i < 20; i++) {
-        accept_and_refuse(2 | PEER_SOURCE_LETTER, now_ms += 1001);
+    struct buf ack = {0};
+    packet_ack_encode(&ack, MQTT_5_0, PACKET_PUBACK, id, reason,
+                      (struct bytes){0});
+    cr_assert_eq(write(broker, ack.data, ack.len), (ssize_t)ack.len);
+    step(now_ms);
+    buf_close(&ack);
+}
+
+/* The packet ids that the broker has received since the last call, each with
+ * "r" if it is retained. */
+static const char *received(uint64_t now_ms)
+{
+    static char text[256];
+    uint8_t in[1024];
+    size_t len = 0;
+    struct packet_header h;
+    step(now_ms);
+    ssize_t size = read(broker, in, sizeof in);
+    text[0] = '\0';
+    for (ssize_t at = 0; at < size; at += h.size + h.remaining) {
+        struct packet_publish m = {0};
+        cr_assert_gt(
+            packet_header_decode(&h, in + at, (size_t)(size - at), NULL), 0);
+        if (h.type == PACKET_PUBLISH) {
+            struct bytes body = bytes_of(in + at + h.size, h.remaining);
+            cr_assert_eq(packet_publish_decode(&m, &h, MQTT_5_0, body, false),
+                         0);
+            len += (size_t)snprintf(text + len, sizeof text - len, "%u%s ",
+                                    m.id, m.retain ? "r" : "");
+        }
     }
-    cr_assert_eq(discards, 0);
-    cr_assert_eq(from.parcel_count, 1);
-    for (int i = 0; i < 10; i++) {
-        accept_and_refuse(2, now_ms += 1001);
+    return text;
+}
+
+Test(peer, a_message_is_given_up_if_only_new_ones_are_accepted)
+{
+    uint16_t waiting = publish("a", false, 1);
+    for (unsigned round = 1; round <= 30; round++) {
+        uint64_t now_ms = round * UINT64_C(1000);
+        cr_assert_eq(discards, 0);
+        step(now_ms);
+        /* Dead letters do not count. */
+        uint32_t source = round <= 20 ? 2 | PEER_SOURCE_LETTER : 2;
+        answer(publish("b", false, source), REASON_SUCCESS, now_ms);
+        answer(waiting, REASON_QUOTA_EXCEEDED, now_ms);
     }
     cr_assert_eq(discards, 1);
     cr_assert_eq(from.parcel_count, 0);
+}
+
+Test(peer, no_message_is_given_up_while_a_slow_backlog_moves)
+{
+    uint16_t next = publish("a", false, 1);
+    for (unsigned i = 1; i < 20; i++) {
+        (void)publish("a", false, 1);
+    }
+    uint16_t last = from.last_id;
+    for (unsigned round = 1; round <= 100; round++) {
+        uint64_t now_ms = round * UINT64_C(1000);
+        step(now_ms);
+        answer(publish("b", false, 2), REASON_SUCCESS, now_ms);
+        if (round % 5 == 0) {
+            answer(next++, REASON_SUCCESS, now_ms);
+        }
+        for (uint16_t id = next; id <= last; id++) {
+            answer(id, REASON_QUOTA_EXCEEDED, now_ms);
+        }
+        (void)received(now_ms);
+    }
+    cr_assert_eq(discards, 0);
+    cr_assert_eq(from.parcel_count, 0);
+}
+
+Test(peer, a_new_message_waits_behind_a_refused_one_of_its_topic)
+{
+    answer(publish("a", true, 1), REASON_QUOTA_EXCEEDED, 10);
+    cr_assert_str_eq(received(10), "1r ");
+    (void)publish("a", true, 2);
+    (void)publish("b", false, 3);
+    cr_assert_str_eq(received(500), "3 ");
+    cr_assert_str_eq(received(1010), "1r 2r ");
+}
+
+Test(peer, an_overtaken_message_does_not_replace_the_newer_retained_value)
+{
+    uint16_t older = publish("a", true, 1);
+    uint16_t other = publish("b", true, 2);
+    uint16_t newer = publish("a", true, 3);
+    cr_assert_str_eq(received(10), "1r 2r 3r ");
+    answer(older, REASON_QUOTA_EXCEEDED, 10);
+    answer(other, REASON_QUOTA_EXCEEDED, 20);
+    answer(newer, REASON_SUCCESS, 30);
+    cr_assert_str_eq(received(1020), "1 2r ");
 }

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #define RECENT_MS         300000U /* an event keeps its alarm active so long */
+#define STALL_MS          5000U   /* a stall is counted every second */
 #define SCHEDULES_SAMPLED 4U      /* each can cost a disk read */
 #define ZONE_NOTICE_MS    (7 * UNITS_DAY_MS)
 
@@ -88,9 +89,12 @@ static void watch_figure(void *ctx, const char *name, uint64_t value)
         w = &m->deny_rules;
     } else if (strcmp(name, "plugin_bridge_messages_discarded") == 0) {
         w = &m->bridges;
+    } else if (strcmp(name, "plugin_bridge_stalled_seconds") == 0) {
+        w = &m->stalls;
     }
     if (w != NULL && w->count != value) {
-        *w = (struct figure_watch){value, clock_boot_ms() + RECENT_MS};
+        uint64_t lasts_ms = w == &m->stalls ? STALL_MS : RECENT_MS;
+        *w = (struct figure_watch){value, clock_boot_ms() + lasts_ms};
     }
 }
 
@@ -110,6 +114,14 @@ void mistakes_check(struct mistakes *m, finding_fn *report, void *ctx)
         report(ctx, FINDING_DISCARD, "bridge",
                "a bridge has discarded messages that it could not forward; "
                "the log names the bridge, the topic and the cause");
+    }
+    if (clock_boot_ms() < m->stalls.until_ms) {
+        report(ctx, FINDING_STALL, NULL,
+               "a bridge has been disconnected, or unable to forward its "
+               "oldest message, for a minute; the log names the bridge and the "
+               "message; check the remote broker, make room at a full "
+               "destination, or set bridge_max_packet_size if that message "
+               "ends each connection");
     }
 }
 

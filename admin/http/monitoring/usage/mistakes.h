@@ -1,4 +1,4 @@
-/* Finds probable mistakes, unenforced access rules and discards of bridges.
+/* Finds probable mistakes, unenforced access rules and faults of bridges.
  * Owner: the admin thread, except mistakes_sample_zones(). */
 #ifndef ADMIN_HTTP_MONITORING_USAGE_MISTAKES_H
 #define ADMIN_HTTP_MONITORING_USAGE_MISTAKES_H
@@ -13,11 +13,16 @@ struct figure_watch {
 
 /* Zero-initialised is valid. */
 struct mistakes {
-    struct figure_watch deny_rules, bridges;
+    struct figure_watch deny_rules, bridges, stalls;
 };
 
-enum finding { FINDING_USAGE, FINDING_UNENFORCED, FINDING_DISCARD };
-/* The strings are valid during the call. */
+enum finding {
+    FINDING_USAGE,
+    FINDING_UNENFORCED,
+    FINDING_DISCARD,
+    FINDING_STALL
+};
+/* The strings are valid during the call. `name` can be NULL. */
 typedef void finding_fn(void *ctx, enum finding kind, const char *name,
                         const char *message);
 void mistakes_check(struct mistakes *m, finding_fn *report, void *ctx);
