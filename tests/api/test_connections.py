@@ -167,6 +167,9 @@ class TlsTest(PlainTest):
              "-keyout", "key", "-out", "crt"], cwd=folder, check=True, capture_output=True)
         cls.options = [f"admin_certfile {folder}/crt", f"admin_keyfile {folder}/key"]
         cls.context = ssl.create_default_context(cafile=f"{folder}/crt")
+        # A system can prefer P-384, at five times the CPU time. A large pool then takes so long
+        # to open that its first connections are closed as idle.
+        cls.context.set_ecdh_curve("prime256v1")
 
     def new_connection(self):
         return http.client.HTTPSConnection("127.0.0.1", self.node.http, timeout=30,
