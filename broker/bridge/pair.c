@@ -21,7 +21,7 @@
 /* A shorter outage of the local connection is normal during a failover. */
 #define LOCAL_QUIET_MS 3000u
 #define DISCARD_LOG_MS 1000u
-#define STALL_S        60u
+#define STALL_MS       60000u
 
 /* How the other broker is greeted: one that refuses the first way is asked in
  * the next. */
@@ -70,11 +70,13 @@ struct pair {
     struct message_log {
         uint64_t next_ms, unlogged;
     } discards, rescues;
-    struct wait {
-        uint32_t cause; /* the oldest packet id, or not connected; 0: none */
-        unsigned seconds;
-    } waits[2]; /* by enum side */
-    uint64_t next_watch_ms;
+    struct progress {
+        uint64_t ready_ms; /* when it was last connected */
+        uint64_t moved_ms; /* when `oldest` last changed */
+        uint64_t next_log_ms;
+        uint16_t oldest; /* packet id */
+    } progress[2];       /* by enum side */
+    uint64_t watched_ms;
 };
 
 static struct pair *pair_of(struct peer *peer, enum side *side)
@@ -435,46 +437,60 @@ static bool may_connect_remote(struct pair *p)
     return !paused && p->peers[SIDE_LOCAL].state == PEER_UP;
 }
 
-static void log_stall(struct pair *p, enum side side,
-                      const struct peer_oldest *oldest)
+static void log_stall(struct pair *p, enum side side)
 {
+    const struct peer_oldest oldest = peer_oldest(&p->peers[side]);
     char line[400];
-    int len = snprintf(
-        line, sizeof line, "stalled for %u s: %s", p->waits[side].seconds,
-        oldest->refused             ? "the destination is full"
-        : is_ready(&p->peers[side]) ? "a message is not acknowledged"
-                                    : "not connected");
-    if (oldest->id != 0) {
+    int len = snprintf(line, sizeof line, "stalled: %s",
+                       !is_ready(&p->peers[side]) ? "not connected"
+                       : oldest.refused           ? "the destination is full"
+                                        : "a message is not acknowledged");
+    if (oldest.id != 0) {
         (void)snprintf(line + len, sizeof line - (size_t)len,
                        "; oldest message: topic=%.*s bytes=%zu",
-                       (int)(oldest->topic.len < 200 ? oldest->topic.len : 200),
-                       (const char *)oldest->topic.p, oldest->size);
+                       (int)(oldest.topic.len < 200 ? oldest.topic.len : 200),
+                       (const char *)oldest.topic.p, oldest.size);
     }
     say(p, AVOCET_LOG_WARNING, side, line);
 }
 
-/* Once a second. A new connection alone does not end a stall, because the
- * oldest message may be what ends each connection. */
+/* A new connection alone does not end a stall, because the oldest message may
+ * be what ends each connection. */
+static bool is_stalled(struct progress *progress, const struct peer *peer,
+                       bool runs, uint64_t now_ms)
+{
+    uint16_t oldest = peer_oldest(peer).id;
+    if (!runs || is_ready(peer)) {
+        progress->ready_ms = now_ms;
+    }
+    if (!runs || oldest == 0 || oldest != progress->oldest) {
+        progress->moved_ms = now_ms;
+    }
+    progress->oldest = oldest;
+    return now_ms - progress->ready_ms >= STALL_MS ||
+           now_ms - progress->moved_ms >= STALL_MS;
+}
+
 static void watch_progress(struct pair *p, bool runs)
 {
+    uint64_t now_ms = clock_mono_ms();
+    uint64_t seconds = now_ms / 1000 - p->watched_ms / 1000;
     bool stalled = false;
     for (unsigned side = 0; side < 2; side++) {
-        const struct peer_oldest oldest = peer_oldest(&p->peers[side]);
-        struct wait *w = &p->waits[side];
-        uint32_t cause = !runs                       ? 0
-                         : oldest.id != 0            ? oldest.id
-                         : is_ready(&p->peers[side]) ? 0
-                                                     : UINT32_MAX;
-        w->seconds = cause != 0 && cause == w->cause ? w->seconds + 1 : 0;
-        w->cause = cause;
-        stalled |= w->seconds >= STALL_S;
-        if (w->seconds != 0 && w->seconds % STALL_S == 0) {
-            log_stall(p, (enum side)side, &oldest);
+        struct progress *progress = &p->progress[side];
+        if (!is_stalled(progress, &p->peers[side], runs, now_ms)) {
+            continue;
+        }
+        stalled = true;
+        if (now_ms >= progress->next_log_ms) {
+            progress->next_log_ms = now_ms + STALL_MS;
+            log_stall(p, (enum side)side);
         }
     }
     if (stalled) {
-        count(p, STALLED);
+        p->host->count(p->host, p->metrics[STALLED], seconds);
     }
+    p->watched_ms = now_ms;
 }
 
 /* Connects what is down and due; without the lead nothing is connected. The
@@ -505,15 +521,13 @@ static void look(struct pair *p)
     }
     atomic_store(&p->identity.connected,
                  local_ready && is_ready(&p->peers[SIDE_REMOTE]));
-    if (clock_mono_ms() >= p->next_watch_ms) {
-        p->next_watch_ms = clock_mono_ms() + 1000;
-        watch_progress(p, leads && !atomic_load(&p->paused));
-    }
+    watch_progress(p, leads && !atomic_load(&p->paused));
 }
 
 static void run(void *arg)
 {
     struct pair *p = arg;
+    watch_progress(p, false); /* starts its clocks */
     while (!atomic_load(&p->stopping)) {
         struct pollfd fds[2];
         bool pending = false;

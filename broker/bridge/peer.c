@@ -25,6 +25,7 @@ struct parcel {
     uint64_t rests_until_ms; /* there was no room for it; 0: never refused */
     uint64_t taken;          /* peer.taken at that time */
     unsigned tries;          /* that failed while there was room for others */
+    unsigned refusals;       /* since any retry last succeeded */
     struct buf packet;
     uint8_t version; /* of `packet` */
     size_t local_topic_len;
@@ -228,24 +229,46 @@ bool peer_reads(const struct peer *p, const struct peer *other)
            ((!is_full(other) || first) && p->out.len < PEER_ANSWERED_MAX);
 }
 
+/* A retained message has been sent. A retry of the messages before `end` must
+ * not replace its value. */
+static void supersede_retained(struct peer *p, uint64_t topic_hash,
+                               const struct list *end)
+{
+    for (struct list *it = p->parcels.next; it != end; it = it->next) {
+        struct parcel *earlier = container_of(it, struct parcel, link);
+        if (earlier->topic_hash == topic_hash) {
+            earlier->packet.data[0] &= (uint8_t)~RETAIN;
+        }
+    }
+}
+
+static void write_parcel(struct peer *p, const struct parcel *parcel)
+{
+    buf_add(&p->out, parcel->packet.data, parcel->packet.len);
+    if ((parcel->packet.data[0] & RETAIN) != 0) {
+        supersede_retained(p, parcel->topic_hash, &parcel->link);
+    }
+}
+
 /* As many as the broker takes at a time [MQTT-3.3.4-9]. A message does not pass
- * one of its topic that waits for a retry. Topics that share a slot only delay
- * each other until then. */
+ * one of its topic that waits for a retry, until that one has been refused so
+ * often that it may be at fault itself. Topics that share a slot also wait. */
 static void send_parcels(struct peer *p)
 {
     bool waits[TOPIC_SLOTS] = {0};
     LIST_FOREACH_SAFE (it, &p->parcels) {
         struct parcel *parcel = container_of(it, struct parcel, link);
+        bool *topic_waits = &waits[parcel->topic_hash % TOPIC_SLOTS];
         if (p->state != PEER_UP || p->flying >= p->flying_max) {
             return;
         }
         if (parcel->id == 0) {
-            buf_add(&p->out, parcel->packet.data, parcel->packet.len);
+            write_parcel(p, parcel);
             drop_parcel(p, parcel);
         } else if (parcel->rests_until_ms > p->now_ms) {
-            waits[parcel->topic_hash % TOPIC_SLOTS] = true;
-        } else if (!parcel->sent && !waits[parcel->topic_hash % TOPIC_SLOTS]) {
-            buf_add(&p->out, parcel->packet.data, parcel->packet.len);
+            *topic_waits |= parcel->refusals < ROOM_TRIES;
+        } else if (!parcel->sent && !*topic_waits) {
+            write_parcel(p, parcel);
             parcel->packet.data[0] |= DUP; /* the next time */
             parcel->sent = true;
             p->flying++;
@@ -274,6 +297,10 @@ static bool publish_once(struct peer *p, const struct packet_publish *m)
         p->out.len = before;
         p->events->discarded(p, &d);
         return false;
+    }
+    if (m->retain) {
+        supersede_retained(p, hash_bytes(m->topic.p, m->topic.len),
+                           &p->parcels);
     }
     return true;
 }
@@ -414,20 +441,6 @@ static bool is_letter(const struct parcel *parcel)
     return (parcel->source & PEER_SOURCE_LETTER) != 0;
 }
 
-/* A retry must not replace the value of a later message that is in flight. */
-static void yield_retained_value(const struct peer *p, struct parcel *refused)
-{
-    for (const struct list *it = refused->link.next;
-         it != &p->parcels && (refused->packet.data[0] & RETAIN) != 0;
-         it = it->next) {
-        const struct parcel *later = container_of(it, struct parcel, link);
-        if (later->sent && later->topic_hash == refused->topic_hash &&
-            (later->packet.data[0] & RETAIN) != 0) {
-            refused->packet.data[0] &= (uint8_t)~RETAIN;
-        }
-    }
-}
-
 /* A disk or a queue that is full has room later. One that is refused again and
  * again, while others are taken, is at fault itself: too large, say. */
 static bool waits_for_room(struct peer *p, struct parcel *parcel,
@@ -444,10 +457,10 @@ static bool waits_for_room(struct peer *p, struct parcel *parcel,
         p->retry_ms = p->now_ms + ROOM_MS;
     }
     parcel->rests_until_ms = p->retry_ms;
+    parcel->refusals++;
     parcel->packet.data[0] &= (uint8_t)~DUP; /* it was not taken */
     parcel->sent = false;
     p->flying--;
-    yield_retained_value(p, parcel);
     return true;
 }
 
@@ -465,6 +478,7 @@ static void note_accepted(struct peer *p, const struct parcel *accepted)
     LIST_FOREACH_LINK (it, &p->parcels) {
         struct parcel *parcel = container_of(it, struct parcel, link);
         parcel->tries = is_letter(parcel) ? parcel->tries : 0;
+        parcel->refusals = 0;
     }
 }
 

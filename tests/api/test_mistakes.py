@@ -334,8 +334,11 @@ class BridgeTest(unittest.TestCase):
         stalled = {down: "not connected", full: "the destination is full", large: "topic=big"}
         for node, cause in stalled.items():
             wait_until(lambda: "bridge_stalled" in alarms(node), 120, cause)
-            self.assertRegex(pathlib.Path(node.log).read_text(), "stalled for 60 s: .*" + cause)
+            self.assertRegex(pathlib.Path(node.log).read_text(), "stalled: .*" + cause)
         self.assertEqual(alarms(healthy), {})
+        self.connect(down).publish("out", "does not end the stall", 1)
+        time.sleep(40)
+        self.assertIn("bridge_stalled", alarms(down))
 
         gone.start()
         remote.api("/api/v5" + group("$queue/to/full"), "PUT", {"max_messages": 9})
@@ -347,7 +350,7 @@ class BridgeTest(unittest.TestCase):
         large.process.send_signal(signal.SIGHUP)
         self.assertEqual(reader.message().payload, b"small")
         for node in stalled:
-            wait_until(lambda: "bridge_stalled" not in alarms(node), 90, "the alarm ends")
+            wait_until(lambda: "bridge_stalled" not in alarms(node), 120, "the alarm ends")
 
     def test_rejected_messages_block_no_other_and_a_loss_is_reported(self):
         remote = self.start("max_packet_size 2000")

@@ -304,3 +304,26 @@ Test(peer, an_overtaken_message_does_not_replace_the_newer_retained_value)
     answer(newer, REASON_SUCCESS, 30);
     cr_assert_str_eq(received(1020), "1 2r ");
 }
+
+Test(peer, a_message_that_is_always_refused_does_not_stop_its_topic)
+{
+    from.flying_max = 1;
+    uint16_t bad = publish("a", true, 1);
+    uint16_t good = publish("a", true, 2);
+    for (unsigned round = 0; round < 10; round++) {
+        uint64_t now_ms = round * UINT64_C(1000);
+        cr_assert_str_eq(received(now_ms), "1r ");
+        answer(bad, REASON_QUOTA_EXCEEDED, now_ms);
+    }
+    cr_assert_str_eq(received(9000), "2r ");
+    answer(good, REASON_SUCCESS, 9000);
+    cr_assert_str_eq(received(10000), "1 ");
+}
+
+Test(peer, a_retry_does_not_replace_a_newer_retained_value_of_qos_0)
+{
+    const struct packet_publish m = {.retain = true, .topic = bytes_str("a")};
+    answer(publish("a", true, 1), REASON_QUOTA_EXCEEDED, 10);
+    (void)peer_publish(&from, &m, 0);
+    cr_assert_str_eq(received(1010), "1r 0r 1 ");
+}

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #define RECENT_MS         300000U /* an event keeps its alarm active so long */
-#define STALL_MS          5000U   /* a stall is counted every second */
+#define STALL_MS          30000U  /* a name lookup can pause its counter */
 #define SCHEDULES_SAMPLED 4U      /* each can cost a disk read */
 #define ZONE_NOTICE_MS    (7 * UNITS_DAY_MS)
 
