@@ -125,7 +125,7 @@ failures_in() {
             name = ""
         }
         /^ *[0-9]+\/[0-9]+ Test +#|^ +Start +[0-9]+:|^[0-9]+% tests passed/ { flush(); n = 0 }
-        /^ *[0-9]+\/[0-9]+ Test +#.*\*\*\*/ { name = $4; next }
+        /^ *[0-9]+\/[0-9]+ Test +#.*\*\*\*/ && !/\(Disabled\)/ { name = $4; next }
         name != "" && NF { lines[n++] = $0 }' "$1"
 }
 
