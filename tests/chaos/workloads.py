@@ -75,6 +75,11 @@ class Producer(Restless):
         if self.wire is not None:
             self.wire.flush()
 
+    def hurry(self):
+        """Sends the next message now."""
+        self.due = min(self.due, now())
+        self.tick(now())
+
     def next_message(self):
         self.sequence += 1
         return "%s:%d" % (self.name, self.sequence)
@@ -265,9 +270,9 @@ async def registers(load, keys=50, clients=4, rate=15):
 class Passer(Client):
     """Subscribes and unsubscribes, without a session."""
 
-    def __init__(self, load, name, topic):
+    def __init__(self, load, name, producer):
         super().__init__(load, name, expiry=0)
-        self.topic = topic
+        self.topic, self.producer = producer.topic, producer
 
     def note(self, wire, what):
         self.write("%d u %s %d %s" % (now(), self.name, wire.number, what))
@@ -281,6 +286,7 @@ class Passer(Client):
             if await self.subscribe(self.topic, qos=1) != [1]:
                 return wire.transport.abort()
             self.note(wire, "+")
+            self.producer.hurry()  # a premature SUBACK is wrong for only milliseconds
             if not await self.stay(wire, self.load.random.uniform(2, 9)):
                 return
             self.note(wire, "?")
@@ -296,10 +302,11 @@ class Passer(Client):
 async def passers(load, count=24, rate=100):
     """W6: a SUBACK means routed, an UNSUBACK means no more. Each has a topic of
     its own: while it is away nobody wants that."""
-    await load.start([Producer(load, "w6-p%d" % i, "w6/%d" % i, 1,
-                               rate / count) for i in range(count)])
-    await load.start([Passer(load, "w6-s%d" % i, "w6/%d" % i)
-                      for i in range(count)])
+    producers = [Producer(load, "w6-p%d" % i, "w6/%d" % i, 1, rate / count)
+                 for i in range(count)]
+    await load.start(producers)
+    await load.start([Passer(load, "w6-s%d" % i, producer)
+                      for i, producer in enumerate(producers)])
 
 
 async def forbidden(load, rate=20):
