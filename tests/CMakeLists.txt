@@ -393,7 +393,7 @@ if(SANITIZE MATCHES "thread")
   set_tests_properties(${all_tests} PROPERTIES TIMEOUT 900)
   if(TEST system_broadcast)
     # Beside other clusters, these no longer get the CPU time that they assume.
-    set_tests_properties(system_admin_operate system_broadcast
+    set_tests_properties(system_admin_operate system_backlog system_broadcast
       system_clean_sessions system_connections system_detours system_gate system_keys
       system_large_lists system_letter_replay system_side_lanes
       PROPERTIES RUN_SERIAL TRUE)

@@ -5,7 +5,7 @@ import unittest
 
 import mqtt
 from consumers import Crowd, publish_all
-from harness import Cluster, wait_until
+from harness import Cluster, bulk_options, wait_until
 
 
 def payloads(count, size=0, start=0):
@@ -32,7 +32,7 @@ class Base(unittest.TestCase):
 class DefaultsTest(Base):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(3))
+        cls.cluster = cls.enterClassContext(Cluster(3, options=bulk_options()))
         cls.nodes = cls.cluster.nodes
 
     def test_an_absent_subscriber_gets_everything(self):
