@@ -109,8 +109,7 @@ class AlarmTest(MistakeCase):
         first = self.connect(client_id, clean=False, expiry=600, username="token-1")
         first.subscribe(client_id, 1)
         first.disconnect()
-        wait_until(lambda: not self.get("/clients/" + client_id)["connected"], 20,
-                   "the client is offline")
+        self.node.wait_offline(client_id, 20)
         self.connect().publish(client_id, "waiting", 1)
         return self.connect(client_id, clean=clean, expiry=600, username="token-2")
 
