@@ -102,10 +102,10 @@ bool peer_forward(struct peer *p, const struct packet_publish *m,
                   uint32_t source, struct bytes local_topic);
 /* The connection attempt failed: discards the QoS 0 messages kept for it. */
 void peer_stop_expecting(struct peer *p);
-/* The first message that is not acknowledged. `topic` is valid until the next
- * call of another function. */
+/* The first message that is not acknowledged. `topic` points into that message,
+ * and is valid until the peer changes. */
 struct peer_oldest {
-    uint16_t id;  /* 0: there is none, or it has QoS 0 */
+    uint16_t id;  /* packet id; 0: no message waits, or the first has QoS 0 */
     bool refused; /* for lack of room */
     struct bytes topic;
     size_t size; /* bytes */
