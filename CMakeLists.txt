@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(avocet VERSION 0.4.0 LANGUAGES C DESCRIPTION "A clustered MQTT broker")
+project(avocet VERSION 0.5.0 LANGUAGES C DESCRIPTION "A clustered MQTT broker")
 
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)

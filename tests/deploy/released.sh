@@ -4,7 +4,7 @@
 #
 #   tests/deploy/released.sh [RELEASE [TYPE]]
 #
-#   RELEASE    0.3.0 (the default), 0.2.0 or 0.1.0
+#   RELEASE    0.4.0, 0.3.0 (the default), 0.2.0 or 0.1.0
 #   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks
 #
 # Prints no path if the history lacks the commit (a source archive, a shallow clone).
@@ -27,8 +27,12 @@ case $release in
     commit=880723740168e535fc3e87648286ef8314d0a9b2
     targets=(avocetd avocetctl sink_http_plugin)
     ;;
+0.4.0)
+    commit=a56e704ba03f25029ade37adfbc98cdfe1d9cf0e
+    targets=(admin/all plugins/all)
+    ;;
 *)
-    echo "unknown release '$release'; use 0.3.0, 0.2.0 or 0.1.0" >&2
+    echo "unknown release '$release'; use 0.4.0, 0.3.0, 0.2.0 or 0.1.0" >&2
     exit 2
     ;;
 esac
