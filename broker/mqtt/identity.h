@@ -9,10 +9,10 @@
 #ifndef BROKER_MQTT_IDENTITY_H
 #define BROKER_MQTT_IDENTITY_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/timer_tag.h"
 
-#define IDENTITY_LEVEL   4U /* of the machine, for a tag */
 #define IDENTITY_TAG_MAX (2 + 5 * sizeof(uint64_t)) /* bytes */
 #define IDENTITY_PUBLISHER_MAX                                                 \
     (IDENTITY_TAG_MAX + TIMER_TAG_MAX + MESSAGE_PUBLISHER_MAX)

@@ -9,12 +9,12 @@
 #ifndef BROKER_MQTT_JOB_REQUEST_H
 #define BROKER_MQTT_JOB_REQUEST_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_job.h"
 #include "broker/mqtt/step.h"
 
-#define JOB_REQUEST_LEVEL 4U   /* the lowest feature level */
-#define JOB_ERROR_MAX     512U /* bytes */
-#define JOB_DELAY_MAX_MS  86400000U
+#define JOB_ERROR_MAX    512U /* bytes */
+#define JOB_DELAY_MAX_MS 86400000U
 
 struct job_request {
     uint64_t id;

@@ -4,6 +4,7 @@
 #define BROKER_MQTT_SHARE_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/levels.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -109,7 +110,6 @@ struct share_policy {
 #define SHARE_DEAD_LETTER_AGE_S (14u * 86400)
 #define SHARE_DEAD_LETTER_BYTES (UINT64_C(1) << 30)
 
-#define SHARE_JOB_CONTROL_LEVEL 3U
 #define SHARE_PREFETCH_MAX      1024U
 #define SHARE_RATE_MESSAGES_MAX 1000000000U
 #define SHARE_RATE_PERIOD_MAX_S 86400U

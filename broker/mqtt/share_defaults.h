@@ -4,10 +4,10 @@
 #ifndef BROKER_MQTT_SHARE_DEFAULTS_H
 #define BROKER_MQTT_SHARE_DEFAULTS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 
 #define SHARE_DEFAULTS_SETTING "durable_queues"
-#define SHARE_DEFAULTS_LEVEL   4U
 
 #define SHARE_DEFAULT_LINGER_S 3600U
 /* The nine back-offs between these attempts add up to 511 s. */

@@ -11,12 +11,12 @@
 #define BROKER_MQTT_STEP_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/levels.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #define STEP_KEY_MAX 128U /* bytes */
-#define STEP_LEVEL   3U   /* the lowest feature level */
 
 #define STEP_KEY_PROPERTY      "dedup-id"
 #define STEP_JOB_PROPERTY      "job-ack"

@@ -7,11 +7,11 @@
 #define BROKER_MQTT_STREAM_FILTER_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/levels.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#define STREAM_LEVEL    3U /* the cluster feature level that streams need */
 #define STREAM_TOPIC    "$stream"
 #define STREAM_NAME_MAX 64U /* bytes */
 /* With a stream's name: the group that stores its messages. */

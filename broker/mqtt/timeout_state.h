@@ -2,8 +2,8 @@
 #ifndef BROKER_MQTT_TIMEOUT_STATE_H
 #define BROKER_MQTT_TIMEOUT_STATE_H
 
-/* The lowest feature level for ends, `once` and shared names. */
-#define TIMEOUT_STATE_LEVEL    4U
+#include "broker/mqtt/levels.h"
+
 #define TIMEOUT_STATE_PROPERTY "timeout-state"
 
 /* The values 1 to 3 are stored. */

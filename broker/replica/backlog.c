@@ -215,7 +215,7 @@ static void review_bounds(struct replica *r, uint64_t now_ms)
     cluster_status(r->cluster, &status);
     /* Only from level 3 on do all voters report their stores. A new leader
      * keeps the settings until a majority has. */
-    bool reported = machine_level(r->machine) >= 3;
+    bool reported = machine_level(r->machine) >= DISK_REPORTS_LEVEL;
     if (status.storage_capacity == 0 || (reported && stores->usable == 0)) {
         return;
     }
@@ -294,7 +294,7 @@ static bool is_paced(struct replica *r, uint64_t now_ms)
 
 void replica_backlog_lead(struct replica *r, uint64_t now_ms)
 {
-    if (machine_level(r->machine) < 2) {
+    if (machine_level(r->machine) < LANES_LEVEL) {
         return;
     }
     review_bounds(r, now_ms);

@@ -63,7 +63,7 @@ bool replica_owner_takes(struct replica *r, struct exchange_command *x)
     if (command_next(&reader, &c) != 1 || c.type != COMMAND_OPEN) {
         return false;
     }
-    bool replicated = machine_level(r->machine) >= 3;
+    bool replicated = machine_level(r->machine) >= OWNERS_LEVEL;
     if (!c.open.same_user && !x->may_inherit) {
         set_flags(x, &c, replicated, false);
         return false;

@@ -82,7 +82,7 @@ bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish)
 {
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
-    if ((publish->cron.len > 0 && machine_level(r->machine) < 2) ||
+    if ((publish->cron.len > 0 && machine_level(r->machine) < CRON_LEVEL) ||
         (publish->naming.once &&
          machine_level(r->machine) < TIMEOUT_STATE_LEVEL)) {
         counter_add(COUNTER_MESSAGES_DROPPED, 1);

@@ -7,9 +7,8 @@
 #define BROKER_REPLICA_TICKET_SYNC_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/levels.h"
 
-/* Below this feature level nothing is sent. */
-#define TICKET_SYNC_LEVEL 3U
 /* Marks the cookies of its cluster_request() calls. */
 #define TICKET_SYNC_COOKIE (UINT64_C(1) << 63)
 

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/definition.h"
 #include "broker/sinks/level.h"
@@ -14,7 +15,6 @@
 
 #define ERROR_SIZE  256u
 #define MARK_PREFIX "file/" SINK_SETTING
-#define MARK_LEVEL  4U
 
 struct sink_file {
     size_t count;
@@ -160,7 +160,7 @@ static bool drop_unlisted(void *ctx, struct bytes mark, struct bytes filter)
 void sink_file_mark(const struct sink_file *f, struct replica *r)
 {
     const struct machine *m = replica_machine(r);
-    if (machine_level(m) < MARK_LEVEL) {
+    if (machine_level(m) < FILE_DEFINITIONS_LEVEL) {
         return;
     }
     machine_settings_list(m, bytes_str(MARK_PREFIX), drop_unlisted,
@@ -207,7 +207,7 @@ static bool replaces(const struct file_sink *s,
 {
     if (defines(&s->record, stored) || defines(&s->expanded, stored)) {
         /* An equal sink returns to the file. */
-        return !stored->from_file && level >= MARK_LEVEL;
+        return !stored->from_file && level >= FILE_DEFINITIONS_LEVEL;
     }
     bool same_filter = bytes_equal(record->filter, stored->filter);
     if (!same_filter || !stored->from_file) {
@@ -217,7 +217,7 @@ static bool replaces(const struct file_sink *s,
                     s->name,
                     same_filter ? "it was set through the HTTP API"
                                 : "its filter cannot change",
-                    same_filter && level >= MARK_LEVEL
+                    same_filter && level >= FILE_DEFINITIONS_LEVEL
                         ? "set the same values with 'avocetctl sinks set'"
                         : "delete the sink");
         return false;

@@ -6,6 +6,7 @@
 #ifndef CLUSTER_CORE_INTERNAL_H
 #define CLUSTER_CORE_INTERNAL_H
 
+#include "cluster/common/levels.h"
 #include "cluster/core/barrier.h"
 #include "cluster/core/core.h"
 #include "cluster/core/entry.h"
@@ -21,9 +22,6 @@
 
 /* The first bytes of each frame: cluster name, origin, kind. */
 #define CORE_HEAD_BYTES 9u
-
-/* The machine level from which a configuration may hold replicas. */
-#define CORE_LEVEL_REPLICAS 2u
 
 enum core_frame {
     CORE_FRAME_RAFT = 1,

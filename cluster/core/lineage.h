@@ -9,8 +9,8 @@
 #define CLUSTER_CORE_LINEAGE_H
 
 #include "base/bytes.h"
+#include "cluster/common/levels.h"
 
-#define LINEAGE_LEVEL      4u
 #define LINEAGE_EPOCHS_MAX 32u
 
 /* The first entry of a term. */

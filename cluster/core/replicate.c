@@ -6,10 +6,9 @@
  * CORE_LAG_MS after their previous append. That saves them a sync and several
  * wake-ups per round. This file changes only when frames leave, and Raft's
  * safety does not depend on that. */
+#include "cluster/common/levels.h"
 #include "cluster/core/internal.h"
 
-/* Nodes of an older version cannot ask for prompt service. */
-#define THRIFTY_LEVEL 3u
 /* How long one such request lasts. */
 #define PROMPT_MS 1000u
 

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "cluster/common/levels.h"
 #include "cluster/common/message.h"
 #include "cluster/log/batch.h"
 #include "cluster/log/mover.h"
@@ -21,10 +22,6 @@
 /* Entries deleted by one transaction, behind a checkpoint. A write that needs
  * LMDB waits for it, and so does a full journal file. */
 #define TRIM_SLICE 500u
-/* Below these feature levels, a node can still be downgraded to a version that
- * cannot read a log with one journal file, or with two. */
-#define JOURNAL_LEVEL 2u
-#define PAIR_LEVEL    3u
 
 enum job_type {
     JOB_WRITE,

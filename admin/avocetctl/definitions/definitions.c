@@ -4,13 +4,13 @@
 #include "admin/avocetctl/format.h"
 #include "admin/avocetctl/import/console.h"
 #include "admin/json/reply.h"
+#include "broker/mqtt/levels.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #define FILE_BYTES_MAX (64U << 20)
-#define DRY_RUN_LEVEL  4
 
 struct plan {
     const struct control *control;

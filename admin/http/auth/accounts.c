@@ -13,12 +13,11 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/settings_version.h"
 #include "plugins/passwd/record.h"
 
 #define SAME_CHECK_POLL_MS 20u
-/* An older node does not know the role. */
-#define MONITOR_LEVEL 4U
 
 /* ---- what the cluster knows of a name, and what was asked */
 struct check {

@@ -15,11 +15,10 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "broker/mqtt/levels.h"
 
 #define KEYS_MAX     1000u
 #define KEY_DESC_MAX 256u
-/* An older node would refuse the previous secret. */
-#define ROTATION_LEVEL 4U
 
 /* ---- checking one */
 

@@ -7,14 +7,14 @@
 #include "admin/http/messages/peek.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/reason.h"
 #include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/tickets.h"
 #include "broker/state/routing/letters.h"
 
-#define LETTERS_LEVEL 2u
-#define WAIT_MS       2000u /* for the leader to carry a request out */
-#define POLL_MS       10u
+#define WAIT_MS 2000u /* for the leader to carry a request out */
+#define POLL_MS 10u
 
 /* Returns false after answering 400. */
 static bool find_name(struct request *q, struct bytes *name)

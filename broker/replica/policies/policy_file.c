@@ -2,11 +2,11 @@
 
 #include "base/log.h"
 #include "broker/config/config.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/state/machine/machine.h"
 
 #define APPLIED_PREFIX "file/"
-#define APPLIED_LEVEL  4U
 /* Precedes the recorded words of a line that has left the file. */
 #define RETIRED '-'
 
@@ -151,7 +151,7 @@ void policy_file_propose(struct policy_file *f, const struct machine *m,
     while (reader_left(&r) > 0) {
         struct bytes name = reader_blob(&r);
         struct bytes line = reader_blob(&r);
-        if (f->level >= APPLIED_LEVEL) {
+        if (f->level >= FILE_DEFINITIONS_LEVEL) {
             propose_line(out, m, name, line);
         } else if (machine_setting(m, name).len == 0) {
             put(out, name, line);
@@ -163,7 +163,7 @@ void policy_file_propose(struct policy_file *f, const struct machine *m,
 
 void policy_file_follow(struct policy_file *f)
 {
-    if (f->level >= APPLIED_LEVEL) {
+    if (f->level >= FILE_DEFINITIONS_LEVEL) {
         f->level = 0;
     }
 }

@@ -2,11 +2,10 @@
 
 #include "base/counter.h"
 #include "base/discard.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/typos.h"
 #include "broker/mqtt/unforwarded.h"
 #include "broker/session/core/mount.h"
-
-#define MISADDRESSED_LEVEL 4U
 
 static bool is_unforwarded(const struct publishing *w)
 {

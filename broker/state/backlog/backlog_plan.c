@@ -68,8 +68,9 @@ struct head_size backlog_group_room(const struct machine *m,
     }
     head.count -= g->supplied;
     head.bytes -= g->supplied_bytes;
-    if (machine_level(m) >= 3 && backlog_group_is_starved(m, g) &&
-        head.count < size.count && head.bytes < size.bytes) {
+    if (machine_level(m) >= SIDE_LANES_LEVEL &&
+        backlog_group_is_starved(m, g) && head.count < size.count &&
+        head.bytes < size.bytes) {
         return (struct head_size){size.count - head.count,
                                   size.bytes - head.bytes};
     }

@@ -272,7 +272,8 @@ static bool restore(struct machine *m, struct lane *lane,
         return false;
     }
     struct body *body = body_of(m, record);
-    bool takes_qos0 = machine_level(m) >= 4 && lane->kind != LANE_SESSION;
+    bool takes_qos0 =
+        machine_level(m) >= AWAITED_TIMERS_LEVEL && lane->kind != LANE_SESSION;
     bool valid = (body->message->qos > 0 || takes_qos0) &&
                  (lane->kind == LANE_SESSION
                       ? restore_to_session(m, lane, record, body)

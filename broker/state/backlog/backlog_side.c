@@ -63,7 +63,8 @@ bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms)
         (side->queue == NULL || lane_queue_next(side->queue, NULL) != lane)) {
         return false;
     }
-    if (machine_level(m) < 3 || !backlog_group_is_crowded(m, g)) {
+    if (machine_level(m) < SIDE_LANES_LEVEL ||
+        !backlog_group_is_crowded(m, g)) {
         return false;
     }
     lane_trim_at(lane, now_ms + RESCAN_MS); /* the look may come to nothing */

@@ -204,7 +204,8 @@ struct sink_hold_limit sink_hold_limit(const struct machine *m,
 {
     struct head_size size = backlog_group_base_size(m, g);
     return (struct sink_hold_limit){
-        .may_move = machine_level(m) >= 3 && backlog_group_may_shelve(m, g),
+        .may_move = machine_level(m) >= SIDE_LANES_LEVEL &&
+                    backlog_group_may_shelve(m, g),
         .moves_keys = machine_level(m) >= GROUP_KEYS_LEVEL,
         .has_key_lanes = side_lane_count(g, true) > 0,
         .count = (uint32_t)(size.count / HELD_DIVISOR),

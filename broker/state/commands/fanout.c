@@ -46,7 +46,8 @@ static bool serve(struct routing *r, struct fanout *f, size_t *budget)
     }
     filter_index_match(m->subs.index, message_topic(r->msg), &m->matches);
     struct receivers receivers = receivers_begin(m, f->session_next);
-    bool seeks_full = machine_level(m) >= 4 && quota_disk_is_tight(m->quotas);
+    bool seeks_full =
+        machine_level(m) >= TENANT_LEVEL && quota_disk_is_tight(m->quotas);
     while (*budget > 0 && !receivers_done(&receivers)) {
         size_t count = receivers_next(&receivers);
         f->session_next = m->hits[0]->session->row.key + 1;

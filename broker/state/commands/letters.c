@@ -37,7 +37,7 @@ void machine_do_letters(struct machine *m, const struct command_letters *c,
         result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
         return;
     }
-    if (c->replay && machine_level(m) >= 3) {
+    if (c->replay && machine_level(m) >= LETTER_FLOW_LEVEL) {
         result->ticket = ticket_issue(m);
     }
     if (!c->all) {

@@ -23,7 +23,7 @@ static bool all_must_wait(const struct machine *m)
     if (machine_clock_holds_timers(&m->clock)) {
         return true;
     }
-    return machine_level(m) >= 4
+    return machine_level(m) >= TENANT_LEVEL
                ? holds_fanouts_are_crowded(m) && !quota_is_shared(m->quotas)
                : backlog_fanouts_are_full(m, FANOUT_OF_DELAYED) ||
                      backlog_disk_is_full(m);
@@ -65,7 +65,7 @@ static bool add_message(struct draft *d, const struct delayed_view *v)
         }
         command_right_put(&d->rights, &right);
     }
-    if (machine_level(d->m) >= 2) {
+    if (machine_level(d->m) >= UNMATCHED_TIMERS_LEVEL) {
         machine_note_wanted(d->m, v->id, v->message.topic, &d->wanted);
     }
     d->count++;

@@ -22,14 +22,15 @@ struct holder_id machine_publisher_of(const struct machine *m,
                                    .client_id = p->client_id,
                                    .username = p->username,
                                    .listener = p->listener,
-                                   .for_anonymous = machine_level(m) >= 3};
+                                   .for_anonymous =
+                                       machine_level(m) >= OWNERS_LEVEL};
     return p->delayed ? delayed_owner_id(delayed_owner_of(&v)) : p->retainer;
 }
 
 static uint8_t keep_misaddressed(struct machine *m,
                                  const struct command_publish *p)
 {
-    if (machine_level(m) < 4) {
+    if (machine_level(m) < MISADDRESSED_LEVEL) {
         return REASON_TOPIC_NAME_INVALID;
     }
     /* Deleting the oldest has fallen behind: spare the reserve. */
@@ -56,7 +57,8 @@ static uint8_t keep_misaddressed(struct machine *m,
 static bool is_kept_if_unmatched(const struct machine *m,
                                  const struct command_publish *p)
 {
-    return command_needs_subscriber(p) && machine_level(m) >= 4 && !p->wanted &&
+    return command_needs_subscriber(p) &&
+           machine_level(m) >= UNDELIVERED_LEVEL && !p->wanted &&
            !p->message.retain && (p->message.qos > 0 || p->delayed_id.len > 0);
 }
 
@@ -93,7 +95,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     }
     context.conditional = command_step_has_condition(&p->step);
     context.keep_unmatched = is_kept_if_unmatched(m, p);
-    context.settles = p->step.cancel.len > 0 && machine_level(m) >= 4;
+    context.settles =
+        p->step.cancel.len > 0 && machine_level(m) >= TIMEOUT_STATE_LEVEL;
     context.needs_group =
         p->step.needs_group && machine_level(m) >= JOB_REQUEST_LEVEL;
     context.needs_no_queue =

@@ -14,10 +14,10 @@
 #ifndef BROKER_STATE_COMMANDS_REVOKE_H
 #define BROKER_STATE_COMMANDS_REVOKE_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/model/events.h"
 
-#define REVOKE_LEVEL    3U
 #define REVOKE_GRACE_MS 30000U
 
 /* Does this stored message repeat, and is it from before a deletion? */

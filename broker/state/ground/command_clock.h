@@ -3,11 +3,11 @@
 #define BROKER_STATE_GROUND_COMMAND_CLOCK_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/levels.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#define CLOCK_LEVEL 4U /* the lowest feature level */
 /* Of a skew, in both directions: 35,000 years. */
 #define CLOCK_SKEW_LIMIT_MS (INT64_C(1) << 50)
 

@@ -8,9 +8,8 @@
 #ifndef BROKER_STATE_GROUND_IMPORT_RECORD_H
 #define BROKER_STATE_GROUND_IMPORT_RECORD_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/command.h"
-
-#define IMPORT_LEVEL 2u
 
 #define IMPORT_BATCH_MAX   500u         /* records in one HTTP request */
 #define IMPORT_ITEMS_MAX   500u         /* targets or filters in one record */

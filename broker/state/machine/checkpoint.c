@@ -96,10 +96,22 @@ static void job_free(struct job *job)
 
 uint32_t checkpoint_format(const struct machine *m)
 {
-    if (machine_level(m) >= 4) {
-        return CHECKPOINT_FORMAT_MAX;
+    uint32_t format = CHECKPOINT_FORMAT_MAX;
+    while (checkpoint_format_level(format) > machine_level(m)) {
+        format--;
     }
-    return machine_level(m) == 3 ? TABLE_FORMAT_WIDE : CHECKPOINT_FORMAT;
+    return format;
+}
+
+uint32_t checkpoint_format_level(uint32_t format)
+{
+    static const uint32_t levels[CHECKPOINT_FORMAT_MAX + 1] = {
+        [CHECKPOINT_FORMAT] = FIRST_LEVEL,
+        [TABLE_FORMAT_WIDE] = WIDE_STATE_LEVEL,
+        [5] = META_COPY_LEVEL,
+        [6] = STATE_FORMAT_6_LEVEL};
+    assert(format >= CHECKPOINT_FORMAT && format <= CHECKPOINT_FORMAT_MAX);
+    return levels[format];
 }
 
 void checkpoint_meta_encode(struct buf *out, struct bytes position,

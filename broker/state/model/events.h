@@ -3,6 +3,7 @@
 #ifndef BROKER_STATE_MODEL_EVENTS_H
 #define BROKER_STATE_MODEL_EVENTS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/groups/groups.h"
 
@@ -191,8 +192,6 @@ struct machine_result {
 void machine_result_resolve(struct machine_result *r, bool matched,
                             bool missed);
 
-/* The highest feature level that this program offers. */
-#define MACHINE_LEVEL_MAX 4u
 /* The feature level of the state: at least 1, and never falling. A proposer
  * checks it before it sends what a lower level does not know. */
 uint32_t machine_level(const struct machine *m);

@@ -1,17 +1,17 @@
 #include "broker/state/model/founding.h"
 
 #include "broker/mqtt/decimal.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
 
 #include <assert.h>
 
 #define FOUNDING_SETTING "founding_level"
-#define FOUNDING_LEVEL   4U
 
 bool founding_is_pending(const struct machine *m)
 {
-    return m->level == 1 && m->last_id == 0 && m->live == 0;
+    return m->level == FIRST_LEVEL && m->last_id == 0 && m->live == 0;
 }
 
 void founding_record(struct machine *m)

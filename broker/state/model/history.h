@@ -8,12 +8,12 @@
 #ifndef BROKER_STATE_MODEL_HISTORY_H
 #define BROKER_STATE_MODEL_HISTORY_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/history/history_index.h"
 #include "broker/state/history/history_record.h"
 
-#define HISTORY_LEVEL 3U
 /* The value "false" stops the recording of timers and their jobs. */
 #define HISTORY_SETTING "delayed_history"
 /* The user property that names the group which published a dead letter. */

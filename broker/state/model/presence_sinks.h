@@ -7,9 +7,9 @@
 #ifndef BROKER_STATE_MODEL_PRESENCE_SINKS_H
 #define BROKER_STATE_MODEL_PRESENCE_SINKS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/sinks.h"
 
-#define PRESENCE_LEVEL 3U
 /* Bounds the work of one connection. Sinks from below PRESENCE_LEVEL may exceed
  * it. */
 #define PRESENCE_SINKS_MAX 8U

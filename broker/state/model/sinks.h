@@ -10,9 +10,9 @@
 #ifndef BROKER_STATE_MODEL_SINKS_H
 #define BROKER_STATE_MODEL_SINKS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/events.h"
 
-#define SINK_LEVEL        2u
 #define SINK_SETTING      "sink/"
 #define SINK_GROUP_PREFIX "$sink."
 #define SINKS_MAX         64u

@@ -18,6 +18,7 @@
 #ifndef BROKER_STATE_MODEL_STREAMS_H
 #define BROKER_STATE_MODEL_STREAMS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/state/ground/store/lane_read.h"
 #include "broker/state/model/events.h"
@@ -27,9 +28,6 @@
 #define STREAM_RESERVED_PREFIX                                                 \
     "avocet." /* of the names of built-in streams                              \
                */
-
-/* From this machine level on, every gap in a stream is reported. */
-#define STREAM_GAPS_LEVEL 4U
 
 #define STREAMS_MAX                64U   /* without the built-in one */
 #define STREAM_READERS_MAX         1000U /* of all streams together */

@@ -38,7 +38,7 @@ static bool is_accepted(const struct routing *r)
  * queue would otherwise grow under steady load. */
 static void allow_drop(struct machine *m)
 {
-    if (machine_level(m) >= 3) {
+    if (machine_level(m) >= FANOUT_LEVEL) {
         m->expire_budget++;
         groups_allow_drop(m->groups);
     }
@@ -90,7 +90,7 @@ void deliver_to_session(struct routing *r, size_t count)
                     s->row.key == r->promised,
     };
     allow_drop(m);
-    bool queued = queue_append(m, s, &n) || machine_level(m) < 2;
+    bool queued = queue_append(m, s, &n) || machine_level(m) < LANES_LEVEL;
     r->matched |= queued;
     r->missed |= !queued;
 }
@@ -175,7 +175,7 @@ static void route_to_stream(struct routing *r, struct group *g,
     }
     if (fits && stream_append(m, g, r->id, &parts, origin) != 0) {
         /* A stream only records. Its readers are the subscribers. */
-        r->streamed = machine_level(m) >= 4;
+        r->streamed = machine_level(m) >= STREAM_GAPS_LEVEL;
         r->matched = r->matched || !r->streamed || is_read(g, parts.topic);
         return;
     }
@@ -206,7 +206,8 @@ static bool has_live_member(const struct machine *m, const struct group *g)
 /* A time-out at QoS 0 is stored only if it cannot be sent now. */
 static bool qos0_must_wait(const struct routing *r, const struct group *g)
 {
-    return r->awaited && machine_level(r->m) >= 4 && deliver_is_durable(r, g) &&
+    return r->awaited && machine_level(r->m) >= AWAITED_TIMERS_LEVEL &&
+           deliver_is_durable(r, g) &&
            (is_accepted(r) || !backlog_disk_is_full(r->m)) &&
            (g->waiting.count > 0 || g->lane != NULL ||
             groups_gate_is_paused(g) || !has_live_member(r->m, g));

@@ -179,7 +179,7 @@ static bool detain_for_disk(struct machine *m, const struct delayed_view *v)
 
 bool holds_detain(struct machine *m, const struct delayed_view *v)
 {
-    return machine_level(m) >= 4 &&
+    return machine_level(m) >= AWAITED_TIMERS_LEVEL &&
            (detain_in_line(m, v) || detain_for_disk(m, v));
 }
 

@@ -9,7 +9,7 @@
 
 uint32_t letter_tenant_of(const struct machine *m, struct holder_id login)
 {
-    if (machine_level(m) < 4 || login.kind == HOLDER_UNKNOWN) {
+    if (machine_level(m) < TENANT_LEVEL || login.kind == HOLDER_UNKNOWN) {
         return 0;
     }
     const struct holder_id id = m->quotas->tenant_of(m, login);
@@ -79,7 +79,7 @@ bool letter_flood_spares(struct letter_flood *flood,
 bool letter_flood_move(struct machine *m, struct lane *lane,
                        const struct lane_record *record)
 {
-    if (machine_level(m) < 4 || !is_shared_list(lane) ||
+    if (machine_level(m) < TENANT_LEVEL || !is_shared_list(lane) ||
         lane_span(lane) == LANE_COUNT_MAX) {
         return false;
     }

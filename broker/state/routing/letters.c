@@ -359,7 +359,8 @@ uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
 bool letters_topic_is_full(const struct machine *m, const struct group *g,
                            bool uses_reserve)
 {
-    if (machine_level(m) < 4 || !g->durable || g->policy.dead_letter.len == 0) {
+    if (machine_level(m) < UNDELIVERED_LEVEL || !g->durable ||
+        g->policy.dead_letter.len == 0) {
         return false;
     }
     struct filter_matches matches = {0};
@@ -422,7 +423,7 @@ static bool send_again(struct machine *m, struct bytes name,
 static enum backlog_fit fit_of(struct machine *m, struct bytes name,
                                const struct message *msg)
 {
-    if (machine_level(m) < 3) {
+    if (machine_level(m) < LETTER_FLOW_LEVEL) {
         return BACKLOG_FITS;
     }
     if (letters_are_groupless(name)) {
@@ -498,7 +499,7 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
         fate = ends ? LETTER_NO_ROOM : LETTER_STAYS;
     } else if (send_again(m, name, msg, &letter, is_wanted)) {
         ticket_count(m, ticket);
-    } else if (machine_level(m) < 3) {
+    } else if (machine_level(m) < LETTER_FLOW_LEVEL) {
         letters_keep(m, name, &letter);
     } else {
         fate = LETTER_STAYS;

@@ -286,10 +286,7 @@ static void mend_machine(struct mending *m)
     }
     uint32_t format = tables_view_format(m->view);
     struct machine *blank = mem_zalloc(1, sizeof *blank);
-    blank->level = format == TABLE_FORMAT_WIDE ? 3 : 1;
-    if (format == CHECKPOINT_FORMAT_MAX) {
-        blank->level = MACHINE_LEVEL_MAX;
-    }
+    blank->level = checkpoint_format_level(format);
     blank->last_id = last_id;
     blank->last_attach = m->last_attach;
     machine_row_encode(NULL, &blank->row, &m->value);

@@ -16,6 +16,7 @@
 #define BROKER_STATE_GROUND_GROUPS_GROUPS_H
 
 #include "base/wheel.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_job.h"
 #include "broker/state/ground/groups/charge.h"
@@ -31,9 +32,6 @@
 /* From level 2 on, a member gets no further message once its unacknowledged
  * ones have this many bytes. */
 #define GROUP_MEMBER_WINDOW_BYTES (16u << 20)
-
-/* From this level on, keys are exact, and any number of them can be blocked. */
-#define GROUP_KEYS_LEVEL 4U
 
 /* group_entry.losses of a job that is suspected of crashing its consumer. */
 #define GROUP_SUSPECT 2U

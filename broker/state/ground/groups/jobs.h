@@ -16,10 +16,10 @@
 #ifndef BROKER_STATE_GROUND_GROUPS_JOBS_H
 #define BROKER_STATE_GROUND_GROUPS_JOBS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_job.h"
 #include "broker/state/ground/groups/groups.h"
 
-#define GROUP_JOBS_LEVEL 3U
 /* `sticky`, and below level 4 a hash strategy, lets a member hold at least this
  * many jobs, or its Receive Maximum if that is lower. */
 #define GROUP_AFFINITY_JOBS 20U

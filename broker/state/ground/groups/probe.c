@@ -56,7 +56,7 @@ struct group_entry *groups_next_probe(const struct groups *gs,
                                       const struct group *g,
                                       struct group_member **to)
 {
-    if (gs->level < 2 || g->held == 0 || g->waiting.count == 0) {
+    if (gs->level < RETRY_LEVEL || g->held == 0 || g->waiting.count == 0) {
         return NULL;
     }
     bool others = has_serving_member(g);

@@ -17,7 +17,7 @@ static void bury(struct groups *gs, struct group_entry *e,
         [LETTER_MAX_AGE] = GROUP_DROP_AGE,
     };
     const struct groups_events *events = &gs->events;
-    bool kept = gs->level >= 2
+    bool kept = gs->level >= LETTERS_LEVEL
                     ? events->bury(events->ctx, e, cause)
                     : cause->reason == LETTER_MAX_DELIVERIES &&
                           events->dead != NULL && events->dead(events->ctx, e);
@@ -132,14 +132,14 @@ static void entry_unconfirmed(struct groups *gs, struct group_entry *e,
                               const struct group_member *m, bool left,
                               enum group_cause cause)
 {
-    if (gs->level < 2 && m->durable) {
+    if (gs->level < RETRY_LEVEL && m->durable) {
         groups_entry_free(gs, e); /* it is the session's alone */
         return;
     }
     if (e->group->policy.redeliver_qos2) {
         gs->events.detach(gs->events.ctx, e);
         entry_return(gs, e, m->session, cause, m);
-    } else if (gs->level >= 2 && left) {
+    } else if (gs->level >= RETRY_LEVEL && left) {
         groups_seen_add(e, m->session);
         e->deferred = true;
         e->assigned_ms = gs->now_ms + GROUP_DOUBT_MS;

@@ -11,10 +11,10 @@
 #ifndef BROKER_STATE_GROUND_STORE_REMOVALS_H
 #define BROKER_STATE_GROUND_STORE_REMOVALS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/store/pairs.h"
 #include "broker/state/ground/store/rows.h"
 
-#define REMOVALS_LEVEL  4u
 #define REMOVALS_AGE_MS 600000u
 /* A larger row is deleted at once, because few others share its page. */
 #define REMOVALS_ROW_BYTES_MAX 1024u

@@ -1,0 +1,107 @@
+/* The feature levels of the broker. A cluster runs at the highest level that
+ * all its members offer, and that level never falls. Each name below gives the
+ * level from which a behaviour applies.
+ *
+ * A released level is permanent: it must apply every log as its release did.
+ * cluster/common/levels.h has the levels of replication. */
+#ifndef BROKER_MQTT_LEVELS_H
+#define BROKER_MQTT_LEVELS_H
+
+/* The level of version 0.1.0, and of every new state. */
+#define FIRST_LEVEL 1U
+/* The highest level that this version offers. */
+#define MACHINE_LEVEL_MAX 5U
+
+/* ---- level 2: version 0.2.0 */
+
+/* Backlogs continue on disk, and a full one refuses publishers. */
+#define LANES_LEVEL 2U
+/* Dead letters are stored, and can be replayed. */
+#define LETTERS_LEVEL 2U
+/* Jobs can be rejected and retried, and an overdue member is probed. */
+#define RETRY_LEVEL 2U
+/* A delayed message can repeat on a cron schedule. */
+#define CRON_LEVEL 2U
+/* A due message that has no subscriber is kept. */
+#define UNMATCHED_TIMERS_LEVEL 2U
+/* The data of other brokers can be imported. */
+#define IMPORT_LEVEL 2U
+/* Sinks deliver messages to other systems. */
+#define SINK_LEVEL 2U
+
+/* ---- level 3: version 0.3.0 */
+
+/* The state stores its level, and has 32 tables. */
+#define WIDE_STATE_LEVEL 3U
+/* A publish can have a key, complete a job and cancel a time-out. */
+#define STEP_LEVEL 3U
+/* Streams keep messages for later readers. */
+#define STREAM_LEVEL 3U
+/* The life of time-outs and jobs is recorded. */
+#define HISTORY_LEVEL 3U
+/* Sinks receive connection events. */
+#define PRESENCE_LEVEL 3U
+/* A policy can have the keywords for job control, such as `prefetch`. */
+#define SHARE_JOB_CONTROL_LEVEL 3U
+/* A job stays in its group while a member holds it. */
+#define GROUP_JOBS_LEVEL 3U
+/* Jobs that cannot run yet move to disk, so that others can pass. */
+#define SIDE_LANES_LEVEL 3U
+/* Work for many receivers is done in slices, with a budget for expiry. */
+#define FANOUT_LEVEL 3U
+/* The disk bound follows the sizes that the nodes measure and report. */
+#define DISK_REPORTS_LEVEL 3U
+/* A replay or a dead-letter topic waits for space at its destination. */
+#define LETTER_FLOW_LEVEL 3U
+/* Sessions and delayed messages have replicated owners. */
+#define OWNERS_LEVEL 3U
+/* The removal of a login cancels its schedules. */
+#define REVOKE_LEVEL 3U
+/* The nodes share the keys of TLS session tickets. */
+#define TICKET_SYNC_LEVEL 3U
+
+/* ---- level 4: version 0.4.0 */
+
+/* The state has a second copy of its meta record. */
+#define META_COPY_LEVEL 4U
+/* A new cluster records its first level, which selects some defaults. */
+#define FOUNDING_LEVEL 4U
+/* `durable_queues` makes a $queue durable without a policy. */
+#define SHARE_DEFAULTS_LEVEL 4U
+/* A time-out waits for its durable group: at QoS 0, and if that is full. */
+#define AWAITED_TIMERS_LEVEL 4U
+/* Ended names are remembered; `once` and shared names exist. */
+#define TIMEOUT_STATE_LEVEL 4U
+/* A worker can extend, retry and fail its job with a request. */
+#define JOB_REQUEST_LEVEL 4U
+/* Keys of jobs are exact, and any number of them can be blocked. */
+#define GROUP_KEYS_LEVEL 4U
+/* Tenants and users get shares of the bounds. */
+#define TENANT_LEVEL 4U
+/* A message keeps its original id through retries and replays. */
+#define IDENTITY_LEVEL 4U
+/* A message to a reserved topic is kept in the list $misaddressed. */
+#define MISADDRESSED_LEVEL 4U
+/* Results and dead letters that no subscriber receives are kept. */
+#define UNDELIVERED_LEVEL 4U
+/* Every gap in a stream is reported, and a stream is not a subscriber. */
+#define STREAM_GAPS_LEVEL 4U
+/* The rows of delayed and retained messages are deleted in batches. */
+#define REMOVALS_LEVEL 4U
+/* The cluster's clock can be corrected and frozen. */
+#define CLOCK_LEVEL 4U
+/* The state records which definitions came from a configuration file. */
+#define FILE_DEFINITIONS_LEVEL 4U
+/* The routes that change definitions support a dry run. */
+#define DRY_RUN_LEVEL 4U
+/* The API has the role `monitor`. */
+#define MONITOR_LEVEL 4U
+/* A rotated API key keeps its previous secret for a time. */
+#define ROTATION_LEVEL 4U
+
+/* ---- level 5: version 0.5.0 */
+
+/* The state has format 6, whose rows may have the fields of this level. */
+#define STATE_FORMAT_6_LEVEL 5U
+
+#endif

@@ -1,0 +1,26 @@
+/* The feature levels at which replication changes. The cluster's user chooses
+ * the highest level that a node offers. A released level is permanent. */
+#ifndef CLUSTER_COMMON_LEVELS_H
+#define CLUSTER_COMMON_LEVELS_H
+
+/* ---- level 2: version 0.2.0 */
+
+/* A configuration can hold replicas. */
+#define CORE_LEVEL_REPLICAS 2U
+/* The log has a journal file, which an older version cannot read. */
+#define JOURNAL_LEVEL 2U
+
+/* ---- level 3: version 0.3.0 */
+
+/* The log has two journal files. */
+#define PAIR_LEVEL 3U
+/* Followers outside the majority get entries in bulk, unless they ask for
+ * prompt service. */
+#define THRIFTY_LEVEL 3U
+
+/* ---- level 4: version 0.4.0 */
+
+/* The log records its lineage, which tells copies of a cluster apart. */
+#define LINEAGE_LEVEL 4U
+
+#endif
