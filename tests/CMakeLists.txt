@@ -165,7 +165,7 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;TEST_PART=${part}/3")
   endforeach()
   rotate(faults system_faults_1 system_faults_2 system_faults_3)
-  foreach(folder system api jobs streams operations shop clients tenants logins)
+  foreach(folder system api jobs streams operations shop clients tenants logins month)
     process_tests(${folder} names)
     list(REMOVE_ITEM names faults)
     foreach(name ${names})
@@ -211,6 +211,11 @@ if(TARGET avocetd AND PYTHON3)
   target_compile_definitions(wrong_clock PRIVATE _GNU_SOURCE)
   set_tests_properties(system_delayed PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;WRONG_CLOCK=$<TARGET_FILE:wrong_clock>")
+
+  # The test clock, which lets days pass: tests/month/clock.py.
+  add_library(shifted_clock MODULE month/shifted_clock.c)
+  target_compile_definitions(shifted_clock PRIVATE _GNU_SOURCE)
+  target_link_libraries(shifted_clock PRIVATE ${CMAKE_DL_LIBS})
 
   # A disk that fails, or takes long.
   add_library(faulty_disk MODULE chaos/faulty_disk.c)
