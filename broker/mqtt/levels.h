@@ -103,5 +103,7 @@
 
 /* The state has format 6, whose rows may have the fields of this level. */
 #define STATE_FORMAT_6_LEVEL 5U
+/* No record stops a refill, and a dead letter at QoS 0 can be replayed. */
+#define REFILL_ISOLATION_LEVEL 5U
 
 #endif

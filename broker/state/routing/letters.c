@@ -467,8 +467,9 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
     struct bytes name = buf_bytes(&lane->name);
     uint64_t ticket = lane->requests[0].ticket;
     struct letter letter;
-    if (!decode(&letter, record) ||
-        (letter.message.qos == 0 && !letters_are_groupless(name))) {
+    bool takes_qos0 = letters_are_groupless(name) ||
+                      machine_level(m) >= REFILL_ISOLATION_LEVEL;
+    if (!decode(&letter, record) || (letter.message.qos == 0 && !takes_qos0)) {
         return LETTER_MALFORMED;
     }
     if (letter.address.len > 0 && !is_group_address(letter.address)) {
