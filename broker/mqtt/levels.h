@@ -103,6 +103,18 @@
 
 /* The state has format 6, whose rows may have the fields of this level. */
 #define STATE_FORMAT_6_LEVEL 5U
+/* A first lost connection has no default back-off, and the default attempts
+ * last nine minutes. */
+#define RETRY_SPAN_LEVEL 5U
+/* A new member at QoS 0 pauses after the first job of a backlog. */
+#define SLOW_START_LEVEL 5U
+/* A reused name keeps two settlements, and a cancelled cron schedule can be set
+ * again with `once`. */
+#define REUSED_NAMES_LEVEL 5U
+/* The default of max_ended_names grows with the memory. */
+#define NAMES_MEMORY_LEVEL 5U
+/* Shares apply only while several logins hold something. */
+#define LONE_LOGIN_LEVEL 5U
 /* No record stops a refill, and a dead letter at QoS 0 can be replayed. */
 #define REFILL_ISOLATION_LEVEL 5U
 
