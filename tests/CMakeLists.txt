@@ -298,14 +298,14 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
-  deep_only(deploy_kubernetes deploy_chart_jobs deploy_policies_upgrade deploy_keys_upgrade)
-  deep_only(deploy_install deploy_job_requests_upgrade)
-  deep_only(deploy_tenants_upgrade system_detours)
+  deep_only(deploy_kubernetes deploy_chart_jobs deploy_install system_detours)
   set_tests_properties(deploy_chart deploy_install deploy_kubernetes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
-  # These start from 0.2.0, which the first tier does not build.
+  # These start from 0.2.0 or 0.3.0, which the first tier does not build.
   deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade
-            deploy_sinks_upgrade)
+            deploy_sinks_upgrade deploy_policies_upgrade deploy_keys_upgrade
+            deploy_job_requests_upgrade deploy_tenants_upgrade deploy_names_upgrade
+            system_library_upgrade)
   function(upgrade_from release)
     foreach(name ${ARGN})
       add_test(NAME deploy_${name}_${release}
@@ -317,6 +317,7 @@ if(TARGET avocetd AND PYTHON3)
   endfunction()
   upgrade_from(0.1.0 upgrade rollback owners_upgrade)
   upgrade_from(0.2.0 upgrade rollback)
+  upgrade_from(0.3.0 upgrade rollback)
 
   # Real clients, and Debian's Mosquitto beside it.
   process_tests(interop names)

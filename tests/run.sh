@@ -329,9 +329,11 @@ deploy/dependencies.sh test
 
 if wanted static unit process abuse chaos sim upgrade; then build dev || true; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
-if wanted process; then step "build: release 0.3.0" tests/deploy/released.sh 0.3.0 || true; fi
+if wanted process; then step "build: release 0.4.0" tests/deploy/released.sh 0.4.0 || true; fi
 if [ "$tier" = deep ] && wanted process upgrade; then
-    step "build: release 0.2.0" tests/deploy/released.sh 0.2.0 || true
+    for release in 0.3.0 0.2.0; do
+        step "build: release $release" tests/deploy/released.sh $release || true
+    done
 fi
 if wanted coverage; then build coverage || true; fi
 

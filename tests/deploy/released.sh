@@ -4,7 +4,7 @@
 #
 #   tests/deploy/released.sh [RELEASE [TYPE]]
 #
-#   RELEASE    0.4.0, 0.3.0 (the default), 0.2.0 or 0.1.0
+#   RELEASE    0.4.0 (the default), 0.3.0, 0.2.0 or 0.1.0
 #   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks
 #
 # Prints no path if the history lacks the commit (a source archive, a shallow clone).
@@ -12,7 +12,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-release=${1:-0.3.0}
+release=${1:-0.4.0}
 type=${2:-Debug}
 case $release in
 0.1.0)

@@ -21,15 +21,16 @@ import zoneinfo
 import system_modules  # noqa: F401
 import harness
 import mqtt
+from step_case import pairs, step, user_properties
 from webserver import WebServer
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 Release = collections.namedtuple("Release", "commit level")
 RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
-            "0.3.0": Release("8807237", 3)}
-PREVIOUS_RELEASE = "0.3.0"
+            "0.3.0": Release("8807237", 3), "0.4.0": Release("a56e704", 4)}
+PREVIOUS_RELEASE = "0.4.0"
 UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
-OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 4
+OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 5
 OPTIONS = ["user_database true"]
 FOREVER = 0xFFFFFFFF
 YEAR_2090 = 3786912000
@@ -51,8 +52,10 @@ STREAM = "$stream/events;offset=earliest"
 STREAM_READ = 10  # by the stored reader
 RETRY_GROUP, KEY_GROUP = "$queue/retries", "$queue/keys/#"
 BLOCKED = 300  # jobs in each of those groups
+WAITING_QUEUE, WAITING_GROUP = "$queue/waiting/+", "$share/reminders/remind"
+FAIR_GROUP, FAILED_GROUP = "$queue/fair/+", "$queue/charges"
 # The history and deduplication keys expire. So from level 3 on, a fixture is written at this UNIX
-# time, and is read an hour later.
+# time, and is read half an hour later, while an undeclared queue of 0.4.0 still waits.
 FIXTURE_TIME = 1798416000
 
 
@@ -286,20 +289,94 @@ def populate_side_lanes(node):
     populate_blocked(node, KEY_GROUP, "keys/hot", 1)
 
 
+def populate_waiting_groups(node):
+    """Undeclared groups whose last member has left."""
+    worker = mqtt.Client(node.mqtt, "departed", version=5)
+    worker.subscribe([WAITING_QUEUE, WAITING_GROUP], 1)
+    worker.disconnect()
+    harness.wait_until(lambda: node.api("/api/v5/clients/departed")[0] == 404, 20, "it has left")
+    publish_all(node, "waiting/a", payloads(b"waiting", ON_DISK_FIRST))
+    publish_all(node, "$delayed/1/remind", [b"reminder"])
+
+
+def team_member(node, username):
+    return mqtt.Client(node.mqtt, version=5, username=username, password=username + "-password")
+
+
+def populate_ended_names(node):
+    """One name for each kind of end, in a tenant that shares its names."""
+    for username in ("seller", "cashier"):
+        control(node, "logins", "add", username, stdin=username + "-password\n")
+    control(node, "tenants", "set", "market", "users=seller,cashier", "shared_names=true",
+            "max_sessions=77")
+    seller = team_member(node, "seller")
+    seller.subscribe("market/close", 1)
+    for name in ("settled", "logged", "pending", "cancelled"):
+        assert step(seller, "$delayed/1d;id=sale-%s;once/market/close" % name).reason == 0
+    assert step(seller, "$delayed/0;id=sale-cancelled/market/close", "").reason == 0
+    assert step(seller, "$delayed/1;id=sale-fired;once/market/close").reason == 0
+    assert seller.message()
+    seller.disconnect()
+    control(node, "groups", "set", "$queue/market/paid", "tenant=market")
+    assert settle(node, "settled", "first").reason == 0
+
+
+def settle(node, name, key):
+    cashier = team_member(node, "cashier")
+    answer = step(cashier, "market/paid", name, dedup_id=key, delayed_cancel="sale-" + name)
+    cashier.disconnect()
+    return answer
+
+
+def settle_another_name(node):
+    assert settle(node, "logged", "first").reason == 0
+
+
+def populate_job_requests(node):
+    """A job that its worker has failed with a text, and a backlog whose keys take turns."""
+    control(node, "groups", "set", FAILED_GROUP, "job_properties=true")
+    worker = mqtt.Client(node.mqtt, "charger", version=5)
+    worker.subscribe(FAILED_GROUP, 1, properties=pairs(job_concurrency=1))
+    publish_all(node, "charges", [b"charge"])
+    job_id = user_properties(worker.message(ack=False))["job-id"]
+    assert step(worker, "$job/fail/" + job_id, "card declined").reason == 0
+    worker.disconnect()
+
+    control(node, "groups", "set", FAIR_GROUP, "fair=true", "prefetch=1")
+    publish_all(node, "fair/large", payloads(b"large"))
+    publish_all(node, "fair/small", [b"small"])
+
+
+def populate_misaddressed(node):
+    publisher = mqtt.Client(node.mqtt, "careless")
+    publisher.publish("$delayed/soon/typo", "misaddressed", 1)
+    publisher.disconnect()
+
+
+def populate_rotated_key(node):
+    """The node chooses the secrets, so a retained message carries them to the checks."""
+    keys = [json.loads(control(node, "--json", "keys", *words))
+            for words in (("add", "scraper", "role=monitor"), ("rotate", "scraper"))]
+    publish_all(node, "sample/secrets", [" ".join(key["api_secret"] for key in keys)], retain=True)
+
+
 # By the feature level that they need. The fixtures hold the last steps in the Raft log only.
 FIRST_STEPS = {
     1: [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups],
     2: [populate_backlog_on_disk, populate_dead_letters, populate_cron, populate_sink],
     3: [populate_stream, populate_orders, populate_side_lanes],
+    4: [populate_waiting_groups, populate_ended_names, populate_job_requests,
+        populate_misaddressed, populate_rotated_key],
 }
-LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk], 3: [pay_another_order]}
+LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk], 3: [pay_another_order],
+              4: [settle_another_name]}
 
 
 def run_steps(steps_by_level, node, feature_level):
     for needed, steps in steps_by_level.items():
         if needed <= feature_level:
-            for step in steps:
-                step(node)
+            for run in steps:
+                run(node)
 
 
 def populate(node, feature_level):
@@ -325,6 +402,12 @@ class Checks(unittest.TestCase):
             self.assert_stream(node)
             self.assert_orders(node)
             self.assert_side_lanes(node)
+        if feature_level >= 4:
+            self.assert_waiting_groups(node)
+            self.assert_ended_names(node)
+            self.assert_job_requests(node)
+            self.assert_misaddressed(node)
+            self.assert_rotated_key(node)
 
     def get(self, node, path, **options):
         status, body = node.api("/api/v5/" + path, **options)
@@ -546,3 +629,44 @@ class Checks(unittest.TestCase):
         self.assertCountEqual([worker.message().payload for _ in blocked], blocked)
         self.assert_receives(worker, [])
         worker.disconnect()
+
+    def assert_group_has(self, node, group, expected):
+        worker = mqtt.Client(node.mqtt, version=5)
+        worker.subscribe(group, 1)
+        self.assert_receives(worker, expected)
+        worker.disconnect()
+
+    def assert_waiting_groups(self, node):
+        self.assert_group_has(node, WAITING_QUEUE, payloads(b"waiting", ON_DISK_FIRST))
+        self.assert_group_has(node, WAITING_GROUP, [b"reminder"])
+
+    def assert_ended_names(self, node):
+        self.assertEqual(self.get(node, "tenants/market")["max_sessions"], 77)
+        # From here on, only the names can recognize a repeat.
+        control(node, "config", "set", "duplicate_window=1")
+        harness.wait_until(lambda: not any(row["dedup_keys"] for row in self.get(node, "nodes")),
+                           30, "the deduplication keys expire")
+        for name in ("settled", "logged"):
+            self.assertIn(pairs(duplicate="true"), settle(node, name, "first").body)
+        for name in ("settled", "cancelled", "fired"):
+            self.assertIn(pairs(timeout_state=name), settle(node, name, "second").body)
+        self.assertEqual(settle(node, "pending", "first").reason, 0)
+        self.assert_group_has(node, "$queue/market/paid", [b"settled", b"logged", b"pending"])
+
+    def assert_job_requests(self, node):
+        self.assertIn("card declined", control(node, "dead-letters", "list", FAILED_GROUP))
+        first, *others = payloads(b"large")
+        self.assert_group_has(node, FAIR_GROUP, [first, b"small", *others])
+
+    def assert_misaddressed(self, node):
+        rows = json.loads(control(node, "--json", "dead-letters", "list", "$misaddressed"))["data"]
+        self.assertEqual([row["topic"] for row in rows], ["typo"])
+
+    def assert_rotated_key(self, node):
+        reader = mqtt.Client(node.mqtt, version=5)
+        reader.subscribe("sample/secrets", 1)
+        older, newer = reader.message().payload.decode().split()
+        reader.disconnect()
+        for secret in (older, newer):
+            self.get(node, "prometheus/stats", user=("scraper", secret))
+            self.assertEqual(node.api("/api/v5/clients", user=("scraper", secret))[0], 403)

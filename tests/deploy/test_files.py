@@ -290,9 +290,16 @@ class ScriptTest(Files):
                     {"DEBIAN_FRONTEND": "noninteractive"}):
             self.assertIn("add 'cluster_feature_level 3'", preinst("upgrade", "0.3.0", **how))
         self.assertIn("0.3.0 does not start with", preinst("upgrade", "0.3.0", cancelled=True))
-        for words in (["install"], ["upgrade", "0.4.0"], ["abort-upgrade", "0.3.0"]):
+        for words in (["install"], ["upgrade", "0.5.0"], ["abort-upgrade", "0.3.0"]):
             self.assertEqual(preinst(*words), "")
+        warning = preinst("upgrade", "0.4.0", cancelled=True)
+        self.assertIn("add 'cluster_feature_level 4'", warning)
+        self.assertNotIn("does not start with", warning)
+        config.write_text("cluster_feature_level 4\n")
+        self.assertEqual(preinst("upgrade", "0.4.0"), "")
+        self.assertIn("level 3'", preinst("upgrade", "0.3.0", cancelled=True))
         config.write_text("cluster_feature_level 3\n")
+        self.assertEqual(preinst("upgrade", "0.4.0"), "")
         self.assertEqual(preinst("upgrade", "0.3.0"), "")
         self.assertIn("back up", preinst("upgrade", "0.2.0", cancelled=True))
 

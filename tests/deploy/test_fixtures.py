@@ -19,14 +19,15 @@ class FixturesTest(stored_state.Checks):
                 cluster = harness.Cluster(1, options=stored_state.OPTIONS)
                 node = cluster.nodes[0]
                 if level >= 3:
-                    stored_state.set_clock(node, stored_state.FIXTURE_TIME + 3600)
+                    stored_state.set_clock(node, stored_state.FIXTURE_TIME + 1800)
                 install(FIXTURES / (commit + suffix), node)
                 with cluster:
                     # The state also survives being written again by this version.
                     self.assertEqual(node.terminate(), 0)
                     cluster.start()
                     self.assert_state(node, level)
-                    self.assertFalse(node.api("/api/v5/configs/durable_queues")[1]["effective"])
+                    self.assertEqual(self.get(node, "configs/durable_queues")["effective"],
+                                     level >= 4)
 
     def test_data_directory(self):
         def unpack(file, node):

@@ -14,14 +14,13 @@ OLD = stored_state.released_daemon(stored_state.UPGRADE_FROM)
 NEW = harness.AVOCETD
 PATIENCE_S = 60
 # What the release says about newer data, and about a newer backup.
-CAUSE, BACKUP_CAUSE = {
-    "0.1.0": ("written by a newer version|works at level %d, this program knows 1" % NEW_LEVEL,
-              "another version made it"),
-    "0.2.0": ("written by a newer version|level %d, but this version supports only 2" % NEW_LEVEL,
-              "written by an incompatible version"),
-    "0.3.0": ("written by a newer version|level %d, but this version supports only 3" % NEW_LEVEL,
-              "written by an incompatible version"),
-}[stored_state.UPGRADE_FROM]
+if stored_state.UPGRADE_FROM == "0.1.0":
+    CAUSE = "written by a newer version|works at level %d, this program knows 1" % NEW_LEVEL
+    BACKUP_CAUSE = "another version made it"
+else:
+    CAUSE = ("written by a newer version|level %d, but this version supports only %d"
+             % (NEW_LEVEL, OLD_LEVEL))
+    BACKUP_CAUSE = "written by an incompatible version"
 HARMFUL_ADVICE = r"(?i)rejoin|eras|delet|remov|damaged|corrupt|restore a"
 LATER = stored_state.payloads(b"later")
 
@@ -119,8 +118,10 @@ class RollbackTest(stored_state.Checks):
         config.write_text(held)
         self.install(node, NEW)
         self.queue_later_messages(node, "later")
-        config.write_text(plain)
+        if OLD_LEVEL < 4:  # that release does not know the option
+            config.write_text(plain)
         self.install(node, OLD)
+        config.write_text(plain)
         self.install(node, NEW)
         self.wait_for_level(node, NEW_LEVEL)
 
