@@ -5,12 +5,15 @@
 #include "admin/http/auth/login.h"
 #include "admin/http/core/connections.h"
 #include "admin/http/core/origin.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/dispatch.h"
 #include "admin/http/messages/publish.h"
 #include "admin/http/v4/v4.h"
 #include "base/clock.h"
 #include "base/error.h"
 
+#include <assert.h>
+#include <event2/buffer.h>
 #include <event2/event.h>
 #include <event2/http.h>
 #include <string.h>
@@ -188,11 +191,35 @@ static bool is_welcome(struct http *h, struct evhttp_request *client)
     return wrong == NULL;
 }
 
+static json_t *busy_json(void)
+{
+    return refusal_json(REASON_SERVER_BUSY,
+                        "this node has too many requests in progress, or is "
+                        "stopping; retry, or use another node");
+}
+
+static void answer_busy(struct evhttp_request *client)
+{
+    char text[256];
+    json_t *answer = busy_json();
+    size_t length = json_dumpb(answer, text, sizeof text, JSON_COMPACT);
+    json_decref(answer);
+    assert(length <= sizeof text);
+    struct evkeyvalq *headers = evhttp_request_get_output_headers(client);
+    (void)evhttp_add_header(headers, "Content-Type", "application/json");
+    (void)evhttp_add_header(headers, "Connection", "close");
+    if (evhttp_request_get_command(client) != EVHTTP_REQ_HEAD) {
+        (void)evbuffer_add(evhttp_request_get_output_buffer(client), text,
+                           length);
+    }
+    evhttp_send_reply(client, 503, "Service Unavailable", NULL);
+}
+
 /* Returns true after answering a request that is refused or is for a file. */
 static bool answer_at_once(struct http *h, struct evhttp_request *client)
 {
     if (!connections_begin_request(h->connections, client) || is_busy(h)) {
-        evhttp_send_error(client, 503, "Service Unavailable");
+        answer_busy(client);
         return true;
     }
     return !is_welcome(h, client) || dashboard_answer(client) ||
@@ -242,7 +269,7 @@ void intake_on_question(struct http *h, struct question *question)
     json_t *asked = json_loadb((const char *)question->body.data,
                                question->body.len, JSON_ALLOW_NUL, NULL);
     if (is_busy(h)) {
-        job_answer_peer(h, question->node, question->request, 503, NULL);
+        job_answer_peer(h, question->node, question->request, 503, busy_json());
     } else {
         struct request *q = request_create(h);
         q->peer = question->node;

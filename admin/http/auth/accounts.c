@@ -8,6 +8,7 @@
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/scope.h"
 #include "base/clock.h"
 #include "base/counter.h"
@@ -222,8 +223,8 @@ static bool may_hash(struct request *q)
     if (q->http->hashing < ACCOUNT_CHECKS) {
         return true;
     }
-    request_error(q, 503, "SERVICE_UNAVAILABLE",
-                  "too many logins are in progress; retry");
+    request_refuse(q, REASON_SERVER_BUSY,
+                   "too many logins are in progress; retry");
     return false;
 }
 

@@ -3,6 +3,7 @@
 #include "admin/http/clients/live.h"
 #include "admin/http/clients/sessions.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
 
@@ -352,8 +353,7 @@ static void kick(struct request *q, bool session, job_done_fn *done)
         .type = COMMAND_KICK,
         .kick = {.client_id = request_parameter(q, 0), .session = session}};
     if (!job_may_submit(q->http, 1, 0)) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many changes are waiting for a quorum; retry later");
+        request_refuse_change(q);
         return;
     }
     job_submit(q, &c, 0, done);
@@ -410,8 +410,7 @@ void api_clients_kick_bulk(struct request *q)
         return;
     }
     if (!job_may_submit(q->http, n, 0)) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many changes are waiting for a quorum; retry later");
+        request_refuse_change(q);
         return;
     }
     size_t i;

@@ -4,6 +4,7 @@
 #include "admin/http/clients/handlers.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/dates.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/message_row.h"
 
 #include "base/log.h"
@@ -163,8 +164,8 @@ static void queue_done(struct request *q, struct job *j)
         return;
     }
     if (w->busy && w->count == 0) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many backlogs are being read from disk; retry");
+        request_refuse(q, REASON_SERVER_BUSY,
+                       "too many backlogs are being read from disk; retry");
         return;
     }
     json_t *meta = json_object();

@@ -1,6 +1,7 @@
 #include "admin/http/core/definition.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "base/mem.h"
 
 bool definition_is_dry_run(const struct request *q)
@@ -33,7 +34,7 @@ void definition_submit(struct request *q, struct bytes command,
         job_may_submit(q->http, 1, command.len)) {
         job_submit(q, &decoded, 0, done);
     } else {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     }
 }
 

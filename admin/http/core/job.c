@@ -230,6 +230,7 @@ static void submit_applied(void *ctx, int status,
         s->cause =
             result->quota != NULL ? quota_refusal_text(result->quota) : NULL;
         s->timeout_state = result->timeout_state;
+        s->routed = result->routed;
         s->ignored = result->ignored;
         s->duplicate = result->duplicate;
         s->id = result->id;

@@ -68,6 +68,7 @@ struct submit {
     uint8_t reason;
     uint8_t refusal; /* enum step_refusal */
     uint8_t timeout_state; /* enum timeout_state */
+    bool routed; /* receivers have the message, whatever `reason` says */
     bool ignored, duplicate;
     char *cause;    /* names the tenant and bound of a refusal; may be NULL */
     uint64_t login; /* hash of a publisher that is no administrator; else 0 */

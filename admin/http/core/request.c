@@ -2,6 +2,7 @@
 
 #include "admin/http/core/connections.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/error.h"
@@ -435,8 +436,8 @@ void request_failed(struct request *q, int err)
 {
     switch (err) {
     case ERR_NOTLEADER:
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the leader changed; retry");
+        request_refuse(q, REASON_SERVER_UNAVAILABLE,
+                       "the leader changed; retry");
         return;
     case ERR_BUSY:
         request_error(
@@ -457,7 +458,7 @@ void request_failed(struct request *q, int err)
                       "its role in the cluster status");
         return;
     default:
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "%s", error_text(err));
+        request_refuse(q, REASON_SERVER_UNAVAILABLE, "%s", error_text(err));
     }
 }
 
@@ -517,9 +518,9 @@ bool request_page(struct request *q, struct page *out)
     q->http->list_count += !q->listing;
     q->listing = true;
     if (q->http->list_count > REQUEST_LISTS_MAX) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "%u lists are already in progress; retry",
-                      REQUEST_LISTS_MAX);
+        request_refuse(q, REASON_SERVER_BUSY,
+                       "%u lists are already in progress; retry",
+                       REQUEST_LISTS_MAX);
         return false;
     }
     return true;
@@ -536,9 +537,9 @@ bool request_page_fits(struct request *q, size_t bytes)
     }
     if (q->client != NULL &&
         !connections_can_send(q->http->connections, bytes)) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many large responses wait for their clients to "
-                      "read them; retry, or use a smaller limit");
+        request_refuse(q, REASON_SERVER_BUSY,
+                       "too many large responses wait for their clients to "
+                       "read them; retry, or use a smaller limit");
         return false;
     }
     return true;

@@ -3,6 +3,7 @@
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/open_routes.h"
 #include "admin/http/dispatch/scope.h"
 #include "admin/http/validate/validate.h"
@@ -140,9 +141,9 @@ bool request_is_on_leader(struct request *q)
         return true;
     }
     if (leader == 0) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the cluster has no leader; check that a majority of "
-                      "the nodes is running, and retry");
+        request_refuse(q, REASON_SERVER_UNAVAILABLE,
+                       "the cluster has no leader; check that a majority of "
+                       "the nodes is running, and retry");
     } else if (q->client == NULL) {
         char scratch[32];
         request_error(q, 409, "CONFLICT", "the leader changed to %s; retry",

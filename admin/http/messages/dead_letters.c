@@ -1,6 +1,7 @@
 /* Dead letters of shared groups, unmatched and misaddressed messages:
  * listing, replaying and deleting them. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/letter_ids.h"
@@ -227,8 +228,9 @@ static void committed(struct request *q, struct job *j)
                       "a consumer, or declare the group, and retry",
                       BYTES_TEXT(selection->name));
     } else if (s->reason != REASON_SUCCESS) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many replays or deletions are pending; retry later");
+        request_refuse(
+            q, REASON_SERVER_BUSY,
+            "too many replays or deletions are pending; retry later");
     } else {
         await_progress(q, s->id, s->ticket);
     }
@@ -288,7 +290,7 @@ static void submit_change(struct request *q)
     if (job_may_submit(q->http, 1, s->ids.len)) {
         job_submit(q, &c, 0, committed);
     } else {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     }
 }
 

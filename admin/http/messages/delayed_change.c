@@ -1,4 +1,5 @@
 /* Delayed messages are taken back, or moved to another time. */
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
 
 #include "admin/http/messages/handlers.h"
@@ -37,7 +38,7 @@ void api_delayed_cancel(struct request *q)
         return;
     }
     if (!job_may_submit(q->http, 1, 0)) {
-        request_unconfirmed(q);
+        request_refuse_change(q);
         return;
     }
     cancel(q, id, changed);
@@ -83,7 +84,7 @@ void api_delayed_move(struct request *q)
     c.move.on_calendar = q->http->status.level >= CLOCK_LEVEL &&
                          json_object_get(q->body, "expected_at") != NULL;
     if (!job_may_submit(q->http, 1, 0)) {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     } else {
         job_submit(q, &c, 0, changed);
     }
@@ -152,7 +153,7 @@ static void found(struct request *q, struct job *j)
     }
     sweep->walk = s->walk;
     if (!job_may_submit(q->http, s->found, 0)) {
-        request_unconfirmed(q);
+        request_refuse_change(q);
         return;
     }
     for (size_t i = 0; i < s->found; i++) {

@@ -4,6 +4,7 @@
  * are stored without a user, as "key:CALLER/NAME" or "user:CALLER/NAME". MQTT
  * clients cannot reach them, because their names cannot contain a '/'. */
 #include "admin/http/core/caller.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish.h"
@@ -117,8 +118,7 @@ static void submit(struct request *q, struct command *c, job_done_fn *done)
         job_submit_and_read(q, c, q->method == HTTP_PUT ? read_job(t) : NULL,
                             done);
     } else {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many changes are waiting for a quorum; retry later");
+        request_refuse_change(q);
     }
 }
 
@@ -132,8 +132,8 @@ static void cancelled(struct request *q, struct job *j)
     } else if (s->reason == REASON_NO_MATCHING_SUBSCRIBERS) {
         not_found(q, (enum timeout_state)s->timeout_state);
     } else if (s->reason != REASON_SUCCESS) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "cannot cancel: %s; retry",
-                      reason_text(s->reason));
+        request_refuse(q, s->reason, "cannot cancel: %s; retry",
+                       reason_text(s->reason));
     } else {
         request_no_content(q);
     }
@@ -228,25 +228,27 @@ static void scheduled(struct request *q, struct job *j)
     if (s->status != 0 || s->ignored) {
         request_unconfirmed(q);
     } else if (s->cause != NULL) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the message was refused: %s", s->cause);
+        request_refuse(q, REASON_QUOTA_EXCEEDED, "the message was refused: %s",
+                       s->cause);
     } else if (s->duplicate || s->refusal != STEP_OK) {
         int http = 0;
         json_t *answer = api_step_answer((enum step_refusal)s->refusal, &http);
         if (s->duplicate) {
             json_object_set_new(answer, "name",
                                 json_bytes(request_parameter(q, 0)));
+        } else if (http == 503) {
+            refusal_mark(answer);
         }
         request_reply(q, http, answer);
     } else if (s->reason == REASON_IMPLEMENTATION_SPECIFIC && has(q, "until")) {
         (void)refuse(q, "until is earlier than the first due time");
     } else if (s->reason >= REASON_UNSPECIFIED) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the message was refused: %s; check the alarms and "
-                      "max_delayed_messages%s",
-                      reason_text(s->reason),
-                      has(q, "cron") ? ", and that all nodes are upgraded"
-                                     : "");
+        request_refuse(q, s->reason,
+                       "the message was refused: %s; check the alarms and "
+                       "max_delayed_messages%s",
+                       reason_text(s->reason),
+                       has(q, "cron") ? ", and that all nodes are upgraded"
+                                      : "");
     } else {
         counter_add(COUNTER_MESSAGES_PUBLISH, 1);
         counter_add(COUNTER_MESSAGES_PERSISTED, 1);

@@ -1,6 +1,7 @@
 /* Retries or deletes the jobs that wait in a shared group. A job that is on
  * disk is searched by the leader, and the response waits a while for that. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
@@ -146,9 +147,9 @@ static void reply_refused(struct request *q, uint8_t reason)
             "message %s is not in a back-off; it waits for a consumer",
             PARAMETER_TEXT(q, 1));
     } else if (reason == COMMAND_JOBS_BUSY) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many searches in this group's backlog are pending; "
-                      "retry later");
+        request_refuse(q, REASON_SERVER_BUSY,
+                       "too many searches in this group's backlog are pending; "
+                       "retry later");
     } else {
         reply_not_found(q);
     }
@@ -217,7 +218,7 @@ static void submit(struct request *q, enum command_jobs_action action)
                    action == COMMAND_JOBS_RETRY_ALL ? committed_all
                                                     : committed);
     } else {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     }
 }
 

@@ -4,6 +4,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/definition.h"
 #include "admin/http/core/node_names.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/group_walk.h"
@@ -463,7 +464,7 @@ static void change(struct request *q, struct bytes value)
     struct buf name = {0};
     (void)share_setting_name(&name, request_parameter(q, 0));
     if (!job_may_submit(q->http, 1, value.len)) {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     } else {
         struct command c = {
             .type = COMMAND_SETTING,

@@ -4,6 +4,7 @@
 
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -392,9 +393,11 @@ json_t *api_message_refusal(uint8_t reason, const char *wrong)
 static void busy(struct request *q)
 {
     json_t *answer =
-        json_pack("{s:i,s:s}", "reason_code", REASON_IMPLEMENTATION_SPECIFIC,
-                  "message", "failed_to_dispatch");
+        json_pack("{s:i}", "reason_code", REASON_IMPLEMENTATION_SPECIFIC);
+    /* For a payment, that code would mean that it is too late. */
     api_step_mark_undecided(answer, q->body);
+    json_object_set_new(answer, "message", json_string("failed_to_dispatch"));
+    refusal_mark(answer);
     request_reply(q, 503, answer);
 }
 
@@ -442,6 +445,11 @@ static void published(struct request *q, struct job *j)
                                  &http);
     if (s->ignored || s->status != 0) {
         api_step_mark_undecided(answer, message_of(q, s->number));
+    } else if (http == 503) {
+        refusal_mark(answer);
+        if (s->routed) {
+            json_object_set_new(answer, "routed", json_true());
+        }
     }
     if (s->cause != NULL) {
         json_object_set_new(answer, "reason", json_string(s->cause));

@@ -1,5 +1,6 @@
 /* Retained messages. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
 
@@ -175,7 +176,13 @@ void api_retained_get_message(struct request *q)
 struct clearing {
     struct bytes filter;
     uint64_t cleared;
+    uint64_t deleted_before; /* the current round */
+    unsigned refused_rounds; /* in a row */
 };
+
+/* A node whose log is full refuses even these, usually for a moment. */
+#define REFUSED_PAUSE_MS   100U
+#define REFUSED_ROUNDS_MAX 30U
 
 static void find_topic(void *ctx, const struct retained_item *item)
 {
@@ -194,6 +201,27 @@ static void find_run(void *owner, struct job *j)
 
 static void clear_on(struct request *q);
 
+static void clear_again(struct request *q, struct job *j)
+{
+    clear_on(q);
+}
+
+static void end_round(struct request *q, struct job *j)
+{
+    struct clearing *c = q->state;
+    if (q->deleted > c->deleted_before) {
+        c->deleted_before = q->deleted;
+        c->refused_rounds = 0;
+        clear_on(q);
+    } else if (++c->refused_rounds < REFUSED_ROUNDS_MAX) {
+        job_pause(j, REFUSED_PAUSE_MS, clear_again);
+    } else {
+        request_refuse(q, REASON_QUOTA_EXCEEDED,
+                       "the deletion was refused at a limit; check the alarms, "
+                       "and retry");
+    }
+}
+
 static void cleared(struct request *q, struct job *j)
 {
     const struct submit *s = (struct submit *)j;
@@ -202,7 +230,7 @@ static void cleared(struct request *q, struct job *j)
     if (s->status != 0) {
         request_unconfirmed(q);
     } else if (q->jobs == 0) {
-        clear_on(q);
+        end_round(q, j);
     }
 }
 
@@ -228,7 +256,7 @@ static void found(struct request *q, struct job *j)
     } else if (r->found == 0) {
         request_no_content(q);
     } else if (!job_may_submit(q->http, r->found, 0)) {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     } else {
         struct reader reader = reader_of(buf_bytes(&r->rows));
         while (reader_left(&reader) > 0) {

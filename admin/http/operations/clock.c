@@ -1,6 +1,7 @@
 /* POST /cluster/confirm_time and /cluster/unfreeze. */
 #include "admin/http/core/context.h"
 #include "admin/http/core/job.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/operations/handlers.h"
 
 static void applied(struct request *q, struct job *j)
@@ -23,7 +24,7 @@ static void submit(struct request *q, enum clock_action action)
                       "this requires feature level 4; upgrade all nodes, or "
                       "retry in a few seconds if they have just started");
     } else if (!job_may_submit(q->http, 1, 0)) {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     } else {
         job_submit(
             q, &(struct command){.type = COMMAND_CLOCK, .clock.action = action},

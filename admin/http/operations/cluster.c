@@ -1,8 +1,9 @@
 /* The cluster: what Raft says of itself, who belongs to it. */
 #include "admin/http/core/context.h"
 #include "admin/http/core/node_names.h"
-#include "admin/http/operations/handlers.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/monitoring/data_health.h"
+#include "admin/http/operations/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"
 
@@ -294,10 +295,10 @@ static void state_done(struct request *q, struct job *j)
 {
     const struct state_job *s = (struct state_job *)j;
     if (s->too_large) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the state has more than %u rows or %u MiB; hashing it "
-                      "would stall the node",
-                      STATE_ROWS_MAX, STATE_BYTES_MAX >> 20);
+        request_refuse(q, REASON_SERVER_UNAVAILABLE,
+                       "the state has more than %u rows or %u MiB; hashing it "
+                       "would stall the node",
+                       STATE_ROWS_MAX, STATE_BYTES_MAX >> 20);
         return;
     }
     char hash[17];

@@ -4,6 +4,7 @@
 #include "admin/http/operations/export.h"
 
 #include "admin/http/core/connections.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/operations/handlers.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -191,10 +192,10 @@ static void await_stream(struct request *q, struct job *j)
     if (n < 0 && clock_boot_ms() < e->until_ms) {
         job_pause(j, POLL_MS, await_stream);
     } else if (n == 0) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "this node could not write or read the checkpoint for a "
-                      "backup; check its disk space and its log, or use "
-                      "another node");
+        request_refuse(q, REASON_SERVER_UNAVAILABLE,
+                       "this node could not write or read the checkpoint for a "
+                       "backup; check its disk space and its log, or use "
+                       "another node");
     } else if (q->http->exporting != NULL) {
         refuse_second(q);
     } else {
@@ -219,17 +220,17 @@ static void export_done(struct request *q, struct job *j)
         return;
     }
     if (e->rc == ERR_CLOSED) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "this node has no quorum or has not caught up, so its "
-                      "backup could be incomplete; use another node, or retry "
-                      "when this one serves clients");
+        request_refuse(q, REASON_SERVER_UNAVAILABLE,
+                       "this node has no quorum or has not caught up, so its "
+                       "backup could be incomplete; use another node, or retry "
+                       "when this one serves clients");
         return;
     }
     if (e->rc == ERR_NOSPACE) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "this node's disk is full, so it cannot write the "
-                      "checkpoint for a backup; free up disk space, or use "
-                      "another node");
+        request_refuse(q, REASON_SERVER_UNAVAILABLE,
+                       "this node's disk is full, so it cannot write the "
+                       "checkpoint for a backup; free up disk space, or use "
+                       "another node");
         return;
     }
     if (e->rc != 0 || q->http->exporting != NULL) {
@@ -260,8 +261,8 @@ void api_data_export(struct request *q)
     }
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0,
                    pair) != 0) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "cannot start the backup: %s", strerror(errno));
+        request_refuse(q, REASON_SERVER_UNAVAILABLE,
+                       "cannot start the backup: %s", strerror(errno));
         return;
     }
     struct export_job *e = mem_zalloc(1, sizeof *e);

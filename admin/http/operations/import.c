@@ -3,6 +3,7 @@
 #include "admin/http/operations/import.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/state/commands/import.h"
@@ -93,16 +94,20 @@ static void previewed(struct request *q, struct job *j)
     struct batch *b = q->state;
     size_t bytes = 0;
     if (b->storage_full) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the cluster is not accepting messages; check its alarms "
-                      "and free disk space");
+        request_refuse(
+            q, REASON_QUOTA_EXCEEDED,
+            "the cluster is not accepting messages; check its alarms "
+            "and free disk space");
         return;
     }
     for (size_t i = 0; i < b->count; i++) {
         bytes += b->encoded[i].len;
     }
-    b->unconfirmed = !b->dry_run && !job_may_submit(q->http, b->count, bytes);
-    for (size_t i = 0; i < b->count && !b->dry_run && !b->unconfirmed; i++) {
+    if (!b->dry_run && !job_may_submit(q->http, b->count, bytes)) {
+        request_refuse_change(q);
+        return;
+    }
+    for (size_t i = 0; i < b->count && !b->dry_run; i++) {
         if (b->results[i] == IMPORT_DONE) {
             submit(q, i);
         }

@@ -1,6 +1,7 @@
 /* Routes of plugins' own, each node's: the broker says who may, the plugin
  * answers, on a thread that may block. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/operations/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"
@@ -55,8 +56,8 @@ static void fail(struct request *q, int status)
                       PARAMETER_TEXT(q, 0));
         break;
     case 503:
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "too many plugin requests are in progress; retry");
+        request_refuse(q, REASON_SERVER_BUSY,
+                       "too many plugin requests are in progress; retry");
         break;
     default:
         request_error(q, status,

@@ -1,6 +1,7 @@
 /* POST /sinks/{name}/test: checks from this node that a destination accepts a
  * stored sink, or the definition in the body. */
 #include "admin/http/core/node_names.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/sinks/draft.h"
 #include "admin/http/sinks/handlers.h"
 #include "base/clock.h"
@@ -51,9 +52,9 @@ static void poll_probe(struct request *q, struct job *j)
 static void start(struct request *q, const struct sink_record *record)
 {
     if (q->http->sink_tests == TESTS_MAX) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "%u sink tests are running on this node; retry later",
-                      TESTS_MAX);
+        request_refuse(q, REASON_SERVER_BUSY,
+                       "%u sink tests are running on this node; retry later",
+                       TESTS_MAX);
         return;
     }
     struct test_call *t = mem_zalloc(1, sizeof *t);

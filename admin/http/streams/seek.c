@@ -1,5 +1,6 @@
 /* POST /shared_groups/{subscription}/seek: moves the position of a reader. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/core/stream_offset.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/streams/handlers.h"
@@ -52,6 +53,6 @@ void api_streams_seek(struct request *q)
     if (job_may_submit(q->http, 1, c.seek.group.len)) {
         job_submit(q, &c, 0, committed);
     } else {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     }
 }

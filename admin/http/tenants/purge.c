@@ -1,6 +1,7 @@
 #include "admin/http/tenants/purge.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
@@ -285,6 +286,12 @@ static void advance(struct request *q)
 static void deleted(struct request *q, struct job *j)
 {
     const struct submit *s = (const struct submit *)j;
+    if (s->reason == REASON_QUOTA_EXCEEDED) {
+        request_refuse(q, s->reason,
+                       "the purge was refused at a limit; check the alarms, "
+                       "and retry");
+        return;
+    }
     if (s->status != 0 || s->reason >= REASON_UNSPECIFIED) {
         request_unconfirmed(q);
         return;
@@ -328,7 +335,7 @@ static void slice_done(struct request *q, struct job *j)
     if (p->found == 0) {
         advance(q);
     } else if (!job_may_submit(q->http, p->found, 0)) {
-        request_unconfirmed(q);
+        request_refuse_change(q);
     } else {
         while (reader_left(&rows) > 0) {
             const struct command c = next_deletion(p, &rows);

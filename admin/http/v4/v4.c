@@ -166,8 +166,9 @@ static json_t *error_json(int status, const json_t *body)
             code = codes[i].code;
         }
     }
-    return json_pack("{s:i,s:o}", "code", code, "message",
-                     json_bytes(json_get_bytes(body, "message")));
+    return json_pack("{s:i,s:o,s:O*}", "code", code, "message",
+                     json_bytes(json_get_bytes(body, "message")), "refused",
+                     json_object_get(body, "refused"));
 }
 
 static bool was_accepted(const json_t *result)
@@ -191,6 +192,9 @@ static json_t *publish_json(const struct request *q, int status,
         json_object_set(row, "topic",
                         json_object_get(json_array_get(q->body, i), "topic"));
         json_array_append_new(data, row);
+    }
+    if (json_array_size(results) > 1) { /* others may have been accepted */
+        (void)json_object_del(response, "refused");
     }
     if (is_batch) {
         json_object_set(response, "data", data);
