@@ -3,6 +3,7 @@
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/side_lanes.h"
 
 /* The time after a look that found nothing to shelve. */
@@ -78,7 +79,7 @@ bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out)
     if (g == NULL || !backlog_group_is_crowded(m, g)) {
         return false;
     }
-    bool found = backlog_group_may_shelve(m, g) &&
+    bool found = admission_may_shelve(m, g) &&
                  (machine_level(m) >= GROUP_KEYS_LEVEL
                       ? set_aside_propose(m, g, now_ms, out)
                       : shelve_blocked_propose(m, g, now_ms, out));

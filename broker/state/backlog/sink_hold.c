@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/side_lanes.h"
 
@@ -204,8 +205,8 @@ struct sink_hold_limit sink_hold_limit(const struct machine *m,
 {
     struct head_size size = backlog_group_base_size(m, g);
     return (struct sink_hold_limit){
-        .may_move = machine_level(m) >= SIDE_LANES_LEVEL &&
-                    backlog_group_may_shelve(m, g),
+        .may_move =
+            machine_level(m) >= SIDE_LANES_LEVEL && admission_may_shelve(m, g),
         .moves_keys = machine_level(m) >= GROUP_KEYS_LEVEL,
         .has_key_lanes = side_lane_count(g, true) > 0,
         .count = (uint32_t)(size.count / HELD_DIVISOR),

@@ -2,6 +2,7 @@
 #include "broker/state/commands/fanout.h"
 
 #include "broker/state/commands/handlers.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/quota/disk.h"
 #include "broker/state/routing/deliver.h"
@@ -54,7 +55,8 @@ static bool serve(struct routing *r, struct fanout *f, size_t *budget)
         const struct session *s = m->hits[0]->session;
         bool checks = seeks_full && deliver_queues(r, count);
         deliver_to_session(r, count);
-        if (checks && backlog_blocks_session(m, s)) {
+        if (checks &&
+            admission_of_session(m, s, CLASS_ORDINARY) == ADMIT_REFUSE) {
             fanouts_note_full_session(m->fanouts, s->row.key);
             seeks_full = false;
         }
@@ -112,7 +114,7 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
 
 bool machine_propose_fanout(struct machine *m, struct buf *out)
 {
-    if (fanouts_count(m->fanouts) == 0 || backlog_blocks_fanouts(m)) {
+    if (fanouts_count(m->fanouts) == 0 || admission_stops_fanouts(m)) {
         return false;
     }
     command_encode(out, &(struct command){.type = COMMAND_FANOUT,

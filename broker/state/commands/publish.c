@@ -8,6 +8,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/step.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
@@ -34,7 +35,7 @@ static uint8_t keep_misaddressed(struct machine *m,
         return REASON_TOPIC_NAME_INVALID;
     }
     /* Deleting the oldest has fallen behind: spare the reserve. */
-    if (backlog_is_full_for_timers(m)) {
+    if (admission_of_cluster(m, CLASS_TIMEOUT) != ADMIT_STORE) {
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return REASON_QUOTA_EXCEEDED;
     }

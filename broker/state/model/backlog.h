@@ -10,7 +10,9 @@
  * no client reads back to the front of its lane. All this needs machine
  * level 2.
  *
- *   backlog.c                  where a message goes, and the bounds
+ *   backlog.c                  the sizes of heads, and the records of lanes
+ *   admission.h                where a message goes, and the bounds
+ *   backlog_enqueue.c          adds a message to a group's backlog
  *   side_lanes.c               further lanes for a group's blocked jobs
  *   streams.h                  lanes that readers copy from
  *   backlog/backlog_side.c    when jobs move there, and back

@@ -14,14 +14,22 @@ struct head_size {
 /* Call when m->limits has changed, and once for a new machine. */
 void backlog_review_limits(struct machine *m);
 
-enum backlog_route {
-    BACKLOG_TO_HEAD,
-    BACKLOG_TO_LANE,
-    BACKLOG_DROP, /* the queue, or the disk, is at a built-in bound */
-};
-enum backlog_route backlog_route_session(const struct machine *m,
-                                         const struct session *s,
-                                         const struct queue_new *n);
+/* A consumer or a sink takes its jobs. */
+static inline bool group_is_consumed(const struct group *g)
+{
+    return groups_is_served(g) && !groups_gate_is_paused(g);
+}
+
+/* A fair group sorts its whole backlog by key, to find the keys that wait. */
+static inline bool group_is_fair(const struct group *g)
+{
+    return g->policy.fair && g->keys != NULL;
+}
+
+/* May a new message go straight to this head? `served`: a client reads it. */
+bool backlog_head_has_room(const struct machine *m, struct head_size head,
+                           bool served);
+
 void backlog_append_session(struct machine *m, struct session *s,
                             const struct queue_new *n);
 /* The session may have waiting messages that SHELVE can move. */
@@ -39,58 +47,16 @@ enum backlog_admission {
     BACKLOG_NEW,      /* its publisher can still be refused */
     BACKLOG_ADMITTED, /* it has passed the check for overflow=reject */
     BACKLOG_ACCEPTED, /* it was acknowledged earlier */
-    BACKLOG_PROMISED, /* backlog_group_has_room() was true for it */
+    BACKLOG_PROMISED, /* admission_has_room() was true for it */
 };
 enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
                                            const struct group_origin *origin,
                                            enum backlog_admission admission);
 
-/* Could the group accept a message of this message_size() without exceeding a
- * limit or dropping anything, whatever its overflow policy is? */
-enum backlog_fit {
-    BACKLOG_FITS,
-    BACKLOG_NO_ROOM,
-    BACKLOG_TOO_LARGE, /* for max_bytes, even if the group were empty */
-};
-enum backlog_fit backlog_group_fit(const struct machine *m,
-                                   const struct group *g, size_t size);
-/* Would the group keep a new message? It may drop an older one for it. */
-bool backlog_group_has_room(const struct machine *m, const struct group *g,
-                            const struct message *msg);
-/* Is the group a $queue that has a consumer and is at max_backlog_bytes? The
- * caller must then refuse the publisher. */
-bool backlog_group_refuses(const struct machine *m, const struct group *g,
-                           const struct message *msg);
 /* Appends a record for a message that has not been in a head. */
 void backlog_append(struct machine *m, struct lane *lane,
                     const struct lane_record *record);
-
-/* Is the disk, or this queue's share of it, full, and would a message need a
- * lane that the queue is entitled to? Then the publisher is refused. */
-bool backlog_blocks_session(const struct machine *m, const struct session *s);
-bool backlog_blocks_group(const struct machine *m, const struct group *g);
-/* The same for the message of a step that completes a job. Such steps free the
- * disk, so they pass a dead_letter topic, up to a tenth above the bound. */
-bool backlog_blocks_result(const struct machine *m, const struct group *g);
-/* The same for a step that cancels a time-out, and whether a queue has some of
- * its own share of that tenth left. */
-bool backlog_blocks_payment(const struct machine *m, const struct group *g);
-bool backlog_group_has_reserve(const struct machine *m, const struct group *g);
-bool backlog_session_has_reserve(const struct machine *m,
-                                 const struct session *s);
-/* Is that tenth used up? */
-bool backlog_is_full_for_results(const struct machine *m);
-/* Is the disk short, with some of that tenth left? A step that cancels a
- * time-out then passes the built-in bounds of its queues. */
-bool backlog_offers_reserve(const struct machine *m);
-/* Must a due delayed message wait for this group? Streams,
- * dead_letter topics and fan-outs may use half of that tenth for them. */
-bool backlog_blocks_timer(const struct machine *m, const struct group *g);
-bool backlog_is_full_for_timers(const struct machine *m);
-/* Must all fan-outs wait for the disk? While a step's result is among them,
- * they use that tenth too: the result may be behind any of the others. */
-bool backlog_blocks_fanouts(const struct machine *m);
 
 /* This source's share of the heads' memory bound, in bytes. */
 uint64_t backlog_fanouts_max(const struct machine *m,
@@ -128,8 +94,6 @@ struct head_size backlog_group_own_head(const struct group *g);
 bool backlog_group_is_crowded(const struct machine *m, const struct group *g);
 /* Its head has twice the largest size, so even its side lanes must wait. */
 bool backlog_group_is_overfull(const struct machine *m, const struct group *g);
-/* Is there disk space to which this group may move blocked jobs? */
-bool backlog_group_may_shelve(const struct machine *m, const struct group *g);
 /* What the head of a queue holds, measured against that size. */
 struct head_size backlog_session_head(const struct machine *m,
                                       const struct session *s);

@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "base/prefetch.h"
 #include "broker/state/ground/groups/jobs.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/queue_ring.h"
 
@@ -611,7 +612,7 @@ bool queue_append(struct machine *m, struct session *s,
     if (is_full(m, s, n) && !queue_make_room(m, s, n)) {
         return refuse(m, s, COUNTER_DELIVERY_DROPPED_QUEUE_FULL);
     }
-    switch (backlog_route_session(m, s, n)) {
+    switch (admission_place_session(m, s, n)) {
     case BACKLOG_DROP:
         return refuse(m, s, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL);
     case BACKLOG_TO_LANE:

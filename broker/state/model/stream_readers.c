@@ -8,6 +8,7 @@
 #include "broker/mqtt/property.h"
 #include "broker/state/ground/groups/stream_job.h"
 #include "broker/state/history/history_record.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/side_lanes.h"
@@ -129,7 +130,7 @@ bool stream_reader_is_open(const struct machine *m, const struct group *g)
     /* Its own lane has older jobs, and a key's lane would grow on the disk. */
     return g->lane == NULL && !group_is_abandoned(g) &&
            !backlog_holds_group(m, g) &&
-           (g->sides == NULL || backlog_group_may_shelve(m, g));
+           (g->sides == NULL || admission_may_shelve(m, g));
 }
 
 /* ---- appending */

@@ -8,20 +8,20 @@
 /* Of max_disk, divided among the tenant's lists of dead letters. */
 #define FEW_LETTERS_PERCENT 10U
 
-static uint64_t cluster_use(const struct quotas *q)
+uint64_t quota_disk_use(const struct quotas *q)
 {
     return lanes_totals(q->lanes)->disk_bytes * q->page_percent / 100;
 }
 
-static bool cluster_is_at(const struct quotas *q, unsigned percent)
+bool quota_disk_is_at(const struct quotas *q, unsigned percent)
 {
     uint64_t max = q->max[QUOTA_BACKLOG];
-    return max != 0 && cluster_use(q) >= max / 100 * percent;
+    return max != 0 && quota_disk_use(q) >= max / 100 * percent;
 }
 
 bool quota_disk_is_tight(const struct quotas *q)
 {
-    return q->has_limits || cluster_is_at(q, q->share * q->share / 100);
+    return q->has_limits || quota_disk_is_at(q, q->share * q->share / 100);
 }
 
 static uint64_t bytes_of_backlog(const struct quotas *q, struct quota_backlog b)
@@ -64,7 +64,7 @@ static struct frame limit_frame(const struct quotas *q,
 static struct frame cluster_frame(const struct quotas *q, unsigned percent)
 {
     return (struct frame){QUOTA_BACKLOG,
-                          {cluster_use(q),
+                          {quota_disk_use(q),
                            quota_percent(q->max[QUOTA_BACKLOG], percent),
                            QUOTA_OF_CLUSTER},
                           holdings_total(q->holdings, USE_RECEIVERS)};
@@ -105,16 +105,16 @@ static bool fills(const struct quotas *q, struct quota_backlog b,
 bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
                         unsigned percent, bool notes)
 {
-    if (cluster_is_at(q, 100) || backlog.holder == NULL ||
+    if (quota_disk_is_at(q, 100) || backlog.holder == NULL ||
         !quota_disk_is_tight(q)) {
-        return cluster_is_at(q, percent);
+        return quota_disk_is_at(q, percent);
     }
     const struct holder *tenant = holder_tenant(backlog.holder);
     struct frame f = limit_frame(q, tenant, percent);
     bool full = fills(q, backlog, &f);
     /* A stream was granted its max_bytes when it was created. */
     bool is_stream = backlog.group != NULL && backlog.group->policy.stream;
-    if (!full && !is_stream && cluster_is_at(q, q->share * q->share / 100)) {
+    if (!full && !is_stream && quota_disk_is_at(q, q->share * q->share / 100)) {
         f = quota_is_shared(q) ? share_frame(q, tenant, percent)
                                : cluster_frame(q, percent);
         full = fills(q, backlog, &f);
@@ -161,7 +161,7 @@ static bool is_small(const struct quotas *q, struct quota_backlog b)
 bool quota_disk_spares(const struct quotas *q, const struct holder *holder,
                        unsigned percent)
 {
-    if (q->share == 100 || cluster_is_at(q, OTHER_TENANTS_PERCENT)) {
+    if (q->share == 100 || quota_disk_is_at(q, OTHER_TENANTS_PERCENT)) {
         return false;
     }
     const struct frame f = share_frame(q, holder_tenant(holder), 100);
@@ -171,7 +171,7 @@ bool quota_disk_spares(const struct quotas *q, const struct holder *holder,
 bool quota_disk_is_short(const struct quotas *q, struct quota_backlog backlog,
                          unsigned percent, bool notes)
 {
-    if (!q->has_limits && !cluster_is_at(q, percent)) {
+    if (!q->has_limits && !quota_disk_is_at(q, percent)) {
         return false;
     }
     const struct holder *tenant = holder_tenant(backlog.holder);
@@ -179,13 +179,13 @@ bool quota_disk_is_short(const struct quotas *q, struct quota_backlog backlog,
         is_small(q, backlog) ? SMALL_BACKLOGS_PERCENT : percent;
     struct frame f = limit_frame(q, tenant, 100);
     if (!is_at(&f, own_percent)) {
-        if (!cluster_is_at(q, own_percent) ||
+        if (!quota_disk_is_at(q, own_percent) ||
             quota_disk_spares(q, tenant, percent)) {
             return false;
         }
         f = share_frame(q, tenant, 100);
         notes = notes && quota_is_shared(q) && is_at(&f, percent) &&
-                !cluster_is_at(q, 100);
+                !quota_disk_is_at(q, 100);
     }
     if (notes) {
         note(q, tenant, &f);

@@ -16,6 +16,11 @@ struct quota_backlog {
     const struct group *group; /* may be NULL */
 };
 
+/* The bytes of the pages of all lanes, and whether they have reached `percent`
+ * of the cluster's bound. */
+uint64_t quota_disk_use(const struct quotas *q);
+bool quota_disk_is_at(const struct quotas *q, unsigned percent);
+
 /* False if no backlog can be at a bound. Cheap enough for each message. */
 bool quota_disk_is_tight(const struct quotas *q);
 

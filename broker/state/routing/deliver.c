@@ -6,6 +6,7 @@
 #include "base/report/mistake.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_rate.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
@@ -32,6 +33,16 @@ void routing_close(struct routing *r)
 static bool is_accepted(const struct routing *r)
 {
     return r->admission == BACKLOG_ACCEPTED;
+}
+
+static enum message_class unrefusable_class(const struct routing *r)
+{
+    return is_accepted(r) ? CLASS_ACCEPTED : CLASS_BEST_EFFORT;
+}
+
+bool deliver_skips_best_effort(const struct routing *r, const struct group *g)
+{
+    return admission_of_group(r->m, g, unrefusable_class(r)) == ADMIT_SKIP;
 }
 
 /* Each copy may displace another, however much of the budget is used. A full
@@ -101,7 +112,7 @@ static void route_qos0_to_sink(struct routing *r, struct group *g,
                                const struct group_origin *origin)
 {
     struct machine *m = r->m;
-    if (!is_accepted(r) && backlog_blocks_group(m, g)) {
+    if (deliver_skips_best_effort(r, g)) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
         return;
@@ -166,7 +177,7 @@ static void route_to_stream(struct routing *r, struct group *g,
         return; /* only the state machine writes to a built-in stream */
     }
     const struct message_parts parts = message_parts_of(r->msg);
-    bool fits = parts.qos > 0 || is_accepted(r) || !backlog_blocks_group(m, g);
+    bool fits = parts.qos > 0 || !deliver_skips_best_effort(r, g);
     if (fits && !stream_can_hold(m, g, message_size(r->msg))) {
         keep_oversized(r, g, origin);
         r->streamed = true;
@@ -208,7 +219,7 @@ static bool qos0_must_wait(const struct routing *r, const struct group *g)
 {
     return r->awaited && machine_level(r->m) >= AWAITED_TIMERS_LEVEL &&
            deliver_is_durable(r, g) &&
-           (is_accepted(r) || !backlog_disk_is_full(r->m)) &&
+           admission_of_cluster(r->m, unrefusable_class(r)) == ADMIT_STORE &&
            (g->waiting.count > 0 || g->lane != NULL ||
             groups_gate_is_paused(g) || !has_live_member(r->m, g));
 }
@@ -238,7 +249,7 @@ static void route_group(struct routing *r, struct group *g,
     }
     if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
         bool promised = g->row.key == r->promised ||
-                        (r->in_reserve && backlog_group_has_reserve(m, g) &&
+                        (r->in_reserve && admission_group_has_reserve(m, g) &&
                          !groups_drops_newest(g, r->msg));
         enum backlog_admission admission =
             promised ? BACKLOG_PROMISED : r->admission;
@@ -300,8 +311,8 @@ enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count)
     struct session *s = m->hits[0]->session;
     const struct queue_new n = {.body = routing_body(r)};
     return queue_make_room(m, s, &n) &&
-                   ((r->in_reserve && backlog_session_has_reserve(m, s)) ||
-                    backlog_route_session(m, s, &n) != BACKLOG_DROP)
+                   ((r->in_reserve && admission_session_has_reserve(m, s)) ||
+                    admission_place_session(m, s, &n) != BACKLOG_DROP)
                ? DELIVER_QUEUED
                : DELIVER_NO_ROOM;
 }
@@ -312,8 +323,8 @@ enum deliver_outlook deliver_group_outlook(const struct routing *r,
     if (g == NULL || !deliver_is_durable(r, g)) {
         return DELIVER_NOT_QUEUED;
     }
-    bool fits = r->in_reserve && backlog_group_has_reserve(r->m, g)
+    bool fits = r->in_reserve && admission_group_has_reserve(r->m, g)
                     ? !groups_drops_newest(g, r->msg)
-                    : backlog_group_has_room(r->m, g, r->msg);
+                    : admission_has_room(r->m, g, r->msg);
     return fits ? DELIVER_QUEUED : DELIVER_NO_ROOM;
 }

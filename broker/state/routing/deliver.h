@@ -17,7 +17,7 @@ struct routing {
     bool streamed;         /* a stream has it; only from machine level 4 on */
     bool missed;           /* a queue was at its bound */
     bool awaited;          /* a time-out, or the result of a conditional step */
-    bool in_reserve;       /* see backlog_offers_reserve() */
+    bool in_reserve;       /* see admission_offers_reserve() */
     uint8_t reason;
     /* The session or group that gets the message even if it is full by now,
      * because it had room when the message was accepted; 0: none. */
@@ -37,6 +37,8 @@ void deliver_to_group(struct routing *r, struct group *g,
 
 /* Does the group store the message, at QoS 1 or 2, even without a consumer? */
 bool deliver_is_durable(const struct routing *r, const struct group *g);
+/* Is the disk too full for a message whose publisher cannot be refused? */
+bool deliver_skips_best_effort(const struct routing *r, const struct group *g);
 /* Would deliver_to_session() put a message of QoS 1 or 2 into the queue? */
 bool deliver_queues(const struct routing *r, size_t count);
 /* What such a delivery would do with a new message of QoS 1 or 2. */

@@ -2,9 +2,9 @@
 
 #include "base/counter.h"
 #include "base/hash.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/quota/disk.h"
-#include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 #include "broker/state/routing/route.h"
 
@@ -22,6 +22,11 @@ struct survey {
     uint64_t blocker; /* a receiver that would need the disk; 0: none */
     bool fans_out;
 };
+
+static bool reserve_is_used(const struct machine *m)
+{
+    return admission_of_cluster(m, CLASS_TIMEOUT) == ADMIT_WAIT;
+}
 
 static void add_receiver(struct survey *s, uint64_t id, bool observes,
                          bool blocks)
@@ -49,8 +54,7 @@ static void survey_groups(struct survey *s, const struct machine *m,
                 g->policy.stream ||
                 (matches_everything(g->filter) && !g->policy.ordered);
             add_receiver(s, g->row.key, observes,
-                         backlog_blocks_timer(m, g) ||
-                             letters_topic_is_full(m, g, true));
+                         admission_of_group(m, g, CLASS_TIMEOUT) == ADMIT_WAIT);
         }
     }
 }
@@ -71,7 +75,8 @@ static void survey_sessions(struct survey *s, struct machine *m)
             }
         }
         add_receiver(s, session->row.key, observes,
-                     queues && backlog_blocks_session(m, session));
+                     queues && admission_of_session(
+                                   m, session, CLASS_TIMEOUT) == ADMIT_WAIT);
     }
 }
 
@@ -91,7 +96,7 @@ static struct survey survey_of(struct machine *m, const struct delayed_view *v)
         message->origin != 0 ? message->origin : machine_identity(v->client_id);
     s.fans_out = receivers > MACHINE_RECEIVERS_FREE ||
                  fanouts_precede(m->fanouts, publisher, message->topic);
-    if (s.blocker == 0 && s.fans_out && backlog_is_full_for_timers(m)) {
+    if (s.blocker == 0 && s.fans_out && reserve_is_used(m)) {
         s.blocker = s.hold.receivers[0];
     }
     return s;
@@ -100,7 +105,7 @@ static struct survey survey_of(struct machine *m, const struct delayed_view *v)
 bool holds_fanouts_are_crowded(const struct machine *m)
 {
     return backlog_fanouts_are_full(m, FANOUT_OF_DELAYED) &&
-           !backlog_is_full_for_timers(m);
+           !reserve_is_used(m);
 }
 
 static bool adds_to_crowd(struct machine *m, const struct delayed_view *v)
@@ -203,7 +208,7 @@ bool holds_may_release(struct machine *m, const struct delayed_view *v)
     }
     /* The leader has seen room. If publishers could take it away meanwhile, a
      * steady stream of them would starve the message. */
-    return first && (!backlog_is_full_for_timers(m) || holds_have_room(m, v));
+    return first && (!reserve_is_used(m) || holds_have_room(m, v));
 }
 
 bool holds_name_blocker(struct machine *m, struct buf *out)

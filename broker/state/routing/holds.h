@@ -8,7 +8,7 @@
  * order.
  *
  * This covers its first HOLD_RECEIVERS_MAX receivers, groups first. Further
- * ones may use the reserve; see backlog_is_full_for_timers().
+ * ones may use the reserve; see model/admission.h.
  *
  * In a shared cluster, a message also waits if it would add to fan-outs that
  * hold their share of memory. It is then on two lines, the wait lists of its

@@ -1,6 +1,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/state/ground/store/lanes_named.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
@@ -236,7 +237,7 @@ static void review_threshold(struct machine *m)
 /* Bytes of pages that all lanes have beyond that threshold. */
 static uint64_t disk_excess(const struct machine *m)
 {
-    uint64_t used = backlog_page_bytes(m, lanes_totals(m->lanes)->disk_bytes);
+    uint64_t used = quota_disk_use(m->quotas);
     return used > m->letters_threshold ? used - m->letters_threshold : 0;
 }
 
@@ -356,29 +357,6 @@ uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
     return age_ms != 0 && age_ms < now_ms ? now_ms - age_ms : 0;
 }
 
-bool letters_topic_is_full(const struct machine *m, const struct group *g,
-                           bool uses_reserve)
-{
-    if (machine_level(m) < UNDELIVERED_LEVEL || !g->durable ||
-        g->policy.dead_letter.len == 0) {
-        return false;
-    }
-    struct filter_matches matches = {0};
-    filter_index_match(m->subs.index, g->policy.dead_letter, &matches);
-    bool full = false;
-    for (size_t i = 0; i < matches.count && !full; i++) {
-        const struct filter *f = filter_node_value(matches.nodes[i]);
-        for (uint32_t k = 0; k < f->group_count && !full; k++) {
-            const struct group *to = groups_get(m->groups, f->groups[k]);
-            full = to != NULL && !presence_owns_group(m, f->groups[k]) &&
-                   (uses_reserve ? backlog_blocks_payment(m, to)
-                                 : backlog_blocks_group(m, to));
-        }
-    }
-    filter_matches_close(&matches);
-    return full;
-}
-
 /* ---- replaying and deleting */
 
 static bool requeue(struct machine *m, struct group *g, struct message *msg,
@@ -435,7 +413,7 @@ static enum backlog_fit fit_of(struct machine *m, struct bytes name,
         return stream_can_hold(m, g, message_size(msg)) ? BACKLOG_FITS
                                                         : BACKLOG_TOO_LARGE;
     }
-    return takes_letters(g) ? backlog_group_fit(m, g, message_size(msg))
+    return takes_letters(g) ? admission_fit(m, g, message_size(msg))
                             : BACKLOG_NO_ROOM;
 }
 

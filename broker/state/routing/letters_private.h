@@ -12,10 +12,6 @@ void letters_keep(struct machine *m, struct bytes name,
 void letters_keep_unmatched(struct machine *m, uint64_t id,
                             const struct message *msg, bool streamed,
                             struct holder_id login);
-/* Is a group that gets this group's dead_letter topic at its share of the disk?
- * Dead letters cannot be refused, so their source must take no new messages. */
-bool letters_topic_is_full(const struct machine *m, const struct group *g,
-                           bool uses_reserve);
 /* False if the name is a group's that has no place for its letters. */
 bool letters_can_replay(const struct machine *m, struct bytes name);
 enum letter_fate {

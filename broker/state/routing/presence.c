@@ -148,7 +148,7 @@ static bool queue_event(struct routing *r, struct group *g,
                         const struct group_origin *origin)
 {
     struct machine *m = r->m;
-    if (r->admission != BACKLOG_ACCEPTED && backlog_blocks_group(m, g)) {
+    if (deliver_skips_best_effort(r, g)) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
         return false;

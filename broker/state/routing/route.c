@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/quota/disk.h"
 #include "broker/state/routing/deliver.h"
@@ -370,7 +371,7 @@ bool machine_route_fits(struct machine *m, const struct message *msg)
     for (size_t i = 0; i < groups; i++) {
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
         if (g != NULL && g->durable &&
-            backlog_group_fit(m, g, message_size(msg)) != BACKLOG_FITS) {
+            admission_fit(m, g, message_size(msg)) != BACKLOG_FITS) {
             return false;
         }
     }
@@ -443,27 +444,20 @@ bool machine_is_wanted(struct bytes *wanted, uint64_t id)
 
 /* ---- a message whose publisher waits for the result */
 
+static enum message_class class_of(const struct plan *plan)
+{
+    if (plan->context->settles) {
+        return CLASS_PAYMENT;
+    }
+    return plan->context->completes_job ? CLASS_RESULT : CLASS_ORDINARY;
+}
+
 static bool session_needs_full_disk(const struct routing *r,
                                     const struct plan *plan, size_t count)
 {
     const struct session *s = r->m->hits[0]->session;
     return deliver_queues(r, count) &&
-           !(plan->context->settles && backlog_session_has_reserve(r->m, s)) &&
-           backlog_blocks_session(r->m, s);
-}
-
-static bool group_needs_full_disk(const struct machine *m,
-                                  const struct plan *plan,
-                                  const struct group *g)
-{
-    if (letters_topic_is_full(m, g, uses_reserve(plan))) {
-        return true;
-    }
-    if (plan->context->settles) {
-        return backlog_blocks_payment(m, g);
-    }
-    return plan->context->completes_job ? backlog_blocks_result(m, g)
-                                        : backlog_blocks_group(m, g);
+           admission_of_session(r->m, s, class_of(plan)) == ADMIT_REFUSE;
 }
 
 /* Beyond its first sessions, a fan-out looks at those that were found full. */
@@ -490,9 +484,10 @@ static bool needs_full_disk(struct routing *r, const struct plan *plan)
     }
     bool is_full = backlog_disk_is_full(m);
     uint64_t looks = is_full ? 0 : FANOUT_SESSIONS_CHECKED;
-    bool needs = plan->deferred && (is_full ? !uses_reserve(plan) ||
-                                                  backlog_is_full_for_results(m)
-                                            : reaches_full_session(r, plan));
+    bool needs =
+        plan->deferred &&
+        (is_full ? admission_of_cluster(m, class_of(plan)) == ADMIT_REFUSE
+                 : reaches_full_session(r, plan));
     struct receivers receivers = receivers_begin(m, 0);
     while (!needs && !receivers_done(&receivers) &&
            (!plan->deferred || looks-- > 0)) {
@@ -500,7 +495,8 @@ static bool needs_full_disk(struct routing *r, const struct plan *plan)
     }
     for (size_t i = 0; i < plan->groups && !needs; i++) {
         const struct group *g = planned_group(m, plan, i);
-        needs = g != NULL && group_needs_full_disk(m, plan, g);
+        needs = g != NULL &&
+                admission_of_group(m, g, class_of(plan)) == ADMIT_REFUSE;
     }
     return needs;
 }
@@ -524,7 +520,7 @@ static bool exceeds_fanout_share(const struct machine *m,
                                  const struct plan *plan)
 {
     return plan->deferred && backlog_fanouts_are_full(m, FANOUT_OF_PUBLISHER) &&
-           !(uses_reserve(plan) && backlog_blocks_fanouts(m));
+           !(uses_reserve(plan) && admission_stops_fanouts(m));
 }
 
 /* Must the message be refused as a whole? Counted if so. From level 2 on, a
@@ -549,12 +545,8 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
     size_t n = whole || queued ? plan->groups : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
-        /* A consumer that is ready takes it even if it is too large to wait. */
-        bool ready = !whole && g != NULL && g->ready.count > 0 &&
-                     group_waiting(g) == 0 && groups_gate_admits(m->groups, g);
-        met = g != NULL && ((!ready && groups_reject(g, msg)) ||
-                            (queued && backlog_group_refuses(m, g, msg)) ||
-                            (g->durable && backlog_holds_group(m, g)));
+        met =
+            g != NULL && admission_of_limits(m, g, msg, whole) == ADMIT_REFUSE;
     }
     if (met) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
@@ -633,7 +625,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       bool whole)
 {
     struct routing r = {.m = m, .msg = msg, .id = id};
-    r.in_reserve = context->settles && backlog_offers_reserve(m);
+    r.in_reserve = context->settles && admission_offers_reserve(m);
     struct plan plan;
     plan_init(&plan, &r, context);
     struct message *copy = add_publisher(&r, &plan);

@@ -1,0 +1,386 @@
+#include "broker/state/model/admission.h"
+
+#include "broker/state/ground/groups/incidents.h"
+#include "broker/state/model/side_lanes.h"
+#include "broker/state/quota/disk.h"
+
+#include <assert.h>
+
+/* Percentages of the disk bound; see admission.h. */
+enum {
+    MARK_LONG = 70,
+    MARK_SHORT = 85,
+    MARK_FULL = 100,
+    MARK_TIMEOUTS = 105,
+    MARK_RESERVE = 110,
+};
+/* A backlog of up to so many messages may grow until MARK_SHORT. */
+#define SHORT_BACKLOG 1000U
+
+/* The highest mark of each class, and the answer from there on. */
+static const struct {
+    unsigned mark;
+    enum admission when_full;
+} classes[] = {
+    [CLASS_ORDINARY] = {MARK_FULL, ADMIT_REFUSE},
+    [CLASS_RESULT] = {MARK_RESERVE, ADMIT_REFUSE},
+    [CLASS_PAYMENT] = {MARK_RESERVE, ADMIT_REFUSE},
+    [CLASS_TIMEOUT] = {MARK_TIMEOUTS, ADMIT_WAIT},
+    [CLASS_ACCEPTED] = {MARK_FULL, ADMIT_STORE},
+    [CLASS_BEST_EFFORT] = {MARK_FULL, ADMIT_SKIP},
+};
+
+static enum admission answer(enum message_class kind, bool full)
+{
+    assert(kind < sizeof classes / sizeof classes[0]);
+    return full ? classes[kind].when_full : ADMIT_STORE;
+}
+
+/* ---- receivers */
+
+struct queue_view {
+    struct quota_backlog quota;
+    struct head_size head;
+    struct head_size stored; /* the positions and bytes of its lanes */
+    bool has_lane;           /* new messages must follow others on disk */
+    bool served;             /* a client reads it */
+    bool reserved;           /* it may use all of queue_disk_max */
+    bool bounded;            /* backlog_bytes_max applies */
+};
+
+static void add_stored(struct head_size *sum, const struct lane *lane)
+{
+    if (lane != NULL) {
+        sum->count += lane_span(lane);
+        sum->bytes += lane->bytes;
+    }
+}
+
+static struct quota_backlog quota_of_session(const struct session *s)
+{
+    return (struct quota_backlog){s->charge.holder, s->durable->queue.lane,
+                                  NULL};
+}
+
+static struct quota_backlog quota_of_group(const struct group *g)
+{
+    return (struct quota_backlog){g->charge.holder, g->lane, g};
+}
+
+static struct queue_view view_session(const struct machine *m,
+                                      const struct session *s)
+{
+    bool online = session_online(m, s);
+    const struct lane *lane = s->durable->queue.lane;
+    struct head_size stored = {0};
+    add_stored(&stored, lane);
+    return (struct queue_view){.quota = quota_of_session(s),
+                               .head = backlog_session_head(m, s),
+                               .stored = stored,
+                               .has_lane = lane != NULL,
+                               .served = online,
+                               .reserved = online,
+                               .bounded = s->queue_bytes_max == 0};
+}
+
+/* At a bound, its publishers are refused. Offline members do not count, so that
+ * an abandoned session cannot block a topic. */
+static bool is_served_queue(const struct group *g)
+{
+    return g->policy.queue && g->durable && g->online > 0 &&
+           g->policy.overflow == SHARE_REJECT;
+}
+
+static bool may_fill_disk(const struct group *g)
+{
+    return g->policy.declared || is_served_queue(g);
+}
+
+/* It assumes that a message has a hot key, if the group has one. */
+static struct queue_view view_group(const struct machine *m,
+                                    const struct group *g)
+{
+    const struct share_policy *p = &g->policy;
+    const struct lane_sums sides = lane_sides_sums(g->sides);
+    struct head_size stored = {sides.span, sides.bytes};
+    add_stored(&stored, g->lane);
+    bool has_lane = g->lane != NULL || side_lane_count(g, true) > 0;
+    return (struct queue_view){.quota = quota_of_group(g),
+                               .head = backlog_group_head(m, g),
+                               .stored = stored,
+                               .has_lane = has_lane,
+                               .served = group_is_consumed(g),
+                               .reserved = may_fill_disk(g),
+                               .bounded = !p->declared && p->max_bytes == 0};
+}
+
+static bool needs_lane(const struct machine *m, const struct queue_view *q)
+{
+    return q->has_lane || !backlog_head_has_room(m, q->head, q->served);
+}
+
+static enum backlog_route route(const struct machine *m,
+                                const struct queue_view *q, size_t size,
+                                bool accepted)
+{
+    if (machine_level(m) < LANES_LEVEL) {
+        return BACKLOG_TO_HEAD;
+    }
+    uint64_t count = q->head.count + q->stored.count;
+    uint64_t bytes = q->head.bytes + q->stored.bytes;
+    uint64_t max = m->limits.backlog_bytes_max;
+    max = max != 0 ? max : BACKLOG_BYTES_DEFAULT;
+    if (count >= LANE_COUNT_MAX ||
+        (q->bounded && !accepted && count > 0 && bytes + size > max)) {
+        return BACKLOG_DROP;
+    }
+    if (!needs_lane(m, q)) {
+        return BACKLOG_TO_HEAD;
+    }
+    unsigned share = count > SHORT_BACKLOG ? MARK_LONG : MARK_SHORT;
+    bool misses = !q->reserved && !accepted &&
+                  quota_disk_is_short(m->quotas, q->quota, share, true);
+    return misses ? BACKLOG_DROP : BACKLOG_TO_LANE;
+}
+
+/* ---- the cluster */
+
+enum admission admission_of_cluster(const struct machine *m,
+                                    enum message_class kind)
+{
+    return answer(kind, quota_disk_is_at(m->quotas, classes[kind].mark));
+}
+
+bool admission_stops_fanouts(const struct machine *m)
+{
+    enum message_class kind = CLASS_ORDINARY;
+    if (fanouts_have_result(m->fanouts)) {
+        kind = CLASS_RESULT;
+    } else if (machine_level(m) >= AWAITED_TIMERS_LEVEL &&
+               fanouts_bytes(m->fanouts, FANOUT_OF_DELAYED) > 0) {
+        kind = CLASS_TIMEOUT;
+    }
+    return admission_of_cluster(m, kind) != ADMIT_STORE;
+}
+
+bool admission_offers_reserve(const struct machine *m)
+{
+    return quota_disk_is_at(m->quotas, MARK_LONG) &&
+           !quota_disk_is_at(m->quotas, MARK_RESERVE);
+}
+
+/* ---- sessions */
+
+bool admission_session_has_reserve(const struct machine *m,
+                                   const struct session *s)
+{
+    return !quota_disk_is_full(m->quotas, quota_of_session(s), MARK_RESERVE,
+                               false);
+}
+
+enum admission admission_of_session(const struct machine *m,
+                                    const struct session *s,
+                                    enum message_class kind)
+{
+    if (kind == CLASS_PAYMENT && admission_session_has_reserve(m, s)) {
+        return ADMIT_STORE;
+    }
+    const struct queue_view q = view_session(m, s);
+    return answer(kind,
+                  q.reserved && needs_lane(m, &q) &&
+                      quota_disk_is_full(m->quotas, q.quota, MARK_FULL, true));
+}
+
+enum backlog_route admission_place_session(const struct machine *m,
+                                           const struct session *s,
+                                           const struct queue_new *n)
+{
+    /* A group's window bounds its entries. Retained messages are in memory
+     * anyway, and are queued only when nothing else waits. */
+    if (n->group_entry != 0 || n->replayed) {
+        return BACKLOG_TO_HEAD;
+    }
+    const struct queue_view q = view_session(m, s);
+    return route(m, &q, message_size(n->body->message), n->accepted);
+}
+
+/* ---- groups: the disk */
+
+static bool is_full_at(const struct machine *m, const struct group *g,
+                       unsigned mark)
+{
+    return quota_disk_is_full(m->quotas, quota_of_group(g), mark, false);
+}
+
+bool admission_group_has_reserve(const struct machine *m, const struct group *g)
+{
+    return !is_full_at(m, g, MARK_RESERVE);
+}
+
+bool admission_may_shelve(const struct machine *m, const struct group *g)
+{
+    return may_fill_disk(g) ? !quota_disk_is_at(m->quotas, MARK_FULL)
+                            : !quota_disk_is_short(m->quotas, quota_of_group(g),
+                                                   MARK_LONG, false);
+}
+
+static bool needs_reserved_lane(const struct machine *m, const struct group *g)
+{
+    const struct queue_view q = view_group(m, g);
+    return g->durable && !g->policy.stream && q.reserved && needs_lane(m, &q);
+}
+
+/* Its dead letters would pass the bounds of the queues that get them. */
+static bool publishes_letters(const struct machine *m, const struct group *g)
+{
+    return machine_level(m) >= LETTER_FLOW_LEVEL && g->durable &&
+           g->policy.dead_letter.len > 0;
+}
+
+static bool blocks_at(const struct machine *m, const struct group *g,
+                      unsigned mark)
+{
+    return is_full_at(m, g, mark) &&
+           (g->policy.stream || publishes_letters(m, g) ||
+            needs_reserved_lane(m, g) ||
+            (may_fill_disk(g) &&
+             quota_disk_limits_letters(m->quotas, g, mark))) &&
+           quota_disk_is_full(m->quotas, quota_of_group(g), mark, true);
+}
+
+/* Dead letters cannot be refused. So a group takes no new messages while a
+ * group that gets its dead_letter topic is full. */
+static bool letter_topic_blocks_at(const struct machine *m,
+                                   const struct group *g, unsigned mark)
+{
+    if (machine_level(m) < UNDELIVERED_LEVEL || !publishes_letters(m, g)) {
+        return false;
+    }
+    struct filter_matches matches = {0};
+    filter_index_match(m->subs.index, g->policy.dead_letter, &matches);
+    bool full = false;
+    for (size_t i = 0; i < matches.count && !full; i++) {
+        const struct filter *f = filter_node_value(matches.nodes[i]);
+        for (uint32_t k = 0; k < f->group_count && !full; k++) {
+            const struct group *to = groups_get(m->groups, f->groups[k]);
+            full = to != NULL && !presence_owns_group(m, f->groups[k]) &&
+                   blocks_at(m, to, mark);
+        }
+    }
+    filter_matches_close(&matches);
+    return full;
+}
+
+static bool lacks_lane_for_timeout(const struct machine *m,
+                                   const struct group *g)
+{
+    const struct queue_view q = view_group(m, g);
+    /* Offline members may never return, but a group without any ends. */
+    bool awaited = q.reserved || groups_is_served(g) || g->member_count == 0;
+    return awaited && !g->policy.stream && needs_lane(m, &q) &&
+           is_full_at(m, g, MARK_FULL);
+}
+
+static bool blocks(const struct machine *m, const struct group *g,
+                   enum message_class kind)
+{
+    unsigned mark = classes[kind].mark;
+    switch (kind) {
+    case CLASS_ORDINARY:
+    case CLASS_PAYMENT:
+        return letter_topic_blocks_at(m, g, mark) || blocks_at(m, g, mark);
+    case CLASS_RESULT: /* the reserve is not for a backlog of results */
+        return letter_topic_blocks_at(m, g, mark) ||
+               blocks_at(m, g, needs_reserved_lane(m, g) ? MARK_FULL : mark);
+    case CLASS_TIMEOUT:
+        return lacks_lane_for_timeout(m, g) || blocks_at(m, g, mark) ||
+               letter_topic_blocks_at(m, g, MARK_RESERVE);
+    case CLASS_BEST_EFFORT:
+        return blocks_at(m, g, mark);
+    case CLASS_ACCEPTED:
+        break;
+    }
+    return false;
+}
+
+enum admission admission_of_group(const struct machine *m,
+                                  const struct group *g,
+                                  enum message_class kind)
+{
+    return answer(kind, blocks(m, g, kind));
+}
+
+/* ---- groups: their own limits */
+
+enum backlog_fit admission_fit(const struct machine *m, const struct group *g,
+                               size_t size)
+{
+    const struct share_policy *p = &g->policy;
+    const struct queue_view q = view_group(m, g);
+    if (p->max_bytes != 0 && size > p->max_bytes) {
+        return BACKLOG_TOO_LARGE;
+    }
+    bool full =
+        (p->max_messages != 0 && group_waiting(g) >= p->max_messages) ||
+        (p->max_bytes != 0 && group_waiting_bytes(g) + size > p->max_bytes) ||
+        route(m, &q, size, false) == BACKLOG_DROP;
+    return full ? BACKLOG_NO_ROOM : BACKLOG_FITS;
+}
+
+bool admission_has_room(const struct machine *m, const struct group *g,
+                        const struct message *msg)
+{
+    const struct queue_view q = view_group(m, g);
+    return route(m, &q, message_size(msg), false) != BACKLOG_DROP &&
+           !groups_drops_newest(g, msg);
+}
+
+static bool refuses_at_builtin_bound(const struct machine *m,
+                                     const struct group *g,
+                                     const struct message *msg)
+{
+    if (msg->qos == 0 || !is_served_queue(g) || g->policy.declared) {
+        return false;
+    }
+    const struct queue_view q = view_group(m, g);
+    if (route(m, &q, message_size(msg), false) != BACKLOG_DROP) {
+        return false;
+    }
+    groups_incident_note(g, GROUP_INCIDENT_REFUSED);
+    return true;
+}
+
+enum admission admission_of_limits(const struct machine *m, struct group *g,
+                                   const struct message *msg, bool whole)
+{
+    bool is_taken = !whole && g->ready.count > 0 && group_waiting(g) == 0 &&
+                    groups_gate_admits(m->groups, g);
+    bool full = (!is_taken && groups_reject(g, msg)) ||
+                refuses_at_builtin_bound(m, g, msg) ||
+                (g->durable && backlog_holds_group(m, g));
+    return answer(CLASS_ORDINARY, full);
+}
+
+struct placement admission_place_group(const struct machine *m,
+                                       const struct group *g,
+                                       const struct message *msg,
+                                       enum backlog_admission stage,
+                                       bool follows_lane)
+{
+    struct queue_view q = view_group(m, g);
+    q.has_lane = follows_lane;
+    bool accepted =
+        stage == BACKLOG_PROMISED ||
+        (stage == BACKLOG_ACCEPTED && (groups_is_served(g) || q.reserved)) ||
+        (stage == BACKLOG_ADMITTED && is_served_queue(g));
+    enum backlog_route to = route(m, &q, message_size(msg), accepted);
+    bool rejects = g->policy.overflow == SHARE_REJECT;
+    if (to == BACKLOG_DROP || (group_is_vacant(g) && rejects && !accepted &&
+                               groups_drops_newest(g, msg))) {
+        return (struct placement){.to = BACKLOG_DROP};
+    }
+    return (struct placement){
+        .to = backlog_holds_group(m, g) ? BACKLOG_TO_LANE : to,
+        .passes_limits = stage == BACKLOG_PROMISED ||
+                         (rejects && (accepted || stage == BACKLOG_ADMITTED))};
+}

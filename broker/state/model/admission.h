@@ -1,0 +1,107 @@
+/* Decides what a full backlog does with a message. Routing asks twice:
+ *
+ *   1. admission_of_*(), before any receiver has the message. One receiver can
+ *      refuse its publisher, or make it wait, for all receivers.
+ *   2. admission_place_*(), for each receiver: in memory, on disk, or skipped.
+ *
+ * Only a receiver that is in use may refuse: a connected session, a declared
+ * group, or a $queue with a consumer. Any other one skips messages instead, and
+ * does so earlier. The marks are percentages of queue_disk_max, or of a
+ * tenant's share of it (quota/disk.h):
+ *
+ *    60  dead letters are trimmed (routing/letters.h)
+ *    70  an unused receiver with a long backlog skips messages
+ *    85  every unused receiver does
+ *   100  publishers are refused, and time-outs wait for their queues
+ *   105  time-outs also wait for streams, dead_letter topics and fan-outs
+ *   110  results and payments are refused too
+ *
+ * Every answer follows from the replicated state alone. Private to
+ * broker/state. Owner: the machine's thread. */
+#ifndef BROKER_STATE_MODEL_ADMISSION_H
+#define BROKER_STATE_MODEL_ADMISSION_H
+
+#include "broker/state/model/backlog_private.h"
+
+enum message_class {
+    CLASS_ORDINARY,
+    CLASS_RESULT,      /* of a step that completes a job, which frees space */
+    CLASS_PAYMENT,     /* of a step that cancels a time-out */
+    CLASS_TIMEOUT,     /* a delayed message that is due */
+    CLASS_ACCEPTED,    /* acknowledged earlier, such as a will */
+    CLASS_BEST_EFFORT, /* at QoS 0, or an event: it cannot be refused */
+};
+
+enum admission {
+    ADMIT_STORE,
+    ADMIT_REFUSE, /* no receiver gets it, and its publisher is notified */
+    ADMIT_WAIT,   /* no receiver gets it yet */
+    ADMIT_SKIP,   /* only this receiver misses it */
+};
+
+/* ---- before routing */
+
+/* These three apply the disk bound. A refusal by a tenant's share is noted. */
+enum admission admission_of_session(const struct machine *m,
+                                    const struct session *s,
+                                    enum message_class kind);
+enum admission admission_of_group(const struct machine *m,
+                                  const struct group *g,
+                                  enum message_class kind);
+/* For a message whose receivers are too many to ask, or that has none. */
+enum admission admission_of_cluster(const struct machine *m,
+                                    enum message_class kind);
+/* Applies the group's own limits to a new message, and counts a refusal. Unless
+ * `whole`, an idle consumer takes a message that is too large to wait. */
+enum admission admission_of_limits(const struct machine *m, struct group *g,
+                                   const struct message *msg, bool whole);
+/* Must all pending fan-outs wait for the disk? They have the class of the most
+ * urgent one, which may be behind any of the others. */
+bool admission_stops_fanouts(const struct machine *m);
+
+/* Is the disk short, with some of the reserve above the bound left? A payment
+ * then passes the built-in bounds of the receivers that have a share left. */
+bool admission_offers_reserve(const struct machine *m);
+bool admission_session_has_reserve(const struct machine *m,
+                                   const struct session *s);
+bool admission_group_has_reserve(const struct machine *m,
+                                 const struct group *g);
+
+/* ---- for each receiver */
+
+enum backlog_route {
+    BACKLOG_TO_HEAD,
+    BACKLOG_TO_LANE,
+    BACKLOG_DROP, /* the queue, or the disk, is at a built-in bound */
+};
+enum backlog_route admission_place_session(const struct machine *m,
+                                           const struct session *s,
+                                           const struct queue_new *n);
+
+struct placement {
+    enum backlog_route to;
+    bool passes_limits; /* max_messages and max_bytes do not apply */
+};
+/* `follows_lane`: messages that must precede this one are on disk. */
+struct placement admission_place_group(const struct machine *m,
+                                       const struct group *g,
+                                       const struct message *msg,
+                                       enum backlog_admission stage,
+                                       bool follows_lane);
+
+/* Would the group keep a new message? It may drop an older one for it. */
+bool admission_has_room(const struct machine *m, const struct group *g,
+                        const struct message *msg);
+/* Could the group accept a message of this message_size() without exceeding a
+ * limit or dropping anything, whatever its overflow policy is? */
+enum backlog_fit {
+    BACKLOG_FITS,
+    BACKLOG_NO_ROOM,
+    BACKLOG_TOO_LARGE, /* for max_bytes, even if the group were empty */
+};
+enum backlog_fit admission_fit(const struct machine *m, const struct group *g,
+                               size_t size);
+/* Is there disk space to which this group may move blocked jobs? */
+bool admission_may_shelve(const struct machine *m, const struct group *g);
+
+#endif
