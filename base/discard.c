@@ -1,59 +1,28 @@
 #include "base/discard.h"
 
 #include "base/clock.h"
+#include "base/event_table.h"
 #include "base/log.h"
 
 #include <assert.h>
 #include <inttypes.h>
 #include <pthread.h>
 
-struct entry {
-    struct discard_record record;
-    uint64_t unlogged;    /* messages that no log line has reported yet */
-    uint64_t next_log_ms; /* monotonic */
-};
-
 /* The lock guards everything below. It is never held while logging. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct entry entries[DISCARD_RECORDS_MAX];
-static uint8_t recency[DISCARD_RECORDS_MAX]; /* indexes, most recent first */
-static size_t entry_count;
-static uint64_t interval_end_ms; /* monotonic */
+static struct event_table discards; /* next_log_ms is monotonic */
+static uint64_t interval_end_ms;    /* monotonic */
 static unsigned interval_lines;
-static uint64_t evicted_unlogged; /* of entries that were replaced */
 
-static bool matches(const struct entry *e, enum counter reason,
-                    struct bytes queue)
+static struct discard_record record_of(const struct event_record *e)
 {
-    return e->record.reason == reason &&
-           bytes_equal(bytes_of(e->record.queue, e->record.queue_len), queue);
-}
-
-/* Finds or creates the entry, and makes it the most recent one. */
-static struct entry *touch(enum counter reason, struct bytes queue,
-                           uint64_t wall_ms)
-{
-    size_t rank = 0;
-    while (rank < entry_count &&
-           !matches(&entries[recency[rank]], reason, queue)) {
-        rank++;
-    }
-    if (rank == entry_count) {
-        if (entry_count < DISCARD_RECORDS_MAX) {
-            recency[entry_count++] = (uint8_t)rank;
-        }
-        rank = entry_count - 1;
-        struct entry *e = &entries[recency[rank]];
-        evicted_unlogged += e->unlogged;
-        *e = (struct entry){.record = {.reason = reason,
-                                       .queue_len = queue.len,
-                                       .first_ms = wall_ms}};
-        (void)bytes_put(e->record.queue, queue);
-    }
-    uint8_t index = recency[rank];
-    memmove(recency + 1, recency, rank);
-    recency[0] = index;
-    return &entries[index];
+    struct discard_record r = {.reason = (enum counter)e->code,
+                               .queue_len = e->subject.len,
+                               .count = e->count,
+                               .first_ms = e->first_ms,
+                               .last_ms = e->last_ms};
+    (void)bytes_put(r.queue, buf_bytes(&e->subject));
+    return r;
 }
 
 static bool reserve_line(uint64_t now_ms)
@@ -70,15 +39,16 @@ static bool reserve_line(uint64_t now_ms)
 }
 
 /* True if the entry may be logged now; *out then has the unlogged count. */
-static bool take_report(struct entry *e, uint64_t now_ms,
+static bool take_report(struct event_record *e, uint64_t now_ms,
                         struct discard_record *out)
 {
-    if (e->unlogged == 0 || now_ms < e->next_log_ms || !reserve_line(now_ms)) {
+    if (e->logged == e->count || now_ms < e->next_log_ms ||
+        !reserve_line(now_ms)) {
         return false;
     }
-    *out = e->record;
-    out->count = e->unlogged;
-    e->unlogged = 0;
+    *out = record_of(e);
+    out->count -= e->logged;
+    e->logged = e->count;
     e->next_log_ms = now_ms + DISCARD_LOG_INTERVAL_MS;
     return true;
 }
@@ -103,10 +73,8 @@ void discard_note(enum counter reason, struct bytes queue, uint64_t n)
     uint64_t now_ms = clock_mono_ms();
     struct discard_record report;
     (void)pthread_mutex_lock(&lock);
-    struct entry *e = touch(reason, queue, wall_ms);
-    e->record.count += n;
-    e->record.last_ms = wall_ms;
-    e->unlogged += n;
+    struct event_record *e = event_table_note(&discards, DISCARD_RECORDS_MAX,
+                                              reason, queue, n, wall_ms);
     bool due = take_report(e, now_ms, &report);
     (void)pthread_mutex_unlock(&lock);
     if (due) {
@@ -121,12 +89,12 @@ void discard_flush(void)
     uint64_t others = 0;
     uint64_t now_ms = clock_mono_ms();
     (void)pthread_mutex_lock(&lock);
-    if (evicted_unlogged > 0 && reserve_line(now_ms)) {
-        others = evicted_unlogged;
-        evicted_unlogged = 0;
+    if (discards.evicted_unlogged > 0 && reserve_line(now_ms)) {
+        others = discards.evicted_unlogged;
+        discards.evicted_unlogged = 0;
     }
-    for (size_t i = 0; i < entry_count; i++) {
-        count += take_report(&entries[recency[i]], now_ms, &reports[count]);
+    for (size_t i = 0; i < discards.count; i++) {
+        count += take_report(&discards.v[i], now_ms, &reports[count]);
     }
     (void)pthread_mutex_unlock(&lock);
     for (size_t i = 0; i < count; i++) {
@@ -144,10 +112,9 @@ size_t discard_list(uint64_t since_ms,
 {
     size_t count = 0;
     (void)pthread_mutex_lock(&lock);
-    for (size_t i = 0; i < entry_count; i++) {
-        const struct discard_record *r = &entries[recency[i]].record;
-        if (r->last_ms >= since_ms) {
-            out[count++] = *r;
+    for (size_t i = 0; i < discards.count; i++) {
+        if (discards.v[i].last_ms >= since_ms) {
+            out[count++] = record_of(&discards.v[i]);
         }
     }
     (void)pthread_mutex_unlock(&lock);

@@ -125,6 +125,11 @@ void control_print_rows(const struct control *c, const json_t *body,
         return;
     }
     table_print(stdout, rows != NULL ? rows : body, columns, count);
+    control_print_more(meta);
+}
+
+void control_print_more(const json_t *meta)
+{
     const char *cursor = json_string_value(json_object_get(meta, "cursor"));
     bool more = json_is_true(json_object_get(meta, "hasnext"));
     if (more && cursor != NULL && json_object_get(meta, "page") == NULL) {
@@ -231,9 +236,7 @@ char *control_path(const char *before, const char *word, const char *after)
     return (char *)path.data;
 }
 
-/* The list's path with page, limit and the words FILTER=VALUE; NULL when one
- * of them is none. */
-static char *list_path(const struct control *c, const char *list)
+char *control_list_path(const struct control *c, const char *list)
 {
     struct buf path = {0};
     buf_printf(&path, "%s?page=%s&limit=%s", list,
@@ -257,7 +260,7 @@ static char *list_path(const struct control *c, const char *list)
 int control_list(const struct control *c, const char *what,
                  const struct column *columns, size_t count)
 {
-    char *path = list_path(c, what);
+    char *path = control_list_path(c, what);
     if (path == NULL) {
         return control_usage("a filter must have the form NAME=VALUE");
     }

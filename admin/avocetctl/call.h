@@ -79,6 +79,11 @@ int control_get_rows(const struct control *c, const char *path,
 /* The same of a list with page, limit and the words FILTER=VALUE. */
 int control_list(const struct control *c, const char *what,
                  const struct column *columns, size_t count);
+/* Prints how to get the next page, if there is one. */
+void control_print_more(const json_t *meta);
+/* The path that control_list() requests, which the caller frees. NULL if a word
+ * is not FILTER=VALUE. */
+char *control_list_path(const struct control *c, const char *list);
 /* Calls "<before><first word><after>". Prints the object that a GET returns. */
 int control_call_named(const struct control *c, const char *method,
                        const char *before, const char *after);

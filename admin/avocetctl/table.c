@@ -95,6 +95,13 @@ static void print_cell(FILE *out, const struct buf *cell)
 void table_print(FILE *out, const json_t *rows, const struct column *columns,
                  size_t count)
 {
+    table_print_with_notes(out, rows, columns, count, NULL);
+}
+
+void table_print_with_notes(FILE *out, const json_t *rows,
+                            const struct column *columns, size_t count,
+                            void (*print_note)(const json_t *row))
+{
     size_t widths[TABLE_COLUMNS_MAX] = {0};
     struct buf cell = {0};
     assert(count <= TABLE_COLUMNS_MAX);
@@ -113,6 +120,9 @@ void table_print(FILE *out, const json_t *rows, const struct column *columns,
                                   last ? 0 : (int)(widths[c] - width + 2),
                                   last ? "\n" : "");
                 }
+            }
+            if (pass == 1 && row != NULL && print_note != NULL) {
+                print_note(row);
             }
         }
     }

@@ -19,6 +19,10 @@ struct column {
  * holds a payload. */
 void table_print(FILE *out, const json_t *rows, const struct column *columns,
                  size_t count);
+/* The same, and calls `print_note`, unless it is NULL, after each row. */
+void table_print_with_notes(FILE *out, const json_t *rows,
+                            const struct column *columns, size_t count,
+                            void (*print_note)(const json_t *row));
 /* Prints one line per member, never truncated. Members of nested objects get
  * their own lines, named "outer.inner". */
 void table_print_object(FILE *out, const json_t *object);

@@ -1,5 +1,6 @@
 #include "admin/avocetctl/top.h"
 
+#include "admin/avocetctl/alarms.h"
 #include "base/mem.h"
 
 #include <time.h>
@@ -9,24 +10,13 @@
 #define CLIENTS_SHOWN "15"
 #define TO_CLEAR      "\033[H\033[2J"
 
-static const struct column alarm_columns[] = {{"ALARM", "name"},
-                                              {"NODE", "node"},
-                                              {"SINCE", "activate_at"},
-                                              {"ENDED", "deactivate_at"},
-                                              {"MESSAGE", "message"}};
-
-int alarms_list(const struct control *c)
-{
-    return control_list(c, "/alarms", alarm_columns, COUNT(alarm_columns));
-}
-
 /* What is asked for a screen: each answer under its name. */
 static int ask_all(const struct control *c, json_t *screen)
 {
-    static const char *const paths[][2] = {
+    const char *const paths[][2] = {
         {"now", "/monitor_current"},
         {"nodes", "/nodes"},
-        {"alarms", "/alarms"},
+        {"alarms", c->json ? "/alarms" : "/alarms?merged=true"},
         {"clients", "/slow_subscriptions?limit=" CLIENTS_SHOWN}};
     int rc = DONE;
     for (size_t i = 0; i < COUNT(paths) && rc == DONE; i++) {
@@ -74,8 +64,10 @@ static void print_screen(const json_t *screen)
            number(now, "subscriptions"), number(now, "received_msg_rate"),
            number(now, "sent_msg_rate"), number(now, "dropped_msg_rate"));
     print_part(json_object_get(screen, "nodes"), nodes, COUNT(nodes));
-    print_part(json_object_get(screen, "alarms"), alarm_columns,
-               COUNT(alarm_columns));
+    if (json_array_size(json_object_get(screen, "alarms")) > 0) {
+        putchar('\n');
+        alarms_print(json_object_get(screen, "alarms"), false);
+    }
     print_part(json_object_get(screen, "clients"), clients, COUNT(clients));
     (void)fflush(stdout);
 }

@@ -1,4 +1,4 @@
-/* The commands about how a cluster is doing: `top` and `alarms`. */
+/* The command `top`. */
 #ifndef ADMIN_AVOCETCTL_TOP_H
 #define ADMIN_AVOCETCTL_TOP_H
 
@@ -7,6 +7,5 @@
 /* Rates, nodes, alarms, and the clients that are most behind; again every two
  * seconds, unless c->once. Returns an exit code. */
 int top_show(const struct control *c);
-int alarms_list(const struct control *c);
 
 #endif

@@ -1,19 +1,18 @@
 #include "base/report/mistake.h"
 
 #include "base/clock.h"
+#include "base/event_table.h"
 
 #include <assert.h>
 #include <pthread.h>
 #include <stdatomic.h>
 
 #define NOTE_INTERVAL_MS 1000U
-#define REPEAT_SLOTS     251U
+#define REPEAT_KEYS      256U
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of the next two */
 static struct mistake latest[MISTAKE_KINDS];
-static struct repeat {
-    uint64_t key, count;
-} repeats[MISTAKE_KINDS][REPEAT_SLOTS];
+static struct event_table repeats[MISTAKE_KINDS];
 static _Atomic uint64_t noted_ms[MISTAKE_KINDS]; /* monotonic; 0: never */
 
 static bool is_recent(enum mistake_kind kind, uint64_t max_age_ms)
@@ -42,10 +41,10 @@ void mistake_note_repeated(enum mistake_kind kind, struct bytes subject,
                            uint64_t key, unsigned times)
 {
     assert((unsigned)kind < MISTAKE_KINDS);
-    struct repeat *slot = &repeats[kind][key % REPEAT_SLOTS];
     (void)pthread_mutex_lock(&lock);
-    uint64_t count = slot->key == key ? slot->count + 1 : 1;
-    *slot = (struct repeat){key, count};
+    const struct event_record *e = event_table_note(
+        &repeats[kind], REPEAT_KEYS, 0, bytes_of(&key, sizeof key), 1, 0);
+    uint64_t count = e->count;
     (void)pthread_mutex_unlock(&lock);
     if (count >= times) {
         mistake_note(kind, subject);

@@ -397,6 +397,9 @@ void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
                               void (*fn)(void *ctx,
                                          const struct session_info *info),
                               void *ctx);
+/* For how long, in milliseconds, calls have found the client's window full of
+ * messages other than jobs, with none acknowledged in between. */
+uint64_t session_watch_window(struct session *s);
 void session_subscriptions(const struct session *s,
                            void (*fn)(void *ctx,
                                       const struct exchange_filter *f),

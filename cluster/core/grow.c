@@ -93,8 +93,8 @@ void cluster_describe_conflict(const struct cluster_status *s, char *out,
             "node %llu and this node (%llu) have different histories of the "
             "same cluster, because a disk was replaced by an old copy. Each "
             "may have acknowledged messages that the other lacks%s. This node "
-            "has %s. Node %llu has %s. Decide which history to keep, and stop "
-            "the nodes of the other; avocetd --rejoin there moves their data "
+            "has %s. Node %llu has %s; decide which history to keep, and stop "
+            "the nodes of the other. avocetd --rejoin there moves their data "
             "aside",
             (unsigned long long)s->foreign_node, (unsigned long long)s->id,
             s->halted ? ", so this node does not serve" : "", own,
@@ -105,7 +105,7 @@ void cluster_describe_conflict(const struct cluster_status *s, char *out,
         out, size,
         "node %llu belongs to a different cluster with the same name, and no "
         "messages pass between the two. The cluster of this node (%llu) has "
-        "%s. The cluster of node %llu has %s. Decide which one to keep. On "
+        "%s. The cluster of node %llu has %s; decide which one to keep. On "
         "each node of the other one, attach the right volume, or run avocetd "
         "--rejoin, which moves its data aside",
         (unsigned long long)s->foreign_node, (unsigned long long)s->id, own,

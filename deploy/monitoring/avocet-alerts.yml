@@ -5,10 +5,11 @@ groups:
   - name: avocet
     rules:
       - alert: AvocetNodeDown
-        expr: up{job="avocet"} == 0
+        # The value is 1 while any node of the cluster is up.
+        expr: (up{job="avocet"} == 0) + on (job) group_left() max by (job) (up{job="avocet"})
         for: 1m
         labels:
-          severity: critical
+          severity: "{{ if eq $value 0.0 }}critical{{ else }}warning{{ end }}"
         annotations:
           summary: "{{ $labels.instance }} is down or cannot be scraped"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetnodedown"
@@ -32,7 +33,7 @@ groups:
         expr: rate(avocet_delivery_dropped_queue_full_total[5m]) > 0
         for: 5m
         labels:
-          severity: warning
+          severity: critical
         annotations:
           summary: "{{ $labels.instance }} discards messages because the queues of slow or offline clients are full"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetqueuesoverflow"
@@ -46,7 +47,7 @@ groups:
       - alert: AvocetCertificateEnds
         expr: avocet_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels:
-          severity: warning
+          severity: "{{ if lt $value 0.0 }}critical{{ else }}warning{{ end }}"
         annotations:
           summary: "{{ $labels.instance }}: {{ $labels.file }} expires in {{ $value | humanizeDuration }}; renew it and reload"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetcertificateends"
@@ -59,9 +60,9 @@ groups:
           summary: "{{ $labels.instance }} refuses the certificate of a peer; its log names the peer"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetpeersrefused"
       - alert: AvocetMessagesDiscarded
-        expr: avocet_alarm{name="messages_dropped"} > 0
+        expr: avocet_alarm_active{name="messages_dropped"} > 0
         labels:
-          severity: warning
+          severity: "{{ $labels.severity }}"
         annotations:
           summary: "{{ $labels.instance }} discarded messages; avocetctl alarms names the queues and the reasons"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetmessagesdiscarded"
@@ -123,7 +124,7 @@ groups:
         expr: max by (job, subscription) (avocet_shared_group_paused) > 0
         for: 1h
         labels:
-          severity: info
+          severity: notice
         annotations:
           summary: "{{ $labels.subscription }} has been paused for an hour; avocetctl groups resume continues it"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetgrouppaused"
@@ -159,10 +160,10 @@ groups:
           summary: "{{ $labels.instance }} is scraped without names=prometheus, so some alerts cannot fire"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetdefaultmetricnames"
       - alert: AvocetAlarm
-        expr: avocet_alarm{name!~"messages_dropped|no_quorum|certificate_ends|disk_low|disk_full|memory_full|high_memory_usage|backlog_high|authentication_unavailable|consumer_silent"} > 0
+        expr: max by (job, name, severity) (avocet_alarm_active{name!~"messages_dropped|no_quorum|certificate_ends|disk_low|disk_full|memory_full|high_memory_usage|backlog_high|authentication_unavailable|consumer_silent|dead_letters|group_ended|qos2_unconfirmed"}) > 0
         for: 1m
         labels:
-          severity: warning
+          severity: "{{ $labels.severity }}"
         annotations:
-          summary: "{{ $labels.instance }} has the alarm {{ $labels.name }}; avocetctl alarms gives the details"
+          summary: "{{ $labels.job }} has the alarm {{ $labels.name }}; avocetctl alarms gives the details"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#{{ $labels.name }}"

@@ -641,9 +641,8 @@ class DashboardTest(unittest.TestCase):
             self.wait(card, "Down", 15)
             self.wait(".lead", "tolerates 0 more failures", 15)
             self.go("alarms")
-            self.wait("td .badge.bad", "Node down", 15)
+            self.wait("td .alarm-name", "Node down", 15)
             self.go("overview")
-            self.wait("nav .badge")
             self.wait(".lead", "1 of 3 nodes is down")
         finally:
             victim.start()

@@ -91,11 +91,19 @@ class TroubleTest(unittest.TestCase):
     def test_the_overview_leads_with_the_trouble(self):
         for text in ("Sink failing", "$queue/mail", "Dead letters"):
             self.wait(".attention td", text)
-        self.wait(".said[data-state=bad]")
+        self.wait(".said[data-state=rust]")
+        self.wait("nav .badge", "2")
         self.wait(".flow .scale")
         received, sent = self.browser.texts(".flow .scale")
         self.assertEqual(received, sent)
         self.keep("overview")
+
+    def test_each_alarm_is_shown_once_with_its_remedy(self):
+        self.click(".attention a", "What to do")
+        self.wait(".remedy code", "avocetctl dead-letters replay '$queue/orders/#' --all")
+        self.wait(".remedy code", "avocetctl sinks show 'warehouse'")
+        self.assertEqual(self.browser.texts("td .badge"), ["Warning"] * 2)
+        self.keep("alarms")
 
     def test_the_stuck_consumer_is_found(self):
         self.click(".attention a", "$queue/mail")

@@ -69,14 +69,15 @@ class MetricsTest(ApiCase):
 class AlertsTest(unittest.TestCase):
     rules = yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]
 
-    def expect_firing(self, alert, series, labels, minutes=20):
+    def expect_firing(self, alert, series, labels, minutes=20, severity=".*"):
         """With these constant series, `alert` fires for exactly the label sets in `labels`."""
         test = {"interval": "1m",
                 "input_series": [{"series": name, "values": f"{value}+0x{minutes}"}
                                  for name, value in series.items()],
                 "promql_expr_test": [{
                     "expr": f'count without (alertname, alertstate, severity) '
-                            f'(ALERTS{{alertname="{alert}", alertstate="firing"}})',
+                            f'(ALERTS{{alertname="{alert}", alertstate="firing", '
+                            f'severity=~"{severity}"}})',
                     "eval_time": f"{minutes}m",
                     "exp_samples": [{"labels": each, "value": 1} for each in labels]}]}
         with tempfile.NamedTemporaryFile("w", suffix=".yml") as file:
@@ -88,7 +89,7 @@ class AlertsTest(unittest.TestCase):
         for rule in self.rules:
             name = rule["alert"]
             anchor = "{{ $labels.name }}" if name == "AvocetAlarm" else name.lower()
-            self.assertIn(rule["labels"]["severity"], ("critical", "warning", "info"), name)
+            self.assertRegex(rule["labels"]["severity"], "^(critical|warning|notice|{{.*}})$", name)
             self.assertEqual(rule["annotations"]["runbook_url"], f"{MANUAL}#{anchor}")
 
     def test_alerts_name_only_options_that_exist(self):
@@ -97,6 +98,22 @@ class AlertsTest(unittest.TestCase):
                  for word in re.findall(r"\b[a-z]+_\w+", rule["annotations"]["summary"])}
         self.assertIn("memory_limit", named)
         self.assertEqual(named - set(options), set())
+
+    @needs_promtool
+    def test_an_alarm_fires_once_with_its_own_severity(self):
+        kinds = {"notice": "node_down", "warning": "group_stalled", "critical": "group_full"}
+        series = {f'avocet_alarm_active{{name="{name}",severity="{severity}",instance="{node}"}}': 1
+                  for severity, name in kinds.items() for node in "abc"}
+        for severity, name in kinds.items():
+            self.expect_firing("AvocetAlarm", series, [f'{{name="{name}"}}'], severity=severity)
+
+    @needs_promtool
+    def test_a_stopped_node_is_critical_only_if_none_is_left(self):
+        stopped = '{job="avocet",instance="a"}'
+        series = {"up" + stopped: 0}
+        self.expect_firing("AvocetNodeDown", series, [stopped], severity="critical")
+        series['up{job="avocet",instance="b"}'] = 1
+        self.expect_firing("AvocetNodeDown", series, [stopped], severity="warning")
 
     @needs_promtool
     def test_a_backup_is_missed_after_a_day(self):

@@ -24,11 +24,18 @@ def entries(*headings):
 
 class EntryTest(unittest.TestCase):
     def test_each_alarm_has_an_entry(self):
-        source = (ROOT / "admin/http/monitoring/alarms.c").read_text()
-        alarms = re.findall(r'\[ALARM_\w+\] =\s+"(\w+)"', source)
+        source = (ROOT / "admin/http/monitoring/findings/kinds.c").read_text()
+        alarms = re.findall(r'\[ALARM_\w+\] =\s+\{"(\w+)"', source)
         self.assertIn("no_quorum", alarms)
         self.assertCountEqual(entries("Cluster alarms", "Resource alarms", "Message alarms"),
                               alarms)
+
+    def test_each_entry_states_the_severity(self):
+        source = (ROOT / "admin/http/monitoring/findings/kinds.c").read_text()
+        kinds = dict(re.findall(r'\{"(\w+)",\s+SEVERITY_(\w+)', source))
+        self.assertEqual(kinds["no_quorum"], "CRITICAL")
+        for name, severity in kinds.items():
+            self.assertIn("Severity: " + severity.lower(), section(PAGE, name))
 
     def test_each_alert_has_an_entry(self):
         rules = (ROOT / "deploy/monitoring/avocet-alerts.yml").read_text()

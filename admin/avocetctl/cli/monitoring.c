@@ -1,6 +1,7 @@
 /* Command table: health, metrics, alarms and traces. */
 #include "admin/avocetctl/cli/commands.h"
 
+#include "admin/avocetctl/alarms.h"
 #include "admin/avocetctl/bench.h"
 #include "admin/avocetctl/cluster/cluster.h"
 #include "admin/avocetctl/simple.h"
@@ -39,8 +40,10 @@ const struct ctl_command commands_monitoring[] = {
         .options = OPTIONS_PAGING,
         .run = alarms_list,
         .summary = "List active or past alarms",
-        .details = "Without a filter, only active alarms are listed. With "
-                   "activated=false, alarms that have ended are listed.",
+        .details =
+            "Lists each cause once, with its severity and its remedy. --json "
+            "has a row for each node, unless you add merged=true. With "
+            "activated=false, alarms that have ended are listed.",
         .examples = "avocetctl alarms\n"
                     "avocetctl alarms activated=false",
     },

@@ -46,7 +46,7 @@ static int call(const struct api *api, const char *method, const char *path,
 static void report_alarms(const struct api *api, struct buf *report)
 {
     json_t *body = NULL;
-    (void)call(api, "GET", "/alarms", NULL, &body, NULL);
+    (void)call(api, "GET", "/alarms?merged=true", NULL, &body, NULL);
     const json_t *alarms = json_object_get(body, "data");
     for (size_t i = 0; i < json_array_size(alarms); i++) {
         buf_add_str(report, "alarm: ");

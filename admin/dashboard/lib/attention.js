@@ -1,8 +1,9 @@
 // The overview's list of what needs attention. Each row links to the page that shows the cause.
+import {colourOf, titleOf} from "./alarm.js";
 import * as api from "./api.js";
 import {h} from "./dom.js";
 import {bounded, duration, number} from "./format.js";
-import {t, textOr} from "./text.js";
+import {t} from "./text.js";
 import {badge, code, link, section, table} from "./ui.js";
 
 const ALARMS_SHOWN = 6;
@@ -15,31 +16,26 @@ const sinksPage = () => api.mayChange() ? "sinks" : "alarms";
 const age = (seconds) => duration(seconds * 1000);
 
 function causeOf(kind, subject) {
-  if (/^(group_(stalled|ended|full|qos0)|qos2_unconfirmed)$/.test(kind)) return pageOf("groups", subject);
-  if (kind === "consumer_silent") return pageOf("clients", subject);
+  if (/^(dead_letters|group_ended|qos2_unconfirmed)/.test(kind)) return subject ? pageOf("letters", subject) : "letters";
+  if (/^(group|queue)_/.test(kind) && subject) return pageOf("groups", subject);
+  if (kind === "consumer_silent" || kind === "subscriber_stalled") return pageOf("clients", subject);
   if (kind === "delayed_full" || kind === "delayed_held") return "delayed";
-  if (kind === "dead_letters_at_risk") return "letters";
   if (kind.startsWith("sink_")) return sinksPage();
   return /^(node_|link_|cluster_|disk_|snapshot_|no_quorum|.*memory)/.test(kind) ? "nodes" : "alarms";
 }
 
-/** Several nodes often raise the same alarm. Dead letters have items of their own. */
+/** The most severe alarms come first. */
 function alarmItems(alarms) {
-  const distinct = [...new Map(alarms.map((a) => [a.name, a])).values()]
-    .filter((a) => !a.name.startsWith("dead_letters/"));
-  const items = distinct.slice(0, ALARMS_SHOWN).map((alarm) => {
-    const [kind, ...parts] = alarm.name.split("/");
-    const subject = parts.join("/");
-    return {
-      key: alarm.name,
-      severity: "bad",
-      what: textOr(`alarm.${kind}`, kind),
-      to: causeOf(kind, subject),
-      subject: subject || alarms.filter((a) => a.name === alarm.name).map((a) => a.node).join(", "),
-      detail: alarm.message,
-    };
-  });
-  return [...items, ...more("alarms", "bad", distinct.length - items.length)];
+  const items = alarms.slice(0, ALARMS_SHOWN).map((alarm) => ({
+    key: `${alarm.node} ${alarm.name}`,
+    severity: colourOf(alarm),
+    what: titleOf(alarm),
+    to: causeOf(alarm.kind, alarm.subject),
+    subject: alarm.subject ?? alarm.nodes.join(", "),
+    detail: [alarm.summary, " ", link("alarms", t("alarms.remedy"))],
+  }));
+  const rest = alarms.slice(ALARMS_SHOWN);
+  return rest.length === 0 ? items : [...items, ...more("alarms", colourOf(rest[0]), rest.length)];
 }
 
 const more = (page, severity, n) => n <= 0 ? [] : [
@@ -66,12 +62,13 @@ function backlogItems({groups, largest, oldest}) {
   const listed = new Map([...largest, ...oldest].map((g) => [g.subscription, g]));
   const items = [...listed.values()].map((group) => ({
     key: `backlog/${group.subscription}`,
+    severity: group.online > 0 && !group.paused ? "blue" : "rust",
     what: t("sinks.backlog"),
     to: pageOf("groups", group.subscription),
     subject: group.subscription,
     detail: [t("attention.backlog", {n: bounded(group, "unfinished"), age: age(group.oldest_age)}), " ", consumersOf(group)],
   }));
-  return [...items, ...more("groups", "rust", groups - items.length)];
+  return [...items, ...more("groups", "blue", groups - items.length)];
 }
 
 /** The backlog of a device that is offline is no trouble. */
@@ -80,6 +77,7 @@ const clientItems = (clients) => clients
   .slice(0, CLIENTS_SHOWN)
   .map((client) => ({
     key: `client/${client.clientid}`,
+    severity: "blue",
     what: t("attention.client"),
     to: pageOf("clients", client.clientid),
     subject: client.clientid,
@@ -88,17 +86,6 @@ const clientItems = (clients) => clients
       age: duration(Math.max(client.timespan ?? 0, client.silent_ms ?? 0)),
     }),
   }));
-
-function letterItems({dead_letters: queues, dead_letter_groups: groups}) {
-  const items = queues.map(({subscription, count}) => ({
-    key: `letters/${subscription}`,
-    what: t("menu.letters"),
-    to: pageOf("letters", subscription),
-    subject: subscription,
-    detail: t(subscription === "$delayed" ? "attention.unmatched" : "attention.letters", {n: number(count)}),
-  }));
-  return [...items, ...more("letters", "rust", groups - items.length)];
-}
 
 const lateItems = ({delayed_late: n, delayed_late_s: seconds}) => n === 0 ? [] : [{
   key: "late",
@@ -125,15 +112,16 @@ export function attentionPanel(page, changed) {
   // Each list refreshes alone, so that alarms still appear when other routes need a quorum.
   const follow = (name, seconds, read) => page.every(seconds, async () => {
     lists[name] = await read();
-    const items = Object.values(lists).flat();
+    const explained = (item) => lists.alarms.some((alarm) => alarm.to === item.to && alarm.subject === item.subject);
+    const items = [...lists.alarms, ...Object.values(lists).flat().filter((item) => !explained(item))];
     rows.update(items);
     element.hidden = items.length === 0;
-    changed(items.some((item) => item.severity === "bad") ? "bad" : element.hidden ? "good" : "rust");
+    changed(["bad", "rust"].find((colour) => items.some((item) => (item.severity ?? "rust") === colour)) ?? "good");
   });
-  follow("alarms", 3, async () => alarmItems((await api.get("/alarms?limit=1000")).data));
+  follow("alarms", 3, async () => alarmItems((await api.get("/alarms?merged=true&limit=1000")).data));
   follow("backlogs", 3, async () => {
     const answer = await api.get("/backlogs");
-    return [...lateItems(answer), ...backlogItems(answer), ...letterItems(answer)];
+    return [...lateItems(answer), ...backlogItems(answer)];
   });
   follow("clients", 15, async () => clientItems((await api.get("/slow_subscriptions")).data));
   if (api.mayChange()) follow("sinks", 10, async () => sinkItems((await api.get("/sinks")).data));

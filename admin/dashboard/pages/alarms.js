@@ -1,34 +1,31 @@
+import {remedyOf, severityOf, titleOf} from "../lib/alarm.js";
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {duration, when} from "../lib/format.js";
-import {t, textOr} from "../lib/text.js";
-import {attempt, badge, button, choice, code, pagedTable} from "../lib/ui.js";
+import {t} from "../lib/text.js";
+import {attempt, button, choice, code, pagedTable} from "../lib/ui.js";
 
-/** "node_down/avocet2": what it is, and of what. */
-function nameOf(alarm) {
-  const [kind, ...subject] = alarm.name.split("/");
-  return [
-    badge(textOr(`alarm.${kind}`, kind), alarm.deactivate_at === "infinity" ? "bad" : ""),
-    subject.length > 0 && [" ", code(subject.join("/"))]
-  ];
-}
+const nameOf = (alarm) =>
+  h("div", {class: "alarm-name"}, titleOf(alarm), alarm.subject !== null && h("small", {}, code(alarm.subject)));
 
 export default {
   group: "watch",
   place: 4,
   icon: "alarms",
-  count: async () => (await api.get("/alarms?limit=1")).meta.count,
+  count: async () =>
+    (await api.get("/alarms?merged=true&limit=1000")).data.filter((a) => a.severity !== "notice").length,
   open(page) {
     let active = true;
     const rows = pagedTable({
       label: t("menu.alarms"),
       none: t("alarms.none"),
       key: (a) => `${a.node} ${a.name} ${a.activate_at}`,
-      read: (number, limit) => api.get(`/alarms${api.query({activated: active, page: number, limit})}`),
+      read: (number, limit) => api.get(`/alarms${api.query({activated: active, merged: true, page: number, limit})}`),
       columns: [
-        {title: t("alarm"), kind: "whole", show: nameOf},
-        {title: t("alarms.message"), kind: "long", show: (a) => a.message},
-        {title: t("node"), show: (a) => a.node},
+        {title: t("alarms.severity"), kind: "whole", show: severityOf},
+        {title: t("alarm"), kind: "long", show: nameOf},
+        {title: t("alarms.message"), kind: "long", show: (a) => [a.summary, remedyOf(a)]},
+        {title: t("menu.nodes"), show: (a) => a.nodes.map((node) => h("div", {}, node))},
         {title: t("since"), show: (a) => when(a.activate_at)},
         {title: t("alarms.duration"), kind: "number", show: (a) => duration(a.duration)},
       ],

@@ -1,74 +1,19 @@
 #include "admin/http/monitoring/alarms.h"
 
+#include "admin/http/monitoring/findings/rows.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
-#include "base/text.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
-
-#define MESSAGE_SIZE 1024u
 
 struct alarms {
     alarm_told_fn *told;
     void *ctx;
-    struct list now; /* seen, active or not yet; the latest last */
-    size_t now_count;
+    struct list now;    /* seen, active or not yet; the latest last */
     struct list before; /* over; the latest last */
     size_t before_count;
     uint64_t revision;
 };
-
-const char *alarm_kind_name(enum alarm_kind kind)
-{
-    static const char *const names[ALARM_KINDS] = {
-        [ALARM_NO_QUORUM] = "no_quorum",
-        [ALARM_NODE_DOWN] = "node_down",
-        [ALARM_NODE_DEGRADED] = "node_degraded",
-        [ALARM_LINK_DOWN] = "link_down",
-        [ALARM_CLUSTER_SLOW] = "cluster_slow",
-        [ALARM_DISK_LOW] = "disk_low",
-        [ALARM_SNAPSHOT_SPACE] = "snapshot_no_space",
-        [ALARM_DISK_FULL] = "disk_full",
-        [ALARM_CERTIFICATE] = "certificate_ends",
-        [ALARM_MEMORY] = "high_memory_usage",
-        [ALARM_FILES] = "high_file_usage",
-        [ALARM_DROPS] = "messages_dropped",
-        [ALARM_CLOCK] = "clock_off",
-        [ALARM_CLOCK_JUMP] = "clock_jump",
-        [ALARM_FROZEN] = "cluster_frozen",
-        [ALARM_CLUSTER_CONFLICT] = "cluster_conflict",
-        [ALARM_DATA_FAULT] = "data_fault",
-        [ALARM_MEMORY_FULL] = "memory_full",
-        [ALARM_BACKLOG] = "backlog_high",
-        [ALARM_GROUP_STALLED] = "group_stalled",
-        [ALARM_GROUP_ENDED] = "group_ended",
-        [ALARM_GROUP_FULL] = "group_full",
-        [ALARM_GROUP_LIMIT] = "group_limit",
-        [ALARM_GROUP_NO_STREAM] = "group_no_stream",
-        [ALARM_GROUP_QOS0] = "group_qos0",
-        [ALARM_QOS2_UNCONFIRMED] = "qos2_unconfirmed",
-        [ALARM_UNENFORCED] = "access_unenforced",
-        [ALARM_USAGE_MISTAKE] = "usage_mistake",
-        [ALARM_BRIDGE_STALLED] = "bridge_stalled",
-        [ALARM_AUTHENTICATION] = "authentication_unavailable",
-        [ALARM_SINK_FAILING] = "sink_failing",
-        [ALARM_SINK_REJECTING] = "sink_rejecting",
-        [ALARM_DELAYED_FULL] = "delayed_full",
-        [ALARM_DELAYED_HELD] = "delayed_held",
-        [ALARM_DEAD_LETTERS] = "dead_letters",
-        [ALARM_LETTERS_AT_RISK] = "dead_letters_at_risk",
-        [ALARM_CONSUMER_SILENT] = "consumer_silent",
-        [ALARM_BLOCKED_KEYS] = "blocked_keys_high",
-        [ALARM_DEDUP_HIGH] = "dedup_keys_high",
-        [ALARM_TENANT_FULL] = "tenant_full",
-        [ALARM_HISTORY_FLOODED] = "history_flooded",
-        [ALARM_ENDED_HORIZON] = "ended_names_horizon",
-        [ALARM_TIMEOUT_OWNER] = "timeout_owner_mismatch",
-    };
-    return names[kind];
-}
 
 /* ---- life */
 
@@ -81,7 +26,7 @@ static void alarm_free(struct alarm *a)
 {
     list_remove(&a->link);
     mem_free(a->name);
-    mem_free(a->message);
+    json_decref(a->row);
     mem_free(a);
 }
 
@@ -115,62 +60,42 @@ void alarms_destroy(struct alarms *all)
 
 /* ---- a look */
 
-/* Takes the name. NULL when there are too many. */
-static struct alarm *find_or_add(struct alarms *all, enum alarm_kind kind,
-                                 char *name)
+static struct alarm *find_or_add(struct alarms *all, const struct finding *f)
 {
     LIST_FOREACH_LINK (it, &all->now) {
-        if (strcmp(alarm_of(it)->name, name) == 0) {
-            mem_free(name);
+        if (alarm_of(it)->kind == f->kind &&
+            strcmp(alarm_of(it)->name, f->name) == 0) {
             return alarm_of(it);
         }
     }
-    if (all->now_count == ALARMS_MAX) {
-        mem_free(name);
-        return NULL;
-    }
     struct alarm *a = mem_zalloc(1, sizeof *a);
-    a->kind = kind;
-    a->name = name;
+    a->kind = f->kind;
+    a->name = mem_strdup(f->name);
     list_push_back(&all->now, &a->link);
-    all->now_count++;
     return a;
 }
 
-static char *escaped(const char *text)
+void alarms_see(struct alarms *all, const struct findings *found)
 {
-    struct buf out = {0};
-    text_escape(&out, bytes_str(text));
-    buf_add_u8(&out, 0);
-    char *copy = mem_strdup((const char *)out.data);
-    buf_close(&out);
-    return copy;
-}
-
-void alarms_see(struct alarms *all, enum alarm_kind kind, const char *subject,
-                const char *fmt, ...)
-{
-    char *name =
-        mem_printf("%s%s%s", alarm_kind_name(kind), subject == NULL ? "" : "/",
-                   subject == NULL ? "" : subject);
-    struct alarm *a = find_or_add(all, kind, escaped(name));
-    mem_free(name);
-    if (a == NULL) {
-        return;
+    for (const struct finding *f = found->first; f != NULL; f = f->next) {
+        struct alarm *a = find_or_add(all, f);
+        if (a->seen && f->severity < alarm_row_severity(a->row)) {
+            continue;
+        }
+        a->looks += !a->seen;
+        a->seen = true;
+        json_decref(a->row);
+        a->row = alarm_row_create(f);
+        if (a->looks <= alarm_kinds[a->kind].grace_s) {
+            alarm_row_set_severity(a->row, SEVERITY_NOTICE);
+        }
     }
-    char text[MESSAGE_SIZE];
-    va_list ap;
-    va_start(ap, fmt);
-    (void)vsnprintf(text, sizeof text, fmt, ap);
-    va_end(ap);
-    mem_free(a->message);
-    a->message = escaped(text);
-    a->seen = true;
 }
 
 static void begin(struct alarms *all, struct alarm *a)
 {
     a->active = true;
+    a->peak = alarm_row_severity(a->row);
     all->revision++;
     all->told(all->ctx, a);
 }
@@ -188,8 +113,8 @@ static void end(struct alarms *all, struct alarm *a, uint64_t now_ms)
 {
     a->active = false;
     a->to_ms = now_ms;
+    alarm_row_set_severity(a->row, a->peak);
     list_remove(&a->link);
-    all->now_count--;
     all->revision++;
     add_to_history(all, a);
     all->told(all->ctx, a);
@@ -201,12 +126,13 @@ static void settle(struct alarms *all, struct alarm *a, uint64_t now_ms)
     a->against = a->seen == a->active ? 0 : a->against + 1;
     if (!a->seen && !a->active) {
         alarm_free(a); /* it was nothing */
-        all->now_count--;
         return;
     }
     a->seen = false;
-    /* Its conditions have lasted 2 s already, and end with each commit. */
-    bool at_once = a->kind == ALARM_CLUSTER_SLOW && !a->active;
+    if (a->active && alarm_row_severity(a->row) > a->peak) {
+        begin(all, a);
+    }
+    bool at_once = alarm_kinds[a->kind].immediate && !a->active;
     if (a->against < ALARM_LOOKS && !at_once) {
         return;
     }
@@ -227,12 +153,14 @@ void alarms_settle(struct alarms *all, uint64_t now_ms)
 
 /* ---- what others see */
 
-size_t alarms_active(const struct alarms *all, enum alarm_kind kind)
+size_t alarms_active(const struct alarms *all, enum alarm_kind kind,
+                     enum severity severity)
 {
     size_t n = 0;
     LIST_FOREACH_LINK (it, &all->now) {
         const struct alarm *a = alarm_of(it);
-        n += a->active && a->kind == kind;
+        n += a->active && a->kind == kind &&
+             alarm_row_severity(a->row) == severity;
     }
     return n;
 }
@@ -240,9 +168,7 @@ size_t alarms_active(const struct alarms *all, enum alarm_kind kind)
 json_t *alarm_json(const struct alarm *a, uint64_t now_ms)
 {
     uint64_t to_ms = a->to_ms == 0 ? now_ms : a->to_ms;
-    json_t *o = json_object();
-    json_object_set_new(o, "name", json_bytes(bytes_str(a->name)));
-    json_object_set_new(o, "message", json_bytes(bytes_str(a->message)));
+    json_t *o = json_copy(a->row);
     json_object_set_new(o, "activate_at", json_time(a->from_ms));
     json_object_set_new(o, "deactivate_at",
                         a->to_ms == 0 ? json_string("infinity")
@@ -271,10 +197,66 @@ uint64_t alarms_revision(const struct alarms *all)
     return all->revision;
 }
 
+/* The severity, the summary's length and the causes follow a NUL, where
+ * versions before 0.5.0 stop reading. */
+static void encode_message(struct buf *out, const struct alarm *a)
+{
+    struct bytes message = json_get_bytes(a->row, "message");
+    const json_t *causes = json_object_get(a->row, "caused_by");
+    struct buf blob = {0};
+    buf_add(&blob, message.p, message.len);
+    buf_add_u8(&blob, 0);
+    buf_add_u8(&blob, (uint8_t)a->peak);
+    buf_add_uvarint(&blob, json_get_bytes(a->row, "summary").len);
+    for (size_t i = 0; i < json_array_size(causes); i++) {
+        buf_add_blob(&blob,
+                     bytes_str(json_string_value(json_array_get(causes, i))));
+    }
+    buf_add_blob(out, buf_bytes(&blob));
+    buf_close(&blob);
+}
+
+static void decode_details(json_t *row, struct bytes message, struct reader in)
+{
+    (void)reader_u8(&in);
+    uint8_t severity = reader_u8(&in);
+    uint64_t summary_len = reader_uvarint(&in);
+    if (in.failed || severity >= SEVERITIES || summary_len > message.len) {
+        return;
+    }
+    alarm_row_set_severity(row, (enum severity)severity);
+    json_object_set_new(row, "summary",
+                        json_bytes(bytes_of(message.p, summary_len)));
+    size_t skip = summary_len + strlen("; ");
+    if (skip < message.len) {
+        json_object_set_new(
+            row, "remedy",
+            json_bytes(bytes_of(message.p + skip, message.len - skip)));
+    }
+    json_t *causes = json_array();
+    while (!in.failed && reader_left(&in) > 0) {
+        json_array_append_new(causes, json_bytes(reader_blob(&in)));
+    }
+    json_object_set_new(row, "caused_by", causes);
+}
+
+static json_t *decode_row(const char *name, struct bytes blob)
+{
+    size_t len = strnlen((const char *)blob.p, blob.len);
+    struct bytes message = bytes_of(blob.p, len);
+    json_t *row = json_object();
+    json_object_set_new(row, "name", json_bytes(bytes_str(name)));
+    json_object_set_new(row, "message", json_bytes(message));
+    decode_details(row, message,
+                   reader_of(bytes_of(blob.p + len, blob.len - len)));
+    alarm_row_complete(row);
+    return row;
+}
+
 static void encode(struct buf *out, const struct alarm *a, uint64_t to_ms)
 {
     buf_add_blob(out, bytes_str(a->name));
-    buf_add_blob(out, bytes_str(a->message));
+    encode_message(out, a);
     buf_add_u64(out, a->from_ms);
     buf_add_u64(out, to_ms);
 }
@@ -305,7 +287,8 @@ bool alarms_decode(struct alarms *all, struct bytes data)
         struct alarm *a = mem_zalloc(1, sizeof *a);
         a->kind = ALARM_KINDS; /* the history needs only the name */
         a->name = mem_strndup((const char *)name.p, name.len);
-        a->message = mem_strndup((const char *)message.p, message.len);
+        a->row = decode_row(a->name, message);
+        a->peak = alarm_row_severity(a->row);
         a->from_ms = from_ms;
         a->to_ms = to_ms;
         add_to_history(all, a);

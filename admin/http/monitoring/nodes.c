@@ -3,10 +3,10 @@
 
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
+#include "admin/http/monitoring/checks/data_health.h"
+#include "admin/http/monitoring/checks/node_health.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/metrics.h"
-#include "admin/http/monitoring/data_health.h"
-#include "admin/http/monitoring/node_health.h"
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/mem.h"

@@ -2,7 +2,7 @@
  * The parameter `names` selects the naming scheme; see prometheus_names.h. */
 #include "admin/http/core/context.h"
 #include "admin/http/monitoring/alarms.h"
-#include "admin/http/monitoring/data_health.h"
+#include "admin/http/monitoring/checks/data_health.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/last_backup.h"
 #include "admin/http/monitoring/metric_help.h"
@@ -12,7 +12,7 @@
 #include "admin/http/monitoring/prometheus_names.h"
 #include "admin/http/monitoring/prometheus_sinks.h"
 #include "admin/http/monitoring/prometheus_streams.h"
-#include "admin/http/monitoring/tenants.h"
+#include "admin/http/monitoring/prometheus_tenants.h"
 #include "admin/http/monitoring/watch.h"
 #include "base/budget.h"
 #include "base/clock.h"
@@ -216,11 +216,26 @@ static void put_alarms(struct buf *out, const struct http *h)
 {
     prometheus_describe(out, "gauge", "alarm",
                         "Active alarms of this node, by kind.");
-    for (int kind = 0; kind < ALARM_KINDS; kind++) {
-        buf_printf(out, "avocet_alarm{name=\"%s\"} %zu\n",
-                   alarm_kind_name((enum alarm_kind)kind),
-                   alarms_active(watch_alarms(h), (enum alarm_kind)kind));
+    struct buf by_severity = {0};
+    for (enum alarm_kind kind = 0; kind < ALARM_KINDS; kind++) {
+        const char *name = alarm_kinds[kind].name;
+        size_t total = 0;
+        for (enum severity s = SEVERITY_NOTICE; s < SEVERITIES; s++) {
+            size_t count = alarms_active(watch_alarms(h), kind, s);
+            if (count > 0 || s == alarm_kinds[kind].severity) {
+                buf_printf(
+                    &by_severity,
+                    "avocet_alarm_active{name=\"%s\",severity=\"%s\"} %zu\n",
+                    name, severity_name(s), count);
+            }
+            total += count;
+        }
+        buf_printf(out, "avocet_alarm{name=\"%s\"} %zu\n", name, total);
     }
+    prometheus_describe(out, "gauge", "alarm_active",
+                        "Active alarms of this node, by kind and severity.");
+    buf_add(out, by_severity.data, by_severity.len);
+    buf_close(&by_severity);
 }
 
 static enum prometheus_names names_of(struct request *q)

@@ -6,7 +6,8 @@
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/alarms.h"
-#include "admin/http/monitoring/checks.h"
+#include "admin/http/monitoring/checks/checks.h"
+#include "admin/http/monitoring/findings/rows.h"
 #include "admin/http/monitoring/handlers.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -62,8 +63,11 @@ static void publish(struct http *h, const struct alarm *a)
 
 static void told(void *ctx, const struct alarm *a)
 {
-    if (a->active) {
-        log_warning("alarm", "%s: %s", a->name, a->message);
+    const char *message = json_string_value(json_object_get(a->row, "message"));
+    if (a->active && a->peak == SEVERITY_NOTICE) {
+        log_notice("alarm", "%s: %s", a->name, message);
+    } else if (a->active) {
+        log_warning("alarm", "%s: %s", a->name, message);
     } else {
         log_notice("alarm", "cleared: %s", a->name);
     }
@@ -74,7 +78,10 @@ static void told(void *ctx, const struct alarm *a)
 void watch_tick(struct http *h)
 {
     struct watch *w = h->watch;
-    checks_run(w->checks, h, w->alarms);
+    struct findings found = {0};
+    checks_run(w->checks, h, &found);
+    alarms_see(w->alarms, &found);
+    findings_close(&found);
     alarms_settle(w->alarms, clock_wall_ms());
 }
 
@@ -136,7 +143,13 @@ static void listed(struct request *q, struct peers *p)
             (void)json_array_extend(all, p->v[i].body);
         }
     }
-    request_reply(q, 200, page_latest_first(&page, all, "activate_at"));
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        alarm_row_complete(json_array_get(all, i));
+    }
+    bool merged = bytes_equal_str(query_get(&q->query, "merged"), "true");
+    request_reply(q, 200,
+                  merged ? page_cut(&page, alarm_rows_merge(all))
+                         : page_latest_first(&page, all, "activate_at"));
 }
 
 void api_alarms_list(struct request *q)

@@ -2,7 +2,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/refusal.h"
-#include "admin/http/monitoring/data_health.h"
+#include "admin/http/monitoring/checks/data_health.h"
 #include "admin/http/operations/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"

@@ -137,6 +137,7 @@ struct publisher {
 struct receiver {
     struct inflight outgoing;
     uint64_t unacked_bytes; /* payloads under way */
+    uint64_t full_ms;       /* see session_watch_window(); 0: not seen full */
     uint64_t sent_seq; /* of the machine's deliveries, the last that was sent */
     struct window_control control; /* session.window copies its result */
     uint16_t revoked; /* entries of outgoing that `unacked` leaves out */

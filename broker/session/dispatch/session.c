@@ -526,6 +526,18 @@ void session_info(const struct session *s, struct session_info *out)
     }
 }
 
+uint64_t session_watch_window(struct session *s)
+{
+    if (s->unacked == 0 || s->state != SESSION_CONNECTED ||
+        (s->unacked < s->window && window_has_common_room(s))) {
+        return 0;
+    }
+    if (s->receiver->full_ms == 0) {
+        s->receiver->full_ms = s->host->now_ms;
+    }
+    return s->host->now_ms - s->receiver->full_ms;
+}
+
 void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
                               void (*fn)(void *ctx,
                                          const struct session_info *info),

@@ -89,6 +89,7 @@ INLINED void window_leave(struct session *s, const struct inflight_entry *e)
 {
     assert(!e->revoked && s->unacked > 0);
     s->unacked--;
+    s->receiver->full_ms = 0;
     s->receiver->unacked_bytes -= e->bytes;
     if (e->kind == INFLIGHT_SHARED) {
         host_state(s->host)->shared_unacked--;

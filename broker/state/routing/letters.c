@@ -159,7 +159,6 @@ void letters_keep(struct machine *m, struct bytes name,
         identities_copy(m, &record.message, letter->body, tags);
     }
     lane = lane != NULL ? lane : lanes_open_named(m->lanes, name);
-    lane->letter_ms = m->at.stamp_ms;
     const struct group *g = groups_named(m->groups, name);
     if (g != NULL) {
         charge_list(m, lane, g->charge.holder);

@@ -4,34 +4,24 @@
 #ifndef BROKER_STATE_GROUND_GROUPS_INCIDENTS_H
 #define BROKER_STATE_GROUND_GROUPS_INCIDENTS_H
 
+#include "base/event_table.h"
 #include "broker/state/ground/groups/groups.h"
 
 /* Groups for each kind. A further one replaces the least recent. */
 #define GROUP_INCIDENTS_MAX 8U
 
 enum group_incident_kind {
-    GROUP_INCIDENT_ENDED,       /* a job was unfinished when its group ended */
-    GROUP_INCIDENT_UNCONFIRMED, /* a QoS 2 job was lost with its consumer */
-    GROUP_INCIDENT_REFUSED,     /* a publisher, at a bound of the backlog */
-    GROUP_INCIDENT_MISSED,      /* a message, likewise; its alarm prevails */
-    GROUP_INCIDENT_EVICTED,     /* it ended early: see linger.h */
-    GROUP_INCIDENT_QOS0,        /* a job was sent to a member at QoS 0 */
+    GROUP_INCIDENT_REFUSED, /* a publisher, at a bound of the backlog */
+    GROUP_INCIDENT_MISSED,  /* a message, likewise; its alarm prevails */
+    GROUP_INCIDENT_EVICTED, /* it ended early: see linger.h */
+    GROUP_INCIDENT_QOS0,    /* a job was sent to a member at QoS 0 */
     GROUP_INCIDENT_KINDS
 };
 
-struct group_incident {
-    struct buf subscription;
-    uint64_t group;
-    uint64_t count;   /* 0: the slot is free */
-    uint64_t last_ms; /* cluster time */
-};
-
 void groups_incident_note(const struct group *g, enum group_incident_kind kind);
-/* The GROUP_INCIDENTS_MAX slots of a kind. */
-struct group_incident *groups_incidents(struct groups *gs,
-                                        enum group_incident_kind kind);
-/* Frees the slot. */
-void groups_incident_close(struct group_incident *incident);
+/* Their subjects are subscriptions, and their times are cluster time. */
+struct event_table *groups_incidents(struct groups *gs,
+                                     enum group_incident_kind kind);
 void groups_incidents_close(struct groups *gs);
 
 #endif

@@ -54,7 +54,8 @@ struct groups {
     struct ordered vacant;  /* these two: see linger.c */
     size_t vacant_bytes;
     uint64_t error_bytes; /* see failures.h */
-    struct group_incident incidents[GROUP_INCIDENT_KINDS][GROUP_INCIDENTS_MAX];
+    struct event_table incidents[GROUP_INCIDENT_KINDS];
+    struct buf incident_name; /* scratch */
 };
 
 static inline bool group_has_exact_keys(const struct group *g)

@@ -39,11 +39,6 @@ void groups_entry_bury(struct groups *gs, struct group_entry *e,
         groups_entry_drop(gs, e, GROUP_DROP_DENIED);
         return;
     }
-    if (reason == LETTER_NO_CONSUMER) {
-        groups_incident_note(e->group, GROUP_INCIDENT_ENDED);
-    } else if (reason == LETTER_UNCONFIRMED) {
-        groups_incident_note(e->group, GROUP_INCIDENT_UNCONFIRMED);
-    }
     bury(gs, e, &(struct letter_cause){reason, session, groups_last_error(e)});
 }
 

@@ -99,7 +99,6 @@ struct lane {
     bool searched; /* the last look was for a request */
 
     struct lane_buffer buffer; /* not replicated */
-    uint64_t letter_ms; /* likewise: cluster time of the last new dead letter */
 };
 
 /* One message in a lane. When decoded, the views point into the row's value. */

@@ -8,7 +8,7 @@
 {{- $expr = $expr | replace "{@" (printf "{%s, " $job) | replace "@" (printf "{%s}" $job) }}
 {{- /* A pod that is pending or deleted is not a target, so it has no series "up". */}}
 {{- if eq $rule.alert "AvocetNodeDown" }}
-{{- $expr = printf `%s or label_replace(absent(up{%s}), "instance", "every pod", "", "")` $expr $job }}
+{{- $expr = printf `%s or label_replace(0 * absent(up{%s}), "instance", "every pod", "", "")` $expr $job }}
 {{- end }}
 {{- $_ := set $rule "expr" (replace "job=\"avocet\"" $job $expr) }}
 {{- with trimSuffix "/" $.Values.prometheusRule.manualUrl }}

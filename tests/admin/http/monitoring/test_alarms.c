@@ -28,16 +28,26 @@ static void tear_down(void)
 
 TestSuite(alarms, .init = set_up, .fini = tear_down);
 
+static void keep(struct findings *found, unsigned looks)
+{
+    for (unsigned i = 0; i < looks; i++) {
+        alarms_see(all, found);
+        alarms_settle(all, now_ms);
+        now_ms += LOOK_MS;
+    }
+    findings_close(found);
+}
+
 /* One look; "x" sees the disk low. */
 static void look(const char *seen)
 {
     for (; *seen != '\0'; seen++) {
+        struct findings found = {0};
         if (*seen == 'x') {
-            alarms_see(all, ALARM_DISK_LOW, NULL, "at %llu",
-                       (unsigned long long)now_ms);
+            findings_add(&found, ALARM_DISK_LOW, NO_SUBJECT, "at %llu",
+                         (unsigned long long)now_ms);
         }
-        alarms_settle(all, now_ms);
-        now_ms += LOOK_MS;
+        keep(&found, 1);
     }
 }
 
@@ -56,14 +66,14 @@ Test(alarms, a_flicker_is_none)
 {
     look("xx-xx--xx");
     cr_assert_eq(begun, 0u);
-    cr_assert_eq(alarms_active(all, ALARM_DISK_LOW), 0u);
+    cr_assert_eq(alarms_active(all, ALARM_DISK_LOW, SEVERITY_WARNING), 0u);
 }
 
 Test(alarms, it_begins_when_it_was_seen_first)
 {
     look("xxx");
     cr_assert_eq(begun, 1u);
-    cr_assert_eq(alarms_active(all, ALARM_DISK_LOW), 1u);
+    cr_assert_eq(alarms_active(all, ALARM_DISK_LOW, SEVERITY_WARNING), 1u);
     cr_assert_str_eq(text_of(true, "activate_at"), "1970-01-01T00:16:40.000Z");
     cr_assert_str_eq(text_of(true, "deactivate_at"), "infinity");
     cr_assert_str_eq(text_of(true, "message"), "at 1004000");
@@ -75,7 +85,7 @@ Test(alarms, a_gap_does_not_end_it)
     cr_assert_eq(ended, 0u);
     look("---");
     cr_assert_eq(ended, 1u);
-    cr_assert_eq(alarms_active(all, ALARM_DISK_LOW), 0u);
+    cr_assert_eq(alarms_active(all, ALARM_DISK_LOW, SEVERITY_WARNING), 0u);
     cr_assert_str_eq(text_of(false, "name"), "disk_low");
     alarms_forget(all);
     cr_assert_str_eq(text_of(false, "name"), "");
@@ -92,16 +102,68 @@ Test(alarms, what_is_over_is_bounded)
     cr_assert_eq(ended, ALARMS_MAX_BEFORE + 10);
 }
 
-Test(alarms, subjects_are_alarms_of_their_own_and_bounded)
+Test(alarms, subjects_are_bounded_and_displace_nothing_more_severe)
 {
-    for (unsigned turn = 0; turn < ALARM_LOOKS; turn++) {
-        for (unsigned i = 0; i < ALARMS_MAX + 10; i++) {
-            char node[16];
-            (void)snprintf(node, sizeof node, "n%u", i);
-            alarms_see(all, ALARM_NODE_DOWN, node, "gone");
-        }
-        alarms_settle(all, now_ms);
+    unsigned limit = alarm_kinds[ALARM_GROUP_FULL].limit;
+    struct findings found = {0};
+    for (unsigned i = 0; i < limit + 10; i++) {
+        struct finding *f = findings_add(&found, ALARM_GROUP_FULL,
+                                         bytes_of(&i, sizeof i), "full");
+        finding_advise(f, "run");
+        finding_command(f, "true");
     }
-    cr_assert_eq(alarms_active(all, ALARM_NODE_DOWN), ALARMS_MAX);
-    cr_assert_eq(begun, ALARMS_MAX);
+    findings_add_as(&found, ALARM_GROUP_FULL, SEVERITY_CRITICAL,
+                    bytes_str("last"), "lost");
+    keep(&found, ALARM_LOOKS);
+    cr_assert_eq(alarms_active(all, ALARM_GROUP_FULL, SEVERITY_WARNING), limit);
+    cr_assert_eq(alarms_active(all, ALARM_GROUP_FULL, SEVERITY_CRITICAL), 1);
+}
+
+Test(alarms, a_notice_becomes_a_warning_in_place)
+{
+    struct findings found = {0};
+    findings_add(&found, ALARM_NODE_DOWN, bytes_str("n"), "gone");
+    keep(&found, alarm_kinds[ALARM_NODE_DOWN].grace_s);
+    cr_assert_str_eq(text_of(true, "severity"), "notice");
+    findings_add(&found, ALARM_NODE_DOWN, bytes_str("n"), "gone");
+    keep(&found, 5);
+    cr_assert_str_eq(text_of(true, "severity"), "warning");
+    cr_assert_str_eq(text_of(true, "activate_at"), "1970-01-01T00:16:40.000Z");
+    cr_assert_eq(begun, 2);
+    cr_assert_eq(ended, 0);
+}
+
+Test(alarms, the_history_keeps_the_fields_in_the_released_format)
+{
+    struct findings found = {0};
+    struct buf stored = {0};
+    finding_advise(findings_add_as(&found, ALARM_DROPS, SEVERITY_NOTICE,
+                                   NO_SUBJECT, "a; b"),
+                   "c");
+    keep(&found, ALARM_LOOKS);
+    alarms_encode(all, now_ms, &stored);
+    cr_assert(alarms_decode(all, buf_bytes(&stored)));
+    cr_assert_str_eq(text_of(false, "severity"), "notice");
+    cr_assert_str_eq(text_of(false, "summary"), "a; b");
+    cr_assert_str_eq(text_of(false, "remedy"), "c");
+
+    struct reader in = reader_of(buf_bytes(&stored));
+    cr_assert(bytes_equal_str(reader_blob(&in), "messages_dropped"));
+    cr_assert_str_eq((const char *)reader_blob(&in).p, "a; b; c");
+    cr_assert_eq(reader_left(&in), 16);
+    buf_close(&stored);
+}
+
+Test(alarms, an_older_history_is_completed_and_loses_its_payloads)
+{
+    struct buf stored = {0};
+    buf_add_blob(&stored, bytes_str("sink_failing/s"));
+    buf_add_blob(&stored, bytes_str("fails (backlog: 1); check it: secret"));
+    buf_add_u64(&stored, 1);
+    buf_add_u64(&stored, 2);
+    cr_assert(alarms_decode(all, buf_bytes(&stored)));
+    cr_assert_str_eq(text_of(false, "severity"), "warning");
+    cr_assert_str_eq(text_of(false, "subject"), "s");
+    cr_assert_str_eq(text_of(false, "message"), "fails (backlog: 1); check it");
+    buf_close(&stored);
 }

@@ -1,0 +1,72 @@
+#include "admin/http/monitoring/checks/access.h"
+
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/units.h"
+#include "broker/certificates.h"
+#include "broker/expiry.h"
+#include "plugins/database/database.h"
+
+static void check_certificate(void *out, const struct expiry *e)
+{
+    int64_t left_s = e->end_s - (int64_t)(clock_wall_ms() / 1000);
+    char when[UNITS_TEXT_SIZE];
+    if (left_s < (int64_t)CERTIFICATES_REMIND_DAYS * EXPIRY_DAY_S) {
+        uint64_t end_ms = e->end_s > 0 ? (uint64_t)e->end_s * 1000 : 0;
+        struct finding *f = findings_add_as(
+            out, ALARM_CERTIFICATE,
+            left_s < 0 ? SEVERITY_CRITICAL : SEVERITY_WARNING,
+            bytes_str(e->name), "the certificate in %s %s at %s", e->name,
+            left_s < 0 ? "expired" : "expires",
+            units_format_time(end_ms, when));
+        finding_advise(f, "renew it and reload");
+    }
+}
+
+static void check_authentication(struct access_checks *c, struct findings *out)
+{
+    if (counter_rose(&c->authentication,
+                     counter_sum(COUNTER_AUTHENTICATION_UNAVAILABLE),
+                     alarm_kinds[ALARM_AUTHENTICATION].lasts_ms)) {
+        struct finding *f = findings_add(
+            out, ALARM_AUTHENTICATION, NO_SUBJECT,
+            "an authentication backend was unavailable in the last minute, so "
+            "clients were refused with \"server unavailable\"");
+        finding_advise(f, "the log names the plugin and the cause");
+    }
+}
+
+/* Each node checks itself, because each has its own configuration file. */
+static void check_database(struct findings *out)
+{
+    size_t rules = database_count(DATABASE_RULES_OF_USERS) +
+                   database_count(DATABASE_RULES_OF_CLIENTS) +
+                   database_count(DATABASE_RULES_OF_ALL);
+    const char *cause = database_why_unenforced(rules > 0);
+    if (cause != NULL && rules + database_count(DATABASE_USERS) > 0) {
+        findings_add_error(out, ALARM_UNENFORCED, bytes_str("user_database"),
+                           cause);
+    }
+}
+
+static void check_deny_rules(struct access_checks *c, struct findings *out)
+{
+    if (counter_rose(&c->deny_rules,
+                     plugin_counter("plugin_postgresql_unenforced"),
+                     alarm_kinds[ALARM_UNENFORCED].lasts_ms)) {
+        struct finding *f =
+            findings_add(out, ALARM_UNENFORCED, bytes_str("postgresql"),
+                         "a deny rule from acl_query does not protect its "
+                         "topics from a wildcard subscription");
+        finding_advise(f, "the log names both; to refuse such subscriptions, "
+                          "set plugin_opt_strict_deny true and reload");
+    }
+}
+
+void access_checks_run(struct access_checks *c, struct findings *out)
+{
+    expiry_each(check_certificate, out);
+    check_authentication(c, out);
+    check_database(out);
+    check_deny_rules(c, out);
+}

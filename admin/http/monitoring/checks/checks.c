@@ -1,0 +1,136 @@
+#include "admin/http/monitoring/checks/checks.h"
+
+#include "admin/http/messages/group_walk.h"
+#include "admin/http/monitoring/checks/access.h"
+#include "admin/http/monitoring/checks/bridges.h"
+#include "admin/http/monitoring/checks/cluster.h"
+#include "admin/http/monitoring/checks/delayed.h"
+#include "admin/http/monitoring/checks/discards.h"
+#include "admin/http/monitoring/checks/groups.h"
+#include "admin/http/monitoring/checks/letters.h"
+#include "admin/http/monitoring/checks/mistakes.h"
+#include "admin/http/monitoring/checks/resources.h"
+#include "admin/http/monitoring/checks/silence.h"
+#include "admin/http/monitoring/checks/sinks.h"
+#include "admin/http/monitoring/checks/tenants.h"
+#include "admin/http/monitoring/checks/timeouts.h"
+#include "base/mem.h"
+
+struct checks {
+    struct access_checks access;
+    struct bridge_checks bridges;
+    struct resource_checks resources;
+    struct silence silence;
+    struct letter_reasons letters;
+    struct findings sampled; /* by the last complete sample */
+    struct pair zone_cursor;
+    bool delayed_full;
+    bool sampling; /* a struct sample is on the cluster thread */
+};
+
+struct checks *checks_create(void)
+{
+    return mem_zalloc(1, sizeof(struct checks));
+}
+
+void checks_destroy(struct checks *c)
+{
+    findings_close(&c->sampled);
+    silence_close(&c->silence);
+    resource_checks_close(&c->resources);
+    mem_free(c);
+}
+
+/* ---- checks of the state machine, which the next run reports */
+
+struct sample {
+    struct group_walk walk;
+    struct checks *checks;
+    struct findings found;
+    struct backlog_status backlog;
+    struct letter_sample letters;
+    bool letters_outdated; /* a read was in progress when the sample began */
+    struct buf zones;
+    struct pair zone_cursor;
+    uint32_t silence_s;
+    bool delayed_full;
+};
+
+static void sample_group(struct group_walk *w, struct group *g)
+{
+    struct sample *s = (struct sample *)w;
+    group_alarms_sample_group(&s->found, w->machine, g, w->now_ms,
+                              s->silence_s);
+}
+
+static void sample_letters(struct group_walk *w, const struct lane *lane)
+{
+    struct sample *s = (struct sample *)w;
+    letter_alarms_sample_list(&s->found, &s->letters, w->machine, lane);
+}
+
+static void sample_run(void *owner, struct job *j)
+{
+    struct sample *s = (struct sample *)j;
+    struct machine *m = s->walk.machine;
+    uint64_t now_ms = s->walk.now_ms;
+    backlog_status(m, &s->backlog);
+    group_alarms_sample(&s->found, m, now_ms);
+    sink_alarms_sample(&s->found, m, broker_sinks(j->http->broker));
+    letter_alarms_sample(&s->found, &s->letters, m);
+    tenant_alarms_sample(&s->found, m, now_ms);
+    delayed_alarms_sample(&s->found, m, &s->delayed_full);
+    timeout_checks_sample(&s->found, m, now_ms);
+    mistakes_sample_zones(&s->zones, machine_delayed(m), &s->zone_cursor);
+}
+
+static void sample_done(struct request *q, struct job *j)
+{
+    struct sample *s = (struct sample *)j;
+    struct checks *c = s->checks;
+    j->http->backlog = s->backlog;
+    findings_move(&c->sampled, &s->found);
+    if (!s->letters_outdated) {
+        letter_reasons_update(&c->letters, j->http, &s->letters.tallies);
+    }
+    if (mistakes_check_zones(buf_bytes(&s->zones))) {
+        c->zone_cursor = s->zone_cursor;
+    }
+    buf_close(&s->zones);
+    c->delayed_full = s->delayed_full;
+    c->sampling = false;
+}
+
+static void start_sample(struct checks *c, struct http *h)
+{
+    static const struct group_walk_steps steps = {
+        .visit = sample_group,
+        .visit_letters = sample_letters,
+        .finish = sample_run,
+        .done = sample_done,
+    };
+    struct sample *s = mem_zalloc(1, sizeof *s);
+    s->checks = c;
+    s->letters.known = c->letters.tallies;
+    s->letters_outdated = c->letters.reading;
+    s->zone_cursor = c->zone_cursor;
+    s->silence_s = h->alarm_options.silence_s;
+    s->delayed_full = c->delayed_full;
+    c->sampling = true;
+    group_walk_start(h, NULL, &s->walk, &steps);
+}
+
+void checks_run(struct checks *c, struct http *h, struct findings *out)
+{
+    cluster_check(h, out);
+    resources_check(&c->resources, h, out);
+    access_checks_run(&c->access, out);
+    findings_copy(out, &c->sampled);
+    discards_check(out);
+    silence_check(&c->silence, h, out);
+    mistakes_check(out);
+    bridges_check(&c->bridges, out);
+    if (!c->sampling) {
+        start_sample(c, h);
+    }
+}

@@ -1,0 +1,209 @@
+#include "admin/http/monitoring/checks/groups.h"
+
+#include "admin/http/core/context.h"
+#include "base/mem.h"
+#include "broker/state/ground/groups/incidents.h"
+#include "broker/state/ground/groups/linger.h"
+#include "broker/state/model/stream_gaps.h"
+#include "broker/state/model/streams.h"
+
+#include <inttypes.h>
+
+#define LONG_JOB_S 300U /* if consumer_silence_alarm is 0 */
+
+/* ---- the state of one group */
+
+/* The job that a connected member has held longest, or NULL. */
+static const struct group_entry *longest_held(const struct group *g)
+{
+    const struct group_entry *oldest = NULL;
+    LIST_FOREACH_LINK (it, &g->members) {
+        const struct group_member *member =
+            container_of(it, const struct group_member, link);
+        if (member->online && !list_empty(&member->entries)) {
+            const struct group_entry *e = container_of(
+                member->entries.next, const struct group_entry, link);
+            if (oldest == NULL || e->assigned_ms < oldest->assigned_ms) {
+                oldest = e;
+            }
+        }
+    }
+    return oldest;
+}
+
+/* Only a member's node knows whether it extends a long job, and raises
+ * consumer_silent if it does not. That alarm misses a member that keeps
+ * reconnecting. */
+static bool is_watched(const struct group_entry *job, uint64_t now_ms,
+                       uint32_t silence_s)
+{
+    uint64_t steady_ms = silence_s * UINT64_C(1000) / 2;
+    return job != NULL && silence_s != 0 &&
+           job->assigned_ms + steady_ms <= now_ms &&
+           job->member->changed_ms + steady_ms <= now_ms;
+}
+
+static void check_progress(struct findings *out, const struct machine *m,
+                           struct group *g, uint64_t now_ms, uint32_t silence_s)
+{
+    if (!group_is_stalled(g, now_ms)) {
+        return;
+    }
+    const struct group_entry *job = longest_held(g);
+    uint64_t idle_s = (now_ms - g->moved_ms) / 1000;
+    if (job != NULL && idle_s < (silence_s != 0 ? silence_s : LONG_JOB_S)) {
+        return;
+    }
+    struct buf full = {0};
+    groups_full(&full, g);
+    struct bytes name = buf_bytes(&full);
+    struct finding *f = findings_add_as(
+        out, ALARM_GROUP_STALLED,
+        is_watched(job, now_ms, silence_s) ? SEVERITY_NOTICE : SEVERITY_WARNING,
+        name,
+        "group \"%s\" makes no progress (waiting: %s%" PRIu64
+        ", consumers online: %" PRIu64 ")",
+        BYTES_TEXT(name),
+        group_depth_bound(g) == BOUND_AT_MOST ? "at most " : "", group_depth(g),
+        (uint64_t)g->online);
+    finding_advise(f, "check that the consumers acknowledge, and set "
+                      "ack_timeout_s and max_deliveries");
+    finding_advise(f, "see which consumers hold its jobs");
+    finding_command(f, "avocetctl groups show %s", SHELL_WORD(name));
+    struct machine_session holder;
+    if (job != NULL &&
+        machine_session_by_id(m, job->member->session, &holder)) {
+        finding_caused_by(f, ALARM_CONSUMER_SILENT, holder.client_id);
+    }
+    buf_close(&full);
+}
+
+/* An undeclared $queue may carry only QoS 0 messages, which is harmless. */
+static uint64_t count_qos0_members(const struct group *g)
+{
+    uint64_t count = 0;
+    if (g->stream.reads || !g->policy.declared) {
+        return 0;
+    }
+    LIST_FOREACH_LINK (it, &g->members) {
+        const struct group_member *member =
+            container_of(it, const struct group_member, link);
+        count += member->qos == 0 && member->online;
+    }
+    return count;
+}
+
+static void check_members(struct findings *out, const struct group *g)
+{
+    uint64_t count = count_qos0_members(g);
+    if (count == 0) {
+        return;
+    }
+    struct buf name = {0};
+    groups_full(&name, g);
+    struct finding *f = findings_add(
+        out, ALARM_GROUP_QOS0, buf_bytes(&name),
+        "group \"%s\" has consumers at QoS 0 (%" PRIu64
+        "), whose jobs are finished when sent and are lost in a crash",
+        LOG_TEXT(name.data, name.len), count);
+    finding_advise(f, "subscribe at QoS 1");
+    buf_close(&name);
+}
+
+/* A sink has its own alarm. */
+static void check_stream(struct findings *out, const struct group *g)
+{
+    char cause[STREAM_MISMATCH_SIZE];
+    if (!g->policy.declared || g->policy.sink || !stream_mismatch(g, cause)) {
+        return;
+    }
+    struct buf name = {0};
+    groups_full(&name, g);
+    char *error = mem_printf("group \"%s\" gets no messages: %s",
+                             LOG_TEXT(name.data, name.len), cause);
+    findings_add_error(out, ALARM_GROUP_NO_STREAM, buf_bytes(&name), error);
+    mem_free(error);
+    buf_close(&name);
+}
+
+void group_alarms_sample_group(struct findings *out, const struct machine *m,
+                               struct group *g, uint64_t now_ms,
+                               uint32_t silence_s)
+{
+    check_progress(out, m, g, now_ms, silence_s);
+    check_members(out, g);
+    check_stream(out, g);
+}
+
+/* ---- incidents */
+
+static void report_refused(struct findings *out, struct bytes group,
+                           uint64_t count)
+{
+    struct finding *f = findings_add(
+        out, ALARM_GROUP_FULL, group,
+        "group \"%s\" is full and has refused messages (%" PRIu64 ")",
+        BYTES_TEXT(group), count);
+    finding_advise(f, "add consumers, or raise max_backlog_bytes");
+}
+
+static void report_missed(struct findings *out, struct bytes group,
+                          uint64_t count)
+{
+    struct finding *f = findings_add_as(
+        out, ALARM_GROUP_FULL, SEVERITY_CRITICAL, group,
+        "group \"%s\" is full and has missed messages (%" PRIu64 ")",
+        BYTES_TEXT(group), count);
+    finding_advise(f, "start a consumer, or declare the group with");
+    finding_command(f, "avocetctl groups set %s declared=true",
+                    SHELL_WORD(group));
+}
+
+static void report_evicted(struct findings *out, struct bytes group,
+                           uint64_t count)
+{
+    struct finding *f = findings_add(
+        out, ALARM_GROUP_LIMIT, NO_SUBJECT,
+        "too many groups wait for a consumer (the limit is %u, or %u readers "
+        "of streams), so old ones such as \"%s\" ended early",
+        GROUP_VACANT_MAX, STREAM_READERS_MAX, BYTES_TEXT(group));
+    finding_advise(
+        f,
+        "let consumers reuse their groups, and declare those that must stay");
+}
+
+static void report_qos0(struct findings *out, struct bytes group,
+                        uint64_t count)
+{
+    struct finding *f = findings_add(
+        out, ALARM_GROUP_QOS0, group,
+        "group \"%s\" has sent jobs (%" PRIu64
+        ") at QoS 0, which finishes them without an acknowledgement",
+        BYTES_TEXT(group), count);
+    finding_advise(f, "subscribe at QoS 1");
+}
+
+static const struct {
+    enum alarm_kind alarm;
+    void (*report)(struct findings *out, struct bytes group, uint64_t count);
+} incidents[GROUP_INCIDENT_KINDS] = {
+    [GROUP_INCIDENT_REFUSED] = {ALARM_GROUP_FULL, report_refused},
+    [GROUP_INCIDENT_MISSED] = {ALARM_GROUP_FULL, report_missed},
+    [GROUP_INCIDENT_EVICTED] = {ALARM_GROUP_LIMIT, report_evicted},
+    [GROUP_INCIDENT_QOS0] = {ALARM_GROUP_QOS0, report_qos0},
+};
+
+void group_alarms_sample(struct findings *out, struct machine *m,
+                         uint64_t now_ms)
+{
+    for (enum group_incident_kind kind = 0; kind < GROUP_INCIDENT_KINDS;
+         kind++) {
+        struct event_table *events = groups_incidents(machine_groups(m), kind);
+        event_table_expire(events, now_ms,
+                           alarm_kinds[incidents[kind].alarm].lasts_ms);
+        for (size_t i = 0; i < events->count; i++) {
+            const struct event_record *e = &events->v[i];
+            incidents[kind].report(out, buf_bytes(&e->subject), e->count);
+        }
+    }
+}

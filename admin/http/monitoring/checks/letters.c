@@ -1,0 +1,130 @@
+#include "admin/http/monitoring/checks/letters.h"
+
+#include "broker/state/model/sinks.h"
+
+#include <inttypes.h>
+
+#define AT_RISK_PERCENT 50U /* of max_queue_disk */
+
+void letter_alarms_advise(struct finding *f, struct bytes list,
+                          const char *repair)
+{
+    finding_advise(f, "see why with");
+    finding_command(f, "avocetctl dead-letters list %s", SHELL_WORD(list));
+    finding_advise(f, "%s, and then run", repair);
+    finding_command(f, "avocetctl dead-letters replay %s --all",
+                    SHELL_WORD(list));
+}
+
+static void report_ended(struct findings *out, struct bytes name,
+                         uint32_t count)
+{
+    struct finding *f =
+        findings_add(out, ALARM_GROUP_ENDED, name,
+                     "group \"%s\" ended with unfinished jobs (%" PRIu32
+                     "), which are dead letters now",
+                     BYTES_TEXT(name), count);
+    finding_advise(f, "start a consumer or declare the group, then run");
+    finding_command(f, "avocetctl dead-letters replay %s --all",
+                    SHELL_WORD(name));
+}
+
+static void report_unconfirmed(struct findings *out, struct bytes name,
+                               uint32_t count)
+{
+    struct finding *f = findings_add(
+        out, ALARM_QOS2_UNCONFIRMED, name,
+        "consumers of group \"%s\" did not confirm QoS 2 jobs (%" PRIu32
+        "), which may have run and are dead letters now",
+        BYTES_TEXT(name), count);
+    finding_advise(f, "check which have run");
+    finding_command(f, "avocetctl dead-letters list %s --reason unconfirmed",
+                    SHELL_WORD(name));
+    finding_advise(f,
+                   "replay or delete them; to retry such jobs automatically, "
+                   "set redeliver_qos2=true or subscribe at QoS 1");
+}
+
+static void report_group(struct findings *out, struct machine *m,
+                         const struct lane *lane, struct letter_counts counts)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    struct finding *f =
+        findings_add(out, ALARM_DEAD_LETTERS, name,
+                     "group \"%s\" has dead letters (kept: %" PRIu32 ")",
+                     BYTES_TEXT(name), lane->count);
+    letter_alarms_advise(f, name, "correct the cause");
+    if (counts.ended > 0) {
+        report_ended(out, name, counts.ended);
+        finding_caused_by(f, ALARM_GROUP_ENDED, name);
+    }
+    if (counts.unconfirmed > 0) {
+        report_unconfirmed(out, name, counts.unconfirmed);
+        finding_caused_by(f, ALARM_QOS2_UNCONFIRMED, name);
+    }
+    const struct group *g = groups_named(machine_groups(m), name);
+    size_t prefix = strlen(SINK_GROUP_PREFIX);
+    if (g != NULL && g->policy.sink && g->name.len > prefix) {
+        finding_caused_by(f, ALARM_SINK_REJECTING,
+                          bytes_of(g->name.p + prefix, g->name.len - prefix));
+    }
+}
+
+void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
+                               struct machine *m, const struct lane *lane)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    s->disk_bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
+    if (bytes_equal_str(name, LETTERS_UNMATCHED)) {
+        struct finding *f =
+            findings_add(out, ALARM_DEAD_LETTERS, name,
+                         "time-outs or results of steps reached no subscriber "
+                         "(kept: %" PRIu32 ")",
+                         lane->count);
+        letter_alarms_advise(f, name, "start their consumer");
+    } else if (bytes_equal_str(name, LETTERS_MISADDRESSED)) {
+        struct finding *f =
+            findings_add(out, ALARM_DEAD_LETTERS, name,
+                         "misaddressed messages were accepted but not "
+                         "delivered (kept: %" PRIu32 ")",
+                         lane->count);
+        letter_alarms_advise(
+            f, name,
+            "correct the publisher's topic, or what keeps a bridge from "
+            "forwarding; a replay leaves messages with $delayed or $dedup, so "
+            "publish those again if they are still needed, and delete them "
+            "from the list; start a consumer for the others");
+    } else if (s->tallies.count < LETTER_LISTS_MAX) {
+        report_group(out, m, lane,
+                     letter_tallies_add(&s->tallies, &s->known, lane));
+    } else {
+        s->unnamed_lists++;
+    }
+}
+
+void letter_alarms_sample(struct findings *out, const struct letter_sample *s,
+                          struct machine *m)
+{
+    if (s->unnamed_lists > 0) {
+        struct finding *f = findings_add(
+            out, ALARM_DEAD_LETTERS, NO_SUBJECT,
+            "further groups (%" PRIu64 ") have dead letters", s->unnamed_lists);
+        finding_advise(f, "list them with");
+        finding_command(f, "avocetctl dead-letters list");
+    }
+    struct backlog_status status;
+    backlog_status(m, &status);
+    uint64_t percent = status.disk_max / 100;
+    if (percent != 0 && status.disk_bytes >= percent * AT_RISK_PERCENT &&
+        s->disk_bytes >= percent * LETTERS_DISK_FLOOR / 2) {
+        struct finding *f =
+            findings_add(out, ALARM_LETTERS_AT_RISK, NO_SUBJECT,
+                         "backlogs and dead letters use %" PRIu64
+                         " %% of max_queue_disk, and from %u %% on the oldest "
+                         "dead letters are deleted",
+                         status.disk_bytes / percent, LETTERS_DISK_SHARE);
+        finding_advise(f,
+                       "replay them, or raise max_queue_disk; list them with");
+        finding_command(f, "avocetctl dead-letters list");
+    }
+}

@@ -1,0 +1,123 @@
+#include "admin/http/monitoring/checks/mistakes.h"
+
+#include "base/clock.h"
+#include "base/report/mistake.h"
+#include "base/units.h"
+#include "broker/calendar/cron.h"
+#include "broker/session/delayed.h"
+
+#define SCHEDULES_SAMPLED 4U /* each can cost a disk read */
+#define ZONE_NOTICE_MS    (7 * UNITS_DAY_MS)
+
+static const struct {
+    const char *name, *subject, *summary, *remedy;
+    const char *command; /* ends the remedy; may be NULL */
+} kinds[MISTAKE_KINDS] = {
+    [MISTAKE_SESSION_TAKEN] =
+        {"session_taken", "client id",
+         "had waiting messages when another user connected with it, so the "
+         "first user has lost them",
+         .remedy = "unless your devices change their user names, refuse such "
+                   "connections with",
+         .command = "avocetctl config set session_owner=user"},
+    [MISTAKE_SHORT_TIMEOUT] = {"short_timeout", "consumer",
+                               "had a job time out behind a longer job of "
+                               "another group, and may run it several times",
+                               .remedy =
+                                   "give its groups the same ack_timeout_s, or "
+                                   "use a connection for each group"},
+    [MISTAKE_QOS0_UNLIMITED] = {"qos0_unlimited", "group",
+                                "got QoS 0 messages, to which a pause, "
+                                "rate_messages and max_inflight do not apply",
+                                .remedy = "publish at QoS 1"},
+    [MISTAKE_SCHEDULES_CANCELLED] =
+        {"schedules_cancelled", "account",
+         "was deleted, which cancelled its repeating messages",
+         .remedy = "schedule them again if they are needed, and rotate a key "
+                   "instead of replacing it"},
+    [MISTAKE_OUTDATED_ZONE] =
+        {"outdated_timezone", "a cron schedule for topic",
+         "has other time zone rules than this host, and may fire at the wrong "
+         "time",
+         .remedy = "update tzdata on all nodes, and schedule it again"},
+    [MISTAKE_QOS2_LOOP] =
+        {"qos2_loop", "consumer",
+         "keeps reconnecting without confirming a QoS 2 job, which MQTT "
+         "requires at every resume, despite max_deliveries",
+         .remedy = "if the job crashes it, connect once with a clean session, "
+                   "and subscribe at QoS 1"},
+    [MISTAKE_HANGING_MESSAGE] =
+        {"hanging_message", "sink",
+         "has a message that hangs at each attempt, while its other messages "
+         "wait",
+         .remedy = "look for a locked row or an unavailable partition, lower "
+                   "timeout_s, or give such topics a sink of their own"},
+};
+
+void mistakes_check(struct findings *out)
+{
+    for (enum mistake_kind kind = 0; kind < MISTAKE_KINDS; kind++) {
+        struct mistake found;
+        if (!mistake_find(kind, alarm_kinds[ALARM_USAGE_MISTAKE].lasts_ms,
+                          &found)) {
+            continue;
+        }
+        struct finding *f = findings_add(
+            out, ALARM_USAGE_MISTAKE, bytes_str(kinds[kind].name),
+            "%s \"%s\" %s", kinds[kind].subject,
+            LOG_TEXT(found.subject, found.subject_len), kinds[kind].summary);
+        finding_advise(f, "%s", kinds[kind].remedy);
+        if (kinds[kind].command != NULL) {
+            finding_command(f, "%s", kinds[kind].command);
+        }
+    }
+}
+
+/* ---- time zones */
+
+void mistakes_sample_zones(struct buf *out, const struct delayed *delayed,
+                           struct pair *cursor)
+{
+    const struct pairs *all = &delayed_owners(delayed)->repeating;
+    for (unsigned i = 0; i < SCHEDULES_SAMPLED; i++) {
+        const struct pair *next = pairs_at(all, pairs_seek(all, *cursor));
+        if (next == NULL) {
+            *cursor = (struct pair){0};
+            return;
+        }
+        *cursor = (struct pair){next->high, next->low + 1};
+        struct delayed_view v;
+        if (delayed_get(delayed, next->low, &v) && v.cron.len > 0) {
+            buf_add_blob(out, v.message.topic);
+            buf_add_blob(out, v.cron);
+        }
+    }
+}
+
+/* False if this host does not know the zone. */
+static bool is_outdated(struct bytes stored, uint64_t now_ms)
+{
+    const struct cron_source source = cron_source(stored);
+    uint64_t soon_ms = now_ms + ZONE_NOTICE_MS;
+    struct buf fresh = {0};
+    bool outdated =
+        delayed_compile_cron(&fresh, source.expression, source.zone, now_ms) ==
+            NULL &&
+        (cron_next(stored, now_ms) != cron_next(buf_bytes(&fresh), now_ms) ||
+         cron_next(stored, soon_ms) != cron_next(buf_bytes(&fresh), soon_ms));
+    buf_close(&fresh);
+    return outdated;
+}
+
+bool mistakes_check_zones(struct bytes sample)
+{
+    struct reader in = reader_of(sample);
+    while (reader_left(&in) > 0) {
+        struct bytes topic = reader_blob(&in);
+        if (is_outdated(reader_blob(&in), clock_wall_ms())) {
+            mistake_note(MISTAKE_OUTDATED_ZONE, topic);
+            return false;
+        }
+    }
+    return true;
+}

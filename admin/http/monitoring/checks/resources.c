@@ -1,0 +1,165 @@
+#include "admin/http/monitoring/checks/resources.h"
+
+#include "admin/http/core/node_names.h"
+#include "base/budget.h"
+#include "base/counter.h"
+#include "base/units.h"
+
+#include <sys/resource.h>
+
+#define DISK_LOW_PERCENT     10u
+#define BACKLOG_HIGH_PERCENT 70u
+#define FILES_HIGH_PERCENT   90u
+#define DEDUP_HIGH_PERCENT   90u
+
+#define SIZE_TEXT(bytes) units_format_size(bytes, (char[UNITS_TEXT_SIZE]){0})
+
+static const char *refusing_node(struct http *h, char scratch[32])
+{
+    uint64_t node = h->status.refusal_node;
+    return node_name(h, node != 0 ? node : http_self(h), scratch);
+}
+
+static void check_disk(struct resource_checks *c, struct http *h,
+                       struct findings *out)
+{
+    const struct cluster_disk *disk = &h->status.disk;
+    const struct backlog_status *backlog = &h->backlog;
+    char scratch[32];
+    if (h->status.full) {
+        struct finding *f =
+            findings_add(out, ALARM_DISK_FULL, NO_SUBJECT,
+                         "the disk of node %s is full, so messages that must "
+                         "be stored are refused%s",
+                         refusing_node(h, scratch),
+                         tenant_holders_text(&c->holders, QUOTA_DISK));
+        finding_advise(f,
+                       "consume or purge backlogs, remove delayed or retained "
+                       "messages, free disk space, or raise storage_map_size");
+    }
+    if (disk->low ||
+        disk->available < disk->capacity / 100 * DISK_LOW_PERCENT) {
+        struct finding *f = findings_add(
+            out, ALARM_DISK_LOW, NO_SUBJECT,
+            "only %s of %s is available for %s%s", SIZE_TEXT(disk->available),
+            SIZE_TEXT(disk->capacity), broker_config(h->broker)->data_dir,
+            tenant_holders_text(&c->holders, QUOTA_DISK));
+        finding_advise(f, "free disk space, or raise storage_map_size");
+        if (disk->low) {
+            finding_caused_by(f, ALARM_DISK_FULL, NO_SUBJECT);
+        }
+    }
+    if (backlog->disk_max != 0 &&
+        backlog->disk_bytes >= backlog->disk_max / 100 * BACKLOG_HIGH_PERCENT) {
+        struct finding *f = findings_add(
+            out, ALARM_BACKLOG, NO_SUBJECT,
+            "backlogs use %s of max_queue_disk (%s); at the limit, their "
+            "publishers are refused and their time-outs wait%s",
+            SIZE_TEXT(backlog->disk_bytes), SIZE_TEXT(backlog->disk_max),
+            tenant_holders_text(&c->holders, QUOTA_BACKLOG));
+        finding_advise(f, "find the clients that are behind");
+        finding_command(f, "avocetctl slow");
+        finding_advise(f, "find the groups that are behind");
+        finding_command(f, "avocetctl groups list");
+    }
+}
+
+static void check_memory(struct resource_checks *c, struct http *h,
+                         struct findings *out)
+{
+    uint64_t used = budget_used();
+    uint64_t limit = budget_limit();
+    bool refused =
+        counter_rose(&c->memory,
+                     counter_sum(COUNTER_DROPPED_MEMORY_FULL) +
+                         counter_sum(COUNTER_CLIENT_REFUSED_MEMORY) +
+                         counter_sum(COUNTER_CLIENT_CLOSED_MEMORY) +
+                         counter_sum(COUNTER_SUBSCRIBE_REFUSED_MEMORY),
+                     alarm_kinds[ALARM_MEMORY].lasts_ms);
+    char scratch[32];
+    if (refused || used >= limit / 100 * BUDGET_RELAXED_PERCENT) {
+        struct finding *f = findings_add(
+            out, ALARM_MEMORY, NO_SUBJECT,
+            "this node uses %s of its memory limit of %s%s%s", SIZE_TEXT(used),
+            SIZE_TEXT(limit),
+            refused ? ", and refused work for lack of memory in the "
+                      "last minute"
+                    : "",
+            tenant_holders_text(&c->holders, QUOTA_MEMORY));
+        finding_advise(
+            f, "raise memory_limit, or remove retained messages and sessions");
+        if (h->status.refusal_node == http_self(h)) {
+            finding_caused_by(f, ALARM_MEMORY_FULL, NO_SUBJECT);
+        }
+    }
+    if (h->status.refusal == CLUSTER_REFUSES_MEMORY) {
+        struct finding *f =
+            findings_add(out, ALARM_MEMORY_FULL, NO_SUBJECT,
+                         "node %s is at its memory limit, so messages that "
+                         "must be stored are refused; consumers continue%s",
+                         refusing_node(h, scratch),
+                         tenant_holders_text(&c->holders, QUOTA_MEMORY));
+        finding_advise(f, "raise memory_limit on that node");
+    }
+}
+
+static void check_files(struct findings *out)
+{
+    struct rlimit files;
+    uint64_t clients = counter_connected();
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
+        clients * 100 / FILES_HIGH_PERCENT > files.rlim_cur) {
+        struct finding *f = findings_add(
+            out, ALARM_FILES, NO_SUBJECT,
+            "clients use %llu of %llu file descriptors",
+            (unsigned long long)clients, (unsigned long long)files.rlim_cur);
+        finding_advise(f, "raise the limit (LimitNOFILE or ulimit -n)");
+    }
+}
+
+static void check_blocked_keys(const struct http *h, struct findings *out)
+{
+    const struct backlog_status *b = &h->backlog;
+    if (b->key_lanes > 0 && b->key_lanes >= b->key_lanes_max) {
+        struct finding *f =
+            findings_add(out, ALARM_BLOCKED_KEYS, NO_SUBJECT,
+                         "%llu keys of groups and sinks wait on disk, so "
+                         "further ones may hold up unrelated keys",
+                         (unsigned long long)b->key_lanes);
+        finding_advise(f, "repair their consumers or raise max_queue_memory");
+    }
+}
+
+static void check_dedup(struct resource_checks *c, const struct http *h,
+                        struct findings *out)
+{
+    const struct backlog_status *b = &h->backlog;
+    if (b->dedup_keys > 0 &&
+        b->dedup_keys * 100 >= b->dedup_max * DEDUP_HIGH_PERCENT) {
+        struct finding *f = findings_add(
+            out, ALARM_DEDUP_HIGH, NO_SUBJECT,
+            "%llu of %llu deduplication keys are in use, and new keys are "
+            "refused at the limit%s",
+            (unsigned long long)b->dedup_keys, (unsigned long long)b->dedup_max,
+            tenant_holders_text(&c->holders, QUOTA_KEYS));
+        finding_advise(f, "shorten duplicate_window, or raise max_dedup_keys");
+        finding_command(f, "avocetctl config set max_dedup_keys=%llu",
+                        2 * (unsigned long long)b->dedup_max);
+    }
+}
+
+void resources_check(struct resource_checks *c, struct http *h,
+                     struct findings *out)
+{
+    check_disk(c, h, out);
+    check_memory(c, h, out);
+    check_files(out);
+    check_blocked_keys(h, out);
+    check_dedup(c, h, out);
+    tenant_holders_refresh(&c->holders, h);
+}
+
+void resource_checks_close(struct resource_checks *c)
+{
+    tenant_holders_close(&c->holders);
+}
