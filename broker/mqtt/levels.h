@@ -76,6 +76,10 @@
 #define JOB_REQUEST_LEVEL 4U
 /* Keys of jobs are exact, and any number of them can be blocked. */
 #define GROUP_KEYS_LEVEL 4U
+/* A job on disk accepts a late answer. */
+#define JOB_STUBS_LEVEL 4U
+/* A session's later messages skip the packet ids that are in use. */
+#define PACKET_ID_SKIP_LEVEL 4U
 /* Tenants and users get shares of the bounds. */
 #define TENANT_LEVEL 4U
 /* A message keeps its original id through retries and replays. */
@@ -117,5 +121,7 @@
 #define LONE_LOGIN_LEVEL 5U
 /* No record stops a refill, and a dead letter at QoS 0 can be replayed. */
 #define REFILL_ISOLATION_LEVEL 5U
+/* An ordered group with prefetch=1 assigns one job of a key at a time. */
+#define STRICT_PREFETCH_LEVEL 5U
 
 #endif

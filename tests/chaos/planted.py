@@ -55,6 +55,7 @@ SIMULATIONS = {
     "never_return": ("P7", "idle,small-memory,voter"),
     "leave_at_once": ("J2", "jobs"),
     "bury_bystanders": ("J6", "jobs"),
+    "reserve_behind_key": ("J4", "jobs"),
     "never_recall": ("J7", "jobs"),
     "merge_clusters": ("D1", "mistakes"),
     "forget_stale": ("D1", "mistakes"),

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/list.h"
+#include "base/planted.h"
 #include "broker/mqtt/step.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/host_state.h"
@@ -285,6 +286,11 @@ report_job(struct session *s, const struct inflight_entry *e, bool rejected)
     if (job->seq != 0) {
         add_to_range(s, job->seq,
                      rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
+        if (rejected && !PLANTED(reserve_behind_key)) {
+            /* Another member's acknowledgement must not come between the RETURN
+             * and this one: it would assign the returned jobs again. */
+            returns_close(s);
+        }
     } else if (job->id != 0) {
         put_group(s->host, job->list->group, job->id, s->id,
                   rejected ? COMMAND_ACK_GROUP_REJECTED : COMMAND_ACK_GROUP);

@@ -34,7 +34,8 @@ static void write_connect(const struct job_consumer *c, size_t index)
 static void dial(struct jobs *j, struct job_consumer *c)
 {
     struct sim *s = j->sim;
-    struct sim_node *n = &s->nodes[1 + sim_below(s, s->opt.nodes)];
+    uint64_t nodes = j->scenario.crowded ? 1 : s->opt.nodes;
+    struct sim_node *n = &s->nodes[1 + sim_below(s, nodes)];
     size_t index = (size_t)(c - j->consumers);
     if (!n->alive) {
         return;
@@ -150,11 +151,16 @@ static void write_step(struct job_consumer *c, struct task *t)
     mq_wake(c->conn);
 }
 
+static bool fails_for_good(const struct task *t)
+{
+    return t->job % 16 == 0;
+}
+
 static void write_failure(struct job_consumer *c, const struct task *t)
 {
     char topic[40];
     struct buf properties = {0};
-    bool is_final = t->job % 16 == 0;
+    bool is_final = fails_for_good(t);
     (void)snprintf(topic, sizeof topic, "$job/%s/%" PRIu64,
                    is_final ? "fail" : "retry", t->job_id);
     if (!is_final && t->job % 3 == 0) {
@@ -171,13 +177,13 @@ static void write_failure(struct job_consumer *c, const struct task *t)
 }
 
 /* J1 fails if the repeat or the PUBACK completes the job. */
-static void reject(const struct jobs *j, struct job_consumer *c,
-                   const struct task *t)
+static void reject(struct jobs *j, struct job_consumer *c, const struct task *t)
 {
     if (!reports_failures(j, c)) {
         mq_write_rejection(c->conn, t->packet_id);
         return;
     }
+    j->jobs[t->job].given_up |= fails_for_good(t);
     write_failure(c, t);
     if (t->job % 7 == 0) {
         write_failure(c, t);

@@ -56,7 +56,8 @@ struct jobs_scenario {
     bool ordered, fair;
     bool skewed; /* half of the jobs have one key */
     bool mixed_sizes;
-    bool equal; /* the consumers are alike, and take turns to work */
+    bool equal;   /* the consumers are alike, and take turns to work */
+    bool crowded; /* fast consumers share a node, so their reports interleave */
     uint32_t key_count;
     uint32_t head_max;  /* queue_head_max; 0: the default */
     uint32_t old_level; /* of TROUBLE_UPGRADE */
@@ -86,6 +87,7 @@ struct job {
     uint32_t results;
     uint32_t acknowledged_by; /* a bit for each consumer; steps count too */
     bool acknowledged;
+    bool given_up; /* a consumer has sent $job/fail */
     bool vanished; /* it left the group before any acknowledgement */
 };
 
@@ -182,7 +184,8 @@ struct jobs {
     struct full_disk full;
     struct shop shop; /* in runs with steps */
     uint32_t published;
-    uint64_t ranks, first_rank[JOBS_MAX + 1];
+    uint64_t ranks;
+    uint32_t newest_sent[JOBS_MAX + 1]; /* a job for each key; 0: none */
     struct job_consumer consumers[JOBS_CONSUMERS_MAX];
     size_t consumer_count;
     struct mq_conn **conns; /* all of the run */

@@ -48,6 +48,14 @@ uint32_t jobs_number_of(struct bytes payload)
 
 /* ---- the wire */
 
+/* Does a job of an ordered group wait until a consumer has finished the one
+ * before it? With max_deliveries, the broker can end that one too. */
+static bool is_strict(const struct jobs_scenario *s)
+{
+    return (s->prefetch == 1 || s->max_inflight_per_key == 1) &&
+           s->max_deliveries == 0;
+}
+
 void jobs_oracle_written(struct jobs *j, uint64_t session,
                          const struct mq_packet *publish)
 {
@@ -79,12 +87,17 @@ void jobs_oracle_written(struct jobs *j, uint64_t session,
     if (!s->ordered || s->qos != 1 || job->written > 1) {
         return;
     }
-    uint64_t *first = &j->first_rank[j->jobs[number].key];
-    if (job->rank < *first) {
+    uint32_t *newest = &j->newest_sent[job->key];
+    const struct job *previous = &j->jobs[*newest];
+    if (job->rank < previous->rank) {
         sim_fail("J4: job %u is first sent after a later one of its key",
                  number);
+    } else if (*newest != 0 && is_strict(s) && !previous->acknowledged &&
+               !previous->given_up) {
+        sim_fail("J4: job %u passes the unfinished job %u of its key", number,
+                 *newest);
     }
-    *first = job->rank;
+    *newest = number;
 }
 
 static void check_one_holder(const struct jobs *j, const struct job_consumer *c,

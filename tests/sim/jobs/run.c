@@ -93,6 +93,13 @@ static void draw_scenario(struct jobs *j)
     if (s->trouble == TROUBLE_FAILING) {
         s->qos = 1;
         s->max_deliveries = 0;
+        s->crowded = one_in(j, 3);
+    }
+    if (s->crowded) {
+        s->ordered = true;
+        s->strategy = "hash_topic";
+        s->prefetch = 1;
+        s->longest_ms = 0;
     }
     if (s->ack_timeout_s == 0 && s->longest_ms == JOBS_TIME_MAX_MS) {
         /* A reservation behind such a job violates J7 unless it is recalled. */
@@ -117,7 +124,9 @@ static void draw_scenario(struct jobs *j)
 static void draw_consumers(struct jobs *j)
 {
     static const uint16_t receive_max[] = {UINT16_MAX, UINT16_MAX, 100, 10};
-    j->consumer_count = 1 + sim_below(j->sim, JOBS_CONSUMERS_MAX);
+    j->consumer_count = j->scenario.crowded
+                            ? JOBS_CONSUMERS_MAX
+                            : 1 + sim_below(j->sim, JOBS_CONSUMERS_MAX);
     for (size_t i = 0; i < j->consumer_count; i++) {
         struct job_consumer *c = &j->consumers[i];
         c->kind = (enum consumer_kind)sim_below(j->sim, CONSUMER_KINDS);

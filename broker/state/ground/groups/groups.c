@@ -90,11 +90,11 @@ static uint64_t window_bytes(const struct groups *gs)
 
 void groups_set_level(struct groups *gs, uint32_t level)
 {
-    bool reaches_2 = gs->level < 2 && level >= 2;
     bool reaches_3 = gs->level < 3 && level >= 3;
     bool reaches_4 = gs->level < 4 && level >= 4;
+    bool rises = gs->level < level && level > FIRST_LEVEL;
     gs->level = level;
-    if (!reaches_2 && !reaches_3 && !reaches_4) {
+    if (!rises) {
         return;
     }
     size_t cursor = 0;
@@ -352,7 +352,7 @@ void groups_take_policy(struct groups *gs, struct group *g)
         share_defaults_apply(&p, bytes_str("$queue"));
     }
     void *old = (void *)(uintptr_t)g->policy.key.p;
-    bool rekey = keys_differ(&g->policy, &p);
+    bool rekey = keys_differ(&g->policy, &p) || groups_key_limit_differs(g, &p);
     if (rekey && g->keys != NULL) {
         groups_keys_close(g);
     }

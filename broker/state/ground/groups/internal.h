@@ -198,6 +198,9 @@ void groups_served(struct groups *gs, struct group *g,
 /* ---- keys.c and key_next.c: see key.h */
 void groups_keys_open(struct group *g);
 void groups_keys_close(struct group *g);
+/* Would its open keys have another limit under this policy, at this level? */
+bool groups_key_limit_differs(const struct group *g,
+                              const struct share_policy *p);
 void groups_key_wait(struct group_entry *e);
 void groups_key_refilled(struct group_entry *e);
 void groups_key_unwait(struct group_entry *e);

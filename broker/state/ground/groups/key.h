@@ -48,6 +48,7 @@ struct key_home {
 };
 
 struct group_keys {
+    uint32_t limit; /* of a key's jobs in flight; 0: none */
     struct u64map by_hash;
     struct ordered pool; /* keys by rank */
     /* Members with room and keys, by `runnable_rank` and id. */

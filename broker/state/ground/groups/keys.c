@@ -51,9 +51,24 @@ static void set_home(struct group_key *k, struct group_member *home)
     }
 }
 
+/* With prefetch=1, an ordered key runs one job at a time. Its next job must not
+ * be reserved at the member's node, which could send it after a failure. */
+static uint32_t limit_of(const struct group *g, const struct share_policy *p)
+{
+    bool serial = p->ordered && p->prefetch == 1 &&
+                  g->groups->level >= STRICT_PREFETCH_LEVEL &&
+                  !PLANTED(reserve_behind_key);
+    return serial ? 1 : share_key_limit(p);
+}
+
+bool groups_key_limit_differs(const struct group *g, const struct share_policy *p)
+{
+    return g->keys != NULL && g->keys->limit != limit_of(g, p);
+}
+
 static bool is_at_limit(const struct group_key *k)
 {
-    uint32_t max = share_key_limit(&k->group->policy);
+    uint32_t max = k->group->keys->limit;
     return max != 0 && k->inflight >= max && !PLANTED(ignore_key_limit);
 }
 
@@ -427,6 +442,7 @@ void groups_keys_open(struct group *g)
     each_waiting(g, forget_key);
     forget_supply(g, &g->refills);
     g->keys = mem_zalloc(1, sizeof *g->keys);
+    g->keys->limit = limit_of(g, &g->policy);
     LIST_FOREACH_LINK (it, &g->members) {
         open_assigned(g, container_of(it, struct group_member, link));
     }
