@@ -93,8 +93,15 @@ function(unit_test file)
   target_compile_definitions(${target} PRIVATE
     VECTORS_DIR="${PROJECT_SOURCE_DIR}/tests/vectors")
   add_test(NAME ${target} COMMAND ${target})
+  set(runs ${target})
+  # See broker/state/levels/fixture_level.h.
+  if(file MATCHES "^broker/state/" AND NOT file MATCHES "/ground/")
+    add_test(NAME ${target}_current COMMAND ${target})
+    set_tests_properties(${target}_current PROPERTIES ENVIRONMENT AVOCET_TEST_LEVEL=current)
+    list(APPEND runs ${target}_current)
+  endif()
   # Criterion reports a leak but exits with 0: the pattern catches it.
-  set_tests_properties(${target} PROPERTIES TIMEOUT 120 LABELS unit
+  set_tests_properties(${runs} PROPERTIES TIMEOUT 120 LABELS unit
     FAIL_REGULAR_EXPRESSION "ERROR: [A-Za-z]+Sanitizer|runtime error:")
 endfunction()
 
@@ -105,8 +112,10 @@ if(NOT SANITIZE MATCHES "thread")
     unit_test(${file})
   endforeach()
   if(SANITIZE) # each then takes up to a minute of CPU time, beside other tests
-    set_tests_properties(broker_state_test_random broker_state_test_side_lanes
-      broker_state_test_side_lanes_random PROPERTIES TIMEOUT 600)
+    foreach(name random side_lanes side_lanes_random)
+      set_tests_properties(broker_state_test_${name} broker_state_test_${name}_current
+        PROPERTIES TIMEOUT 600)
+    endforeach()
   endif()
 endif()
 

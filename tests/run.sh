@@ -268,7 +268,8 @@ asan_tests() {
 asan_targets() {
     [ "$tier" = first ] || return 0
     printf '%s\n' admin/all plugins/all
-    asan_tests unit 6 | grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
+    asan_tests unit 6 | sed 's/_current$//' |
+        grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
     asan_tests fuzz 2
 }
 

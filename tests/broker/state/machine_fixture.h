@@ -14,6 +14,7 @@
 #include "broker/state/model/backlog.h"
 #include "storage/table.h"
 #include "tests/broker/state/effect.h"
+#include "tests/broker/state/levels/fixture_level.h"
 
 #include <criterion/criterion.h>
 #include <ftw.h>
@@ -270,7 +271,7 @@ static inline struct machine *fixture_machine(struct fixture *f, size_t number)
 static inline void fixture_up(struct fixture *f, uint64_t node,
                               uint64_t incarnation)
 {
-    f->at.index++;
+    fixture_next_entry(&f->at);
     for (size_t i = 0; i < 2; i++) {
         machine_node_up(f->m[i], &f->at, node, incarnation);
     }
@@ -282,7 +283,7 @@ static inline void fixture_up(struct fixture *f, uint64_t node,
 static inline void fixture_down(struct fixture *f, uint64_t node,
                                 uint64_t incarnation)
 {
-    f->at.index++;
+    fixture_next_entry(&f->at);
     for (size_t i = 0; i < 2; i++) {
         machine_node_down(f->m[i], &f->at, node, incarnation);
     }
@@ -296,9 +297,11 @@ static inline struct fixture *fixture_open(void)
     hash_init();
     struct fixture *f = mem_zalloc(1, sizeof *f);
     f->at = (struct machine_at){
-        .index = 10, .stamp_ms = 1000000, .node = 1, .incarnation = 1};
+        .index = 9, .stamp_ms = 1000000, .node = 1, .incarnation = 1};
+    fixture_next_entry(&f->at);
     for (size_t i = 0; i < 2; i++) {
         f->m[i] = fixture_machine(f, i);
+        machine_level_raised(f->m[i], &f->at);
     }
     fixture_up(f, 1, 1);
     fixture_up(f, 2, 1);
@@ -498,7 +501,7 @@ fixture_batch(struct fixture *f, uint64_t node, struct bytes batch)
 {
     struct machine_result results[FIXTURE_RESULTS] = {0};
     static uint8_t reasons[256];
-    f->at.index++;
+    fixture_next_entry(&f->at);
     f->at.node = node;
     f->count = 0;
     for (size_t i = 0; i < 2; i++) {

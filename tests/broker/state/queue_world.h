@@ -5,6 +5,7 @@
 
 #include "broker/state/routing/letters.h"
 #include "tests/broker/state/backlog_fixture.h"
+#include "tests/broker/state/levels/fixture_worker.h"
 
 #define GROUP     "$share/g/t/#"
 #define JOBS_MAX  4096u
@@ -34,6 +35,7 @@ static struct job jobs[JOBS_MAX];
 static struct effect *pending; /* effects that no consumer has seen yet */
 static size_t pending_count, pending_cap, pending_done;
 static uint64_t last_conn;
+static bool workers_keep_time; /* pass_seconds() reports time-outs */
 
 static inline void world_open(void)
 {
@@ -49,6 +51,11 @@ static inline void world_close(void)
     mem_free(pending);
     pending = NULL;
     pending_count = pending_cap = pending_done = 0;
+}
+
+static inline struct group *the_group(void)
+{
+    return groups_named(machine_groups(f->m[0]), bytes_str(GROUP));
 }
 
 static inline void note_effects(void)
@@ -116,6 +123,9 @@ static inline void pass_seconds(unsigned seconds)
     settle();
     for (unsigned i = 0; i < seconds; i++) {
         f->at.stamp_ms += 1000;
+        while (workers_keep_time && worker_tick_once(f, the_group())) {
+            settle();
+        }
         while (machine_next_fire(f->m[0]) <= f->at.stamp_ms) {
             fixture_fire(f, f->at.stamp_ms);
             settle();
@@ -237,11 +247,6 @@ static inline struct machine_result request_letters(const char *name,
     struct machine_result result = fixture_apply(f, 1, &c);
     buf_close(&ids);
     return result;
-}
-
-static inline struct group *the_group(void)
-{
-    return groups_named(machine_groups(f->m[0]), bytes_str(GROUP));
 }
 
 static inline void expect_acknowledged(unsigned from, unsigned to)

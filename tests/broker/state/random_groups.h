@@ -20,7 +20,7 @@ static inline struct bytes random_policy(void)
         "max_age_s=9 on_max_age=dead_letter paused=true history=true",
         "declared=true fair=true max_inflight_per_key=1 ack_timeout_s=2",
         "declared=true ordered=true ack_timeout_s=1 retry_min_s=3"};
-    static const size_t counts[] = {7, 7, 7, 9, 11}; /* by level */
+    static const size_t counts[] = {7, 7, 7, 9, 11, 11}; /* by level */
     return bytes_str(texts[below(counts[w->f->at.level])]);
 }
 

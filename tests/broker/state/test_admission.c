@@ -258,6 +258,7 @@ static void expect_decisions(const struct decisions *row, uint32_t level)
 
 Test(admission, every_decision_is_as_in_the_table)
 {
+    (void)unsetenv("AVOCET_TEST_LEVEL"); /* the table has every level */
     for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
         for (uint32_t level = table[i].first_level;
              level <= table[i].last_level && level <= MACHINE_LEVEL_MAX;

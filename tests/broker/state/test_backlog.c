@@ -451,7 +451,15 @@ Test(backlog, a_broadcast_reaches_many_lanes_over_several_checkpoints)
     enum { CLIENTS = 8000, PAGES_MAX = 6200 };
     (void)fixture_setting(f, "queue_memory_max", "1");
     absent_fleet(CLIENTS);
-    publish(1, 2);
+    for (unsigned number = 1; number <= 2; number++) {
+        struct machine_result result = publish_sized("t", number, 1, 0);
+        cr_assert(result.reason == 0 || result.fanout_bytes > 0);
+        while (fixture_backlog(f).fanouts > 0) {
+            (void)fixture_apply(f, 1,
+                                &(struct command){.type = COMMAND_FANOUT,
+                                                  .fanout_max = UINT32_MAX});
+        }
+    }
     cr_assert_lt(lanes_dirty_count(stored_lanes()), PAGES_MAX);
     for (size_t n = 0; lanes_buffer_excess(stored_lanes()) > 0; n++) {
         cr_assert_lt(n, 3u);
@@ -537,6 +545,7 @@ Test(backlog, a_written_count_limit_includes_the_lane)
 
 Test(backlog, a_session_stored_at_level_1_loses_the_old_default_limit)
 {
+    ONLY_BELOW(LANES_LEVEL);
     fixture_close(f);
     f = fixture_open();
     uint64_t session = absent("a", "t");
@@ -572,6 +581,7 @@ Test(backlog, abandoned_sessions_leave_disk_space_to_declared_groups)
 {
     (void)fixture_setting(f, "queue_disk_max", "1000000");
     (void)fixture_setting(f, SETTING, "declared=true");
+    (void)fixture_setting(f, "tenant_share", "100");
     absent("long", "long");
     absent("short", "short");
     cr_assert(fill("long").routed);
@@ -585,10 +595,20 @@ Test(backlog, abandoned_sessions_leave_disk_space_to_declared_groups)
 
     (void)PUBLISH(f, .topic = "t", .payload = "1", .qos = 1, .delayed = true,
                   .delay_ms = 10);
-    cr_assert_eq(machine_next_fire(f->m[0]), UINT64_MAX, "late, not lost");
+    if (HAS_LEVEL(AWAITED_TIMERS_LEVEL)) {
+        f->at.stamp_ms += 1000;
+        fixture_fire(f, f->at.stamp_ms);
+        cr_assert_eq(
+            delayed_holds_count(delayed_holds(machine_delayed(f->m[0]))), 1);
+    } else {
+        cr_assert_eq(machine_next_fire(f->m[0]), UINT64_MAX, "late, not lost");
+    }
     join_group();
     consume();
-    cr_assert_neq(machine_next_fire(f->m[0]), UINT64_MAX);
+    struct buf fire = {0};
+    cr_assert(
+        machine_propose_fire(f->m[0], f->at.stamp_ms + 1000, 1, NULL, &fire));
+    buf_close(&fire);
     cr_assert_eq(publish_sized("t", 1, 200, 0).reason, REASON_SUCCESS);
 }
 

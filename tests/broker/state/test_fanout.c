@@ -1,5 +1,6 @@
 /* Messages for many receivers are copied in slices, in order, exactly once. */
 #include "tests/broker/state/backlog_fixture.h"
+#include "tests/broker/state/levels/fixture_worker.h"
 
 #include "base/rand.h"
 #include "broker/state/model/machine_internal.h"
@@ -469,8 +470,9 @@ Test(fanout, wills_that_wait_behind_their_own_session_are_bounded)
 }
 
 /* Returns false if the member has no message to reject. */
-static bool reject(uint64_t member, uint64_t seq)
+static bool reject(uint64_t member)
 {
+    uint64_t seq = worker_oldest_seq(f, member);
     uint64_t before = pending();
     (void)fixture_ack(f, 1, COMMAND_ACK_REJECTED, member, seq, 1);
     return pending() > before;
@@ -493,8 +495,8 @@ static uint64_t start_group_with_letters(void)
 Test(fanout, dead_letters_that_pile_up_refuse_the_publishers_of_their_group)
 {
     uint64_t member = start_group_with_letters();
-    for (uint64_t seq = 1; publish(1, "jobs", "x").routed; seq++) {
-        cr_assert(reject(member, seq));
+    while (publish(1, "jobs", "x").routed) {
+        cr_assert(reject(member));
         cr_assert_lt(pending(), TOO_MANY);
     }
     slice(UINT32_MAX);
@@ -511,10 +513,10 @@ Test(fanout, dead_letters_that_pile_up_keep_the_backlog_of_their_group_on_disk)
     }
     for (uint64_t seq = 1; seq <= jobs; seq++) {
         (void)fixture_refill(f);
-        if (!reject(member, seq)) {
+        if (!reject(member)) {
             slice(UINT32_MAX);
             (void)fixture_refill(f);
-            cr_assert(reject(member, seq));
+            cr_assert(reject(member));
         }
         cr_assert_lt(pending(), TOO_MANY);
     }
@@ -529,14 +531,15 @@ Test(fanout, dead_letters_are_bounded_if_their_messages_cannot_be_refused)
         uint64_t s = open_with_will(conn, "jobs");
         (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
         if (effects_of(f, EFFECT_DELIVER) > 0) {
-            cr_assert(reject(member, seq++));
+            cr_assert(reject(member));
+            seq++;
         }
         cr_assert_lt(pending(), TOO_MANY);
     }
     for (; seq <= jobs; seq++) {
         slice(UINT32_MAX);
         (void)fixture_refill(f);
-        cr_assert(reject(member, seq), "none is lost");
+        cr_assert(reject(member), "none is lost");
     }
 }
 
@@ -545,7 +548,7 @@ Test(fanout, dead_letters_do_not_delay_a_publisher_without_a_client_id)
     uint64_t member = start_group_with_letters();
     (void)subscriber(SESSIONS, "narrow", true);
     (void)publish(1, "jobs", "x");
-    cr_assert(reject(member, 1));
+    cr_assert(reject(member));
     cr_assert_eq(publish(0, "narrow", "x").fanout_bytes, 0);
 }
 

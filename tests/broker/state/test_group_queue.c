@@ -1,6 +1,6 @@
 /* Durable groups in the machine: policies in settings, what comes back from
  * members, late acknowledgements, dead letters. */
-#include "tests/broker/state/machine_fixture.h"
+#include "tests/broker/state/levels/fixture_worker.h"
 
 #include "broker/mqtt/property.h"
 
@@ -44,6 +44,24 @@ static void close_client(const char *client)
 {
     struct machine_session s = session_of(f, client);
     (void)CLOSE(f, .node = s.node, .conn = s.conn, .session = s.id);
+}
+
+/* A member that may hold many jobs from the start. */
+static uint64_t wide_member(const char *client, uint64_t node)
+{
+    uint64_t s = member(client, node, 60, 1);
+    worker_set_window(f, group(), s, GROUP_MEMBER_WINDOW);
+    return s;
+}
+
+static void time_out(void)
+{
+    if (HAS_LEVEL(GROUP_JOBS_LEVEL)) {
+        cr_assert(worker_tick_once(f, group()));
+    } else {
+        cr_assert_leq(machine_next_expire(f->m[0]), f->at.stamp_ms);
+        fixture_expire(f);
+    }
 }
 
 /* ---- policies */
@@ -120,8 +138,7 @@ static uint64_t timed_out(uint32_t expiry_s, uint64_t *a)
                                    : effect_at(f, EFFECT_DELIVER, 0)->seq;
     uint64_t b = member("b", 2, 60, 1);
     f->at.stamp_ms += 2000;
-    cr_assert_leq(machine_next_expire(f->m[0]), f->at.stamp_ms);
-    fixture_expire(f);
+    time_out();
     const struct effect *e = effect_at(f, EFFECT_DELIVER, 0);
     cr_assert(e->session == b && !e->dup);
     fixture_check(f);
@@ -130,6 +147,7 @@ static uint64_t timed_out(uint32_t expiry_s, uint64_t *a)
 
 Test(group_queue, a_late_acknowledgement_of_a_session_ends_the_message)
 {
+    ONLY_BELOW(RETRY_LEVEL);
     uint64_t a = 0;
     uint64_t seq = timed_out(60, &a);
     cr_assert_eq(session_of(f, "a").inflight, 1, "its packet id is taken");
@@ -144,6 +162,20 @@ Test(group_queue, a_late_acknowledgement_of_a_session_ends_the_message)
     cr_assert_eq(group()->entry_count, 1);
     publish("3");
     cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->session, a, "a is back");
+}
+
+Test(group_queue, a_late_acknowledgement_ends_the_copy_of_the_next_member)
+{
+    uint64_t a = 0;
+    uint64_t seq = timed_out(60, &a);
+    uint64_t b = session_of(f, "b").id;
+    uint64_t copy = worker_oldest_seq(f, b);
+    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, a, seq, 1);
+    cr_assert_eq(group()->entry_count + session_of(f, "a").inflight, 0);
+    publish("2");
+    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->session, a);
+    (void)fixture_ack(f, 2, COMMAND_ACK_DONE, b, copy, 1);
+    cr_assert_eq(group()->entry_count, 1);
 }
 
 Test(group_queue, a_late_acknowledgement_of_a_transient_member_counts_too)
@@ -180,9 +212,10 @@ Test(group_queue, packet_ids_of_what_was_taken_are_not_given_again)
             break;
         }
         last = effect_at(f, EFFECT_DELIVER, 0)->seq;
+        cr_assert_neq(command_delivery_id(last), command_delivery_id(seq));
         (void)fixture_ack(f, 1, COMMAND_ACK_DONE, a, last, 1);
     }
-    cr_assert_eq(last, seq + 65534);
+    cr_assert_eq(last, seq + (HAS_LEVEL(PACKET_ID_SKIP_LEVEL) ? 70001 : 65534));
 }
 
 Test(group_queue, the_same_client_gets_it_again_with_dup)
@@ -265,7 +298,9 @@ Test(group_queue, a_dead_letter_dies_once)
     cr_assert_eq(group()->counts.delivered, 1, "t is where it went");
     fail_twice();
     cr_assert_eq(group()->entry_count, 0);
-    cr_assert_eq(group()->counts.dropped[GROUP_DROP_DELIVERIES], 1);
+    bool kept = HAS_LEVEL(LETTERS_LEVEL);
+    cr_assert_eq(group()->counts.dropped[GROUP_DROP_DELIVERIES], !kept);
+    cr_assert_eq(group()->counts.dead_letters, kept);
 }
 
 /* ---- time */
@@ -293,7 +328,7 @@ Test(group_queue, a_publisher_that_comes_back_keeps_its_member)
     for (int i = 0; i < 8; i++) {
         char name[4];
         (void)snprintf(name, sizeof name, "m%d", i);
-        (void)member(name, 1, 60, 1);
+        (void)wide_member(name, 1);
     }
     uint64_t first = 0;
     for (uint64_t conn = 1; conn <= 5; conn++) {
@@ -346,13 +381,16 @@ Test(group_queue, what_a_member_has_no_right_to_goes_to_another)
     cr_assert(!effect_at(f, EFFECT_GROUP_DELIVER, 0)->dup);
     refuse("transient", effect_at(f, EFFECT_GROUP_DELIVER, 0)->n);
     cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0, "nobody else is there");
-    cr_assert_eq(dropped_of(f, COUNTER_SHARED_NO_MEMBER), 1);
+    bool kept = HAS_LEVEL(LETTERS_LEVEL);
+    cr_assert_eq(dropped_of(f, COUNTER_SHARED_NO_MEMBER), !kept);
+    cr_assert_eq(group()->counts.dead_letters, kept);
     cr_assert_eq(group()->entry_count, 0);
 }
 
 /* Another member would get it behind the next one of its key. */
 Test(group_queue, an_ordered_group_passes_nothing_refused_on)
 {
+    ONLY_BELOW(LETTERS_LEVEL);
     (void)fixture_setting(f, "shared_group",
                           "strategy=hash_clientid ordered=true");
     uint64_t a = member("a", 1, 60, 1);
@@ -370,7 +408,7 @@ Test(group_queue, an_ordered_group_passes_nothing_refused_on)
 Test(group_queue, each_message_finds_the_member_that_may_have_it)
 {
     (void)member("no", 1, 60, 1);
-    uint64_t yes = member("yes", 2, 60, 1);
+    uint64_t yes = wide_member("yes", 2);
     for (int i = 0; i < 20; i++) {
         publish("x");
         const struct effect *e = effect_at(f, EFFECT_DELIVER, 0);
@@ -392,7 +430,7 @@ Test(group_queue, a_refusal_of_what_another_has_by_now_is_too_late)
     uint64_t entry = effect_at(f, EFFECT_GROUP_DELIVER, 0)->n;
     (void)member("other", 1, 0, 1);
     f->at.stamp_ms += 1000;
-    fixture_expire(f);
+    time_out();
     cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), 1);
     refuse("slow", entry);
     cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), 0);
@@ -402,7 +440,7 @@ Test(group_queue, a_refusal_of_what_another_has_by_now_is_too_late)
 /* The one that may have it is gone before it has acknowledged it. */
 Test(group_queue, a_refused_message_holds_nobody_up)
 {
-    (void)member("no", 1, 60, 1);
+    (void)wide_member("no", 1);
     publish("secret");
     uint64_t seq = effect_at(f, EFFECT_DELIVER, 0)->seq;
     (void)member("yes", 1, 3600, 1);
@@ -446,10 +484,12 @@ Test(group_queue, a_refusal_of_what_was_taken_back_ends_nothing)
     publish("x");
     uint64_t seq = effect_at(f, EFFECT_DELIVER, 0)->seq;
     f->at.stamp_ms += 1000;
-    fixture_expire(f);
-    cr_assert_eq(group_waiting(group()), 1);
+    time_out();
+    cr_assert_eq(group()->entry_count, 1);
+    cr_assert_eq(group_waiting(group()), !HAS_LEVEL(RETRY_LEVEL), "a probe");
     refuse("a", seq);
-    cr_assert_eq(group_waiting(group()), 1);
+    cr_assert_eq(group()->entry_count, 1);
+    cr_assert_eq(group_waiting(group()), !HAS_LEVEL(RETRY_LEVEL));
 }
 
 /* What comes back behind younger messages ends in its own time. */
@@ -483,7 +523,7 @@ Test(group_queue, all_messages_of_a_client_go_to_its_member)
     for (int i = 0; i < 8; i++) {
         char name[4];
         (void)snprintf(name, sizeof name, "m%d", i);
-        (void)member(name, 1, 60, 1);
+        (void)wide_member(name, 1);
     }
     for (uint64_t conn = 1; conn <= 5; conn++) {
         uint64_t s = OPEN(f, .node = 1, .conn = conn, .client = "publisher",

@@ -122,6 +122,7 @@ Test(holds, a_message_waits_for_all_its_receivers_and_no_others)
 
 Test(holds, a_publisher_that_fills_the_disk_again_does_not_undo_a_release)
 {
+    (void)fixture_setting(f, "tenant_share", "100");
     declare_groups();
     (void)fixture_setting(f, "queue_disk_max", "20000");
     uint64_t id = schedule("1/0/0", 10);

@@ -154,6 +154,7 @@ Test(import, limits_and_invalid_records)
 
 Test(import, a_command_below_its_feature_level_is_ignored)
 {
+    ONLY_BELOW(IMPORT_LEVEL);
     struct buf encoded = {0};
     import_record_encode(
         &encoded, &(struct import_record){.type = IMPORT_RETAINED,

@@ -435,6 +435,7 @@ Test(job_attempts, an_extension_restarts_the_five_minutes)
 
 Test(job_attempts, an_extension_changes_nothing_at_level_3)
 {
+    ONLY_BELOW(JOB_REQUEST_LEVEL);
     extend_after_unsubscribe();
     struct member *b = join(1, 1, true);
     pass_ms(1);

@@ -18,6 +18,7 @@ Test(job_pace, a_new_member_gets_two_jobs_and_one_reservation)
 
 Test(job_pace, members_below_their_window_are_served_first)
 {
+    ONLY_BELOW(GROUP_KEYS_LEVEL);
     set_policy("");
     struct member *a = join(0, 1, false);
     publish(2);
@@ -29,6 +30,19 @@ Test(job_pace, members_below_their_window_are_served_first)
     publish(4);
     EXPECT_JOBS(a, "1 2 5 7 8");
     EXPECT_JOBS(b, "3 4 6");
+}
+
+Test(job_pace, slow_members_below_their_window_are_served_first)
+{
+    set_policy("");
+    struct member *a = join(0, 1, false);
+    publish(2);
+    pace(a, 2, 50, false);
+    pass_ms(SHARE_BURST_MS);
+    struct member *b = join(1, 1, true);
+    publish(2);
+    EXPECT_JOBS(a, "1 2");
+    EXPECT_JOBS(b, "3 4");
 }
 
 Test(job_pace, a_repeated_or_overtaken_pace_changes_nothing)
@@ -139,6 +153,7 @@ Test(job_pace, prefetch_sets_the_first_window)
 
 Test(job_pace, a_hash_strategy_keeps_twenty_jobs_at_a_stalled_member)
 {
+    ONLY_BELOW(GROUP_KEYS_LEVEL);
     set_policy("strategy=hash_topic");
     struct member *a = join(0, 1, false);
     struct member *b = join(1, 1, false);
@@ -291,6 +306,7 @@ Test(job_pace, a_claim_covers_earlier_offers_and_numbers_them_in_order)
 
 Test(job_pace, a_returned_job_does_not_overtake_a_rejected_one)
 {
+    ONLY_BELOW(STRICT_PREFETCH_LEVEL);
     set_policy("strategy=hash_topic ordered=true on_reject=retry prefetch=1");
     struct member *a = join(0, 1, true);
     publish(3);
@@ -298,6 +314,40 @@ Test(job_pace, a_returned_job_does_not_overtake_a_rejected_one)
     answer(a, 0, COMMAND_ACK_REJECTED);
     EXPECT_JOBS(a, "1 2 3");
     cr_assert(a->held[0].attempt == 2 && a->held[1].attempt == 1);
+}
+
+/* Another member's acknowledgement can come between RETURN and the failure. */
+Test(job_pace, with_prefetch_1_no_job_is_reserved_behind_one_of_its_key)
+{
+    f->at.level = STRICT_PREFETCH_LEVEL;
+    set_policy("strategy=hash_topic ordered=true on_reject=retry prefetch=1 "
+               "retry_min_s=1");
+    struct member *a = join(0, 1, true);
+    publish(2);
+    report(a, return_of(a, 1));
+    answer(a, 0, COMMAND_ACK_REJECTED);
+    EXPECT_JOBS(a, "");
+    pass_ms(1000);
+    publish_to("t/b", 1, 1);
+    EXPECT_JOBS(a, "1 3");
+    ack(a, 0);
+    EXPECT_JOBS(a, "3 2");
+}
+
+Test(job_pace, strict_order_follows_the_level_and_the_policy)
+{
+    ONLY_BELOW(STRICT_PREFETCH_LEVEL);
+    f->at.level = GROUP_KEYS_LEVEL;
+    set_policy("strategy=hash_topic ordered=true prefetch=1");
+    struct member *a = join(0, 1, true);
+    publish(4);
+    EXPECT_JOBS(a, "1 2");
+    f->at.level = STRICT_PREFETCH_LEVEL;
+    pace(a, 1, 10, false);
+    EXPECT_JOBS(a, "1 2");
+    reload();
+    set_policy("strategy=hash_topic ordered=true prefetch=2");
+    EXPECT_JOBS(a, "1 2 3 4");
 }
 
 Test(job_pace, a_return_frees_the_number_of_a_job_that_another_has_finished)
@@ -500,6 +550,7 @@ TestSuite(job_level, .init = open_at_level_2, .fini = world_close);
 
 Test(job_level, reports_are_ignored_below_level_3)
 {
+    ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("");
     struct member *a = join(0, 1, true);
     publish(30);
@@ -511,6 +562,7 @@ Test(job_level, reports_are_ignored_below_level_3)
 
 Test(job_level, the_state_machine_goes_on_timing_older_assignments)
 {
+    ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("ack_timeout_s=5 max_deliveries=1");
     struct member *a = join(0, 1, false);
     publish(1);
@@ -525,6 +577,7 @@ Test(job_level, the_state_machine_goes_on_timing_older_assignments)
 /* The worker does not count them, so it would never raise the allowance. */
 Test(job_level, a_member_with_older_assignments_keeps_their_window)
 {
+    ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("");
     struct member *a = join(0, 1, false);
     publish(5);
@@ -544,6 +597,7 @@ Test(job_level, a_member_with_older_assignments_keeps_their_window)
 
 Test(job_level, a_worker_gets_no_notice_below_level_3)
 {
+    ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("");
     struct member *a = join(0, 2, false);
     a->claims_wait = true;
@@ -554,6 +608,7 @@ Test(job_level, a_worker_gets_no_notice_below_level_3)
 
 Test(job_level, reaching_level_3_clears_stored_refusals)
 {
+    ONLY_BELOW(GROUP_JOBS_LEVEL);
     set_policy("");
     struct member *a = join(0, 1, true);
     publish(1);

@@ -379,6 +379,7 @@ Test(key_lanes, a_key_at_its_limit_leaves_the_members_to_others)
 
 Test(key_lanes, these_policies_need_level_4)
 {
+    ONLY_BELOW(GROUP_KEYS_LEVEL);
     world_close();
     side_world_open();
     static const char *const policies[] = {"fair=true", "ordered=true",
@@ -429,7 +430,7 @@ Test(key_lanes, failing_jobs_without_keys_yield)
 
 Test(key_lanes, a_key_that_holds_up_no_other_is_retried_at_once)
 {
-    set_policy("declared=true ordered=true on_reject=retry");
+    set_policy("declared=true ordered=true on_reject=retry retry_min_s=0");
     publish_keys(0, 10, 1);
     start(0, hold_all);
     for (unsigned n = 0; n < 20; n++) {

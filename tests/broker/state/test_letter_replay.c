@@ -79,11 +79,24 @@ Test(letter_replay, jobs_on_disk_count_against_the_limit)
 
 Test(letter_replay, max_bytes_is_a_limit_too)
 {
+    ONLY_BELOW(IDENTITY_LEVEL);
     char policy[80];
     (void)snprintf(policy, sizeof policy,
                    "declared=true overflow=drop_newest max_bytes=%zu",
                    100 * (sizeof(struct message) + strlen("t/a") + 8) + 5);
     expect_partial_replay(policy);
+}
+
+/* The tag with the original id makes a replayed job larger than a new one. */
+Test(letter_replay, a_replay_stops_within_one_job_of_max_bytes)
+{
+    make_letters(0, 499, 8);
+    set_policy("declared=true overflow=drop_newest max_bytes=10000");
+    struct ticket_outcome outcome = replay(GROUP, 0);
+    uint64_t bytes = group_waiting_bytes(the_group());
+    cr_assert(outcome.full && outcome.done == group_waiting(the_group()));
+    cr_assert(bytes <= 10000 && bytes + bytes / outcome.done + 2 > 10000);
+    cr_assert_eq(read_letters(GROUP), 500 - outcome.done);
 }
 
 Test(letter_replay, a_letter_that_can_never_fit_holds_up_no_other)

@@ -1,4 +1,4 @@
-#include "tests/broker/state/machine_fixture.h"
+#include "tests/broker/state/levels/fixture_worker.h"
 
 #include "broker/state/model/machine_internal.h"
 
@@ -194,7 +194,7 @@ Test(machine, announces_what_there_is)
     machine_announce(f->m[0]);
     cr_assert_eq(effects_of(f, EFFECT_ROUTE), 2);
     cr_assert_eq(effects_of(f, EFFECT_GROUP), 1);
-    cr_assert_eq(effects_of(f, EFFECT_SETTING), 1);
+    cr_assert_eq(effects_of(f, EFFECT_SETTING), 1 + HAS_LEVEL(FOUNDING_LEVEL));
     struct machine_counts counts;
     machine_counts(f->m[0], &counts);
     cr_assert_eq(counts.routes, 2);
@@ -446,6 +446,8 @@ Test(machine, a_replayed_log_assigns_as_the_first_time)
     uint64_t d = OPEN(f, .node = 1, .conn = 2, .client = "d", .expiry_s = 60);
     c = join(d, 2, &list);
     (void)fixture_apply(f, 1, &c);
+    struct group *g = groups_next(machine_groups(f->m[0]), &(size_t){0});
+    worker_set_window(f, g, d, 4);
     for (int i = 0; i < 4; i++) {
         (void)PUBLISH(f, .topic = "t", .payload = "x", .qos = 1);
     }

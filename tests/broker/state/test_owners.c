@@ -213,6 +213,7 @@ Test(owners, a_stored_message_remembers_an_external_login)
 
 Test(owners, an_external_login_is_not_stored_below_level_3)
 {
+    ONLY_BELOW(OWNERS_LEVEL);
     f->at.level = 2;
     cr_assert_eq(external_logins_when_due(), 0);
 }

@@ -277,6 +277,7 @@ Test(presence, new_sinks_are_limited_and_must_match_an_event)
 
 Test(presence, sinks_of_level_2_keep_their_meaning_until_level_3)
 {
+    ONLY_BELOW(PRESENCE_LEVEL);
     f->at.level = 2;
     cr_assert(set_sink("s", "$events/#"));
     cr_assert(set_sink("void", "$events/mine"));

@@ -1,4 +1,4 @@
-#include "tests/broker/state/machine_fixture.h"
+#include "tests/broker/state/levels/fixture_worker.h"
 
 static struct fixture *f;
 
@@ -255,9 +255,11 @@ Test(publish, a_durable_group_assigns_to_its_members_in_turn)
     member("a", 1, 60, 2);
     member("b", 2, 0, 1);
     (void)PUBLISH(f, .topic = "t", .payload = "1", .qos = 2);
+    worker_claim(f);
     const struct effect *e = effect_at(f, EFFECT_DELIVER, 0);
     cr_assert(e->qos == 2 && e->id_count == 1 && e->ids[0] == 3);
     (void)PUBLISH(f, .topic = "t", .payload = "2", .qos = 2);
+    worker_claim(f);
     e = effect_at(f, EFFECT_GROUP_DELIVER, 0);
     cr_assert(e->node == 2 && e->n != 0);
     uint64_t entry = e->n;
@@ -268,7 +270,8 @@ Test(publish, a_durable_group_assigns_to_its_members_in_turn)
     cr_assert_eq(g->entry_count, 1);
     cr_assert(
         fixture_ack(f, 2, COMMAND_ACK_GROUP, g->row.key, entry, 1).ignored);
-    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, session_of(f, "a").id, 1, 1);
+    uint64_t a = session_of(f, "a").id;
+    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, a, worker_oldest_seq(f, a), 1);
     cr_assert_eq(g->entry_count, 0);
     fixture_check(f);
 }
@@ -290,6 +293,7 @@ Test(publish, a_group_that_became_durable_gives_anew_what_comes_back)
 {
     member("a", 1, 0, 2);
     cr_assert_not(pass("$share/g/t").ignored);
+    worker_claim(f);
     cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), 1, "still transient");
     member("b", 1, 60, 2);
     const struct group *g =
@@ -298,6 +302,7 @@ Test(publish, a_group_that_became_durable_gives_anew_what_comes_back)
     int numbered = 0;
     for (int i = 0; i < 2; i++) {
         cr_assert_not(pass("$share/g/t").ignored);
+        worker_claim(f);
         numbered += effects_of(f, EFFECT_DELIVER) == 1;
         if (effects_of(f, EFFECT_DELIVER) == 1) {
             const struct effect *e = effect_at(f, EFFECT_DELIVER, 0);
@@ -306,7 +311,7 @@ Test(publish, a_group_that_became_durable_gives_anew_what_comes_back)
         }
     }
     cr_assert_eq(numbered, 1);
-    cr_assert_eq(g->entry_count, 2);
+    cr_assert_eq(g->entry_count, HAS_LEVEL(RETRY_LEVEL) ? 3 : 2);
     cr_assert(pass("$queue/t").ignored, "no such group");
     cr_assert_eq(dropped_of(f, COUNTER_SHARED_NO_MEMBER), 1);
     fixture_check(f);
@@ -340,6 +345,8 @@ Test(publish, qos_2_begun_stays_with_its_member)
 {
     member("a", 1, 60, 2);
     (void)PUBLISH(f, .topic = "t", .payload = "1", .qos = 2);
+    worker_claim(f);
+    uint64_t seq = effect_at(f, EFFECT_DELIVER, 0)->seq;
     member("b", 1, 60, 2);
     struct machine_session s = session_of(f, "a");
     (void)CLOSE(f, .node = 1, .conn = s.conn, .session = s.id);
@@ -347,7 +354,7 @@ Test(publish, qos_2_begun_stays_with_its_member)
     fixture_reload(f, 0);
     (void)OPEN(f, .node = 1, .conn = 1, .client = "a", .expiry_s = 60);
     cr_assert(effect_at(f, EFFECT_DELIVER, 0)->dup);
-    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s.id, 1, 1);
+    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s.id, seq, 1);
     struct group *g =
         groups_find(machine_groups(f->m[0]), bytes_str("g"), bytes_str("t"));
     cr_assert_eq(g->entry_count, 0);
@@ -357,12 +364,19 @@ Test(publish, qos_2_begun_ends_with_its_members_session)
 {
     member("a", 1, 60, 2);
     (void)PUBLISH(f, .topic = "t", .payload = "1", .qos = 2);
+    worker_claim(f);
     member("b", 1, 60, 2);
     struct machine_session s = session_of(f, "a");
     (void)CLOSE(f, .node = 1, .conn = s.conn, .session = s.id,
                 .expiry_set = true);
     cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0); /* [MQTT-4.8.2-5] */
-    cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_SESSION), 1);
+    if (HAS_LEVEL(LETTERS_LEVEL)) {
+        f->at.stamp_ms += 60000; /* it is in doubt for a while */
+        fixture_expire(f);
+        cr_assert_eq(lanes_named_count(machine_lanes(f->m[0])), 1);
+    } else {
+        cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_SESSION), 1);
+    }
     struct machine_counts counts;
     machine_counts(f->m[0], &counts);
     cr_assert_eq(counts.bodies, 0);
@@ -380,7 +394,10 @@ Test(publish, a_full_group_says_so)
     }
     cr_assert_eq(PUBLISH(f, .topic = "t", .payload = "1", .qos = 1).reason,
                  REASON_QUOTA_EXCEEDED);
-    cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_QUEUE_FULL), 1);
+    cr_assert_eq(dropped_of(f, HAS_LEVEL(LANES_LEVEL)
+                                   ? COUNTER_DROPPED_QUOTA
+                                   : COUNTER_DELIVERY_DROPPED_QUEUE_FULL),
+                 1);
 }
 
 /* Its PUBREC may be lost, and the client repeats it. */

@@ -324,6 +324,7 @@ Test(queue, thousands_of_expired_messages_are_dropped_in_slices)
 
 Test(queue, nothing_is_handed_over_65535_beyond_the_oldest_unfinished)
 {
+    ONLY_BELOW(PACKET_ID_SKIP_LEVEL);
     receiver(1, 65535, 0);
     (void)send(1);
     for (uint64_t seq = 2; seq <= 65535; seq++) {

@@ -202,6 +202,7 @@ Test(reschedule, an_expiry_that_counts_from_publishing_is_renewed)
 
 Test(reschedule, a_schedule_from_below_level_3_keeps_its_firing)
 {
+    ONLY_BELOW(OWNERS_LEVEL);
     struct request r = schedules[0];
     r.times = 3;
     f->at.level = 2;

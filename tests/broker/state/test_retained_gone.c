@@ -88,6 +88,7 @@ Test(retained_gone, scattered_changes_share_their_pages)
 
 Test(retained_gone, below_level_4_rows_are_changed_in_place)
 {
+    ONLY_BELOW(REMOVALS_LEVEL);
     f->at.level = 3;
     cr_assert_gt(pages_for_5000_changes(), 5000 / 2);
     cr_assert_eq(stored(ROW_BODY), bodies_count(f->m[0]->bodies));

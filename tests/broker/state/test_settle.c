@@ -1,4 +1,4 @@
-#include "tests/broker/state/machine_fixture.h"
+#include "tests/broker/state/levels/fixture_worker.h"
 
 static struct fixture *f;
 
@@ -184,6 +184,7 @@ Test(settle, qos_2_for_a_lost_nodes_member_goes_to_another)
     s = OPEN(f, .node = 1, .conn = 1, .client = "here");
     (void)SUBSCRIBE(f, .node = 1, .conn = 1, .session = s,
                     .filter = "$share/g/t", .qos = 2);
+    worker_claim(f);
     cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), 1);
 }
 

@@ -382,6 +382,7 @@ Test(side_lanes, a_key_lane_drains_when_the_group_is_no_longer_ordered)
 
 Test(side_lanes, a_group_has_at_most_16_key_lanes)
 {
+    ONLY_BELOW(GROUP_KEYS_LEVEL);
     set_limit("queue_head_max", "64");
     set_policy(ORDERED " on_reject=retry retry_min_s=60 prefetch=1");
     for (unsigned job = 0; job < 2000; job++) {
@@ -548,7 +549,7 @@ Test(side_lanes, requests_that_cannot_be_met_name_their_cause)
                  COMMAND_JOBS_NO_BACKOFF);
     cr_assert_eq(operate(COMMAND_JOBS_RETRY, stored.message_id).reason,
                  COMMAND_JOBS_NOT_FOUND);
-    cr_assert_eq(operate(COMMAND_JOBS_DELETE, UINT64_MAX).reason,
+    cr_assert_eq(operate(COMMAND_JOBS_DELETE, f->m[0]->last_id + 1).reason,
                  COMMAND_JOBS_NOT_FOUND);
     for (unsigned n = 0; n < LANE_SEARCHES_MAX; n++) {
         cr_assert_eq(operate(COMMAND_JOBS_DELETE, 1).reason, 0);

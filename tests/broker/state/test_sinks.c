@@ -181,6 +181,7 @@ Test(sinks, invalid_settings_are_ignored)
 
 Test(sinks, level_1_has_none)
 {
+    ONLY_BELOW(SINK_LEVEL);
     fixture_close(f);
     f = fixture_open();
     cr_assert_not(set_sink("s", "t/#"));
@@ -340,7 +341,7 @@ Test(sinks, held_messages_do_not_keep_others_out_of_the_head)
                    12, group_of(1)->waiting_bytes);
     settle();
     cr_assert_eq(group_head_count(group_of(1)), 16);
-    cr_assert(hold_retries(1, 1000).ignored, "level 2 has no side lanes");
+    cr_assert_eq(hold_retries(1, 1000).ignored, !HAS_LEVEL(SIDE_LANES_LEVEL));
 }
 
 /* ---- where, and the publisher */

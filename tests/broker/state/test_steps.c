@@ -160,7 +160,9 @@ Test(steps, the_limit_refuses_new_keys_and_forgets_none)
     expect_accepted(STEP(.key = 1));
     expect_accepted(STEP(.key = 2));
     set_time_out("order", NULL);
-    expect_refused(STEP(.key = 3, .cancel = "order"), 0x97, STEP_KEYS_FULL);
+    /* An ended name remembers the key of its payment. */
+    const char *name = HAS_LEVEL(TIMEOUT_STATE_LEVEL) ? NULL : "order";
+    expect_refused(STEP(.key = 3, .cancel = name), 0x97, STEP_KEYS_FULL);
     cr_assert_eq(time_outs(), 1);
     expect_duplicate(STEP(.key = 1));
     pass_ms(10100);
@@ -217,6 +219,7 @@ Test(steps, a_dead_letter_is_replayed_within_the_window)
 
 Test(below_level_3, a_step_is_ignored)
 {
+    ONLY_BELOW(STEP_LEVEL);
     world_open();
     cr_assert(STEP(.key = 1).ignored);
     cr_assert(keys() == 0 && effects_of(f, EFFECT_PUBLISH) == 0);
@@ -508,6 +511,7 @@ static void shelve_retries(unsigned from, unsigned to)
 
 Test(steps, a_job_in_a_side_lane_is_not_reported_as_finished)
 {
+    ONLY_BELOW(JOB_STUBS_LEVEL);
     const struct consumer *c = &consumers[0];
     uint64_t earlier =
         hold_job("declared=true on_reject=retry retry_min_s=60", false);
@@ -595,6 +599,7 @@ Test(steps, a_purged_job_on_disk_is_finished)
 
 Test(steps, a_repeat_gets_its_answer_although_side_lanes_cover_the_job)
 {
+    ONLY_BELOW(JOB_STUBS_LEVEL);
     const struct consumer *c = &consumers[0];
     set_limit("queue_head_max", "8");
     set_limit("dedup_max", "2");
@@ -617,6 +622,7 @@ Test(steps, a_repeat_gets_its_answer_although_side_lanes_cover_the_job)
 
 Test(steps, a_side_lane_that_never_empties_forgets_its_old_jobs)
 {
+    ONLY_BELOW(JOB_STUBS_LEVEL);
     uint64_t oldest = 0;
     set_limit("queue_head_max", "8");
     set_policy("declared=true on_reject=retry retry_min_s=60");

@@ -251,6 +251,7 @@ Test(streams, a_persistent_session_keeps_its_position_until_it_unsubscribes)
 
 Test(streams, a_reader_ends_without_dead_letters_and_keeps_the_stream_whole)
 {
+    (void)fixture_setting(f, "durable_queues", "false");
     publish_jobs(0, 299, 1);
     consumers[1].answer = hang;
     read_as(1, false, SHARED, STREAM_EARLIEST);
@@ -329,6 +330,7 @@ static uint64_t trim_and_upgrade(void)
 
 Test(streams, an_upgrade_hides_no_gap)
 {
+    ONLY_BELOW(STREAM_GAPS_LEVEL);
     read_as(0, true, STREAM, trim_and_upgrade());
     expect_received(50, 59);
     fixture_reload(f, 1);
@@ -390,7 +392,8 @@ Test(streams, retention_by_bytes_follows_a_new_limit)
     cr_assert_leq(info().bytes, 10000);
     read_as(0, false, STREAM, 2);
     expect_received((unsigned)info().first, 1099);
-    cr_assert_eq(last_reader().skipped, 0);
+    cr_assert_eq(last_reader().skipped,
+                 HAS_LEVEL(STREAM_GAPS_LEVEL) ? info().first : 0);
 }
 
 Test(streams, a_copy_is_void_after_a_seek)
@@ -567,6 +570,7 @@ Test(streams, definitions_are_checked)
 
 Test(streams, readers_are_limited_and_their_groups_are_reserved)
 {
+    (void)fixture_setting(f, "tenant_share", "100");
     connect_as(0, true);
     cr_assert_eq(subscribe(0, "$share/$stream.s/t/#", 0),
                  REASON_NOT_AUTHORIZED);
@@ -576,7 +580,7 @@ Test(streams, readers_are_limited_and_their_groups_are_reserved)
         fixture_setting(f, "shared_group/$stream.s", "paused=true").ignored);
     for (unsigned i = 0; i <= STREAM_READERS_MAX; i++) {
         char text[32];
-        (void)snprintf(text, sizeof text, STREAM "/%u", i);
+        (void)snprintf(text, sizeof text, STREAM "/t/%u", i);
         if (i > 0 && i % STREAM_SESSION_READERS_MAX == 0) {
             cr_assert_eq(subscribe(0, text, 0), REASON_QUOTA_EXCEEDED);
             consumers[0].conn = ++last_conn;
@@ -584,7 +588,8 @@ Test(streams, readers_are_limited_and_their_groups_are_reserved)
                 OPEN(f, .node = 1, .conn = last_conn, .client = text);
         }
         cr_assert_eq(subscribe(0, text, 0),
-                     i < STREAM_READERS_MAX ? 1 : REASON_QUOTA_EXCEEDED);
+                     i < STREAM_READERS_MAX ? 1 : REASON_QUOTA_EXCEEDED,
+                     "reader %u", i);
     }
     cr_assert(
         fixture_setting(f, "shared_group/g/" STREAM, "declared=true").ignored);
@@ -592,6 +597,7 @@ Test(streams, readers_are_limited_and_their_groups_are_reserved)
 
 Test(streams, below_level_3_the_filter_is_an_ordinary_one)
 {
+    ONLY_BELOW(STREAM_LEVEL);
     world_close();
     world_open();
     cr_assert_not(define(DAY_MS, 1U << 20));

@@ -194,6 +194,7 @@ Test(subscribe, routes_tell_who_wants_a_filter)
 
 Test(subscribe, groups_tell_who_is_in)
 {
+    (void)fixture_setting(f, "durable_queues", "false");
     (void)SUBSCRIBE(f, .node = 1, .conn = 1, .session = s,
                     .filter = "$share/g/a", .qos = 1);
     const struct effect *e = effect_at(f, EFFECT_GROUP, 0);

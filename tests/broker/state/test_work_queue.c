@@ -4,7 +4,13 @@
 
 #include "base/rand.h"
 
-TestSuite(work_queue, .init = world_open, .fini = world_close);
+static void setup(void)
+{
+    workers_keep_time = true;
+    world_open();
+}
+
+TestSuite(work_queue, .init = setup, .fini = world_close);
 
 static enum answer ignore_job_0(unsigned job)
 {
@@ -244,10 +250,11 @@ Test(work_queue, dead_letters_are_bounded_by_bytes_and_age)
     make_letters("declared=true dead_letter_max_bytes=500 "
                  "dead_letter_max_age_s=100",
                  50);
-    cr_assert_eq(read_letters(GROUP), 11);
+    unsigned kept = HAS_LEVEL(IDENTITY_LEVEL) ? 8 : 11; /* a tag adds bytes */
+    cr_assert_eq(read_letters(GROUP), kept, "%u", read_letters(GROUP));
     cr_assert_eq(jobs[50].letters, 1, "the oldest go first");
     pass_seconds(99);
-    cr_assert_eq(read_letters(GROUP), 11);
+    cr_assert_eq(read_letters(GROUP), kept);
     pass_seconds(2);
     cr_assert_eq(read_letters(GROUP), 0);
 }
@@ -285,7 +292,9 @@ Test(work_queue, qos_2_that_a_dead_node_never_claimed_goes_to_another_member)
     consumers[1].node_hangs = true;
     publish_jobs(1, 30, 2);
     settle();
-    cr_assert_eq(consumers[0].received, 15);
+    cr_assert_eq(consumers[0].received, HAS_LEVEL(GROUP_JOBS_LEVEL)
+                                            ? 30 - (SHARE_JOB_WINDOW + 1)
+                                            : 15);
     fixture_check(f);
     lose_node_2();
     expect_acknowledged(1, 30);
@@ -464,6 +473,7 @@ Test(work_queue, an_overdue_message_does_not_overtake_those_that_are_due)
 
 Test(work_queue, new_policies_wait_for_level_2)
 {
+    ONLY_BELOW(RETRY_LEVEL);
     world_close();
     f = fixture_open();
     cr_assert(fixture_setting(f, "shared_group", "linger_s=60").ignored);
