@@ -13,6 +13,8 @@
 /* The nine back-offs between these attempts add up to 511 s. */
 #define SHARE_DEFAULT_DELIVERIES  10U
 #define SHARE_DEFAULT_RETRY_MIN_S 1U
+/* With shorter back-offs, a job gets as many attempts as fit into this time. */
+#define SHARE_DEFAULT_RETRY_SPAN_S 540U
 
 /* Completes a policy to which all of the user's settings have been applied.
  * `group` is the group's name. */

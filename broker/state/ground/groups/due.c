@@ -68,8 +68,9 @@ static uint64_t entry_deadline(const struct groups *gs,
 static uint64_t member_deadline(const struct groups *gs,
                                 const struct group_member *m)
 {
+    uint64_t own = earliest(groups_leave_deadline(m), slow_start_due(m));
     if (m->node != 0 && m->group->policy.ack_timeout_s == 0) {
-        return groups_leave_deadline(m);
+        return own;
     }
     uint64_t due = GROUP_NEVER;
     LIST_FOREACH_LINK (it, &m->entries) {
@@ -84,7 +85,7 @@ static uint64_t member_deadline(const struct groups *gs,
             break;
         }
     }
-    return earliest(due, groups_leave_deadline(m));
+    return earliest(due, own);
 }
 
 void groups_member_arm(struct groups *gs, struct group_member *m)
@@ -191,6 +192,10 @@ static size_t member_due(struct groups *gs, struct group_member *m)
     if (groups_leave_deadline(m) <= gs->now_ms) {
         groups_leave(gs, m);
         return had;
+    }
+    if (slow_start_due(m) <= gs->now_ms) {
+        slow_start_end(gs, m);
+        return 1;
     }
     g->busy = true;
     if (m->node == 0) {

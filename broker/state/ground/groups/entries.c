@@ -274,6 +274,7 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
         e->deliveries++;
     }
     groups_number(gs, e, m);
+    slow_start_note_job(gs, m);
     groups_entry_give(e, m);
     if (e->key != NULL) {
         groups_key_served(gs, e);

@@ -361,6 +361,9 @@ void groups_take_policy(struct groups *gs, struct group *g)
     mem_free((void *)(uintptr_t)g->policy.tenant.p);
     g->policy = p;
     mem_free(old);
+    if (p.queue && share_is_default(&p, SHARE_MAX_DELIVERIES)) {
+        g->policy.max_deliveries = groups_default_deliveries(g);
+    }
     group_charge_review(g);
     u64map_close(&g->homes);
     if (needs_keys(g) && g->keys == NULL) {
@@ -603,6 +606,7 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
         groups_take_policy(gs, g);
     }
     struct group_member *m = groups_member_find(gs, g, options->session);
+    bool has_new_qos = m == NULL || m->qos != options->qos;
     if (m != NULL) {
         rows_touch(gs->rows, &m->row);
         groups_member_set(m, options);
@@ -610,6 +614,10 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
         groups_member_serves_changed(m);
     } else {
         m = member_new(gs, g, id, options);
+    }
+    if (has_new_qos) {
+        slow_start_reset(gs, m);
+        groups_member_review(m);
     }
     if (stored) {
         rows_persist(gs->rows, &m->row);
@@ -684,6 +692,7 @@ void groups_member_online(struct groups *gs, struct group_member *m,
     m->conn = conn;
     m->receive_max = receive_max;
     online_now(gs, m);
+    slow_start_reset(gs, m);
     m->end = GROUP_END_LOST;
     groups_rights_changed(gs, m); /* it has logged in again */
     groups_member_hold(gs, m, false);
@@ -706,6 +715,7 @@ void groups_member_offline(struct groups *gs, struct group_member *m)
         m->lost_upto = m->last_number;
     }
     groups_pace_reset(m);
+    slow_start_reset(gs, m);
     groups_member_serves_changed(m);
     if (m->durable && m->group->policy.grace_s != 0 && !crashes) {
         take_back_unqueued(gs, m);

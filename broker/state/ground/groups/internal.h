@@ -19,6 +19,7 @@
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs_internal.h"
 #include "broker/state/ground/groups/linger.h"
+#include "broker/state/ground/groups/slow_start.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/id_index.h"
 
@@ -128,11 +129,13 @@ bool groups_is_wanted(const struct group_entry *e);
 void groups_serve(struct groups *gs, struct group *g);
 
 /* ---- returns.c */
+/* The limit of a group that has the default of max_deliveries. */
+uint32_t groups_default_deliveries(const struct group *g);
 /* A $share group has these two defaults only while it is transient. */
 static inline uint32_t groups_max_deliveries(const struct group *g)
 {
     return !g->durable && share_is_default(&g->policy, SHARE_MAX_DELIVERIES)
-               ? SHARE_DEFAULT_DELIVERIES
+               ? groups_default_deliveries(g)
                : g->policy.max_deliveries;
 }
 static inline uint32_t groups_retry_min_s(const struct group *g)

@@ -12,7 +12,8 @@
 #define MEMBER_DURABLE 0x01u
 #define MEMBER_RAP     0x02u
 #define MEMBER_HELD    0x04u
-#define MEMBER_MASK    0x0fu
+#define MEMBER_SLOW    0x10u /* it has slow_start_ms; from level 5 on */
+#define MEMBER_MASK    0x1fu
 /* With an entry's state: at which QoS its member got it, and whether that
  * member is not stored. */
 #define ENTRY_STATE_MASK   0x07u
@@ -208,6 +209,7 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
     unsigned flags = (m->durable ? MEMBER_DURABLE : 0) |
                      (m->retain_as_published ? MEMBER_RAP : 0) |
                      (m->held ? MEMBER_HELD : 0) |
+                     (m->slow_start_ms != 0 ? MEMBER_SLOW : 0) |
                      (member_has_level_3(m) ? MEMBER_LEVEL_3 : 0);
     buf_add_uvarint(out, m->group->row.key);
     buf_add_uvarint(out, m->session);
@@ -220,6 +222,9 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
     buf_add_u64(out, m->identity);
     buf_add_uvarint(out, m->since);
     buf_add_uvarint(out, m->changed_ms | (m->probe_due ? MEMBER_PROBE_DUE : 0));
+    if (m->slow_start_ms != 0) {
+        buf_add_u64(out, m->slow_start_ms);
+    }
     if (member_has_level_3(m)) {
         member_put_level_3(m, out);
     }
@@ -395,6 +400,10 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
     o.identity = reader_u64(&r);
     o.since = reader_uvarint(&r);
     o.changed_ms = reader_uvarint(&r);
+    if ((flags & MEMBER_SLOW) != 0) {
+        o.slow_start_ms = reader_u64(&r);
+        r.failed |= gs->level < SLOW_START_LEVEL || o.qos != 0;
+    }
     if ((flags & MEMBER_LEVEL_3) != 0) {
         member_take_level_3(&r, &o);
         r.failed |= gs->level < GROUP_JOBS_LEVEL;

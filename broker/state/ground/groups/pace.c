@@ -114,7 +114,8 @@ static bool is_at_qos2_limit(const struct group_member *m)
 
 bool groups_member_window_is_open(const struct group_member *m)
 {
-    if (m->leaving || m->assigned_bytes >= m->group->window_bytes) {
+    if (m->leaving || m->assigned_bytes >= m->group->window_bytes ||
+        slow_start_is_pausing(m)) {
         return false;
     }
     if (!is_paced(m)) {

@@ -50,16 +50,48 @@ void groups_entry_defer(struct groups *gs, struct group_entry *e,
     groups_entry_wait(gs, e);
 }
 
-/* retry_min_s after the first delivery, doubled after each further one. */
-static uint64_t backoff_ms(const struct group_entry *e)
+/* `min` after the first delivery, doubled after each further one. */
+static uint64_t backoff_s(const struct share_policy *p, uint64_t min,
+                          unsigned deliveries)
 {
-    const struct share_policy *p = &e->group->policy;
-    uint64_t min = groups_retry_min_s(e->group);
     uint64_t max = p->retry_max_s != 0 ? p->retry_max_s : SHARE_RETRY_MAX_S;
-    unsigned doublings = e->deliveries > 1 ? e->deliveries - 1u : 0;
+    unsigned doublings = deliveries > 1 ? deliveries - 1u : 0;
     uint64_t s = min << (doublings < 31 ? doublings : 31);
     s = s < max ? s : max;
-    return (s > min ? s : min) * 1000;
+    return s > min ? s : min;
+}
+
+static uint64_t backoff_ms(const struct group_entry *e)
+{
+    const struct group *g = e->group;
+    return backoff_s(&g->policy, groups_retry_min_s(g), e->deliveries) * 1000;
+}
+
+uint32_t groups_default_deliveries(const struct group *g)
+{
+    uint32_t min = groups_retry_min_s(g);
+    if (g->groups->level < RETRY_SPAN_LEVEL || min == 0) {
+        return SHARE_DEFAULT_DELIVERIES;
+    }
+    uint64_t left_s = SHARE_DEFAULT_RETRY_SPAN_S;
+    for (unsigned n = 1; n < SHARE_DEFAULT_DELIVERIES; n++) {
+        uint64_t s = backoff_s(&g->policy, min, n);
+        left_s -= s < left_s ? s : left_s;
+    }
+    /* A back-off that still doubles here is longer than what is left. */
+    return SHARE_DEFAULT_DELIVERIES +
+           (uint32_t)(left_s /
+                      backoff_s(&g->policy, min, SHARE_DEFAULT_DELIVERIES));
+}
+
+/* A worker that restarts has not failed at its jobs, so by default they keep
+ * their place. Losses are counted only under a limit of attempts. */
+static bool skips_backoff(const struct group_entry *e, enum group_cause cause)
+{
+    const struct group *g = e->group;
+    return g->groups->level >= RETRY_SPAN_LEVEL && cause == GROUP_CAUSE_LOST &&
+           share_is_default(&g->policy, SHARE_RETRY_MIN) && e->losses == 0 &&
+           (groups_max_deliveries(g) > 1 || e->deliveries <= 1);
 }
 
 static void uncount_delivery(struct group_entry *e)
@@ -86,11 +118,13 @@ static void entry_return(struct groups *gs, struct group_entry *e,
         groups_entry_wait(gs, e);
         return;
     }
+    bool backs_off =
+        groups_retry_min_s(e->group) != 0 && !skips_backoff(e, cause);
     bool may_bury = cause != GROUP_CAUSE_LOST ||
                     groups_count_loss(e, (enum group_end)m->end);
     if (may_bury && max_deliveries != 0 && e->deliveries >= max_deliveries) {
         groups_entry_bury(gs, e, LETTER_MAX_DELIVERIES, session);
-    } else if (groups_retry_min_s(e->group) != 0) {
+    } else if (backs_off) {
         e->group->counts.retried++;
         groups_entry_defer(gs, e, backoff_ms(e));
     } else if (cause == GROUP_CAUSE_FAILED && groups_yield_ms(e) != 0) {
