@@ -13,6 +13,7 @@
 static const char *const automatic_settings[] = {
     "clock",           "founding_level",   "password/admin",
     "queue_disk_auto", "queue_disk_scale", "queue_memory_auto",
+    "ended_memory_auto",
 };
 
 static bool is_automatic(const struct table_row *row)

@@ -12,15 +12,26 @@
 #define NODE_POOL USER_CONNECTIONS_LISTENERS
 /* Connections of one client that were taken over and have not closed yet. */
 #define TAKEOVERS_MAX 4U
+/* Users that a pool remembers. A further one replaces the smallest. */
+#define KNOWN_MAX 4U
+
+static const char listener_limit[] = "a listener's max_connections";
 
 struct pool {
     _Atomic uint32_t total, max;
+    /* These two need the lock. */
+    struct known_user {
+        uint64_t key; /* user_key() */
+        struct buf name;
+    } known[KNOWN_MAX];
+    size_t known_count;
 };
 
 struct user_connections {
     struct tally *counts; /* by user_key() and by client_key() */
     struct pool pools[NODE_POOL + 1];
     _Atomic uint32_t share;
+    _Atomic uint32_t global_max;
     pthread_mutex_t lock; /* for changes of the next three */
     _Atomic uint32_t refused_bound;
     const char *refused_limit;
@@ -36,8 +47,24 @@ struct user_connections *user_connections_create(void)
     return all;
 }
 
+static void forget_user(struct pool *pool, size_t index)
+{
+    buf_close(&pool->known[index].name);
+    pool->known[index] = pool->known[--pool->known_count];
+}
+
+static void forget_all(struct pool *pool)
+{
+    while (pool->known_count > 0) {
+        forget_user(pool, 0);
+    }
+}
+
 void user_connections_destroy(struct user_connections *all)
 {
+    for (unsigned pool = 0; pool <= NODE_POOL; pool++) {
+        forget_all(&all->pools[pool]);
+    }
     tally_destroy(all->counts);
     (void)pthread_mutex_destroy(&all->lock);
     buf_close(&all->refused_user);
@@ -54,11 +81,19 @@ void user_connections_set_files_max(struct user_connections *all, uint32_t max)
     atomic_store(&all->pools[NODE_POOL].max, max);
 }
 
+void user_connections_set_global_max(struct user_connections *all, uint32_t max)
+{
+    atomic_store(&all->global_max, max);
+}
+
 void user_connections_set_listener_max(struct user_connections *all,
                                        unsigned listener, uint32_t max)
 {
     assert(listener < NODE_POOL);
     atomic_store(&all->pools[listener].max, max);
+    (void)pthread_mutex_lock(&all->lock);
+    forget_all(&all->pools[listener]);
+    (void)pthread_mutex_unlock(&all->lock);
 }
 
 static uint64_t user_key(const struct user_connection *c, unsigned pool)
@@ -72,7 +107,71 @@ static uint64_t client_key(const struct user_connection *c)
            hash_bytes(c->client_id.p, c->client_id.len);
 }
 
+/* The index of the known user with the most connections, or with the fewest. */
+static size_t rank_known(struct user_connections *all, const struct pool *pool,
+                         bool most)
+{
+    size_t best = 0;
+    uint32_t best_count = 0;
+    for (size_t i = 0; i < pool->known_count; i++) {
+        uint32_t count = tally_count(all->counts, pool->known[i].key);
+        if (i == 0 || (most ? count > best_count : count < best_count)) {
+            best = i;
+            best_count = count;
+        }
+    }
+    return best;
+}
+
+/* Returns true if the pool knows another user too. */
+static bool remember_user(struct user_connections *all,
+                          const struct user_connection *c, unsigned index)
+{
+    struct pool *pool = &all->pools[index];
+    struct known_user user = {.key = user_key(c, index)};
+    bool is_known = false;
+    (void)pthread_mutex_lock(&all->lock);
+    for (size_t i = 0; i < pool->known_count; i++) {
+        is_known |= pool->known[i].key == user.key;
+    }
+    if (!is_known) {
+        if (pool->known_count == KNOWN_MAX) {
+            forget_user(pool, rank_known(all, pool, false));
+        }
+        buf_add(&user.name, c->user.p, c->user.len);
+        pool->known[pool->known_count++] = user;
+    }
+    bool knows_other = pool->known_count > 1;
+    (void)pthread_mutex_unlock(&all->lock);
+    return knows_other;
+}
+
+void user_connections_forget(struct user_connections *all,
+                             bool (*is_present)(void *ctx, struct bytes user),
+                             void *ctx)
+{
+    (void)pthread_mutex_lock(&all->lock);
+    for (struct pool *p = all->pools; p < all->pools + NODE_POOL; p++) {
+        for (size_t i = p->known_count; i-- > 0;) {
+            if (tally_count(all->counts, p->known[i].key) == 0 &&
+                !is_present(ctx, buf_bytes(&p->known[i].name))) {
+                forget_user(p, i);
+            }
+        }
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+}
+
 /* At least 1. Concurrent connections can shift it by one for each thread. */
+static uint32_t share_of(const struct pool *pool, uint32_t own, uint32_t max,
+                         unsigned percent)
+{
+    uint32_t total = atomic_load(&pool->total);
+    uint32_t others = total > own ? total - own : 0;
+    uint64_t room = max > others ? max - others : 1;
+    return (uint32_t)((room * percent + 99) / 100);
+}
+
 static uint32_t bound_of(struct user_connections *all,
                          const struct user_connection *c, unsigned pool,
                          uint32_t max)
@@ -85,18 +184,16 @@ static uint32_t bound_of(struct user_connections *all,
     if (replaced > 0 && replaced <= TAKEOVERS_MAX) {
         return UINT32_MAX;
     }
-    uint32_t total = atomic_load(&all->pools[pool].total);
-    uint32_t own = tally_count(all->counts, user_key(c, pool));
-    uint32_t others = total > own ? total - own : 0;
-    uint64_t room = max > others ? max - others : 1;
-    return (uint32_t)((room * share + 99) / 100);
+    return share_of(&all->pools[pool],
+                    tally_count(all->counts, user_key(c, pool)), max, share);
 }
 
 static const char *enter_pool(struct user_connections *all,
                               const struct user_connection *c, unsigned pool,
                               uint32_t max, const char *limit)
 {
-    uint32_t bound = bound_of(all, c, pool, max);
+    bool is_divided = remember_user(all, c, pool) || pool == NODE_POOL;
+    uint32_t bound = is_divided ? bound_of(all, c, pool, max) : UINT32_MAX;
     if (tally_enter(all->counts, user_key(c, pool), bound)) {
         atomic_fetch_add(&all->pools[pool].total, 1);
         return NULL;
@@ -124,13 +221,17 @@ static uint32_t node_max(const struct user_connections *all, uint32_t max)
     return files != 0 && (max == 0 || files < max) ? files : max;
 }
 
+static const char *node_limit(const struct user_connections *all, uint32_t max)
+{
+    return node_max(all, max) == max ? "global_max_connections"
+                                     : "the limit on open files";
+}
+
 static const char *enter_node(struct user_connections *all,
                               const struct user_connection *c, uint32_t max)
 {
-    uint32_t lower = node_max(all, max);
-    return enter_pool(all, c, NODE_POOL, lower,
-                      lower == max ? "global_max_connections"
-                                   : "the limit on open files");
+    return enter_pool(all, c, NODE_POOL, node_max(all, max),
+                      node_limit(all, max));
 }
 
 const char *user_connections_enter(struct user_connections *all,
@@ -143,8 +244,7 @@ const char *user_connections_enter(struct user_connections *all,
     }
     const char *limit = enter_node(all, c, max);
     if (limit == NULL && c->listener != NODE_POOL) {
-        limit = enter_pool(all, c, c->listener, listener_max,
-                           "a listener's max_connections");
+        limit = enter_pool(all, c, c->listener, listener_max, listener_limit);
         if (limit != NULL) {
             leave_pool(all, c, NODE_POOL);
         }
@@ -163,6 +263,32 @@ void user_connections_leave(struct user_connections *all,
     if (c->listener != NODE_POOL) {
         leave_pool(all, c, c->listener);
     }
+}
+
+void user_connections_survey(struct user_connections *all, unsigned percent,
+                             connection_share_fn *visit, void *ctx)
+{
+    uint32_t global_max = atomic_load(&all->global_max);
+    (void)pthread_mutex_lock(&all->lock);
+    for (unsigned i = 0; i <= NODE_POOL; i++) {
+        const struct pool *pool = &all->pools[i];
+        bool is_node = i == NODE_POOL;
+        uint32_t max =
+            is_node ? node_max(all, global_max) : atomic_load(&pool->max);
+        if (max == 0 || pool->known_count == 0) {
+            continue;
+        }
+        const struct known_user *u = &pool->known[rank_known(all, pool, true)];
+        struct connection_share s = {
+            .user = buf_bytes(&u->name),
+            .limit = is_node ? node_limit(all, global_max) : listener_limit,
+            .use = tally_count(all->counts, u->key),
+            .applies = atomic_load(&all->share) < 100 &&
+                       (is_node || pool->known_count > 1)};
+        s.bound = share_of(pool, s.use, max, percent);
+        visit(ctx, &s);
+    }
+    (void)pthread_mutex_unlock(&all->lock);
 }
 
 static bool is_crowded(const struct pool *pool, uint32_t max, uint32_t sockets)

@@ -1,5 +1,6 @@
 /* Divides the connections of a node, and of each listener with a limit, among
- * the users: each may have a share of what the others leave.
+ * the users: each may have a share of what the others leave. A listener is
+ * divided only once a second user has used it.
  * Owner: any thread. */
 #ifndef BROKER_LIMITS_USER_CONNECTIONS_H
 #define BROKER_LIMITS_USER_CONNECTIONS_H
@@ -20,8 +21,12 @@ struct user_connections *admission_users(struct admission *a);
 void user_connections_set_share(struct user_connections *all, unsigned percent);
 
 /* The connections that the limit on open files allows. 0, which is the initial
- * value of this and the next: no limit. */
+ * value of this and the next two: no limit. */
 void user_connections_set_files_max(struct user_connections *all, uint32_t max);
+/* global_max_connections, for user_connections_survey(). */
+void user_connections_set_global_max(struct user_connections *all,
+                                     uint32_t max);
+/* Call for a new listener. It has had no users. */
 void user_connections_set_listener_max(struct user_connections *all,
                                        unsigned listener, uint32_t max);
 
@@ -39,6 +44,24 @@ const char *user_connections_enter(struct user_connections *all,
                                    struct user_connection *c, uint32_t max);
 void user_connections_leave(struct user_connections *all,
                             const struct user_connection *c);
+
+/* Listeners forget the users that have no connection there, unless `is_present`
+ * says that they still hold something. It must not call this module. */
+void user_connections_forget(struct user_connections *all,
+                             bool (*is_present)(void *ctx, struct bytes user),
+                             void *ctx);
+
+struct connection_share {
+    struct bytes user;
+    const char *limit; /* static */
+    uint32_t use, bound;
+    bool applies; /* else it would with a second user */
+};
+/* Visits the largest user of each limit, with a share of `percent`. `visit`
+ * must not call this module. */
+typedef void connection_share_fn(void *ctx, const struct connection_share *s);
+void user_connections_survey(struct user_connections *all, unsigned percent,
+                             connection_share_fn *visit, void *ctx);
 
 struct open_sockets {
     unsigned listener;

@@ -435,6 +435,7 @@ static void open_host(struct worker *w)
     w->connections.inbox = w->inbox;
     w->connections.policies = w->like;
     h->users = admission_users(w->opt.admission);
+    user_connections_set_global_max(h->users, h->limits.connections_max);
     user_connections_set_files_max(
         h->users, listener_clients_max(opt->workers, opt->listener_count));
     for (unsigned i = 0; i < opt->listener_count; i++) {
@@ -622,6 +623,7 @@ void worker_apply(struct worker *w, const struct worker_settings *settings)
 {
     struct session_host *h = &w->host;
     h->limits = settings->limits;
+    user_connections_set_global_max(h->users, h->limits.connections_max);
     h->access = settings->access;
     h->access_generation++;
     if (settings->listeners != NULL) {

@@ -8,6 +8,7 @@
 #include "broker/replica/prefetch.h"
 #include "broker/replica/reader.h"
 #include "broker/state/backlog/backlog_plan.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/model/backlog.h"
 #include "cluster/space.h"
@@ -46,6 +47,9 @@
 #define HEADS_DISK_DIVISOR 8u
 #define HEADS_DISK_MIN     (8u << 20)
 #define BOUNDS_CHECK_MS    1000u
+/* The same for the ended names. On disk they take under half of their memory. */
+#define NAMES_MEMORY_DIVISOR 10u
+#define NAMES_DISK_DIVISOR   2u
 
 #define DISK_CHECK_MS 100u
 /* A sweep copies the pages that it changes, and the state's file never shrinks.
@@ -201,6 +205,13 @@ static uint64_t memory_bound(uint64_t memory_capacity, uint64_t disk_bound)
     return bytes < BACKLOG_MEMORY_DEFAULT ? bytes : BACKLOG_MEMORY_DEFAULT;
 }
 
+static uint64_t names_bound(uint64_t memory_capacity, uint64_t disk_bound)
+{
+    uint64_t by_memory = memory_capacity / NAMES_MEMORY_DIVISOR;
+    uint64_t by_disk = disk_bound / NAMES_DISK_DIVISOR;
+    return by_memory < by_disk ? by_memory : by_disk;
+}
+
 static void review_bounds(struct replica *r, uint64_t now_ms)
 {
     const struct cluster_stores *stores = cluster_stores(r->cluster);
@@ -224,6 +235,10 @@ static void review_bounds(struct replica *r, uint64_t now_ms)
     propose_bound(r, "queue_disk_auto", disk);
     propose_bound(r, "queue_memory_auto",
                   memory_bound(status.memory_capacity, disk));
+    if (machine_level(r->machine) >= NAMES_MEMORY_LEVEL) {
+        propose_bound(r, ENDED_MEMORY_SETTING,
+                      names_bound(status.memory_capacity, disk));
+    }
     if (reported) {
         propose_bound(r, "queue_disk_scale",
                       stores->page_percent != 0 ? stores->page_percent

@@ -26,11 +26,13 @@
 #include "broker/mqtt/topic.h"
 #include "broker/replica/clock.h"
 #include "broker/replica/fanouts.h"
+#include "broker/replica/logins.h"
 #include "broker/replica/policies/policy_file.h"
 #include "broker/replica/propose.h"
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
 #include "broker/replica/subscribe.h"
+#include "broker/replica/tenants.h"
 #include "broker/state/machine/checkpoint.h"
 #include "broker/state/quota/quota.h"
 
@@ -105,9 +107,10 @@ struct replica {
     struct {                   /* see tenants.h */
         struct quota_node node;
         bool measured; /* in this turn */
-        bool several;  /* logins were seen, and the log may not say so */
-        uint64_t due_ms;
+        uint64_t due_ms; /* cluster time of the next review */
+        struct share_grace grace;
     } tenants;
+    struct replica_logins logins;
     uint64_t unmatched_log_ms; /* cluster time of the next such log line */
 
     /* backlogs */

@@ -2,7 +2,6 @@
 
 #include "base/budget.h"
 #include "base/counter.h"
-#include "base/mem.h"
 #include "base/units.h"
 #include "broker/limits/user_connections.h"
 #include "broker/replica/internal.h"
@@ -11,9 +10,8 @@
 #include "broker/state/quota/session_charge.h"
 #include "broker/state/routing/route.h"
 
-#include <inttypes.h>
-
-#define SHARED_RETRY_MS 1000U
+#define REVIEW_INTERVAL_MS 100U
+#define GRACE_MS           UNITS_DAY_MS
 /* At its memory bound, a tenant must still consume, cancel and delete. Small
  * clean sessions pass up to this part of the bound, or up to this number. */
 #define RESERVE_PERCENT       110U
@@ -29,9 +27,11 @@ static struct quota_node measure_node(struct replica *r)
     struct quota_node node = {
         .memory = {quota_left(budget_limit() / 100 * BUDGET_TIGHT_PERCENT,
                               budget_used()),
-                   quota_left(backlog.memory_max, backlog.memory_bytes)},
+                   quota_left(backlog.memory_max, backlog.memory_bytes),
+                   r->tenants.grace.memory_floor},
         .disk = {quota_left(cluster.disk.available, cluster.disk.reserve),
-                 quota_left(backlog.disk_max, backlog.disk_bytes)}};
+                 quota_left(backlog.disk_max, backlog.disk_bytes),
+                 r->tenants.grace.disk_floor}};
     if (cluster.disk.capacity == 0) { /* it has not been measured */
         node.disk.free = INT64_MAX;
     }
@@ -202,12 +202,19 @@ void replica_tenant_admit_filters(struct replica *r,
     machine_charge_locally(r->machine, x->session, x->remove ? -local : local);
 }
 
+/* ---- connections */
+
+struct user_connections *replica_user_connections(const struct replica *r)
+{
+    return r->admission != NULL ? admission_users(r->admission) : NULL;
+}
+
 /* The workers count and refuse connections. */
 static void review_connections(struct replica *r, const struct quotas *q)
 {
     struct user_connections *all = admission_users(r->admission);
     struct buf user = {0};
-    user_connections_set_share(all, quota_is_shared(q) ? q->share : 100);
+    user_connections_set_share(all, quota_is_divided(q) ? q->share : 100);
     const char *limit = NULL;
     uint32_t bound = user_connections_poll_refusal(all, &user, &limit);
     if (bound != 0) {
@@ -217,30 +224,62 @@ static void review_connections(struct replica *r, const struct quotas *q)
     }
 }
 
-/* ---- several logins */
+static bool user_is_in_use(void *holdings, struct bytes user)
+{
+    return holder_is_in_use(holdings_find(holdings, holder_login(false, user)));
+}
+
+/* ---- the grace period */
+
+static uint64_t grace_floor_of(const struct quotas *q, enum quota_bound bound,
+                               const struct quota_node *node)
+{
+    uint64_t use = quota_total(q, bound, node);
+    uint64_t unused =
+        bound == QUOTA_MEMORY ? node->memory.free : node->disk.free;
+    bool is_near = use > quota_percent(quota_share(q, bound, use, node),
+                                       QUOTA_NEAR_PERCENT);
+    return is_near ? quota_percent(unused, 100 - q->share) : 0;
+}
+
+static void review_grace(struct replica *r, const struct quotas *q,
+                         uint64_t now_ms)
+{
+    struct share_grace *grace = &r->tenants.grace;
+    if (!quota_is_divided(q) && machine_level(r->machine) >= LONE_LOGIN_LEVEL) {
+        const struct quota_node node = measure_node(r);
+        *grace = (struct share_grace){grace_floor_of(q, QUOTA_MEMORY, &node),
+                                      grace_floor_of(q, QUOTA_DISK, &node),
+                                      now_ms + GRACE_MS};
+    } else if (now_ms >= grace->until_ms) {
+        *grace = (struct share_grace){0};
+    }
+}
+
+uint64_t replica_share_grace_ms(struct replica *r, enum quota_bound bound)
+{
+    const struct share_grace *grace = &r->tenants.grace;
+    bool applies = (bound == QUOTA_MEMORY && grace->memory_floor != 0) ||
+                   (bound == QUOTA_DISK && grace->disk_floor != 0);
+    return applies ? quota_left(grace->until_ms, replica_now_ms(r)) : 0;
+}
 
 void replica_tenants_step(struct replica *r)
 {
     const struct quotas *q = machine_quotas(r->machine);
+    struct user_connections *all = replica_user_connections(r);
     r->tenants.measured = false;
-    if (r->admission != NULL) {
+    if (all != NULL) {
         review_connections(r, q);
     }
-    r->tenants.several |= holdings_poll_several_logins(q->holdings);
-    if (!r->tenants.several || q->share == 100 || r->incarnation == 0 ||
-        r->installing) {
-        return;
-    }
-    if (q->shared_until_ms > *q->now_ms + UNITS_DAY_MS) {
-        r->tenants.several = false;
-        return;
-    }
+    replica_logins_step(r);
     uint64_t now_ms = replica_now_ms(r);
-    if (now_ms >= r->tenants.due_ms && !cluster_full(r->cluster)) {
-        char *until =
-            mem_printf("%" PRIu64, now_ms + UNITS_DAY_MS + UNITS_HOUR_MS);
-        r->tenants.due_ms = now_ms + SHARED_RETRY_MS;
-        replica_propose_setting(r, QUOTA_SHARED_SETTING, until);
-        mem_free(until);
+    if (now_ms < r->tenants.due_ms) {
+        return;
+    }
+    r->tenants.due_ms = now_ms + REVIEW_INTERVAL_MS;
+    review_grace(r, q, now_ms);
+    if (all != NULL && !q->has_tenants) {
+        user_connections_forget(all, user_is_in_use, q->holdings);
     }
 }

@@ -302,6 +302,8 @@ class ConnectionTest(TeamsCase):
             self.api("/listeners", "POST", {
                 "type": "tcp", "name": "added", "bind": f"127.0.0.1:{port}",
                 "max_connections": limit or "infinity"})
+            mqtt.Client(port, "visitor", clean=False, username="a").disconnect()
+            self.node.wait_offline("visitor", PATIENCE_S)
             earlier = clients
             clients = [mqtt.Client(port, version=5, username="b") for _ in reasons]
             self.assertEqual([c.connack.reason for c in clients], reasons)

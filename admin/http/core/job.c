@@ -1,11 +1,12 @@
 #include "admin/http/core/job.h"
 
+#include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/hasher.h"
 #include "base/error.h"
-#include "base/hash.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
+#include "broker/replica/logins.h"
 #include "broker/state/quota/refusals.h"
 
 #include <assert.h>
@@ -196,6 +197,7 @@ void job_returned(struct inbox_item *item)
 static void submit_close(struct submit *s)
 {
     buf_close(&s->command);
+    buf_close(&s->login);
     mem_free(s->cause);
     if (s->read != NULL) {
         job_free(s->read);
@@ -242,6 +244,9 @@ static void submit_applied(void *ctx, int status,
         mem_free(s);
         agent_review(a);
     } else {
+        if (status == 0 && s->login.len > 0) {
+            replica_logins_note_caller(s->replica, buf_bytes(&s->login));
+        }
         if (status == 0 && s->read != NULL) {
             s->read->run(s->replica, s->read);
         }
@@ -254,10 +259,6 @@ static void submit_run(void *owner, struct job *j)
     struct submit *s = (struct submit *)j;
     s->replica = owner;
     s->agent->submits++;
-    if (s->login != 0) {
-        holdings_note_login(machine_quotas(replica_machine(owner))->holdings,
-                          s->login);
-    }
     replica_submit(owner, buf_bytes(&s->command), submit_applied, s);
 }
 
@@ -274,7 +275,7 @@ static void submit(struct http *h, struct request *q, const struct command *c,
     s->number = number;
     s->read = read;
     if (q != NULL && q->role != ROLE_ADMINISTRATOR && command_publishes(c)) {
-        s->login = hash_bytes(q->who.data, q->who.len);
+        caller_put(&s->login, q);
     }
     s->agent = h->agent;
     s->job.drop = submit_drop;

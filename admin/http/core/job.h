@@ -71,7 +71,7 @@ struct submit {
     bool routed; /* receivers have the message, whatever `reason` says */
     bool ignored, duplicate;
     char *cause;    /* names the tenant and bound of a refusal; may be NULL */
-    uint64_t login; /* hash of a publisher that is no administrator; else 0 */
+    struct buf login; /* a publisher that is no administrator; else empty */
     uint64_t id;
     uint64_t ticket;
     size_t number; /* the maker's, to tell several apart */

@@ -117,7 +117,7 @@ static void slice_run(void *owner, struct job *j)
         machine_settings_list(replica_machine(owner), bytes_str(TENANT_SETTING),
                               visit_declared, u);
         u->share = u->quotas->share;
-        u->shared = quota_is_shared(u->quotas);
+        u->shared = quota_is_divided(u->quotas);
     }
     u->quotas = NULL;
 }

@@ -194,9 +194,14 @@ static uint64_t page_weight(const struct page *page)
     return names + page->holder->owner.name.len / ENDED_NAME_BYTES;
 }
 
+static uint64_t page_until_ms(const struct page *page)
+{
+    return page->first_ms + ENDED_SPAN_MS + ENDED_KEEP_MS;
+}
+
 static bool page_has_expired(const struct page *page, uint64_t now_ms)
 {
-    return now_ms > page->first_ms + ENDED_SPAN_MS + ENDED_KEEP_MS;
+    return now_ms > page_until_ms(page);
 }
 
 static uint64_t last_key(const struct ended *e)
@@ -330,7 +335,7 @@ static const struct page *page_of(const struct ended *e, uint64_t name)
 void ended_put(struct ended *e, struct delayed_owner owner, uint64_t name,
                struct name_end end, uint64_t now_ms)
 {
-    assert(end.state != TIMEOUT_NONE && end.state != TIMEOUT_UNKNOWN);
+    assert(end.state != TIMEOUT_NONE && end.state < TIMEOUT_UNKNOWN);
     assert(end.settled_by <= ENDED_KEY_MASK);
     const struct page *known = page_of(e, name);
     if (known != NULL && !delayed_owner_equal(known->holder->owner, owner)) {
@@ -358,7 +363,8 @@ struct name_end ended_get(const struct ended *e, uint64_t name, uint64_t now_ms)
     }
     const struct entry *entry = page_find(page, name);
     return (struct name_end){(enum timeout_state)(entry->outcome & STATE_MASK),
-                             entry->outcome >> 2, entry->schedule};
+                             entry->outcome >> 2, entry->schedule,
+                             page_until_ms(page)};
 }
 
 struct ended_usage ended_usage(const struct ended *e, uint64_t now_ms)

@@ -17,6 +17,9 @@
 #define ENDED_KEEP_MS       (UINT64_C(7) * 24 * 3600 * 1000)
 #define ENDED_SPAN_MS       60000U /* for which a page takes ends */
 #define ENDED_NAMES_DEFAULT 1000000U
+/* The leader stores the bytes that the names may take by default. */
+#define ENDED_MEMORY_SETTING "ended_memory_auto"
+#define ENDED_NAMES_MAX      1000000000U
 /* Memory for one name, with its share of the index. */
 #define ENDED_NAME_BYTES 64U
 #define ENDED_PAGE_NAMES 64U
@@ -31,6 +34,8 @@ struct name_end {
     enum timeout_state state;
     uint64_t settled_by; /* fingerprint of the step's key; 0: none */
     uint64_t schedule;   /* see struct delayed_view */
+    /* ended_get() sets this to the last time at which the end is remembered. */
+    uint64_t until_ms;
 };
 
 struct ended *ended_create(struct rows *rs);

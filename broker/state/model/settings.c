@@ -119,7 +119,7 @@ static uint64_t dedup_limit(const struct machine *m)
     return max < DEDUP_KEYS_DEFAULT ? max : DEDUP_KEYS_DEFAULT;
 }
 
-/* The same share goes to the ends of names. */
+/* The ends of names get the same share, or what the leader grants them. */
 static uint64_t ended_limit(const struct machine *m)
 {
     uint64_t max = limit(m, "ended_max");
@@ -127,7 +127,9 @@ static uint64_t ended_limit(const struct machine *m)
         return max;
     }
     max = limit(m, "queue_memory_auto") / 3 / ENDED_NAME_BYTES;
-    return max < ENDED_NAMES_DEFAULT ? max : ENDED_NAMES_DEFAULT;
+    max = max != 0 && max < ENDED_NAMES_DEFAULT ? max : ENDED_NAMES_DEFAULT;
+    uint64_t granted = limit(m, ENDED_MEMORY_SETTING) / ENDED_NAME_BYTES;
+    return granted > max ? granted : max;
 }
 
 static unsigned tenant_share(const struct machine *m)
@@ -146,6 +148,8 @@ void settings_review_quotas(struct machine *m)
     struct quotas *q = m->quotas;
     q->share = tenant_share(m);
     q->shared_until_ms = limit(m, QUOTA_SHARED_SETTING);
+    q->has_lone_login =
+        m->level >= LONE_LOGIN_LEVEL && limit(m, QUOTA_SEVERAL_SETTING) == 0;
     q->page_percent = backlog_page_bytes(m, 100);
     q->max[QUOTA_SESSIONS] = m->limits.clients_max;
     q->max[QUOTA_BACKLOG] = m->limits.queue_disk_max;

@@ -115,8 +115,8 @@ bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
     /* A stream was granted its max_bytes when it was created. */
     bool is_stream = backlog.group != NULL && backlog.group->policy.stream;
     if (!full && !is_stream && quota_disk_is_at(q, q->share * q->share / 100)) {
-        f = quota_is_shared(q) ? share_frame(q, tenant, percent)
-                               : cluster_frame(q, percent);
+        f = quota_is_divided(q) ? share_frame(q, tenant, percent)
+                                : cluster_frame(q, percent);
         full = fills(q, backlog, &f);
     }
     if (full && notes) {
@@ -184,7 +184,7 @@ bool quota_disk_is_short(const struct quotas *q, struct quota_backlog backlog,
             return false;
         }
         f = share_frame(q, tenant, 100);
-        notes = notes && quota_is_shared(q) && is_at(&f, percent) &&
+        notes = notes && quota_is_divided(q) && is_at(&f, percent) &&
                 !quota_disk_is_at(q, 100);
     }
     if (notes) {

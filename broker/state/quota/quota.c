@@ -101,23 +101,52 @@ uint64_t quota_total(const struct quotas *q, enum quota_bound bound,
 
 /* ---- bounds */
 
-/* What the others leave to a tenant with this use. The backlogs count among
- * them with their whole bound, or the tenant could fill the rest with those. */
+/* NULL unless the bound is one of the node. */
+static const struct quota_space *space_of(const struct quota_node *node,
+                                          enum quota_bound bound)
+{
+    if (node == NULL || (bound != QUOTA_MEMORY && bound != QUOTA_DISK)) {
+        return NULL;
+    }
+    return bound == QUOTA_MEMORY ? &node->memory : &node->disk;
+}
+
+/* What the others leave to a tenant with this use. */
 static uint64_t room_of(const struct quotas *q, enum quota_bound bound,
                         uint64_t use, const struct quota_node *node)
 {
-    if (node != NULL && (bound == QUOTA_MEMORY || bound == QUOTA_DISK)) {
-        const struct quota_space *space =
-            bound == QUOTA_MEMORY ? &node->memory : &node->disk;
-        uint64_t room = use + space->free;
-        uint64_t promised =
-            space->promised < room / 2 ? space->promised : room / 2;
-        return quota_is_shared(q) ? room - promised : room;
+    const struct quota_space *space = space_of(node, bound);
+    if (space != NULL) {
+        return use + space->free;
     }
     return q->max[bound] == 0
                ? QUOTA_UNBOUNDED
                : quota_left(q->max[bound],
                             quota_left(quota_total(q, bound, node), use));
+}
+
+/* The backlogs count among the others with their whole bound, or the tenant
+ * could fill the rest with those. */
+uint64_t quota_share(const struct quotas *q, enum quota_bound bound,
+                     uint64_t use, const struct quota_node *node)
+{
+    const struct quota_space *space = space_of(node, bound);
+    uint64_t room = room_of(q, bound, use, node);
+    if (space != NULL) {
+        room -= space->promised < room / 2 ? space->promised : room / 2;
+    }
+    return quota_percent(room, q->share);
+}
+
+static uint64_t share_with_grace(const struct quotas *q, enum quota_bound bound,
+                                 uint64_t use, const struct quota_node *node)
+{
+    const struct quota_space *space = space_of(node, bound);
+    uint64_t share = quota_share(q, bound, use, node);
+    uint64_t grace = space != NULL && space->grace_floor != 0
+                         ? quota_left(use + space->free, space->grace_floor)
+                         : 0;
+    return grace > share ? grace : share;
 }
 
 struct quota_gauge quota_measure(const struct quotas *q,
@@ -128,10 +157,11 @@ struct quota_gauge quota_measure(const struct quotas *q,
     const struct holder *h = holdings_find(q->holdings, tenant);
     struct quota_gauge g = {.use =
                                 h != NULL ? quota_use(q, h, bound, node) : 0};
-    g.bound = room_of(q, bound, g.use, node);
-    if (quota_is_shared(q)) {
-        g.bound = quota_percent(g.bound, q->share);
+    if (quota_is_divided(q)) {
+        g.bound = share_with_grace(q, bound, g.use, node);
         g.source = QUOTA_OF_SHARE;
+    } else {
+        g.bound = room_of(q, bound, g.use, node);
     }
     uint64_t limit = tenant.kind == HOLDER_TENANT
                          ? q->limit_of(q->machine, tenant.name, bound)
@@ -150,12 +180,11 @@ bool quota_is_ample(const struct quotas *q, enum quota_bound bound,
     if (q->has_limits && quota_bounds[bound].limit != NULL) {
         return false;
     }
-    if (!quota_is_shared(q) || (node == NULL && q->max[bound] == 0)) {
+    if (!quota_is_divided(q) || (node == NULL && q->max[bound] == 0)) {
         return true;
     }
     uint64_t total = quota_total(q, bound, node);
-    return total + amount <=
-           quota_percent(room_of(q, bound, total, node), q->share);
+    return total + amount <= share_with_grace(q, bound, total, node);
 }
 
 bool quota_exceeds(const struct quotas *q, struct holder_id login,

@@ -2,7 +2,7 @@
  * login outside of those, or a declared group that names none.
  *
  * A tenant may use its share, four fifths by default, of what the others leave.
- * That applies only while the cluster is shared, so a lone user can use
+ * That applies only while the bounds are divided, so a lone user can use
  * everything. A declared limit always applies. Needs feature level 4.
  *
  * Without a struct quota_node, results follow from the replicated state alone.
@@ -16,7 +16,11 @@
 #define QUOTA_SHARE_DEFAULT 80U /* percent */
 /* Cluster time until which several logins count as present. */
 #define QUOTA_SHARED_SETTING "tenants_shared_until"
-#define QUOTA_UNBOUNDED      UINT64_MAX
+/* From level 5 on, the leader keeps this at 1 while several hold something. */
+#define QUOTA_SEVERAL_SETTING "tenants_several"
+#define QUOTA_UNBOUNDED       UINT64_MAX
+/* A tenant is near a bound from this part of it on. */
+#define QUOTA_NEAR_PERCENT 80U
 
 struct lanes;
 struct machine;
@@ -60,7 +64,7 @@ struct quotas {
     uint64_t page_percent;      /* see backlog_page_bytes() */
     uint64_t shared_until_ms;
     unsigned share; /* percent; 100: the rule is off */
-    bool has_tenants, has_limits;
+    bool has_tenants, has_limits, has_lone_login;
 };
 struct quotas *machine_quotas(const struct machine *m);
 
@@ -69,6 +73,8 @@ struct quotas *machine_quotas(const struct machine *m);
 struct quota_node {
     struct quota_space {
         uint64_t free, promised;
+        /* Unless 0, a tenant may exceed its share while so much stays free. */
+        uint64_t grace_floor;
     } memory, disk;
 };
 
@@ -83,14 +89,21 @@ struct quota_gauge {
     } source;
 };
 
+/* Were several tenants present lately? This selects the protections that refuse
+ * no client, such as the order in which dead letters are deleted. */
 static inline bool quota_is_shared(const struct quotas *q)
 {
     return q->share < 100 &&
            (q->has_tenants || *q->now_ms < q->shared_until_ms);
 }
+/* Are they still, so that each is held to its share? */
+static inline bool quota_is_divided(const struct quotas *q)
+{
+    return quota_is_shared(q) && (q->has_tenants || !q->has_lone_login);
+}
 static inline bool quota_applies(const struct quotas *q)
 {
-    return q->has_limits || quota_is_shared(q);
+    return q->has_limits || quota_is_divided(q);
 }
 /* What `used` leaves of `max`, which may be QUOTA_UNBOUNDED. */
 static inline uint64_t quota_left(uint64_t max, uint64_t used)
@@ -108,6 +121,10 @@ uint64_t quota_use(const struct quotas *q, const struct holder *h,
                    enum quota_bound bound, const struct quota_node *node);
 uint64_t quota_total(const struct quotas *q, enum quota_bound bound,
                      const struct quota_node *node);
+/* The share of a tenant with this use, even while the bounds are not divided,
+ * and without a grace period. It may be QUOTA_UNBOUNDED. */
+uint64_t quota_share(const struct quotas *q, enum quota_bound bound,
+                     uint64_t use, const struct quota_node *node);
 /* `tenant` need not hold anything. */
 struct quota_gauge quota_measure(const struct quotas *q,
                                  struct holder_id tenant,

@@ -21,7 +21,8 @@ struct holder {
     struct holder *tenant; /* a reference; NULL: it is its own */
     struct counters counters;
     uint32_t refs;
-    uint32_t name_len : 28;
+    uint32_t name_len : 27;
+    uint32_t in_use : 1;
     uint32_t kind : 4;
     uint8_t name[];
 };
@@ -32,6 +33,7 @@ struct holdings {
     struct holder *recent; /* spares a busy user the hash */
     struct counters total, unknown;
     uint64_t users;
+    uint64_t in_use[HOLDER_KINDS];
     uint64_t last_login; /* its hash; 0: none yet */
     bool login_changed;
 };
@@ -108,11 +110,28 @@ static void count(struct counters *c, unsigned use, int64_t amount)
     }
 }
 
+static void review_use(struct holdings *hs, struct holder *h)
+{
+    static const enum holdings_use uses[] = {
+        USE_SESSIONS, USE_LOCAL_SESSIONS, USE_RETAINED,
+        USE_DELAYED,  USE_KEYS,           USE_LANES};
+    bool in_use = false;
+    for (size_t i = 0; !in_use && i < sizeof uses / sizeof *uses; i++) {
+        in_use = counted(&h->counters, uses[i]) != 0;
+    }
+    hs->in_use[h->kind] -= h->in_use;
+    h->in_use = in_use;
+    hs->in_use[h->kind] += h->in_use;
+}
+
 void holdings_add(struct holdings *hs, struct holder *h, enum holdings_use use,
                   int64_t amount)
 {
     count(&hs->total, use, amount);
     count(h != NULL ? &h->counters : &hs->unknown, use, amount);
+    if (h != NULL && (!h->in_use || counted(&h->counters, use) == 0)) {
+        review_use(hs, h);
+    }
     if (h != NULL && h->tenant != NULL) {
         count(&h->tenant->counters, use, amount);
     }
@@ -213,7 +232,7 @@ static struct holder *find_or_create(struct holdings *hs, struct holder_id id)
     if (h == NULL) {
         h = mem_zalloc(1, sizeof *h + id.name.len);
         h->kind = id.kind & 0xFU;
-        h->name_len = id.name.len & 0xFFFFFFFU;
+        h->name_len = id.name.len & 0x7FFFFFFU;
         (void)bytes_put(h->name, id.name);
         hashmap_add(&hs->holders, &h->node, hash_of(id));
     }
@@ -294,6 +313,17 @@ void holdings_regroup(struct holdings *hs)
 }
 
 /* ---- logins */
+
+bool holder_is_in_use(const struct holder *h)
+{
+    return h != NULL && h->in_use;
+}
+
+uint64_t holdings_count_in_use(const struct holdings *hs, enum holder_kind kind)
+{
+    assert(kind == HOLDER_USER || kind == HOLDER_API);
+    return hs->in_use[kind];
+}
 
 void holdings_note_login(struct holdings *hs, uint64_t hash)
 {

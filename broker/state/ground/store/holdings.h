@@ -105,7 +105,13 @@ const struct holder *holdings_next(const struct holdings *hs, size_t *cursor);
 /* Covers all replicated counters, so that the state hash does. */
 uint64_t holdings_hash(const struct holdings *hs);
 
-/* These two are not replicated. New MQTT users are noted without a call. */
+/* The rest is not replicated. A login is in use while it has a session, a key,
+ * or a message on disk. To have created a group is not enough, because a group
+ * can outlive its first consumer by years. */
+bool holder_is_in_use(const struct holder *h);
+uint64_t holdings_count_in_use(const struct holdings *hs,
+                               enum holder_kind kind);
+/* New MQTT users are noted without a call. */
 void holdings_note_login(struct holdings *hs, uint64_t hash);
 /* Do several MQTT users hold something, or has one login followed another since
  * the last call? */

@@ -33,7 +33,7 @@ static void put_in(struct ended *e, uint32_t owner, uint64_t number,
 {
     ended_put(e, (struct delayed_owner){.name = bytes_of(&owner, sizeof owner)},
               name_of(owner, number),
-              (struct name_end){TIMEOUT_SETTLED, now_ms, number}, now_ms);
+              (struct name_end){TIMEOUT_SETTLED, now_ms, number, 0}, now_ms);
 }
 
 static bool is_known(uint32_t owner, uint64_t number, uint64_t now_ms)

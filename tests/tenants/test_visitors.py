@@ -1,0 +1,133 @@
+"""A share applies only while a second login is present, and an alarm comes first."""
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from api_case import send as request
+from clock import DAY, Clock
+from harness import Cluster, is_sanitized, wait_until
+from ports import free_ports
+from teams import PATIENCE_S, REFUSED, Runaway, TeamsCase, connect, device, send
+
+
+class VisitorsCase(TeamsCase):
+    def await_shared(self, shared):
+        wait_until(lambda: self.api("/tenant_usage")["shared"] == shared, PATIENCE_S,
+                   f"shared is {shared}")
+
+    def visit(self, node=None):
+        colleague = connect(node or self.node, "colleague")
+        self.await_shared(True)
+        return colleague
+
+    def schedule(self, client, count):
+        return send(client, ["$delayed/30d/due"] * count)
+
+
+class PresenceTest(VisitorsCase):
+    def test_a_login_counts_only_while_it_holds_something(self):
+        self.start("max_delayed_messages 100", nodes=3)
+        fleet = connect(self.node, "fleet")
+        self.assertIsNone(self.schedule(fleet, 85))
+        self.api("/mqtt/delayed/names/of-admin", "PUT",
+                 {"topic": "due", "payload": "x", "delay_s": 900})
+        for node in self.cluster.nodes:
+            colleague = self.visit(node)
+            colleague.subscribe("$queue/looked-at")
+            colleague.disconnect()
+            self.await_shared(False)
+            self.assertIsNone(self.schedule(fleet, 1))
+
+        device(self.node, "colleague", "laptop").disconnect()
+        self.await_shared(True)
+        self.cluster.leader().kill()
+        self.node = self.cluster.leader()
+        self.node.wait_serving(PATIENCE_S)
+        fleet = connect(self.node, "fleet")
+        self.assertIn(b"its share", self.schedule(fleet, 1).body)
+        self.api("/clients/laptop/session", "DELETE")
+        self.await_shared(False)
+        self.assertIsNone(self.schedule(fleet, 11))
+
+    def test_an_api_key_counts_while_it_has_a_time_out(self):
+        self.start()
+        self.assertIsNone(self.schedule(connect(self.node, "fleet"), 1))
+        key = "till", self.api("/api_key", "POST",
+                               {"name": "till", "role": "publisher"})["api_secret"]
+        path = "/api/v5/mqtt/delayed/names/order"
+        for _ in range(2):
+            request(self.node, "PUT", path, {"topic": "due", "payload": "x", "delay_s": 900},
+                    user=key)
+            self.await_shared(True)
+            self.node.kill()
+            self.node.start()
+            self.node.wait_serving(PATIENCE_S)
+            self.await_shared(True)
+            request(self.node, "DELETE", path, user=key)
+            self.await_shared(False)
+
+    def test_a_listener_is_divided_once_a_second_user_has_used_it(self):
+        port, = free_ports(1)
+        self.start_teams(f"listener {port} 127.0.0.1", "max_connections 20")
+        clients = []
+
+        def join(user):
+            clients.append(mqtt.Client(port, version=5, username=user))
+            return clients[-1].connack.reason
+
+        self.assertEqual([join("b") for _ in range(17)], [0] * 17)
+        self.assertEqual(join("colleague"), 0)
+        self.assertEqual(join("b"), REFUSED)
+        clients.pop().close()
+        clients.pop().disconnect()
+        wait_until(lambda: join("b") == 0 or clients.pop().close(), PATIENCE_S, "it is forgotten")
+        self.assertEqual([join("b") for _ in range(2)], [0] * 2)
+
+
+@tier.deep_only
+@unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")
+class MemoryTest(VisitorsCase):
+    LIMIT = 96 << 20
+
+    def setUp(self):
+        self.cluster = Cluster(1, options=[f"memory_limit {self.LIMIT}"])
+        self.clock = Clock(self.cluster)
+        self.node, = self.enterContext(self.cluster).nodes
+        self.fleet = Runaway(self.node, "fleet")
+        self.fleet.client = connect(self.node, "fleet", keepalive=0)
+
+    def fill(self, percent):
+        while self.node.rss_kb("RssAnon") * 1024 < self.LIMIT * percent // 100:
+            self.assertIsNone(self.fleet.subscriptions())
+
+    def assert_fleet_goes_on(self, name):
+        client = device(self.node, "fleet", name)
+        self.assertEqual(client.connack.reason, 0)
+        self.assertIsNone(self.schedule(client, 100))
+
+    def test_a_large_fleet_goes_on_during_a_visit_and_after_it(self):
+        self.fill(65)
+        colleague = self.visit()
+        self.assert_fleet_goes_on("during")
+        colleague.disconnect()
+        self.await_shared(False)
+        self.clock.advance(2 * DAY)
+        self.assert_fleet_goes_on("after")
+
+        device(self.node, "colleague", "stays").disconnect()
+        self.await_shared(True)
+        self.clock.advance(DAY - 600)
+        self.assert_fleet_goes_on("last")
+        self.clock.advance(1200)
+        self.assertIn(b"its share of memory_limit", device(self.node, "fleet", "late").connack.body)
+
+    def test_the_grace_period_leaves_room_for_the_newcomer(self):
+        self.fill(65)
+        colleague = self.visit()
+        self.exhaust(self.fleet.subscriptions, "its share of memory_limit")
+        self.assertIsNone(self.schedule(colleague, 100))
+
+
+if __name__ == "__main__":
+    unittest.main()
