@@ -59,6 +59,9 @@ static int publish(const struct control *c, json_t *message)
     } else if (rc == DONE &&
                json_is_true(json_object_get(r.body, "duplicate"))) {
         puts("duplicate: published before");
+        if (json_is_true(json_object_get(r.body, "timeout_pending"))) {
+            puts("timeout_pending: the name was set again, and stays pending");
+        }
     } else if (rc == DONE && r.status == 202) {
         puts("published: no matching subscribers");
     } else if (rc == DONE) {

@@ -4,7 +4,8 @@
 
 #include "broker/mqtt/levels.h"
 
-#define TIMEOUT_STATE_PROPERTY "timeout-state"
+#define TIMEOUT_STATE_PROPERTY   "timeout-state"
+#define TIMEOUT_PENDING_PROPERTY "timeout-pending"
 
 /* The values 1 to 3 are stored. */
 enum timeout_state {
@@ -13,12 +14,15 @@ enum timeout_state {
     TIMEOUT_CANCELLED,
     TIMEOUT_FIRED,
     TIMEOUT_UNKNOWN,
+    /* A duplicate payment has left its name's next time-out pending. This has a
+     * property of its own, because clients take any state for a refusal. */
+    TIMEOUT_PENDING,
 };
 
 static inline const char *timeout_state_name(enum timeout_state state)
 {
     static const char *const names[] = {"unknown", "settled", "cancelled",
-                                        "fired", "unknown"};
+                                        "fired",   "unknown", "pending"};
     return names[state];
 }
 

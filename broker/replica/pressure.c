@@ -7,6 +7,7 @@
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/clock.h"
+#include "broker/state/timeouts/repeats.h"
 
 #define REMOTE_RESERVE_BYTES (8U << 20)
 
@@ -58,13 +59,16 @@ bool replica_lacks_level_for_step(const struct replica *r,
 }
 
 bool replica_answers_duplicate(const struct replica *r,
-                               const struct command_publish *publish)
+                               const struct command_publish *publish,
+                               uint8_t *timeout_state)
 {
     if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS ||
         !machine_is_duplicate(r->machine, publish, replica_now_ms(r))) {
         return false;
     }
     counter_add(COUNTER_DEDUP_DUPLICATES, 1);
+    *timeout_state =
+        (uint8_t)timeout_repeat_note(r->machine, publish, replica_now_ms(r));
     return true;
 }
 

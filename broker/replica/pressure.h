@@ -13,7 +13,8 @@ struct replica;
  * without the log, and counts it. At QoS 2 its packet id is not stored, because
  * the key catches a repeat. */
 bool replica_answers_duplicate(const struct replica *r,
-                               const struct command_publish *publish);
+                               const struct command_publish *publish,
+                               uint8_t *timeout_state);
 /* Both return true if the command is to be refused with 0x97, and count it. */
 bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish);

@@ -118,7 +118,9 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
             c.type = COMMAND_PUBLISH;
             c.publish.step = (struct command_step){0};
         }
-        if (command_publishes(&c) && replica_answers_duplicate(r, &c.publish)) {
+        if (command_publishes(&c) &&
+            replica_answers_duplicate(r, &c.publish,
+                                      &b->results[i].timeout_state)) {
             b->results[i].duplicate = true;
             b->results[i].unlogged = true;
         } else if (command_publishes(&c) &&
@@ -420,7 +422,7 @@ static bool needs_wanted(const struct replica *r,
 static bool answers_at_once(struct replica *r, const struct command_publish *p,
                             struct machine_result *out)
 {
-    if (replica_answers_duplicate(r, p)) {
+    if (replica_answers_duplicate(r, p, &out->timeout_state)) {
         out->duplicate = true;
         return true;
     }

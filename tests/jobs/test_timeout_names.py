@@ -16,6 +16,7 @@ from step_case import MALFORMED, NOT_PENDING, StepCase, pairs, step
 
 NAMES = "/mqtt/delayed/names/"
 DUPLICATE = pairs(duplicate="true")
+LEFT_PENDING = {"duplicate": True, "timeout_pending": True}
 
 
 class NamesCase(StepCase):
@@ -93,7 +94,39 @@ class AfterTheWindowTest(NamesCase):
         self.outlast_keys()
         self.assertIn("msgid", self.put("fixed", due_at=due + 1, dedup_id="row-1"))
         self.call(204, "DELETE", NAMES + "fixed")
-        self.assertEqual(self.pay(409, "fixed")["timeout_state"], "cancelled")
+        self.assertEqual(self.pay(409, "fixed", "cash")["timeout_state"], "cancelled")
+        self.assertEqual(self.pay(200, "fixed"), {"duplicate": True})
+
+    def test_a_repeated_payment_leaves_the_next_time_out_of_its_name(self):
+        for month in "january", "february":
+            self.put(self.order)
+            self.assertIn("id", self.pay(200, self.order, month))
+            self.put(self.order)
+            self.outlast_keys()
+            self.assertEqual(self.pay(200, self.order, "january"), LEFT_PENDING)
+        self.put(self.order, delay_s=0)
+        for stop in self.node.kill, self.node.terminate:
+            stop()
+            self.node.start()
+            self.node.wait_serving()
+            for month in "january", "february":
+                self.assertEqual(self.pay(200, self.order, month), {"duplicate": True})
+        self.assertEqual(self.pay(409, self.order, "march")["timeout_state"], "fired")
+        self.wait_for(depth=3)
+
+    def test_a_repeat_must_match_topic_and_payload_across_a_tenant(self):
+        self.control("tenants", "set", "shop", "users=a,b", "shared_names=true")
+        a, b = self.connect(username="a"), self.connect(username="b")
+        payment = {"dedup_id": "customer-7", "delayed_cancel": self.order}
+        for client, month in (a, "january"), (b, "february"):
+            self.assert_done(step(client, self.timeout()))
+            self.assert_done(step(client, self.topic, month, **payment))
+            self.outlast_keys()
+        self.assert_done(step(b, self.timeout()))
+        answer = step(b, self.topic, "january", qos=2, **payment)
+        self.assertEqual(answer.body[4:], DUPLICATE + pairs(timeout_pending="true"))
+        self.assertNotIn(DUPLICATE, step(a, "another/topic", "january", **payment).body)
+        self.assertEqual(self.state(self.order + "?username=a"), "settled")
 
     def test_an_extension_with_the_same_key_is_not_undone(self):
         client, first = self.connect(), self.timeout(int(time.time()) + 60)
@@ -161,6 +194,18 @@ class NamesTest(NamesCase):
         for topic in ("$delayed/1;once/t", self.timeout(1, ";once=2"), self.timeout(1, ";every")):
             self.assertEqual(step(client, topic).reason, MALFORMED, topic)
 
+    def test_a_cancelled_cron_schedule_can_be_set_again(self):
+        client, path = self.connect(), f"{NAMES}{self.order}?username="
+        for key in "first", "second":
+            self.assert_done(step(client, self.timeout(0, ";once"), delayed_cron="@daily",
+                                  dedup_id=key))
+            self.assertIn("@daily", self.get(path).values())
+            self.assert_done(step(client, self.timeout(0), ""))
+        self.assert_duplicate(step(client, self.timeout(900, ";once")))
+        self.assert_done(step(client, self.timeout(0, ";once"), delayed_cron="@daily"))
+        self.assert_done(step(client, self.topic, dedup_id="paid", delayed_cancel=self.order))
+        self.assert_duplicate(step(client, self.timeout(0, ";once"), delayed_cron="@daily"))
+
     def test_one_key_and_topic_for_the_whole_order(self):
         client, cancel = self.connect(), {"delayed_cancel": self.order}
         for topic, condition in ((self.timeout(), {}), (self.timeout(999), cancel)):
@@ -187,7 +232,7 @@ class NamesTest(NamesCase):
             self.assertEqual(self.state(name), "settled")
             self.assertEqual(pay(200, name), {"duplicate": True})
             self.put(name)
-            self.assertEqual(pay(200, name), {"duplicate": True})
+            self.assertEqual(pay(200, name), LEFT_PENDING)
             self.call(204, "DELETE", NAMES + name)
         self.assertEqual(pay(409, "cart-4")["timeout_state"], "unknown")
         self.put("cart-4")

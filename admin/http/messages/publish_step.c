@@ -100,7 +100,9 @@ json_t *api_step_answer(enum step_refusal refusal, int *http)
 
 void api_step_put_state(json_t *answer, enum timeout_state state)
 {
-    if (state != TIMEOUT_NONE) {
+    if (state == TIMEOUT_PENDING) {
+        json_object_set_new(answer, "timeout_pending", json_true());
+    } else if (state != TIMEOUT_NONE) {
         json_object_set_new(answer, "timeout_state",
                             json_string(timeout_state_name(state)));
     }

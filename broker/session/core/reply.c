@@ -192,11 +192,11 @@ send_reason(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
 }
 
 void session_send_ack_with(struct session *s, uint8_t type, uint16_t id,
-                           uint8_t reason, const char *name, const char *value)
+                           uint8_t reason, struct bytes properties)
 {
     struct buf *list = sentence_list(s, type, reason);
     if (!s->quiet) { /* [MQTT-3.1.2-29] */
-        property_put_pair(list, bytes_str(name), bytes_str(value));
+        buf_add(list, properties.p, properties.len);
     }
     send_with_list(s, type, id, reason, buf_bytes(list));
 }

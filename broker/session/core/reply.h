@@ -10,10 +10,10 @@
 bool session_send(struct session *s, struct bytes packet);
 void session_send_ack(struct session *s, uint8_t type, uint16_t id,
                       uint8_t reason);
-/* A PUBACK or PUBREC of MQTT 5.0 with a user property, if the client accepts
- * one. */
+/* A PUBACK or PUBREC of MQTT 5.0 with encoded user properties, if the client
+ * accepts them. */
 void session_send_ack_with(struct session *s, uint8_t type, uint16_t id,
-                           uint8_t reason, const char *name, const char *value);
+                           uint8_t reason, struct bytes properties);
 /* SUBACK or UNSUBACK. */
 void reply_reasons(struct session *s, uint8_t type, uint16_t id,
                    struct bytes reasons);

@@ -111,17 +111,29 @@ static bool is_annotated(const struct ack_slot *a)
     return a->duplicate || a->timeout_state != TIMEOUT_NONE;
 }
 
+static void put_pair(struct buf *out, const char *name, const char *value)
+{
+    property_put_pair(out, bytes_str(name), bytes_str(value));
+}
+
 static void send_annotated(struct session *s, const struct ack_slot *a)
 {
-    const char *state =
-        timeout_state_name((enum timeout_state)a->timeout_state);
+    enum timeout_state state = (enum timeout_state)a->timeout_state;
+    struct buf properties = {0};
+    if (a->duplicate) {
+        put_pair(&properties, STEP_DUPLICATE_PROPERTY, "true");
+    }
+    if (state == TIMEOUT_PENDING) {
+        put_pair(&properties, TIMEOUT_PENDING_PROPERTY, "true");
+    } else if (state != TIMEOUT_NONE) {
+        put_pair(&properties, TIMEOUT_STATE_PROPERTY,
+                 timeout_state_name(state));
+    }
     if (a->type == PACKET_PUBREC) {
         record_pubrec(s, a->id, a->reason);
     }
-    session_send_ack_with(s, a->type, a->id, a->reason,
-                          a->duplicate ? STEP_DUPLICATE_PROPERTY
-                                       : TIMEOUT_STATE_PROPERTY,
-                          a->duplicate ? "true" : state);
+    session_send_ack_with(s, a->type, a->id, a->reason, buf_bytes(&properties));
+    buf_close(&properties);
 }
 
 /* MQTT 3.x has no reason string, so there it becomes the cause of the end. */

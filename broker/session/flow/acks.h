@@ -22,7 +22,7 @@ void acks_refuse_step(struct session *s, uint8_t type, uint16_t id,
                       enum step_refusal refusal);
 /* Sets the reason string of a slot that is about to be answered. */
 void acks_explain(struct session *s, uint32_t slot, enum step_refusal refusal);
-/* Gives it a user property in MQTT 5.0: `duplicate`, or else `timeout-state`.
+/* Gives it user properties in MQTT 5.0: `duplicate`, and one for the state.
  */
 void acks_annotate(struct session *s, uint32_t slot, bool duplicate,
                    enum timeout_state state);

@@ -8,6 +8,7 @@
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
+#include "broker/state/timeouts/repeats.h"
 #include "broker/state/timeouts/step_keys.h"
 #include "broker/state/timeouts/timeout_names.h"
 
@@ -164,6 +165,8 @@ bool step_begin(struct machine *m, const struct command_publish *p,
     if (step_is_duplicate(m, p, pending, 0)) {
         machine_counted(m, COUNTER_DEDUP_DUPLICATES);
         result->duplicate = true;
+        result->timeout_state =
+            (uint8_t)timeout_repeat_note(m, p, m->at.stamp_ms);
         return false;
     }
     enum step_refusal refusal = check(m, p, plan);

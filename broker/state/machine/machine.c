@@ -91,6 +91,7 @@ void machine_destroy(struct machine *m)
     mem_free(m->letters);
     mem_free(m->hits);
     mem_free(m->sources);
+    buf_close(&m->repeat.name);
     mem_free(m->turn);
     mem_free(m->group_ids);
     mem_free(m->subscription_ids);

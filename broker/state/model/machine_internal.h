@@ -129,6 +129,10 @@ struct machine {
     struct fanouts *fanouts;
     struct dedup *dedup;
     struct ended *ended;
+    struct { /* see timeouts/repeats.h */
+        struct buf name;
+        uint64_t until_ms;
+    } repeat;
     struct tenants *tenants;
     struct quotas *quotas;
     struct history_recorder *history;

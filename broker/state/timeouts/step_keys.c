@@ -135,6 +135,10 @@ bool step_is_duplicate(const struct machine *m, const struct command_publish *p,
     if (machine_level(m) < TIMEOUT_STATE_LEVEL) {
         return dedup_is_current(m->dedup, p->step.digest, now_ms);
     }
+    uint64_t at_ms = now_ms != 0 ? now_ms : m->at.stamp_ms;
+    if (pays(p) && timeout_settlement_repeats(m, p, at_ms)) {
+        return true;
+    }
     bool known = key_is_known(m, p, now_ms);
     if (p->step.cancel.len == 0 || known == (pending == NULL)) {
         return known;
@@ -144,6 +148,5 @@ bool step_is_duplicate(const struct machine *m, const struct command_publish *p,
         return key == 0 || extends(p) ||
                key != timeout_key_fingerprint(&pending->message);
     }
-    uint64_t at_ms = now_ms != 0 ? now_ms : m->at.stamp_ms;
     return timeout_settlement(m, p, at_ms) == SETTLEMENT_SAME;
 }

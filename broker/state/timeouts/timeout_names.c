@@ -4,9 +4,10 @@
 #include "broker/state/ground/digest.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/tenants.h"
+#include "broker/state/timeouts/settlements.h"
 
 /* The bits of `settled_by` that stand for the key and the topic. The other 22
- * stand for the key and the payload; a collision there only hides the state. */
+ * stand for the key and the payload. */
 #define SETTLED_TOPIC_MASK ((UINT64_C(1) << 40) - 1)
 
 static const struct delayed_owner unowned = {.api = true};
@@ -163,19 +164,48 @@ enum settlement timeout_settlement(const struct machine *m,
                                                    : SETTLEMENT_OTHER;
 }
 
+bool timeout_settlement_repeats(const struct machine *m,
+                                const struct command_publish *p,
+                                uint64_t now_ms)
+{
+    if (machine_level(m) < REUSED_NAMES_LEVEL) {
+        return false;
+    }
+    const struct timeout_name n = timeout_name_of_step(p);
+    uint64_t fingerprint = settlement_fingerprint(&p->message);
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    size_t count = tenant_peers(m, n.owner, peers);
+    for (size_t i = 0; i < count; i++) {
+        if (settlements_contain(m->ended, digest_for(&n, peers[i]), fingerprint,
+                                now_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void replace_end(struct machine *m, struct delayed_owner owner,
+                        uint64_t digest, struct name_end end)
+{
+    if (machine_level(m) >= REUSED_NAMES_LEVEL) {
+        settlements_preserve(m->ended, owner, digest, end, m->at.stamp_ms);
+    }
+    ended_put(m->ended, owner, digest, end, m->at.stamp_ms);
+}
+
 /* An earlier end under another member of the tenant is replaced too, because a
  * lookup may find that one first. */
 static void put_end(struct machine *m, const struct timeout_name *n,
                     uint64_t own_digest, struct name_end end)
 {
-    ended_put(m->ended, n->owner, own_digest, end, m->at.stamp_ms);
+    replace_end(m, n->owner, own_digest, end);
     struct delayed_owner peers[TENANT_MEMBERS_MAX];
     size_t count = tenant_peers(m, n->owner, peers);
     for (size_t i = 1; i < count; i++) {
         uint64_t digest = digest_for(n, peers[i]);
         if (ended_get(m->ended, digest, m->at.stamp_ms).state !=
             TIMEOUT_UNKNOWN) {
-            ended_put(m->ended, peers[i], digest, end, m->at.stamp_ms);
+            replace_end(m, peers[i], digest, end);
         }
     }
 }
@@ -244,6 +274,17 @@ enum timeout_state timeout_name_missed(struct machine *m,
     return state;
 }
 
+/* `once` keeps an order from being opened again. A cron schedule has no such
+ * outcome unless it was settled, or has run its course. */
+static bool restarts_cron(const struct machine *m,
+                          const struct command_publish *p,
+                          enum timeout_state end)
+{
+    bool is_endless = p->times == 0 && p->until_ms == 0;
+    return machine_level(m) >= REUSED_NAMES_LEVEL && p->cron.len > 0 &&
+           (end == TIMEOUT_CANCELLED || (end == TIMEOUT_FIRED && is_endless));
+}
+
 bool timeout_schedule_is_duplicate(const struct machine *m,
                                    const struct command_publish *p,
                                    const struct delayed_view *pending,
@@ -264,7 +305,7 @@ bool timeout_schedule_is_duplicate(const struct machine *m,
     }
     const struct timeout_name n = timeout_name_of(p);
     const struct name_end end = timeout_name_end(m, &n, now_ms);
-    return end.state != TIMEOUT_UNKNOWN &&
+    return end.state != TIMEOUT_UNKNOWN && !restarts_cron(m, p, end.state) &&
            (p->naming.once || end.schedule == fingerprint);
 }
 

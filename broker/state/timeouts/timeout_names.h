@@ -64,6 +64,11 @@ enum settlement {
 enum settlement timeout_settlement(const struct machine *m,
                                    const struct command_publish *p,
                                    uint64_t now_ms);
+/* Has the step the key, topic and payload of one of its name's last two
+ * settlements? The name may have been used again since. */
+bool timeout_settlement_repeats(const struct machine *m,
+                                const struct command_publish *p,
+                                uint64_t now_ms);
 
 /* Fingerprints leave out the owner, so they hold throughout a tenant. They are
  * only compared for one name. 0: the message has no key. */

@@ -76,6 +76,7 @@ void shop_step(struct jobs *j)
     for (unsigned n = 0; n < 3; n++) {
         request(j, (unsigned)sim_below(j->sim, open) % SHOP_ORDERS);
     }
+    renewals_step(j);
 }
 
 /* ---- the oracle */
@@ -129,7 +130,7 @@ bool shop_check(struct shop *shop, const struct command *c,
     shop->declared |= c->type == COMMAND_SETTING && !result->ignored &&
                       bytes_equal_str(c->setting.name, SETTING);
     if (!command_publishes(c) || !bytes_equal_str(p->message.topic, TOPIC)) {
-        return false;
+        return renewals_check(&shop->renewals, c, result);
     }
     char name[16] = "";
     (void)bytes_put((uint8_t *)name,

@@ -6,6 +6,7 @@
 
 #include "broker/mqtt/timeout_state.h"
 #include "broker/state/model/events.h"
+#include "tests/sim/jobs/renewals.h"
 
 #define SHOP_ORDERS 128U
 
@@ -22,6 +23,7 @@ struct shop {
         enum timeout_state end; /* TIMEOUT_NONE: no answer has shown one */
         uint8_t payment;        /* that has settled it */
     } orders[SHOP_ORDERS];
+    struct renewals renewals;
 };
 
 /* Every 100 ms. */
