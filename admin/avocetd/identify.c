@@ -11,8 +11,12 @@
 /* The settings that a node stores by itself, and the password that a bundle
  * replaces. Any other setting counts as the user's data. */
 static const char *const automatic_settings[] = {
-    "clock",           "founding_level",   "password/admin",
-    "queue_disk_auto", "queue_disk_scale", "queue_memory_auto",
+    "clock",
+    "founding_level",
+    "password/admin",
+    "queue_disk_auto",
+    "queue_disk_scale",
+    "queue_memory_auto",
     "ended_memory_auto",
 };
 

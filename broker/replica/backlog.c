@@ -47,7 +47,7 @@
 #define HEADS_DISK_DIVISOR 8u
 #define HEADS_DISK_MIN     (8u << 20)
 #define BOUNDS_CHECK_MS    1000u
-/* The same for the ended names. On disk they take under half of their memory. */
+/* The same for the ended names, which take less than half as much on disk. */
 #define NAMES_MEMORY_DIVISOR 10u
 #define NAMES_DISK_DIVISOR   2u
 

@@ -1,5 +1,7 @@
-#include "broker/replica/logins.h"
-
+/* Records in the log whether several logins use the cluster, which decides
+ * whether shares apply. Apply cannot tell: a cluster of one does not log its
+ * clean sessions, and the state does not know the roles of API callers.
+ * Owner: the cluster thread. */
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/units.h"

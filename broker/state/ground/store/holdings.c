@@ -112,9 +112,9 @@ static void count(struct counters *c, unsigned use, int64_t amount)
 
 static void review_use(struct holdings *hs, struct holder *h)
 {
-    static const enum holdings_use uses[] = {
-        USE_SESSIONS, USE_LOCAL_SESSIONS, USE_RETAINED,
-        USE_DELAYED,  USE_KEYS,           USE_LANES};
+    static const enum holdings_use uses[] = {USE_SESSIONS, USE_LOCAL_SESSIONS,
+                                             USE_RETAINED, USE_DELAYED,
+                                             USE_KEYS,     USE_LANES};
     bool in_use = false;
     for (size_t i = 0; !in_use && i < sizeof uses / sizeof *uses; i++) {
         in_use = counted(&h->counters, uses[i]) != 0;
