@@ -115,7 +115,7 @@ class MemoryTest(VisitorsCase):
         self.clock.advance(2 * DAY)
         self.assert_fleet_goes_on("after")
 
-        device(self.node, "colleague", "stays").disconnect()
+        self.assertIsNone(self.schedule(connect(self.node, "colleague"), 1))
         self.await_shared(True)
         self.clock.advance(DAY - 600)
         self.assert_fleet_goes_on("last")

@@ -354,7 +354,8 @@ Test(group_queue, what_a_qos_0_member_had_does_not_wait_for_it)
     close_client("a");
     cr_assert_eq(group_waiting(group()), GROUP_MEMBER_WINDOW);
     (void)OPEN(f, .node = 1, .conn = 1, .client = "a", .expiry_s = 60);
-    cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), GROUP_MEMBER_WINDOW);
+    cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER),
+                 HAS_LEVEL(SLOW_START_LEVEL) ? 1 : GROUP_MEMBER_WINDOW);
 }
 
 /* ---- members without the right to a message */
