@@ -190,8 +190,10 @@ static bool may_leave(struct cluster *c)
         return false;
     }
     uint64_t others = core_live(c->core) & ~CLUSTER_NODE_BIT(c->self.id);
-    return !c->graceful || others == 0 ||
-           core_role(c->core) != CLUSTER_LEADER ||
+    /* Only its successor can take a leader's lease back. */
+    bool is_replaced = c->transferring ? core_follows(c->core)
+                                       : core_role(c->core) != CLUSTER_LEADER;
+    return !c->graceful || others == 0 || is_replaced ||
            clock_boot_ms() >= c->stop_ms;
 }
 

@@ -500,6 +500,7 @@ void core_link(struct core *c, uint64_t node, bool up)
     if (core_linked(c, node) && !up) {
         c->unlinked_since[node] = c->now;
         barrier_debts_forget(&c->debts, node);
+        consensus_link_closed(c->raft, node);
     }
     c->linked &= ~CLUSTER_NODE_BIT(node);
     c->linked |= up ? CLUSTER_NODE_BIT(node) : 0;
@@ -655,6 +656,11 @@ const struct resource_summary *core_resources(const struct core *c)
 enum cluster_role core_role(const struct core *c)
 {
     return consensus_role(c->raft);
+}
+
+bool core_follows(const struct core *c)
+{
+    return !core_is_leader(c) && consensus_leader(c->raft) != 0;
 }
 
 uint64_t core_applied(const struct core *c)

@@ -206,6 +206,8 @@ const struct cluster_stores *core_stores(const struct core *c);
 /* ---- reading */
 void core_status(const struct core *c, struct cluster_status *out);
 enum cluster_role core_role(const struct core *c);
+/* Is another node known to be the leader? */
+bool core_follows(const struct core *c);
 uint64_t core_applied(const struct core *c);
 /* See cluster_peek(). */
 bool core_peek(const struct core *c, uint64_t index, struct bytes *out);

@@ -60,6 +60,14 @@ uint64_t core_follow_unlinked(const struct core *c)
     return mask;
 }
 
+/* The barriers of a live node would wait for its link to this one. After one
+ * lease, the link counts as broken, and the leader decides. */
+static bool awaits_link(const struct core *c)
+{
+    uint64_t others = c->roster.live & ~CLUSTER_NODE_BIT(c->opt.id);
+    return (others & ~c->linked & ~core_follow_unlinked(c)) != 0;
+}
+
 /* Others commit what does not reach this node, as when its disk is full and
  * the leader sends no more before something is confirmed. */
 static bool stands_still(struct core *c)
@@ -106,7 +114,7 @@ static void ask(struct core *c, enum lease_wish wish)
         .term = term,
         .heard = c->lease.heard_term == term ? c->lease.heard : 0,
         .incarnation = incarnation,
-        .wanted = caught_up(c) ? c->wanted : 0,
+        .wanted = caught_up(c) && !awaits_link(c) ? c->wanted : 0,
         .sent = submitted ? c->proposer.cursor : 0,
         .unlinked = core_follow_unlinked(c),
         .wall = c->wall,

@@ -70,6 +70,7 @@ void core_lead_begin(struct core *c)
 static void become_ready(struct core *c)
 {
     c->ready = true;
+    c->next_tick = c->now; /* a lease may have been returned already */
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         uint64_t incarnation = roster_open(&c->roster, id);
         if (incarnation == 0) {
@@ -445,9 +446,10 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
             propose_up(c, node, ask.wanted);
         }
         core_change_wished(c, node, (enum lease_wish)ask.wish);
-        if (ask.wish == LEASE_WISH_DOWN && c->ready && ask.incarnation != 0 &&
+        if (ask.wish == LEASE_WISH_DOWN && ask.incarnation != 0 &&
             ask.incarnation == roster_open(&c->roster, node)) {
             lessor_returned(&c->lessor, node);
+            c->next_tick = c->now;
         }
         a.grant = grant_for(c, node, ask.incarnation);
     }

@@ -301,37 +301,6 @@ static struct raft_server *own_server(struct consensus *c)
     return NULL;
 }
 
-/* A candidate with a shorter log cannot get this node's vote. If the leader is
- * silent here too, this node stands at the least timeout instead of its random
- * one, so that a lagging follower does not delay the election. */
-static void hurry_election(struct consensus *c,
-                           const struct raft_request_vote *v)
-{
-    uint64_t term = consensus_last_term(c);
-    bool behind =
-        v->last_log_term < term ||
-        (v->last_log_term == term && v->last_log_index < consensus_last(c));
-    if (behind && libraft_state(&c->raft) == RAFT_FOLLOWER &&
-        c->now - c->leader_heard >= c->opt.election_ms / 2) {
-        libraft_set_follower_timeout(&c->raft, c->opt.election_ms);
-    }
-}
-
-/* Several followers can be hurried at once. One with a longer log refuses this
- * node's pre-vote, so break_tie() does not make it yield. Among five voters,
- * both could win the pre-vote and then split the vote. */
-static void yield_to_longer_log(struct consensus *c,
-                                const struct raft_request_vote *v)
-{
-    uint64_t term = consensus_last_term(c);
-    bool ahead =
-        v->last_log_term > term ||
-        (v->last_log_term == term && v->last_log_index > consensus_last(c));
-    if (ahead && v->pre_vote && libraft_state(&c->raft) == RAFT_CANDIDATE) {
-        c->yields_until = c->now + c->opt.heartbeat_ms;
-    }
-}
-
 /* Votes are granted whatever the own configuration says (Raft 4.2.2): a
  * promotion may be in the candidate's log only, which then cannot win without
  * this very vote. The core refuses as a stand-by, so it is a voter while it
@@ -340,18 +309,20 @@ static void yield_to_longer_log(struct consensus *c,
  * own. */
 static void vote_step(struct consensus *c, struct raft_message *msg)
 {
+    if (election_ignores(c, &msg->request_vote)) {
+        return;
+    }
     struct raft_server *self = own_server(c);
     bool standby = self != NULL && self->role == RAFT_STANDBY;
     if (standby) {
         self->role = RAFT_VOTER;
     }
     if (libraft_state(&c->raft) != RAFT_LEADER &&
-        c->now - c->leader_heard >= c->opt.election_ms) {
+        election_leader_is_silent(c)) {
         msg->request_vote.disrupt_leader = true;
     }
     message_step(c, msg);
-    hurry_election(c, &msg->request_vote);
-    yield_to_longer_log(c, &msg->request_vote);
+    election_vote_requested(c, &msg->request_vote);
     if (standby) {
         self->role = RAFT_STANDBY;
     }
@@ -484,6 +455,7 @@ static int append_receive(struct consensus *c, uint64_t node,
     }
     if (m->term >= raft_current_term(&c->raft)) {
         c->leader_heard = c->now;
+        c->lost = (struct lost_leader){0};
     }
     if (c->throttled && m->count > 0) {
         /* What is left is a heartbeat; the leader sends the entries again. */
@@ -555,7 +527,9 @@ uint64_t consensus_next_timeout(const struct consensus *c)
 {
     uint64_t due = raft_timeout(&c->raft);
     uint64_t spaced = c->timeout_at + TIMEOUT_SPACING_MS;
-    return due > spaced ? due : spaced;
+    uint64_t early = election_due(c);
+    due = due > spaced ? due : spaced;
+    return early < due ? early : due;
 }
 
 /* Never early: a leader's TIMEOUT also judges which peers are silent. */
@@ -565,6 +539,7 @@ void consensus_timeout(struct consensus *c)
         return;
     }
     c->timeout_at = c->now;
+    election_start_if_due(c);
     struct raft_event e = {.type = RAFT_TIMEOUT};
     (void)consensus_step(c, &e, NULL);
 }
@@ -574,6 +549,7 @@ void consensus_link(struct consensus *c, uint64_t node, bool up)
     c->linked &= ~CLUSTER_NODE_BIT(node);
     if (up) {
         c->linked |= CLUSTER_NODE_BIT(node);
+        election_link_opened(c, node);
     }
     c->told[node] = 0;
     c->confirmed.term = 0;

@@ -75,6 +75,9 @@ uint64_t consensus_next_timeout(const struct consensus *c);
 void consensus_timeout(struct consensus *c);
 void consensus_receive(struct consensus *c, uint64_t node, struct bytes body);
 void consensus_link(struct consensus *c, uint64_t node, bool up);
+/* The connection to this node has closed. If it is the leader, this node stands
+ * for election without waiting for its timeout. */
+void consensus_link_closed(struct consensus *c, uint64_t node);
 void consensus_written(struct consensus *c, uint64_t op);
 void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok);
 /* The result of core_world.read_log; n is 0 if the entries are gone. */

@@ -96,6 +96,13 @@ struct consensus {
     struct raft_snapshot_metadata install;
     uint64_t timeout_at;   /* of the last TIMEOUT event */
     uint64_t leader_heard; /* an append of the current term, or a later one */
+    /* A leader whose connection has closed since then; see election.c. */
+    struct lost_leader {
+        uint64_t id, term; /* 0: none */
+        uint64_t stand_at; /* when this node asks for pre-votes; 0: not early */
+        bool has_yielded;  /* to a candidate whose log is at least as long */
+        bool is_back;      /* it has a new connection */
+    } lost;
     struct {
         uint64_t term, index, at; /* term 0: none */
     } confirmed;                  /* the last positive answer to the leader */
@@ -155,6 +162,20 @@ struct raft_entry *consensus_entries(struct consensus *c, size_t n);
 
 /* 0 or ERR_CORRUPT; on 0 the configuration is the caller's. */
 int consensus_raft_config(struct bytes encoded, struct raft_configuration *out);
+
+/* election.c: may this node vote against the leader that it knows? */
+bool election_leader_is_silent(const struct consensus *c);
+/* Is the request to be dropped, because the lost leader is back? */
+bool election_ignores(const struct consensus *c,
+                      const struct raft_request_vote *v);
+void election_link_opened(struct consensus *c, uint64_t node);
+/* When this node stands early, in ms; UINT64_MAX if it does not. */
+uint64_t election_due(const struct consensus *c);
+/* Call before each RAFT_TIMEOUT. */
+void election_start_if_due(struct consensus *c);
+/* Call after libraft has answered the request. */
+void election_vote_requested(struct consensus *c,
+                             const struct raft_request_vote *v);
 
 /* snapshot.c: tells libraft of a checkpoint as soon as it may. */
 void consensus_checkpoint_step(struct consensus *c);

@@ -71,6 +71,16 @@ static inline void libraft_set_follower_timeout(struct raft *r, unsigned ms)
     r->follower_state.randomized_election_timeout = ms;
 }
 
+/* The next RAFT_TIMEOUT starts an election, and draws a new timeout. */
+static inline void libraft_expire_election_timer(struct raft *r)
+{
+    if (raft_state(r) == RAFT_CANDIDATE) {
+        r->candidate_state.randomized_election_timeout = 0;
+    } else {
+        libraft_set_follower_timeout(r, 0);
+    }
+}
+
 static inline void libraft_disable_tracing(struct raft *r)
 {
     r->tracer = NULL;

@@ -625,7 +625,7 @@ Test(core, who_comes_back_may_find_the_others_one_by_one)
     node_create_on(id, NODES, &disk);
     link_set(id, leader, true);
     run(LEASE / 2);
-    cr_assert_eq(nodes[id].open, 2);
+    cr_assert_eq(nodes[id].open, 0, "barriers would wait for its other link");
     link_set(id, third, true);
     run(2 * LEASE);
     cr_assert_eq(nodes[id].open, 2, "it was not sent away again");

@@ -1,0 +1,107 @@
+/* An election that begins when the connection to the leader closes, instead of
+ * after the election timeout.
+ *
+ * A closed connection does not prove that the leader is dead. It only makes
+ * this node grant pre-votes and ask for them. A voter that still has its
+ * connection refuses, so one broken link deposes no leader. Leases do not
+ * depend on the time of an election, and are not shortened. */
+#include "cluster/raft/internal.h"
+
+enum {
+    FIRST_DELAY_MS = 2, /* for the other voters to notice it too */
+    RANK_DELAY_MS = 10, /* between two voters, so that one goes first */
+};
+
+void consensus_link_closed(struct consensus *c, uint64_t node)
+{
+    bool again =
+        node == c->lost.id && c->lost.term == raft_current_term(&c->raft);
+    if (node != libraft_leader(&c->raft) && !again) {
+        return;
+    }
+    uint64_t before = consensus_voters(c) & c->linked &
+                      ~CLUSTER_NODE_BIT(node) &
+                      (CLUSTER_NODE_BIT(c->opt.id) - 1);
+    uint64_t rank = (uint64_t)__builtin_popcountll(before);
+    c->lost = (struct lost_leader){.id = node,
+                                   .term = raft_current_term(&c->raft),
+                                   .stand_at = c->now + FIRST_DELAY_MS +
+                                               rank * RANK_DELAY_MS};
+}
+
+static bool is_lost(const struct consensus *c)
+{
+    return c->lost.id != 0 && !c->lost.is_back;
+}
+
+bool election_leader_is_silent(const struct consensus *c)
+{
+    return is_lost(c) || c->now - c->leader_heard >= c->opt.election_ms;
+}
+
+/* libraft's candidate has forgotten its leader, and grants every pre-vote. */
+bool election_ignores(const struct consensus *c,
+                      const struct raft_request_vote *v)
+{
+    return v->pre_vote && libraft_state(&c->raft) == RAFT_CANDIDATE &&
+           c->lost.is_back && !election_leader_is_silent(c);
+}
+
+void election_link_opened(struct consensus *c, uint64_t node)
+{
+    if (node == c->lost.id) {
+        c->lost.stand_at = 0;
+        c->lost.is_back = true;
+    }
+}
+
+uint64_t election_due(const struct consensus *c)
+{
+    /* libraft lets no follower stand while it is writing entries. */
+    bool may_stand = c->lost.stand_at != 0 &&
+                     c->lost.term == raft_current_term(&c->raft) &&
+                     libraft_last_stored(&c->raft) >= consensus_last(c);
+    return may_stand ? c->lost.stand_at : UINT64_MAX;
+}
+
+void election_start_if_due(struct consensus *c)
+{
+    if (c->now >= election_due(c)) {
+        c->lost.stand_at = 0;
+        libraft_expire_election_timer(&c->raft);
+    }
+}
+
+/* A candidate with a shorter log cannot get this node's vote. If the leader is
+ * silent here too, this node does not wait for its random timeout, so that a
+ * lagging follower does not delay the election. */
+static void hurry(struct consensus *c)
+{
+    if (is_lost(c) && !c->lost.has_yielded) {
+        c->lost.stand_at = c->now;
+    } else if (libraft_state(&c->raft) == RAFT_FOLLOWER &&
+               c->now - c->leader_heard >= c->opt.election_ms / 2) {
+        libraft_set_follower_timeout(&c->raft, c->opt.election_ms);
+    }
+}
+
+void election_vote_requested(struct consensus *c,
+                             const struct raft_request_vote *v)
+{
+    uint64_t term = consensus_last_term(c);
+    uint64_t last = consensus_last(c);
+    if (v->last_log_term < term ||
+        (v->last_log_term == term && v->last_log_index < last)) {
+        hurry(c);
+        return;
+    }
+    c->lost.stand_at = 0;
+    c->lost.has_yielded = true;
+    /* Several followers can be hurried at once. One with a longer log refuses
+     * this node's pre-vote, so break_tie() does not make it yield. Among five
+     * voters, both could win the pre-vote and then split the vote. */
+    bool ahead = v->last_log_term > term || v->last_log_index > last;
+    if (ahead && v->pre_vote && libraft_state(&c->raft) == RAFT_CANDIDATE) {
+        c->yields_until = c->now + c->opt.heartbeat_ms;
+    }
+}
