@@ -229,7 +229,8 @@ if(TARGET avocetd AND PYTHON3)
   # A disk that fails, or takes long.
   add_library(faulty_disk MODULE chaos/faulty_disk.c)
   target_compile_definitions(faulty_disk PRIVATE _GNU_SOURCE)
-  set_tests_properties(system_storage system_slow_nodes system_damaged_disks PROPERTIES ENVIRONMENT
+  set_tests_properties(system_storage system_slow_nodes system_damaged_disks system_redirects
+    PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
 
   # The fault campaign: tests/chaos/README.md.

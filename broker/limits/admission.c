@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "broker/limits/address.h"
 #include "broker/limits/guesses.h"
+#include "broker/limits/redirects.h"
 #include "broker/limits/tally.h"
 #include "broker/limits/user_connections.h"
 
@@ -14,6 +15,7 @@ struct admission {
     struct tally *addresses;
     struct tally *banned;
     struct guesses *guesses;
+    struct redirects *redirects;
     struct user_connections *users;
 };
 
@@ -23,6 +25,7 @@ struct admission *admission_create(void)
     a->addresses = tally_create();
     a->banned = tally_create();
     a->guesses = guesses_create();
+    a->redirects = redirects_create();
     a->users = user_connections_create();
     return a;
 }
@@ -36,6 +39,7 @@ void admission_destroy(struct admission *a)
     tally_destroy(a->addresses);
     tally_destroy(a->banned);
     guesses_destroy(a->guesses);
+    redirects_destroy(a->redirects);
     user_connections_destroy(a->users);
     mem_free(a);
 }
@@ -112,4 +116,9 @@ struct user_connections *admission_users(struct admission *a)
 struct guesses *admission_guesses(struct admission *a)
 {
     return a->guesses;
+}
+
+struct redirects *admission_redirects(struct admission *a)
+{
+    return a->redirects;
 }

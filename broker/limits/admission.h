@@ -35,5 +35,7 @@ bool admission_is_banned(const struct admission *a, const char *address);
 
 /* The node's failed logins; they live as long as `a`. */
 struct guesses *admission_guesses(struct admission *a);
+/* The same for the clients that it has redirected. */
+struct redirects *admission_redirects(struct admission *a);
 
 #endif

@@ -443,6 +443,7 @@ static void open_host(struct worker *w)
                                           opt->listeners[i].connections_max);
     }
     h->guesses = admission_guesses(w->opt.admission);
+    h->redirects = admission_redirects(w->opt.admission);
     h->mesh = opt->alone ? NULL : new_mesh(w);
     session_host_init(h);
     share_budget(w);

@@ -227,6 +227,7 @@ struct session_host {
     const struct session_listener *listeners; /* by index, see session_peer */
     struct session_access access;
     struct guesses *guesses;            /* of the node */
+    struct redirects *redirects;        /* of the node; may be NULL */
     struct user_connections *users;     /* of the node; may be NULL */
     uint32_t access_generation;         /* raised when rights may have changed:
                                            decisions are cached per session */

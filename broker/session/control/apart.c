@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/log.h"
+#include "broker/limits/redirects.h"
 #include "broker/session/control/connect.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
@@ -53,9 +54,27 @@ uint8_t apart_reason(const struct session *s)
                                          : REASON_SERVER_UNAVAILABLE;
 }
 
+/* With refuse_without_quorum, clients have no other node to try. */
+static bool redirects(const struct session_host *h)
+{
+    return h->redirects != NULL && !h->limits.refuse_without_quorum;
+}
+
+/* A CONNECT with a session or a will is refused anyway, and that client may
+ * come back without them. */
+static void note_redirect(const struct session *s)
+{
+    if (redirects(s->host) && s->state == SESSION_CONNECTED && !s->durable &&
+        (s->extra == NULL || s->extra->will == NULL)) {
+        redirects_add(s->host->redirects, session_client_id(s),
+                      s->host->now_ms);
+    }
+}
+
 int apart_publish(struct session *s)
 {
     if (s->stayed || apart_refuses(s->host)) {
+        note_redirect(s);
         return -apart_reason(s);
     }
     s->publisher->hold_until_ms = s->host->now_ms + FENCE_GRACE_MS;
@@ -64,8 +83,12 @@ int apart_publish(struct session *s)
 
 bool apart_takes(const struct session *s, bool clean_start, bool has_will)
 {
-    return host_state(s->host)->apart.takes && clean_start && !has_will &&
-           s->expiry_s == 0;
+    const struct session_host *h = s->host;
+    bool is_redirected =
+        redirects(h) &&
+        redirects_contain(h->redirects, session_client_id(s), h->now_ms);
+    return host_state(h)->apart.takes && clean_start && !has_will &&
+           s->expiry_s == 0 && !is_redirected;
 }
 
 /* So that they find a healthy node. `closed`: the registry has forgotten those
@@ -82,6 +105,7 @@ static void send_away(struct session_host *h, bool all, bool closed)
             continue; /* it is about to be let in */
         }
         if (all || s->state == SESSION_OPENING || !may_stay(s, closed)) {
+            note_redirect(s);
             session_end(s, all ? REASON_USE_ANOTHER_SERVER : apart_reason(s));
             gone++;
             continue;

@@ -1,0 +1,100 @@
+"""A node that cannot serve a client sends it on to the next node in the client's list."""
+import time
+import unittest
+
+import mqtt
+from harness import Cluster, wait_until
+from test_slow_nodes import HANG, Load, faulty_cluster, set_disk
+
+JOBS = 20
+
+
+def connect(nodes, client_id, version):
+    """Like Paho for Java and Go: the first node that accepts CONNECT."""
+    for node in nodes:
+        client = mqtt.Client(node.mqtt, client_id, version=version)
+        if client.connack.reason == 0:
+            return client
+    raise AssertionError("every node has refused " + client_id)
+
+
+def with_reconnect(nodes, client_id, version, action):
+    """The node may drop the client once."""
+    try:
+        return action(connect(nodes, client_id, version))
+    except (mqtt.Closed, AssertionError):
+        time.sleep(0.2)
+        return action(connect(nodes, client_id, version))
+
+
+def wait_apart(node):
+    def refuses():
+        try:
+            return mqtt.Client(node.mqtt, "probe", clean=False, timeout=1).connack.reason != 0
+        except (mqtt.Closed, AssertionError):
+            return False
+    wait_until(lambda: time.sleep(0.1) or refuses(), 40, "the node refuses sessions")
+
+
+class RedirectTest(unittest.TestCase):
+    def assert_jobs_run(self, nodes):
+        for version in 4, 5:
+            topic = f"jobs/{version}"
+
+            def subscribe(client):
+                client.subscribe("$queue/" + topic, 1)
+                return client
+
+            def publish(client):
+                for job in range(JOBS):
+                    client.publish(topic, b"%d" % job, 1)
+
+            worker = with_reconnect(nodes, f"worker-{version}", version, subscribe)
+            with_reconnect(nodes, f"shop-{version}", version, publish)
+            self.assertEqual([int(worker.message().payload) for _ in range(JOBS)],
+                             list(range(JOBS)))
+
+    def assert_local_service(self, node, panel, sensor_id="sensor"):
+        connect([node], sensor_id, 5).publish("alarm", b"fire")
+        self.assertEqual(panel.message().payload, b"fire")
+
+    def panel_of(self, node):
+        panel = mqtt.Client(node.mqtt, "panel")
+        panel.subscribe("alarm")
+        return panel
+
+    def test_the_first_node_is_cut_off(self):
+        with Cluster(3, workers=4, relayed=True) as c:
+            first = c.nodes[0]
+            panel = self.panel_of(first)
+            c.network.isolate(first.number)
+            wait_apart(first)
+            time.sleep(1)  # every worker thread has noticed
+            self.assert_jobs_run(c.nodes)
+            self.assert_local_service(first, panel)
+            c.network.heal()
+            first.wait_serving()
+            self.assert_local_service(first, panel, "shop-5")
+
+    def test_the_disk_of_the_first_node_hangs(self):
+        with faulty_cluster() as c:
+            nodes = [*c.followers(), c.leader()]
+            with Load(nodes[2], 1000):
+                set_disk(nodes[0], HANG)
+                wait_apart(nodes[0])
+                self.assert_jobs_run(nodes)
+
+    def test_refuse_without_quorum_accepts_the_client_again(self):
+        with Cluster(3, options=["refuse_without_quorum true"]) as c:
+            first = c.nodes[0]
+            panel = self.panel_of(first)
+            worker = mqtt.Client(first.mqtt, "worker", version=5)
+            worker.subscribe("$queue/jobs", 1)
+            for node in c.nodes[1:]:
+                node.kill()
+            self.assertEqual(worker.expect(mqtt.DISCONNECT).reason, 0x89)
+            self.assert_local_service(first, panel, "worker")
+
+
+if __name__ == "__main__":
+    unittest.main()
