@@ -60,7 +60,7 @@ includes broker/state/ground/store "storage|$mqtt"
 includes broker/state/ground/groups "broker/state/ground/store|$mqtt"
 # The layers of the state machine, from the bottom.
 lower="broker/state/ground/(groups|store)|broker/(calendar|filter)|storage|$mqtt"
-for layer in history ground quota model timeouts routing commands backlog machine salvage; do
+for layer in history ground quota model stalls timeouts routing commands backlog machine salvage; do
     includes "broker/state/$layer" "$lower"
     lower="broker/state/$layer|$lower"
 done
@@ -83,7 +83,8 @@ includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/(sc
 includes broker/config "broker/(net|route)|cluster/common|base/tls|plugins/api|$mqtt"
 includes broker/auth "base/net|broker/(config|session|$state)|plugins/(host|api)|$mqtt"
 includes broker/replica/policies "broker/(config|$state)|$mqtt"
-includes broker/replica "broker/(replica/policies|auth|config|route|$state(/store)?|limits|filter)|cluster(/offline)?|plugins/(api|database)|storage|base/tls|$mqtt"
+includes broker/replica/crash "broker/$state|$mqtt"
+includes broker/replica "broker/(replica/(crash|policies)|auth|config|route|$state(/store)?|limits|filter)|cluster(/offline)?|plugins/(api|database)|storage|base/tls|$mqtt"
 includes broker/sinks "broker/(replica|config|route|$state)|plugins/sinks(/common)?|$mqtt"
 includes broker/bridge "plugins/(kit|api)|$mqtt"
 includes broker "broker/[a-z]+|broker/replica/policies|cluster|storage|base/tls|base"
@@ -117,7 +118,7 @@ includes admin/http/archive "admin/http/(auth|monitoring)|$core"
 includes admin/http/operations "admin/http/(assets|monitoring(/checks)?)|$core"
 includes admin/http/v4 "admin/http/access|$core"
 includes admin/http "admin/http/[a-z0-9]+|$core"
-includes admin/avocetd "admin/http|base/os|$below"
+includes admin/avocetd "admin/(http|json)|base/os|$below"
 
 # The include graph of the product: a line "folder included-folder" for each edge.
 product=({admin,base,broker,cluster,plugins,storage}/'*.[ch]')

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/replica/internal.h"
+#include "broker/state/stalls/stalls.h"
 
 struct fanout_waiter {
     struct exchange_fanout *answer;
@@ -17,7 +18,10 @@ void replica_fanouts_lead(struct replica *r)
 {
     struct replica_fanouts *f = &r->fanouts;
     struct buf command = {0};
+    uint64_t resume_ms = stall_resume_ms(
+        r->machine, (struct stall_key){STALL_COMMAND, COMMAND_FANOUT});
     if (f->in_flight == 0 &&
+        (resume_ms == 0 || replica_now_ms(r) >= resume_ms) &&
         !(PLANTED(fanouts_need_waiter) && f->waiting.count == 0) &&
         cluster_refusal(r->cluster) == CLUSTER_ACCEPTS &&
         !*cluster_paused(r->cluster) && !cluster_any_busy(r->cluster) &&

@@ -7,6 +7,7 @@
 #include "broker/replica/internal.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/model/history.h"
+#include "broker/state/stalls/stalls.h"
 
 #include <assert.h>
 
@@ -192,22 +193,35 @@ static void propose_settings(struct replica *r)
 }
 
 /* ---- duties */
-static uint32_t count_commands(struct bytes batch)
+static uint64_t resume_ms(const struct replica *r, enum command_type type)
 {
-    struct reader reader = reader_of(batch);
+    return stall_resume_ms(r->machine, (struct stall_key){STALL_COMMAND, type});
+}
+
+/* Removes the commands that are backing off. Returns how many are left. */
+static uint32_t drop_stalled(const struct replica *r, struct buf *batch)
+{
+    struct reader reader = reader_of(buf_bytes(batch));
     struct command c;
-    uint32_t n = 0;
-    while (command_next(&reader, &c) == 1) {
-        n++;
+    uint32_t count = 0;
+    batch->len = 0;
+    for (const uint8_t *start = reader.p; command_next(&reader, &c) == 1;
+         start = reader.p) {
+        if (replica_now_ms(r) >= resume_ms(r, c.type)) {
+            size_t length = (size_t)(reader.p - start);
+            memmove(batch->data + batch->len, start, length);
+            batch->len += length;
+            count++;
+        }
     }
     assert(reader_done(&reader));
-    return n;
+    return count;
 }
 
 /* Proposes what `out` holds, if anything, and empties it. */
 static void duty(struct replica *r, struct buf *out, unsigned *in_flight)
 {
-    uint32_t n = count_commands(buf_bytes(out));
+    uint32_t n = drop_stalled(r, out);
     if (n > 0) {
         ++*in_flight;
         replica_propose_part(r, REPLICA_PART_DUTY, buf_bytes(out), n, in_flight,
@@ -219,7 +233,7 @@ static void duty(struct replica *r, struct buf *out, unsigned *in_flight)
 static void fire(struct replica *r, uint64_t now, struct machine_judge *judge,
                  struct buf *out)
 {
-    if (*cluster_paused(r->cluster)) {
+    if (*cluster_paused(r->cluster) || now < resume_ms(r, COMMAND_FIRE)) {
         return;
     }
     if (r->fires_in_flight == 0) {
@@ -262,10 +276,17 @@ static void continue_revokes(struct replica *r, uint64_t now, struct buf *out)
     duty(r, out, &r->revokes_in_flight);
 }
 
+static uint64_t due_of(const struct replica *r, enum command_type type,
+                       uint64_t work_ms)
+{
+    return work_ms > resume_ms(r, type) ? work_ms : resume_ms(r, type);
+}
+
 static void arm_timer(struct replica *r, uint64_t now_ms)
 {
-    uint64_t fires = machine_next_fire(r->machine);
-    uint64_t expires = machine_next_expire(r->machine);
+    uint64_t fires = due_of(r, COMMAND_FIRE, machine_next_fire(r->machine));
+    uint64_t expires =
+        due_of(r, COMMAND_EXPIRE, machine_next_expire(r->machine));
     uint64_t due_ms = fires < expires ? fires : expires;
     uint64_t wait = due_ms <= now_ms ? 1 : due_ms - now_ms;
     bool holds =

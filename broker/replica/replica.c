@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"
+#include "broker/replica/crash/crash.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/node_name.h"
 #include "broker/replica/prefetch.h"
@@ -38,6 +39,7 @@ static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
     int rc = tables_view_get(r->view, table, key, out);
     if (rc == ERR_CORRUPT && r->cluster != NULL) {
         (void)cluster_report_damage(r->cluster); /* for the next start */
+        crash_acquit();
         fatal("replica",
               "%s is damaged: " ERROR_DAMAGE_ADVICE,
               r->state_env.path);
@@ -75,9 +77,12 @@ static void apply(void *ctx, const struct cluster_entry *e)
             mem_grow(r->proposals.results, &r->proposals.results_cap, p->count,
                      sizeof(*r->proposals.results));
     }
+    crash_begin_entry(e->index);
+    machine_observe(r->machine, &crash_observer);
     int n = machine_apply(r->machine, &at, e->payload,
                           p != NULL ? r->proposals.results : NULL,
                           p != NULL ? p->count : 0);
+    crash_end_entry();
     if (n < 0) {
         fatal("replica",
               "log entry %llu cannot be applied (%s): this version of avocetd "
@@ -131,7 +136,9 @@ static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
     struct replica *r = ctx;
     const struct machine_at entry = {
         .index = at->index, .stamp_ms = at->stamp_ms, .level = n};
+    crash_begin_entry(at->index);
     machine_level_raised(r->machine, &entry);
+    crash_end_entry();
     log_notice("cluster", "cluster feature level is %u", n);
     r->settings_proposed = false; /* some settings need this level */
     replica_send_nodes(r);
@@ -480,6 +487,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 static void thread_main(void *arg)
 {
     struct replica *r = arg;
+    crash_attach_thread();
     cluster_run(r->cluster, before_sleep, after_sleep, r);
 }
 
@@ -754,42 +762,4 @@ void replica_destroy(struct replica *r)
     mem_free(r->data_dir);
     replica_settings_close(r);
     mem_free(r);
-}
-
-/* ---- reading */
-const _Atomic uint64_t *replica_lease(const struct replica *r)
-{
-    return cluster_lease(r->cluster);
-}
-
-const _Atomic int64_t *replica_time_offset(const struct replica *r)
-{
-    return cluster_time_offset(r->cluster);
-}
-
-const _Atomic uint64_t *replica_retained(const struct replica *r)
-{
-    return &r->retained;
-}
-
-struct machine *replica_machine(struct replica *r)
-{
-    return r->machine;
-}
-
-struct cluster *replica_cluster(struct replica *r)
-{
-    return r->cluster;
-}
-
-void replica_status(const struct replica *r, struct cluster_status *out)
-{
-    cluster_status(r->cluster, out);
-}
-
-uint64_t replica_now_ms(const struct replica *r)
-{
-    int64_t offset = atomic_load_explicit(cluster_time_offset(r->cluster),
-                                          memory_order_relaxed);
-    return (uint64_t)((int64_t)clock_boot_ms() + offset);
 }

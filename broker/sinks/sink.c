@@ -8,6 +8,7 @@
 #include "broker/sinks/runner.h"
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/model/stream_gaps.h"
+#include "broker/state/stalls/stalls.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -466,6 +467,23 @@ static void name_cluster(struct sink *s)
     }
 }
 
+/* Whatever waits now is unconfirmed. If the first entry was fed before, its
+ * result has had no effect. That entry then backs off, and newer ones go on. */
+static void feed_from_start(struct feeding *f, const struct group *g)
+{
+    struct sink *s = f->sink;
+    struct machine *m = replica_machine(s->replica);
+    const struct stall_key key = {STALL_SINK, g->row.key};
+    const struct group_entry *first = ordered_at(&g->waiting, ordered_first());
+    bool repeats = first != NULL && first->row.key <= s->cursor;
+    bool rewinds = f->now_ms >= stall_resume_ms(m, key);
+    s->cursor = rewinds ? 0 : s->cursor;
+    sink_entries(g, s->cursor, feed_entry, f);
+    if (rewinds && s->fed > 0) {
+        stall_note_at(m, key, !repeats, f->now_ms);
+    }
+}
+
 static void feed(struct sink *s, const struct group *g)
 {
     const struct group_entry *first = ordered_at(&g->waiting, ordered_first());
@@ -479,9 +497,10 @@ static void feed(struct sink *s, const struct group *g)
     sink_runner_hold_limit(s->runner,
                            sink_hold_limit(replica_machine(s->replica), g));
     if (s->fed == 0 && s->proposals == 0) {
-        s->cursor = 0; /* whatever waits now is unconfirmed */
+        feed_from_start(&f, g);
+    } else {
+        sink_entries(g, s->cursor, feed_entry, &f);
     }
-    sink_entries(g, s->cursor, feed_entry, &f);
     const struct group_entry *last = ordered_last(&g->waiting);
     sink_runner_note_backlog(s->runner,
                              g->lane != NULL ||

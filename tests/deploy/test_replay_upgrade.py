@@ -50,11 +50,18 @@ class ReplayUpgradeTest(unittest.TestCase):
 
     def test_the_upgrade_completes_the_replay(self):
         first = self.cluster.nodes[0]
-        for node in self.cluster.nodes:
+        upgrade(first)
+
+        def leads():
+            first.api("/api/v5/cluster/transfer", "POST", {"id": first.number})
+            return first.is_leader()
+        harness.wait_until(leads, 60, "the new version leads")
+        self.assertEqual(self.consume(first, "$queue/jobs", len(JOBS)), JOBS)
+        self.assertEqual(letter_count(first), 1, "level 4 behaves as it was released")
+        for node in self.cluster.nodes[1:]:
             upgrade(node)
         harness.wait_until(lambda: letter_count(first) == 0, 30, "the replay ends")
         self.assertEqual(self.consume(first, "$queue/close", 1), [b"order 1"])
-        self.assertEqual(self.consume(first, "$queue/jobs", len(JOBS)), JOBS)
 
 
 if __name__ == "__main__":

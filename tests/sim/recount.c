@@ -2,6 +2,7 @@
 
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/stalls/stalls.h"
 #include "tests/sim/sim.h"
 
 static void add(struct holdings *hs, struct holder_id id, enum holdings_use use,
@@ -123,8 +124,24 @@ static struct bytes tenant_name(void *ctx, struct holder_id login)
     return id.kind == HOLDER_TENANT ? id.name : (struct bytes){0};
 }
 
+static void fail_on_stall(void *ctx, const struct stall *stall)
+{
+    sim_fail("the leader repeats work without progress: scope %u, id %llu",
+             (unsigned)stall->key.scope, (unsigned long long)stall->key.id);
+}
+
+/* The product contains these bugs, so no other check would notice them. */
+static void check_stalls(const struct machine *m)
+{
+    stalls_each(m, 0, fail_on_stall, NULL);
+    if (stalls_unusable(m)->count > 0) {
+        sim_fail("a refill could not use a stored record");
+    }
+}
+
 uint64_t recount_and_hash(struct machine *m)
 {
+    check_stalls(m);
     struct holdings *hs = holdings_create();
     holdings_configure(hs, &(struct holdings_options){tenant_name, m, NULL});
     LIST_FOREACH_LINK (it, &m->sessions.all) {

@@ -355,6 +355,8 @@ export default {
   "alarm.link_down": "Link between nodes down",
   "alarm.cluster_slow": "Cluster slow",
   "alarm.data_fault": "Faulty data",
+  "alarm.work_stalled": "Background work stalled",
+  "alarm.record_unusable": "Unusable stored message",
   "alarm.cluster_conflict": "Cluster conflict",
   "alarm.disk_low": "Disk space low",
   "alarm.snapshot_no_space": "No space for a snapshot",

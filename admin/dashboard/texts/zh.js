@@ -355,6 +355,8 @@ export default {
   "alarm.link_down": "节点间连接中断",
   "alarm.cluster_slow": "集群响应缓慢",
   "alarm.data_fault": "数据故障",
+  "alarm.work_stalled": "后台任务停滞",
+  "alarm.record_unusable": "存储的消息无法使用",
   "alarm.cluster_conflict": "集群冲突",
   "alarm.disk_low": "磁盘空间不足",
   "alarm.snapshot_no_space": "磁盘空间不足以接收快照",

@@ -13,6 +13,7 @@
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
+#include "broker/state/stalls/stalls.h"
 
 /* Limits of one round. */
 #define ROUND_LANES   1024u
@@ -206,6 +207,24 @@ static bool waits_for_fanouts(const struct machine *m, const struct lane *lane)
            backlog_fanouts_are_full(m, FANOUT_OF_DELAYED);
 }
 
+static bool backs_off(const struct machine *m, enum command_type type,
+                      uint64_t now_ms)
+{
+    return now_ms < stall_resume_ms(m, (struct stall_key){STALL_COMMAND, type});
+}
+
+/* True if the lane is stalled, and its timer will wake it. */
+static bool postpone(const struct machine *m, struct lane *lane,
+                     uint64_t now_ms)
+{
+    uint64_t resume_ms =
+        stall_resume_ms(m, (struct stall_key){STALL_LANE, lane->row.key});
+    if (now_ms < resume_ms) {
+        lane_trim_at(lane, resume_ms);
+    }
+    return now_ms < resume_ms;
+}
+
 void backlog_set_busy(struct machine *m, bool busy)
 {
     m->nodes_are_busy = busy;
@@ -226,9 +245,10 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
             (read != NULL && read->count == ROUND_LANES)) {
             break;
         }
-        if (lane_discarded_by(lane) != NULL) {
+        /* A discarded lane wakes as an orphan. */
+        if (lane_discarded_by(lane) != NULL || postpone(m, lane, now_ms)) {
             it = it->prev;
-            list_remove(&lane->work); /* it wakes as an orphan */
+            list_remove(&lane->work);
             continue;
         }
         if (waits_for_fanouts(m, lane)) {
@@ -258,6 +278,9 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
 struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
 {
     struct lane_read *read = NULL;
+    if (backs_off(m, COMMAND_REFILL, now_ms)) {
+        return NULL;
+    }
     if (stream_copy_takes_round(m)) {
         stream_copy_plan(m, now_ms, true, &read);
     }
@@ -574,7 +597,12 @@ static void list_groups(struct machine *m, struct buf *queues)
 
 void backlog_propose_shelve(struct machine *m, uint64_t now_ms, struct buf *out)
 {
-    if (backlog_side_propose(m, now_ms, out) || !backlog_wants_shelving(m) ||
+    if (!backs_off(m, COMMAND_SET_ASIDE, now_ms) &&
+        !backs_off(m, COMMAND_SHELVE_BLOCKED, now_ms) &&
+        backlog_side_propose(m, now_ms, out)) {
+        return;
+    }
+    if (backs_off(m, COMMAND_SHELVE, now_ms) || !backlog_wants_shelving(m) ||
         backlog_disk_is_full(m)) {
         return;
     }

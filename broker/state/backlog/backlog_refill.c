@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "broker/mqtt/identity.h"
 #include "broker/state/backlog/stream_copy.h"
+#include "broker/state/backlog/unusable.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_sweeps.h"
@@ -14,6 +15,7 @@
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
+#include "broker/state/stalls/stalls.h"
 
 #include <assert.h>
 
@@ -283,6 +285,25 @@ static bool restore(struct machine *m, struct lane *lane,
     return valid;
 }
 
+static bool isolates(const struct machine *m)
+{
+    return machine_level(m) >= REFILL_ISOLATION_LEVEL;
+}
+
+/* False if the record must stay in its lane. */
+static bool restore_or_set_aside(struct machine *m, struct lane *lane,
+                                 const struct lane_record *record,
+                                 enum refill_action action)
+{
+    if (restore(m, lane, record, action)) {
+        return true;
+    }
+    if (isolates(m)) {
+        unusable_set_aside(m, lane, record);
+    }
+    return isolates(m);
+}
+
 /* Is the run one that the leader can have planned for this lane? The lane may
  * have become an orphan since. */
 static bool run_fits(const struct lane *lane, const struct refill_run *run)
@@ -337,15 +358,26 @@ static bool would_overtake(const struct lane *lane,
            lane->side->has_key && run->from != lane->front;
 }
 
-/* Handles the message of a record. */
-static enum verdict consume(struct refilling *f, struct lane *lane,
-                            const struct refill_run *run, struct bytes value)
+static enum verdict replay(struct refilling *f, const struct lane *lane,
+                           const struct lane_record *record)
 {
     static const enum verdict of_letter[] = {
         [LETTER_MALFORMED] = RECORD_MALFORMED,
         [LETTER_REPLAYED] = RECORD_LEAVES,
         [LETTER_STAYS] = RECORD_STAYS,
         [LETTER_NO_ROOM] = RECORD_ENDS_RUN};
+    enum letter_fate fate = letters_replay(f->m, lane, record, &f->answers);
+    if (fate == LETTER_MALFORMED && isolates(f->m)) {
+        stalls_note_unusable(f->m, lane);
+        return RECORD_STAYS;
+    }
+    return of_letter[fate];
+}
+
+/* Handles the message of a record. */
+static enum verdict consume(struct refilling *f, struct lane *lane,
+                            const struct refill_run *run, struct bytes value)
+{
     struct lane_record record;
     if (run->action == REFILL_TRIM && value.len > 0 &&
         decode(f, value, &record) && letter_flood_move(f->m, lane, &record)) {
@@ -359,7 +391,7 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
         return RECORD_MALFORMED;
     }
     if (run->action == REFILL_REQUEST) {
-        return of_letter[letters_replay(f->m, lane, &record, &f->answers)];
+        return replay(f, lane, &record);
     }
     if ((run->action == REFILL_OVERFLOW && !overflows(f->m, lane)) ||
         (run->action == REFILL_SEARCH &&
@@ -367,8 +399,9 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
           would_overtake(lane, run)))) {
         return RECORD_ENDS_RUN;
     }
-    return restore(f->m, lane, &record, run->action) ? RECORD_LEAVES
-                                                     : RECORD_MALFORMED;
+    return restore_or_set_aside(f->m, lane, &record, run->action)
+               ? RECORD_LEAVES
+               : RECORD_MALFORMED;
 }
 
 struct run_outcome {
@@ -387,10 +420,10 @@ static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
         !search && lane_is_queue(lane) && lane->count == lane_span(lane);
     struct run_outcome out = {.cleared = search ? 0 : run->span};
     uint32_t offset = 0; /* the lowest that the next record may have */
-    for (uint32_t n = 0; n < run->count && !out.malformed; n++) {
+    for (uint32_t n = 0; n < run->count && !r->failed; n++) {
         struct lane_receipt receipt;
         struct bytes value;
-        out.malformed = !next_record(r, &receipt, &value);
+        out.malformed |= !next_record(r, &receipt, &value);
         if (out.malformed || out.ended) {
             continue;
         }
@@ -428,7 +461,7 @@ static void catch_up(struct machine *m, struct lane *lane)
         assert(decoded && record.shelf == 0);
         const struct lane_receipt receipt =
             lane_receipt_of(lane->front, value, &record);
-        (void)restore(m, lane, &record, REFILL_CATCH_UP);
+        (void)restore_or_set_aside(m, lane, &record, REFILL_CATCH_UP);
         lane_remove(lane, &receipt);
     }
     if (lane->count > 0) {
@@ -486,7 +519,7 @@ static void advance_request(struct lane *lane, const struct refill_run *run,
     }
 }
 
-/* False if the rest of the command cannot be read. */
+/* False if the rest of the command is not to be applied. */
 static bool apply_run(struct refilling *f, struct reader *r)
 {
     struct machine *m = f->m;
@@ -495,7 +528,11 @@ static bool apply_run(struct refilling *f, struct reader *r)
         return false;
     }
     struct lane *lane = lanes_get(m->lanes, run.lane);
+    const struct stall_key key = {STALL_LANE, run.lane};
     if (!run_fits(lane, &run)) {
+        if (lane != NULL) {
+            stall_note(m, key, false);
+        }
         return skip_records(r, run.count);
     }
     bool refills = run.action == REFILL_HEAD || run.action == REFILL_CATCH_UP;
@@ -504,10 +541,13 @@ static bool apply_run(struct refilling *f, struct reader *r)
     }
     const struct run_outcome out = remove_records(f, lane, &run, r);
     bool whole = !out.malformed;
+    bool is_request =
+        run.action == REFILL_REQUEST || run.action == REFILL_SEARCH;
+    stall_note(m, key,
+               out.removed > 0 || (whole && (is_request || out.cleared > 0)));
     if (run.action == REFILL_TRIM) {
         count_trimmed(m, lane, out.removed);
-    } else if (whole &&
-               (run.action == REFILL_REQUEST || run.action == REFILL_SEARCH)) {
+    } else if (whole && is_request) {
         advance_request(lane, &run, out.ended);
     } else if (whole && run.action == REFILL_CATCH_UP && lane_is_queue(lane)) {
         catch_up(m, lane);
@@ -516,7 +556,23 @@ static bool apply_run(struct refilling *f, struct reader *r)
     uint64_t owner = lane->owner;
     (void)lane_advance(lane, run.from, whole ? out.cleared : 0);
     resume(m, kind, owner);
-    return whole;
+    return whole || (isolates(m) && !r->failed);
+}
+
+/* False if the command as a whole made no progress. Each of its lanes and
+ * readers is tracked by itself. */
+static bool apply_lists(struct refilling *f, const struct command_refill *c)
+{
+    struct machine *m = f->m;
+    lanes_next_epoch(m->lanes);
+    uint64_t changes = rows_changes(m->rows);
+    stream_copy_apply(m, c->copies); /* before retention can void them */
+    struct reader r = reader_of(c->runs);
+    while (reader_left(&r) > 0 && apply_run(f, &r)) {
+    }
+    side_lanes_sweep(m);
+    return rows_changes(m->rows) != changes ||
+           (!r.failed && c->runs.len + c->copies.len > 0);
 }
 
 void machine_do_refill(struct machine *m, const struct command_refill *c,
@@ -525,14 +581,9 @@ void machine_do_refill(struct machine *m, const struct command_refill *c,
     struct refilling f = {.m = m, .answers = {c->wanted, c->allowed}};
     bool current = c->epoch == lanes_epoch(m->lanes) || PLANTED(stale_refill);
     result->ignored = !current || !read_shelves(&f, c->shelves);
-    if (!result->ignored) {
-        lanes_next_epoch(m->lanes);
-        stream_copy_apply(m, c->copies); /* before retention can void them */
-        struct reader r = reader_of(c->runs);
-        while (reader_left(&r) > 0 && apply_run(&f, &r)) {
-        }
-        side_lanes_sweep(m);
-    }
+    bool progressed = !result->ignored && apply_lists(&f, c);
+    stall_note(m, (struct stall_key){STALL_COMMAND, COMMAND_REFILL},
+               progressed);
     release_shelves(&f);
 }
 

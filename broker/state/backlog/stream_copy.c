@@ -6,11 +6,14 @@
 #include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/stalls/stalls.h"
 
 #define CONTENDED_DIVISOR 4U
 /* Queues that take at least this many records in a millisecond may be limited
  * by the CPU, so the readers yield to them. */
 #define FAST_RECORDS_PER_MS 40U
+/* Stands for a record that does not decode, and does not decode either. */
+#define UNUSABLE_RECORD "?"
 
 /* One element of command_refill.copies. If it names a stream's own group, its
  * records are a list of stream_marks.h. */
@@ -160,7 +163,8 @@ void stream_copy_plan(struct machine *m, uint64_t now_ms, bool contended,
         at = ordered_at(readers, at) != NULL ? at : ordered_first();
         struct group *g = ordered_at(readers, at);
         struct lane_range range;
-        if (group_unread(g) == 0) {
+        const struct stall_key key = {STALL_READER, g->row.key};
+        if (group_unread(g) == 0 || now_ms < stall_resume_ms(m, key)) {
             continue;
         }
         backlog_side_notice_reader(m, g, now_ms);
@@ -186,7 +190,7 @@ struct copying {
     struct buf records;
     struct buf json, note, value; /* scratch */
     uint32_t position;            /* after the last record or hole */
-    bool reports_holes;
+    bool reports_holes, reports_unusable;
     bool is_malformed;
 };
 
@@ -197,13 +201,22 @@ static void add_holes(struct copying *c, uint32_t end)
     }
 }
 
+/* Its checksum was right, so every replica has the same record. */
+static bool add_unusable(struct copying *c, const struct lane_item *item)
+{
+    c->is_malformed = !c->reports_unusable;
+    add_holes(c, item->receipt.position);
+    buf_add_blob(&c->records, bytes_str(UNUSABLE_RECORD));
+    c->position++;
+    return !c->is_malformed;
+}
+
 static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct copying *c = ctx;
     struct stream_message message;
-    c->is_malformed = !stream_message_decode(&message, &item->record);
-    if (c->is_malformed) {
-        return false;
+    if (!stream_message_decode(&message, &item->record)) {
+        return add_unusable(c, item);
     }
     if (message.ts >
         c->reader->stream.at.ts) { /* else they precede its start */
@@ -294,7 +307,9 @@ static struct group *reader_of_range(const struct machine *m,
 int stream_copy_propose(struct machine *m, const struct lane_read *read,
                         size_t used, struct buf *copies)
 {
-    struct copying c = {.reports_holes = machine_level(m) >= STREAM_GAPS_LEVEL};
+    struct copying c = {.reports_holes = machine_level(m) >= STREAM_GAPS_LEVEL,
+                        .reports_unusable =
+                            machine_level(m) >= REFILL_ISOLATION_LEVEL};
     bool all_moved = true;
     bool any_moved = false;
     int rc = 0;
@@ -427,12 +442,24 @@ static void add_messages(struct machine *m, struct group *g,
         } else if (value.len == 0 && !r.failed &&
                    machine_level(m) >= STREAM_GAPS_LEVEL) {
             stream_reader_skip(m, g, (struct stream_gap){.count = 1});
+        } else if (!r.failed && machine_level(m) >= REFILL_ISOLATION_LEVEL) {
+            stalls_note_unusable(m, g->stream.source->stream.lane);
+            stream_reader_skip(m, g, (struct stream_gap){.count = 1});
         } else {
             break;
         }
     }
     stream_reader_catch_up(m, g);
     groups_settle(m->groups, g);
+}
+
+static void apply_copy(struct machine *m, struct group *g,
+                       const struct copy *copy)
+{
+    const struct stall_key key = {STALL_READER, g->row.key};
+    uint64_t changes = rows_changes(m->rows);
+    add_messages(m, g, copy); /* it may end the group */
+    stall_note(m, key, rows_changes(m->rows) != changes);
 }
 
 static void release_tail(struct machine *m, struct group *g,
@@ -473,7 +500,7 @@ void stream_copy_apply(struct machine *m, struct bytes copies)
     if (machine_level(m) >= STREAM_GAPS_LEVEL) {
         apply_marks(m, copies);
     }
-    each_copy(m, copies, add_messages);
+    each_copy(m, copies, apply_copy);
     each_copy(m, copies, release_tail);
     each_copy(m, copies, keep_tail);
 }

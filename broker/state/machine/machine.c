@@ -5,6 +5,8 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/ended.h"
 #include "broker/state/machine/machine_load.h"
+#include "broker/state/machine/observer.h"
+#include "broker/state/machine/progress.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
 #include "broker/state/model/history.h"
@@ -13,6 +15,7 @@
 #include "broker/state/model/tenants.h"
 #include "broker/state/quota/refusals.h"
 #include "broker/state/routing/group_queue.h"
+#include "broker/state/stalls/stalls.h"
 
 #include <assert.h>
 
@@ -53,6 +56,7 @@ struct machine *machine_create(const struct machine_options *opt)
     m->groups = groups_create(m->rows, m->bodies, &events);
     sessions_init(&m->sessions);
     subs_init(&m->subs);
+    m->stalls = stalls_create();
     m->timers = wheel_create(0);
     m->ready = wheel_create(0);
     m->garbage = wheel_create(0);
@@ -79,6 +83,7 @@ void machine_destroy(struct machine *m)
     retained_destroy(m->retained);
     bodies_destroy(m->bodies);
     rows_destroy(m->rows);
+    stalls_destroy(m->stalls);
     wheel_destroy(m->timers);
     wheel_destroy(m->ready);
     wheel_destroy(m->garbage);
@@ -211,7 +216,9 @@ static void apply_one(struct machine *m, const struct command *c,
     }
     history_begin_command(m);
     m->quotas->refusals->latest = NULL;
+    const struct progress_mark mark = progress_mark(m, c->type);
     dispatch(m, c, result);
+    progress_review(m, c->type, mark);
     if (result->reason == REASON_QUOTA_EXCEEDED || result->missed ||
         c->type == COMMAND_SUBSCRIBE) {
         result->quota = m->quotas->refusals->latest;
@@ -221,6 +228,28 @@ static void apply_one(struct machine *m, const struct command *c,
     } while (history_flush(m));
     lanes_end_command(m->lanes);
     result->reasons = (uint8_t *)(uintptr_t)offset;
+}
+
+void machine_observe(struct machine *m, const struct machine_observer *observer)
+{
+    m->observer = observer;
+}
+
+static void apply_observed(struct machine *m, uint32_t number,
+                           const struct command *c,
+                           struct machine_result *result)
+{
+    const struct machine_observer *o = m->observer;
+    if (o == NULL || m->volatile_apply) {
+        apply_one(m, c, result);
+        return;
+    }
+    if (o->begin(o->ctx, (struct command_place){m->at.index, number}, c)) {
+        apply_one(m, c, result);
+    } else {
+        *result = (struct machine_result){.ignored = true};
+    }
+    o->end(o->ctx);
 }
 
 /* The lookup of a key misses the cache. Returns the number of commands. */
@@ -253,7 +282,8 @@ static int apply(struct machine *m, const struct machine_at *at,
             prefetched = prefetched > 1 ? prefetched - 1 : prefetch_keys(m, r);
         }
         bool seen = results != NULL && (size_t)count < max;
-        apply_one(m, &c, seen ? &results[count] : &unseen);
+        apply_observed(m, (uint32_t)count + 1, &c,
+                       seen ? &results[count] : &unseen);
         count++;
     }
     for (size_t i = 0; results != NULL && i < max && i < (size_t)count; i++) {

@@ -187,6 +187,8 @@ struct machine {
         uint64_t lead_bytes;
     } unmatched_flood, misaddressed_flood;
     struct fire_cursor fire_cursor;
+    struct stalls *stalls;                   /* see stalls/stalls.h */
+    const struct machine_observer *observer; /* may be NULL */
 
     uint64_t sink_generation; /* not replicated; see sink_generation() */
     struct presence_sinks presence;

@@ -16,6 +16,7 @@ struct salvage {
     struct tables *tables;    /* the copy */
     struct tables_view *view; /* for the machine's reads; may be NULL */
     struct machine *machine;
+    const struct machine_observer *observer; /* may be NULL */
     struct lane_repair lanes;
     bool inexact;
     bool lacks_rows;               /* to which others may refer; see mend.h */

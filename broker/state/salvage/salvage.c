@@ -169,6 +169,11 @@ void salvage_destroy(struct salvage *s)
     mem_free(s);
 }
 
+void salvage_observe(struct salvage *s, const struct machine_observer *observer)
+{
+    s->observer = observer;
+}
+
 void salvage_note_missing(struct salvage *s, uint8_t table, uint64_t rows)
 {
     assert(table < TABLE_MAX && s->machine == NULL);
@@ -236,31 +241,45 @@ static struct bytes without_job(struct command *c, struct buf *out)
     return buf_bytes(out);
 }
 
+static void apply_command(struct salvage *s, const struct machine_at *at,
+                          struct command *c, struct bytes encoded)
+{
+    if (removes_by_position(c)) {
+        s->report.skipped_commands++;
+        return;
+    }
+    struct machine_result result;
+    struct buf changed = {0};
+    if (c->type == COMMAND_STEP && c->publish.step.job != 0) {
+        encoded = without_job(c, &changed);
+        s->report.skipped_commands++;
+    }
+    int applied = machine_apply(s->machine, at, encoded, &result, 1);
+    buf_close(&changed);
+    assert(applied == 1);
+    s->report.refused_messages +=
+        command_publishes(c) &&
+        (result.ignored || result.reason >= REASON_UNSPECIFIED);
+}
+
+/* The machine gets each command as a batch, so it cannot number them. */
 static int apply_inexact(struct salvage *s, const struct machine_at *at,
                          struct bytes batch)
 {
+    const struct machine_observer *o = s->observer;
+    struct command_place place = {.index = at->index};
     struct reader r = reader_of(batch);
     struct command c;
     const uint8_t *start = r.p;
     int rc = 0;
     for (; (rc = command_next(&r, &c)) == 1; start = r.p) {
-        if (removes_by_position(&c)) {
-            s->report.skipped_commands++;
-            continue;
+        place.number++;
+        if (o == NULL || o->begin(o->ctx, place, &c)) {
+            apply_command(s, at, &c, bytes_of(start, (size_t)(r.p - start)));
         }
-        struct machine_result result;
-        struct bytes command = bytes_of(start, (size_t)(r.p - start));
-        struct buf changed = {0};
-        if (c.type == COMMAND_STEP && c.publish.step.job != 0) {
-            command = without_job(&c, &changed);
-            s->report.skipped_commands++;
+        if (o != NULL) {
+            o->end(o->ctx);
         }
-        int applied = machine_apply(s->machine, at, command, &result, 1);
-        buf_close(&changed);
-        assert(applied == 1);
-        s->report.refused_messages +=
-            command_publishes(&c) &&
-            (result.ignored || result.reason >= REASON_UNSPECIFIED);
     }
     return rc;
 }
@@ -271,6 +290,7 @@ void salvage_apply(struct salvage *s, const struct machine_at *at,
     if (s->status != 0) {
         return;
     }
+    machine_observe(s->machine, s->inexact ? NULL : s->observer);
     int rc = s->inexact ? apply_inexact(s, at, batch)
                         : machine_apply(s->machine, at, batch, NULL, 0);
     close_view(s);

@@ -15,7 +15,7 @@
 #ifndef BROKER_STATE_SALVAGE_SALVAGE_H
 #define BROKER_STATE_SALVAGE_SALVAGE_H
 
-#include "broker/state/machine/machine.h"
+#include "broker/state/machine/observer.h"
 
 /* Damaged messages beyond this many make a salvage fail. */
 #define SALVAGE_DAMAGED_MAX 1000000u
@@ -59,6 +59,9 @@ struct salvage;
 struct salvage *salvage_create(void);
 void salvage_destroy(struct salvage *s);
 
+/* The observer sees the commands of the replay, and may skip some. */
+void salvage_observe(struct salvage *s,
+                     const struct machine_observer *observer);
 /* The state that will be loaded lacks so many rows, whose keys are unknown. */
 void salvage_note_missing(struct salvage *s, uint8_t table, uint64_t rows);
 /* Copies `from` to `to`, which is empty and stays open until salvage_finish()

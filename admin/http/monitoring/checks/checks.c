@@ -12,6 +12,7 @@
 #include "admin/http/monitoring/checks/resources.h"
 #include "admin/http/monitoring/checks/silence.h"
 #include "admin/http/monitoring/checks/sinks.h"
+#include "admin/http/monitoring/checks/stalls.h"
 #include "admin/http/monitoring/checks/tenants.h"
 #include "admin/http/monitoring/checks/timeouts.h"
 #include "base/mem.h"
@@ -78,6 +79,7 @@ static void sample_run(void *owner, struct job *j)
     group_alarms_sample(&s->found, m, now_ms);
     sink_alarms_sample(&s->found, m, broker_sinks(j->http->broker));
     letter_alarms_sample(&s->found, &s->letters, m);
+    stall_alarms_sample(&s->found, m, now_ms);
     tenant_alarms_sample(&s->found, m, now_ms);
     delayed_alarms_sample(&s->found, m, &s->delayed_full);
     timeout_checks_sample(&s->found, m, now_ms);

@@ -16,6 +16,8 @@ const struct alarm_kind_info alarm_kinds[ALARM_KINDS] = {
     [ALARM_CLUSTER_CONFLICT] = {"cluster_conflict", SEVERITY_CRITICAL,
                                 .limit = 1, .per_node = true},
     [ALARM_DATA_FAULT] = {"data_fault", SEVERITY_WARNING, .limit = 64},
+    [ALARM_WORK_STALLED] = {"work_stalled", SEVERITY_CRITICAL, .limit = 16},
+    [ALARM_RECORD_UNUSABLE] = {"record_unusable", SEVERITY_WARNING, .limit = 1},
     [ALARM_SNAPSHOT_SPACE] = {"snapshot_no_space", SEVERITY_WARNING,
                               .limit = 64},
     [ALARM_CLOCK] = {"clock_off", SEVERITY_WARNING, .limit = 1,

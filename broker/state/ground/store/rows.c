@@ -66,6 +66,7 @@ struct rows {
     struct tombstones gone;
     uint64_t count; /* rows on the current list */
     uint64_t bytes;
+    uint64_t changes;
     struct buf scratch;
     struct frozen frozen;
     struct page_estimate pages;
@@ -183,6 +184,7 @@ static bool is_frozen(const struct rows *rs, const struct row *r)
 
 static void enlist(struct rows *rs, struct row *r)
 {
+    rs->changes++;
     r->listed = true;
     r->odd = rs->odd;
     list_push_back(&rs->current, &r->link);
@@ -304,6 +306,7 @@ static void encode_frozen(struct rows *rs, struct row *r)
 
 void rows_touch(struct rows *rs, struct row *r)
 {
+    rs->changes++;
     if (is_dirty(rs, r) || r->volatile_row) {
         return;
     }
@@ -330,6 +333,7 @@ bool rows_abandon(struct row *r)
 
 void rows_remove(struct rows *rs, struct row *r)
 {
+    rs->changes++;
     if (is_frozen(rs, r)) {
         encode_frozen(rs, r);
     }
@@ -371,6 +375,7 @@ void rows_delete_on(struct rows *rs, enum row_table table, uint64_t key,
 
 void rows_delete_adjacent(struct rows *rs, enum row_table table, uint64_t key)
 {
+    rs->changes++;
     struct tombstones *t = &rs->gone;
     t->keys++;
     if (extend_last(t, table, key)) {
@@ -381,6 +386,11 @@ void rows_delete_adjacent(struct rows *rs, enum row_table table, uint64_t key)
     }
     t->items[t->len++] =
         (struct tombstone){.key = key, .table = (uint8_t)table};
+}
+
+uint64_t rows_changes(const struct rows *rs)
+{
+    return rs->changes;
 }
 
 uint64_t rows_dirty_bytes(const struct rows *rs)

@@ -118,6 +118,8 @@ void rows_charge(struct rows *rs, size_t bytes);
 /* Appends the row's value as it is now; changes nothing. */
 void rows_encode(const struct rows *rs, const struct row *r, struct buf *out);
 
+/* Grows whenever a row is added, touched or removed. Differs between nodes. */
+uint64_t rows_changes(const struct rows *rs);
 /* Estimated bytes of the rows on the current list and of its tombstones. */
 uint64_t rows_dirty_bytes(const struct rows *rs);
 uint64_t rows_dirty_count(const struct rows *rs);

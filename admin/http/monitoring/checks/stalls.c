@@ -1,0 +1,65 @@
+#include "admin/http/monitoring/checks/stalls.h"
+
+#include "admin/http/core/request.h"
+#include "base/units.h"
+#include "broker/state/stalls/stalls.h"
+
+#include <inttypes.h>
+
+/* Longer than a stall that does not recur. */
+#define STALLED_AFTER_MS (UINT64_C(2) * STALL_QUIET_MS)
+
+struct sampling {
+    struct findings *out;
+    const struct machine *machine;
+    uint64_t now_ms;
+};
+
+static void report_stall(void *ctx, const struct stall *stall)
+{
+    static const char *const work[STALL_SCOPES] = {
+        [STALL_COMMAND] = "the command",
+        [STALL_LANE] = "the stored messages of",
+        [STALL_READER] = "the stream reader",
+        [STALL_SINK] = "the results of the sink"};
+    const struct sampling *s = ctx;
+    if (s->now_ms < stall->since_ms + STALLED_AFTER_MS) {
+        return;
+    }
+    struct buf name = {0};
+    stall_name(s->machine, stall->key, &name);
+    struct bytes subject =
+        name.len > 0 ? buf_bytes(&name) : bytes_str("(deleted)");
+    struct finding *f = findings_add(
+        s->out, ALARM_WORK_STALLED, subject,
+        "the leader makes no progress with %s \"%s\", and has slowed its "
+        "attempts",
+        work[stall->key.scope], BYTES_TEXT(subject));
+    finding_advise(f, "finish an upgrade that is in progress; otherwise report "
+                      "this bug, and try another leader with");
+    finding_command(f, "avocetctl cluster transfer");
+    buf_close(&name);
+}
+
+static void report_unusable(const struct sampling *s)
+{
+    const struct unusable_records *records = stalls_unusable(s->machine);
+    if (records->count == 0 || s->now_ms >= records->last_ms + UNITS_HOUR_MS) {
+        return;
+    }
+    struct finding *f = findings_add(
+        s->out, ALARM_RECORD_UNUSABLE, NO_SUBJECT,
+        "stored messages (%" PRIu64
+        ") could not be used and were set aside, the last of \"%s\"",
+        records->count, BYTES_TEXT(buf_bytes(&records->owner)));
+    finding_advise(f, "report this bug, and find the messages with");
+    finding_command(f, "avocetctl dead-letters list");
+}
+
+void stall_alarms_sample(struct findings *out, const struct machine *m,
+                         uint64_t now_ms)
+{
+    struct sampling s = {out, m, now_ms};
+    stalls_each(m, now_ms, report_stall, &s);
+    report_unusable(&s);
+}
