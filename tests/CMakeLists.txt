@@ -215,6 +215,18 @@ if(TARGET avocetd AND PYTHON3)
       RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
 
+  # avocetd with bugs in apply. Link-time optimisation would bypass --wrap.
+  if(NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
+    add_executable(planted_avocetd operations/planted_apply.c $<TARGET_OBJECTS:avocetd>)
+    target_link_libraries(planted_avocetd PRIVATE admin_http broker)
+    foreach(name machine_do_publish machine_do_fire machine_do_sink lane_job_decode)
+      target_link_options(planted_avocetd PRIVATE -Wl,--wrap=${name})
+    endforeach()
+    # Beside avocetd, so that it finds the plugins.
+    set_target_properties(planted_avocetd PROPERTIES
+      RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/admin)
+  endif()
+
   # Delayed messages; one of the nodes has a clock that is wrong.
   add_library(wrong_clock MODULE system/wrong_clock.c)
   target_compile_definitions(wrong_clock PRIVATE _GNU_SOURCE)

@@ -4,6 +4,7 @@
 #include "admin/avocetd/offline.h"
 #include "admin/avocetd/password.h"
 #include "admin/avocetd/preflight.h"
+#include "admin/avocetd/skips.h"
 #include "admin/avocetd/user.h"
 #include "admin/http/http.h"
 #include "base/counter.h"
@@ -15,6 +16,7 @@
 #include "broker/broker.h"
 #include "broker/certificates.h"
 #include "broker/log_topic.h"
+#include "broker/replica/crash/crash.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -66,9 +68,12 @@ static void usage(FILE *out)
         "                      index, to choose the node to recover\n"
         "      --restore FILE  start a new cluster from a backup (-: stdin)\n"
         "      --paused        with --restore: pause all sinks and bridges\n"
-        "      --frozen        with --restore: hold time-outs, expiry and\n"
-        "                      deliveries until 'avocetctl cluster unfreeze'\n"
+        "      --frozen        with --restore or --salvage: hold time-outs,\n"
+        "                      expiry and deliveries until\n"
+        "                      'avocetctl cluster unfreeze'\n"
         "      --salvage DIR   copy what is intact in damaged data to DIR\n"
+        "      --skip COMMAND  with --salvage: leave out a command that\n"
+        "                      crashes the node, such as 4711.2; repeatable\n"
         "      --compact       return unused disk space to the file system\n"
         "      --identify      show which node the data belongs to, as JSON\n"
         "      --yes           do not ask for confirmation\n"
@@ -95,6 +100,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"paused", no_argument, NULL, 'P'},
         {"frozen", no_argument, NULL, 'F'},
         {"salvage", required_argument, NULL, 's'},
+        {"skip", required_argument, NULL, 'k'},
         {"compact", no_argument, NULL, 'p'},
         {"identify", no_argument, NULL, 'd'},
         {"yes", no_argument, NULL, 'y'},
@@ -133,6 +139,15 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
             out->offline.task = OFFLINE_SALVAGE;
             out->offline.file = optarg;
             break;
+        case 'k':
+            if (!skips_parse(out->offline.skips, optarg)) {
+                fprintf(stderr,
+                        "avocetd: invalid --skip '%s': name at most %u "
+                        "commands as the crash report does, such as 4711.2\n",
+                        optarg, SKIPS_MAX);
+                return 2;
+            }
+            break;
         case 'p':
             out->offline.task = OFFLINE_COMPACT;
             break;
@@ -161,10 +176,17 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         fputs("avocetd: --salvage requires a directory\n", stderr);
         return 2;
     }
-    if ((out->offline.paused || out->offline.frozen) &&
+    bool salvages = out->offline.task == OFFLINE_SALVAGE;
+    if (out->offline.skips->count > 0 && !salvages) {
+        fputs("avocetd: --skip requires --salvage\n", stderr);
+        return 2;
+    }
+    if ((out->offline.paused || (out->offline.frozen && !salvages)) &&
         out->offline.task != OFFLINE_RESTORE) {
-        fprintf(stderr, "avocetd: --%s requires --restore\n",
-                out->offline.paused ? "paused" : "frozen");
+        fputs(out->offline.paused
+                  ? "avocetd: --paused requires --restore\n"
+                  : "avocetd: --frozen requires --restore or --salvage\n",
+              stderr);
         return 2;
     }
     if (out->offline.inspect && out->offline.task != OFFLINE_RECOVER) {
@@ -503,6 +525,7 @@ static int serve(const struct config *cfg, const char *path)
     (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
     descriptors_set_limit();
+    crash_watch_node(cfg->data_dir);
 
     char error[256] = {0};
     struct broker *b = NULL;
@@ -556,9 +579,11 @@ static int test(const struct config *cfg, const char *path)
 
 int main(int argc, char **argv)
 {
-    struct arguments args = {0};
+    struct skips skips = {0};
+    struct arguments args = {.offline.skips = &skips};
     int status = parse_arguments(argc, argv, &args);
     if (status >= 0) {
+        skips_close(&skips);
         return status;
     }
     explain_bus_errors();
@@ -580,5 +605,6 @@ int main(int argc, char **argv)
     }
     free(text);
     config_close(&cfg);
+    skips_close(&skips);
     return status;
 }

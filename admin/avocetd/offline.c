@@ -204,7 +204,12 @@ static int salvage(const struct config *cfg, const struct offline_order *order,
                    char *error)
 {
     struct offline_options opt = options_of(cfg);
-    return daemon_salvage(&opt, order->file, error);
+    opt.review = order->frozen ? restore_review_freeze : NULL;
+    int rc = daemon_salvage(&opt, order->file, order->skips, error);
+    if (rc == 0 && order->frozen) {
+        puts(RESTORE_FROZEN_TEXT);
+    }
+    return rc;
 }
 
 static int identify(const struct config *cfg, const struct offline_order *order,

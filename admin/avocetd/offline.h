@@ -22,7 +22,8 @@ struct offline_order {
     const char *file; /* the backup ("-": standard input), or the directory */
     bool inspect;     /* OFFLINE_RECOVER only shows the end of the log */
     bool paused;      /* OFFLINE_RESTORE pauses sinks and bridges */
-    bool frozen;      /* OFFLINE_RESTORE freezes the cluster */
+    bool frozen;      /* a restored or salvaged cluster starts frozen */
+    struct skips *skips; /* for OFFLINE_SALVAGE */
     bool yes;         /* do not ask */
 };
 

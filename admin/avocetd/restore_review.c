@@ -59,7 +59,7 @@ static void report(struct restore_review *review, struct tables_view *view)
         f.delayed_due + f.sessions + f.groups + f.expired + f.trimmed > 0;
 }
 
-static int freeze(struct tables *state)
+int restore_review_freeze(void *unused, struct tables *state)
 {
     struct buf row = {0};
     setting_row_write(&row, bytes_str(FROZEN_SETTING), bytes_str(FROZEN_VALUE));
@@ -81,7 +81,7 @@ int restore_review_state(void *ctx, struct tables *state)
     }
     report(review, view);
     tables_view_close(view);
-    rc = review->freeze ? freeze(state) : 0;
+    rc = review->freeze ? restore_review_freeze(NULL, state) : 0;
     return rc != 0 ? rc : outbound_review(&review->outbound, state);
 }
 
@@ -89,8 +89,7 @@ void restore_review_advise(const struct restore_review *review,
                            const struct config *cfg)
 {
     if (review->freeze) {
-        puts("the cluster is frozen: nothing fires, expires or is delivered "
-             "until 'avocetctl cluster unfreeze'");
+        puts(RESTORE_FROZEN_TEXT);
     } else if (review->overdue) {
         puts("what is overdue fires or expires as soon as this node starts; to "
              "reconcile first, empty its data directory and restore with "

@@ -17,4 +17,10 @@ int restore_review_state(void *ctx, struct tables *state);
 void restore_review_advise(const struct restore_review *review,
                            const struct config *cfg);
 
+/* For offline_options.review: only freezes the cluster. */
+int restore_review_freeze(void *unused, struct tables *state);
+#define RESTORE_FROZEN_TEXT                                                    \
+    "the cluster is frozen: nothing fires, expires or is delivered until "     \
+    "'avocetctl cluster unfreeze'"
+
 #endif

@@ -3,6 +3,7 @@
 #include "admin/avocetd/salvage.h"
 
 #include "base/text.h"
+#include "broker/replica/crash/crash.h"
 #include "broker/state/ground/dedup.h"
 #include "broker/state/ground/ended.h"
 #include "broker/state/salvage/salvage.h"
@@ -12,6 +13,17 @@
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
+
+struct attempt {
+    struct salvage *state;
+    struct skips *skips;
+    const char *directory;
+};
+
+static struct salvage *state_of(void *attempt)
+{
+    return ((struct attempt *)attempt)->state;
+}
 
 static struct machine_at at_of(const struct cluster_entry *e)
 {
@@ -24,57 +36,69 @@ static struct machine_at at_of(const struct cluster_entry *e)
 
 static void missing(void *ctx, uint8_t table, uint64_t rows)
 {
-    salvage_note_missing(ctx, table, rows);
+    salvage_note_missing(state_of(ctx), table, rows);
 }
 
 static int load(void *ctx, struct tables *from, struct tables *to, char *error)
 {
-    return salvage_load(ctx, from, to, error);
+    return salvage_load(state_of(ctx), from, to, error);
 }
 
 static void resume(void *ctx, const struct cluster_entry *checkpoint)
 {
     const struct machine_at at = at_of(checkpoint);
-    salvage_resume(ctx, &at);
+    salvage_resume(state_of(ctx), &at);
+}
+
+static bool begin_command(void *ctx, struct command_place place,
+                          const struct command *c)
+{
+    const struct attempt *a = ctx;
+    return !skips_claim(a->skips, salvage_machine(a->state), place, c) &&
+           crash_observer.begin(NULL, place, c);
 }
 
 static void apply(void *ctx, const struct cluster_entry *e)
 {
     const struct machine_at at = at_of(e);
-    salvage_apply(ctx, &at, e->payload);
+    crash_begin_entry(e->index);
+    salvage_apply(state_of(ctx), &at, e->payload);
+    crash_end_entry();
 }
 
 static void node_up(void *ctx, const struct cluster_entry *e, uint64_t node,
                     uint64_t incarnation)
 {
     const struct machine_at at = at_of(e);
-    machine_node_up(salvage_machine(ctx), &at, node, incarnation);
+    machine_node_up(salvage_machine(state_of(ctx)), &at, node, incarnation);
 }
 
 static void node_down(void *ctx, const struct cluster_entry *e, uint64_t node,
                       uint64_t incarnation)
 {
     const struct machine_at at = at_of(e);
-    machine_node_down(salvage_machine(ctx), &at, node, incarnation);
+    machine_node_down(salvage_machine(state_of(ctx)), &at, node, incarnation);
 }
 
 static void level_raised(void *ctx, const struct cluster_entry *e,
                          uint32_t level)
 {
     const struct machine_at at = at_of(e);
-    machine_level_raised(salvage_machine(ctx), &at);
+    machine_level_raised(salvage_machine(state_of(ctx)), &at);
 }
 
 static void gap(void *ctx)
 {
-    salvage_gap(ctx);
+    salvage_gap(state_of(ctx));
 }
 
 static int finish(void *ctx, const struct cluster_entry *last,
                   struct bytes position, char *error)
 {
     const struct machine_at at = at_of(last);
-    return salvage_finish(ctx, &at, position, error);
+    const struct attempt *a = ctx;
+    int rc = salvage_finish(a->state, &at, position, error);
+    return rc != 0 ? rc : skips_save(a->skips, a->directory, error);
 }
 
 /* ---- the report */
@@ -177,17 +201,19 @@ static bool print_losses(const struct salvage_report *state,
 }
 
 static void print_report(const struct offline_options *opt,
-                         const char *directory,
-                         const struct salvage_report *state,
+                         const struct attempt *a,
                          const struct offline_salvage_report *log)
 {
+    const struct salvage_report *state = salvage_report(a->state);
+    const char *directory = a->directory;
     printf("damaged rows in the state: %" PRIu64 "\n", state->damaged_rows);
     if (state->repaired_rows + log->repaired_entries > 0) {
         printf("repaired: one flipped bit each in %" PRIu64
                " row(s) and %" PRIu64 " log write(s)\n",
                state->repaired_rows, log->repaired_entries);
     }
-    bool lossy = print_lost_rows(state);
+    skips_print(a->skips, directory);
+    bool lossy = print_lost_rows(state) || a->skips->count > 0;
     lossy = print_losses(state, log) || lossy;
     if (state->skipped_commands > 0) {
         puts("warning: recent acknowledgements could not be replayed, so "
@@ -223,27 +249,32 @@ static void explain_crashes(void)
 }
 
 int daemon_salvage(const struct offline_options *opt, const char *directory,
-                   char *error)
+                   struct skips *skips, char *error)
 {
     static const struct cluster_events events = {.apply = apply,
                                                  .node_up = node_up,
                                                  .node_down = node_down,
                                                  .level = level_raised};
-    struct salvage *salvage = salvage_create();
+    struct attempt attempt = {salvage_create(), skips, directory};
+    const struct machine_observer observer = {
+        .begin = begin_command, .end = crash_observer.end, .ctx = &attempt};
+    salvage_observe(attempt.state, &observer);
     const struct offline_salvager salvager = {.missing = missing,
                                               .load = load,
                                               .resume = resume,
                                               .events = &events,
                                               .gap = gap,
                                               .finish = finish,
-                                              .ctx = salvage,
+                                              .ctx = &attempt,
                                               .level_max = MACHINE_LEVEL_MAX};
     struct offline_salvage_report log;
     explain_crashes();
+    crash_watch_salvage();
+    crash_attach_thread();
     int rc = offline_salvage(opt, directory, &salvager, &log, error);
     if (rc == 0) {
-        print_report(opt, directory, salvage_report(salvage), &log);
+        print_report(opt, &attempt, &log);
     }
-    salvage_destroy(salvage);
+    salvage_destroy(attempt.state);
     return rc;
 }

@@ -1,0 +1,195 @@
+#include "admin/avocetd/skips.h"
+
+#include "admin/json/reply.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "broker/replica/crash/crash.h"
+#include "broker/state/ground/command_name.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <unistd.h>
+
+#define PLACE "%" PRIu64 ".%" PRIu32
+
+static struct skip *find(const struct skips *s, struct command_place place)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        if (s->items[i].place.index == place.index &&
+            s->items[i].place.number == place.number) {
+            return &s->items[i];
+        }
+    }
+    return NULL;
+}
+
+bool skips_parse(struct skips *s, const char *text)
+{
+    do {
+        struct command_place place;
+        text = crash_place_parse(&place, text);
+        if (text == NULL || (*text != ',' && *text != '\0') ||
+            place.number == 0 || s->count == SKIPS_MAX) {
+            return false;
+        }
+        if (find(s, place) == NULL) {
+            s->items = mem_realloc(s->items, (s->count + 1) * sizeof *s->items);
+            s->items[s->count++] = (struct skip){.place = place};
+        }
+    } while (*text++ == ',');
+    return true;
+}
+
+/* ---- describing a command */
+
+static void put(json_t *o, const char *name, struct bytes value)
+{
+    if (value.len > 0) {
+        json_object_set_new(o, name, json_bytes(value));
+    }
+}
+
+static void put_session(json_t *o, const struct machine *m, uint64_t id)
+{
+    struct machine_session session;
+    if (id != 0 && machine_session_by_id(m, id, &session)) {
+        put(o, "clientid", session.client_id);
+        put(o, "username", session.username);
+    }
+}
+
+static void put_publish(json_t *o, const struct command_publish *p)
+{
+    put(o, "clientid", p->client_id);
+    put(o, "username", p->username);
+    put(o, "topic", p->message.topic);
+    put(o, "name", p->delayed_id);
+    json_object_set_new(o, "qos", json_integer(p->message.qos));
+    json_object_set_new(o, "retain", json_boolean(p->message.retain));
+    json_object_set_new(o, "delayed", json_boolean(p->delayed));
+    json_object_set_new(o, "payload_base64", json_base64(p->message.payload));
+}
+
+/* Who has sent it, as far as the command tells. */
+static void put_source(json_t *o, const struct machine *m,
+                       const struct command *c)
+{
+    if (command_publishes(c)) {
+        put_session(o, m, c->publish.session);
+        put_publish(o, &c->publish);
+    } else if (c->type == COMMAND_OPEN) {
+        put(o, "clientid", c->open.client_id);
+        put(o, "username", c->open.username);
+    } else if (c->type == COMMAND_CLOSED) {
+        put_session(o, m, c->closed.session);
+    } else if (c->type == COMMAND_SUBSCRIBE) {
+        put(o, "clientid", c->subscribe.client_id);
+        put_session(o, m, c->subscribe.session);
+    } else if (c->type == COMMAND_UNSUBSCRIBE) {
+        put_session(o, m, c->unsubscribe.session);
+    } else if (c->type == COMMAND_SETTING) {
+        put(o, "name", c->setting.name);
+    }
+}
+
+bool skips_claim(struct skips *s, const struct machine *m,
+                 struct command_place place, const struct command *c)
+{
+    struct skip *skip = find(s, place);
+    if (skip == NULL) {
+        return false;
+    }
+    skip->found = json_pack("{s:o,s:s}", "command",
+                            json_sprintf(PLACE, place.index, place.number),
+                            "type", command_name(c->type));
+    put_source(skip->found, m, c);
+    struct buf encoded = {0};
+    command_encode(&encoded, c);
+    json_object_set_new(skip->found, "encoded_base64",
+                        json_base64(buf_bytes(&encoded)));
+    buf_close(&encoded);
+    return true;
+}
+
+/* ---- the results */
+
+static int write_file(const char *path, const json_t *list, char *error)
+{
+    (void)unlink(path); /* of an attempt that was interrupted */
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    bool written = fd >= 0 && json_dumpfd(list, fd, JSON_INDENT(2)) == 0 &&
+                   write(fd, "\n", 1) == 1 && fsync(fd) == 0;
+    if (!written) {
+        (void)snprintf(error, 256, "cannot write %.160s: %s", path,
+                       strerror(errno));
+    }
+    if (fd >= 0) {
+        (void)close(fd); /* synced */
+    }
+    return written ? 0 : ERR_IO;
+}
+
+int skips_save(const struct skips *s, const char *directory, char *error)
+{
+    json_t *list = json_array();
+    int rc = 0;
+    for (size_t i = 0; i < s->count && rc == 0; i++) {
+        const struct skip *skip = &s->items[i];
+        if (skip->found != NULL) {
+            json_array_append(list, skip->found);
+        } else {
+            (void)snprintf(error, 256,
+                           "cannot skip " PLACE ": this node's log has no such "
+                           "command after its checkpoint; nothing was salvaged",
+                           skip->place.index, skip->place.number);
+            rc = ERR_NOTFOUND;
+        }
+    }
+    if (rc == 0 && s->count > 0) {
+        char *path = mem_printf("%s/" SKIPS_FILE, directory);
+        rc = write_file(path, list, error);
+        mem_free(path);
+    }
+    json_decref(list);
+    return rc;
+}
+
+static void print_skip(const struct skip *skip)
+{
+    static const char *const shown[] = {"command",  "type",  "clientid",
+                                        "username", "topic", "name"};
+    struct buf line = {0};
+    buf_add_str(&line, "skipped:");
+    for (size_t i = 0; i < sizeof shown / sizeof *shown; i++) {
+        const char *value =
+            json_string_value(json_object_get(skip->found, shown[i]));
+        if (value != NULL) {
+            buf_printf(&line, " %s=", shown[i]);
+            text_escape(&line, bytes_str(value));
+        }
+    }
+    printf("%.*s\n", (int)line.len, (const char *)line.data);
+    buf_close(&line);
+}
+
+void skips_print(const struct skips *s, const char *directory)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        print_skip(&s->items[i]);
+    }
+    if (s->count > 0) {
+        printf("the skipped commands are in %s/" SKIPS_FILE
+               ", with their payloads\n",
+               directory);
+    }
+}
+
+void skips_close(struct skips *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        json_decref(s->items[i].found);
+    }
+    mem_free(s->items);
+}
