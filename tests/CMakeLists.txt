@@ -270,6 +270,15 @@ if(TARGET avocetd AND PYTHON3)
     TIMEOUT 400 LABELS chaos RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   deep_only(chaos_tenants)
 
+  # All features together: tests/mix/README.md. Only the deep tier has fresh seeds.
+  set(mix ${CMAKE_CURRENT_SOURCE_DIR}/mix)
+  add_test(NAME mix_coverage COMMAND ${PYTHON3} ${mix}/test_coverage.py)
+  add_test(NAME mix_short COMMAND ${PYTHON3} ${mix}/run --seed 1 --runs 2 --minutes 0.75)
+  add_test(NAME mix_long COMMAND ${PYTHON3} ${mix}/run --minutes 15)
+  set_tests_properties(mix_coverage mix_short mix_long PROPERTIES
+    TIMEOUT 1800 LABELS mix COST 100 ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  deep_only(mix_long)
+
   # One test for each PLANTED(name) in the product: the campaign must find it.
   if(PLANTED_BUGS)
     execute_process(
