@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "tests/sim/ending.h"
 #include "tests/sim/hardware/hardware.h"
 
 #include <stdarg.h>
@@ -725,6 +726,9 @@ bool sim_run(const struct sim_options *opt, char *error)
     } else {
         drive(s);
     }
+    /* A machine without events of its own runs the broker's replica. */
+    struct ending *ending =
+        opt->machine->events == NULL && !s->failed ? ending_run(s) : NULL;
     if (opt->verbose) {
         printf("seed %llu at %.3f s, top %llu%s%s\n",
                (unsigned long long)opt->seed, (double)s->now / 1e6,
@@ -738,6 +742,7 @@ bool sim_run(const struct sim_options *opt, char *error)
     }
     sim_sockets_close(s);
     opt->machine->forget(s->shared);
+    ending_destroy(ending);
     while (s->heap_n > 0) {
         struct sim_event e = pop(s);
         event_close(&e);
