@@ -14,6 +14,7 @@ import time
 
 from nodes import harness
 from history import now
+from round_ending import purge_sessions
 from rounds import Round
 from workloads_mass import FULL_SIZE_S, WORKLOADS, Failure
 
@@ -238,5 +239,5 @@ class Episode(Round):
                 fault["end"] = now()
 
     def leave(self):
-        """Some of the workload's sessions stay, because the next round has a new cluster."""
         self.end_clients()
+        purge_sessions(self.cluster)

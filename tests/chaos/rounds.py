@@ -15,6 +15,7 @@ from faults import FAULTS
 from history import now
 import mqtt
 from probes import Probes
+from round_ending import end_round
 import workloads_jobs
 import workloads_ordered
 import workloads_steps
@@ -103,11 +104,11 @@ class Round:
                 self.collect_stream()
             self.compare()
             self.leave()
-            self.compare()
             self.observed["elections"] = self.term() - term
+            end_round(self.cluster, workloads_jobs.GROUPS.values())
             self.measure()
         except (AssertionError, BrokenPipeError) as e:
-            named = re.match(r"([IP]\d+|load|run): ", str(e))
+            named = re.match(r"([EIP]\d+|load|run): ", str(e))
             self.observed["violations"].append(
                 str(e) if named else "I14: %s" % e)
         except OSError as e:  # a node did not answer the harness
@@ -189,15 +190,13 @@ class Round:
             " ".join(unfinished)
 
     def collect_dead_letters(self):
-        """I16: the groups finish their jobs. Their dead letters are noted and
-        deleted."""
+        """I16: the groups finish their jobs. Their dead letters are noted."""
         letters = []
         for group in workloads_jobs.GROUPS.values():
             wait_for(lambda: workloads_jobs.is_idle(self.cluster.leader(), group),
                      60, "I16: %s finishes its jobs" % group)
             leader = self.cluster.leader()
             letters += workloads_jobs.dead_letters(leader, group)
-            workloads_jobs.group_api(leader, group, "/dead_letters", "DELETE")
         self.observed["dead_letters"] = letters
         self.observed["history"] = workloads_jobs.history(self.cluster.leader(),
                                                           self.load.pid)
