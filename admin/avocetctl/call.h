@@ -28,7 +28,7 @@ struct control {
     const char *timeout;
     bool retain, base64;
     bool create, remove, scram;
-    bool once, force, dry_run, all, prune;
+    bool once, force, dry_run, all, prune, discard;
     const char *keep;                       /* backups */
     const char *topic, *client, *from, *to; /* of delayed messages */
     const char *username;

@@ -9,6 +9,9 @@
 
 #define SHARE_DEFAULTS_SETTING "durable_queues"
 
+/* A queue that has had a member at QoS 1 or 2 waits longer than other groups.
+ */
+#define SHARE_QUEUE_LINGER_S   604800U
 #define SHARE_DEFAULT_LINGER_S 3600U
 /* The nine back-offs between these attempts add up to 511 s. */
 #define SHARE_DEFAULT_DELIVERIES  10U

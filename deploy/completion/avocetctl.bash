@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --algorithm --salt-position --mac --iterations --prune --keep" ;;
+        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --algorithm --salt-position --mac --iterations --prune --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -72,6 +72,8 @@ _avocetctl()
         "groups inflight "*) next="--page --limit" ;;
         "groups keys "*) next="--limit" ;;
         "groups retry "*) next="--all" ;;
+        "groups delete "*) next="--yes --dry-run --discard" ;;
+        "groups move "*) next="--yes --dry-run --discard" ;;
         "groups purge "*) next="--yes --dry-run" ;;
         "groups drain "*) next="--yes --dry-run" ;;
         "dead-letters list "*) next="--page --limit --topic --name --reason --from --to" ;;
@@ -115,7 +117,7 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="set show cancel" ;;
-        groups) next="list show queue inflight keys set pause resume unset retry delete-message purge drain" ;;
+        groups) next="list show queue inflight keys set pause resume unset retry delete-message delete move purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="resume" ;;

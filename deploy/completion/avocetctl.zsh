@@ -16,7 +16,7 @@ _avocetctl_argument() {
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
     timeouts) _values 'subcommand' set show cancel ;;
-    groups) _values 'subcommand' list show queue inflight keys set pause resume unset retry delete-message purge drain ;;
+    groups) _values 'subcommand' list show queue inflight keys set pause resume unset retry delete-message delete move purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
     bridges) _values 'subcommand' resume ;;
@@ -73,6 +73,7 @@ _avocetctl() {
         --all'[Select every dead letter of the group]' \
         --force'[Overwrite what already exists]' \
         --dry-run'[Report what would be imported or deleted]' \
+        --discard'[Discard the jobs that would become dead letters]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
         --salt-position'[Where the salt joins the password\: prefix, suffix or disable]:WHERE:' \
         --mac'[Hash function of PBKDF2 (EMQX'\''s mac_fun), such as sha256]:NAME:' \
@@ -104,7 +105,7 @@ _avocetctl() {
             delayed\:"list, show, cancel, move"
             timeouts\:"set, show, cancel"
             history\:"Show what happened to time-outs and jobs, oldest first"
-            groups\:"list, show, queue, inflight, keys, set, pause, resume, unset, retry, delete-message, purge, drain"
+            groups\:"list, show, queue, inflight, keys, set, pause, resume, unset, retry, delete-message, delete, move, purge, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
             bridges\:"resume"

@@ -409,6 +409,29 @@ class DashboardTest(unittest.TestCase):
         self.click("dialog button", "Save")
         self.wait("p", "Keys with waiting messages: 2. Blocked: 0.")
 
+    def test_a_queue_is_moved_and_deleted(self):
+        for group in ("$queue/deploy/+", "$queue/deploy/#"):
+            worker = mqtt.Client(self.node.mqtt, "deployed")
+            worker.subscribe(group, 1)
+            worker.disconnect()
+            self.node.api("/api/v5/publish", "POST", {"topic": "deploy/a", "payload": "x", "qos": 1})
+        self.go("groups/%24queue%2Fdeploy%2F%2B")
+        self.wait("dt", "Ends without a consumer")
+        self.click("button", "Move jobs")
+        self.wait("dialog input[required]").send_keys("$queue/deploy/#")
+        self.click("dialog button", "Preview")
+        self.wait("dialog dt", "Copies to drop")
+        self.click("dialog button", "Move jobs")
+        self.click("td a", "$queue/deploy/#")
+        self.wait(".pager", "of 2")
+        self.click("button", "Delete group")
+        self.click("dialog label", "Discard jobs")
+        self.click("dialog button", "Preview")
+        self.wait("dialog dt", "Jobs to discard")
+        self.click("dialog button", "Delete group")
+        self.wait("p.lead")
+        self.assertEqual(self.node.api("/api/v5/shared_groups/%24queue%2Fdeploy%2F%23")[0], 404)
+
     def test_held_jobs_and_their_errors_are_shown_as_text(self):
         group, error = "/api/v5/shared_groups/%24queue%2Fheld", "<b>card declined</b>"
         self.node.api(group, "PUT", {"retry_min_s": 600, "linger_s": 0})

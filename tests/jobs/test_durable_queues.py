@@ -90,7 +90,7 @@ class DefaultsTest(QueueCase):
             self.assertEqual((int(job.payload), job.qos), (number, 0))
         self.wait_for(unfinished=0)
 
-    def test_a_full_queue_refuses_only_while_it_has_a_consumer(self):
+    def test_a_full_queue_still_refuses_while_its_worker_restarts(self):
         bystander = self.connect()
         bystander.subscribe(self.topic, 0)
         worker = self.member(version=5, receive_max=1)
@@ -99,7 +99,12 @@ class DefaultsTest(QueueCase):
         self.expect_alarm("group_full", "max_backlog_bytes")
         worker.close()
         self.wait_for(member_count=0, unfinished=reasons.count(0))
-        self.assertEqual(self.send("x" * 30000), 0)
+        self.assertEqual(self.send("x" * 30000), RETRY_LATER)
+
+    def test_a_queue_that_fills_without_a_consumer_refuses_no_publisher(self):
+        self.connect().subscribe(self.topic, 0)
+        self.vacate()
+        self.assertEqual({self.send("x" * 30000) for _ in range(10)}, {0})
         self.expect_alarm("group_full", "declared=true")
 
     def test_acknowledgements_of_an_old_connection_are_ignored(self):

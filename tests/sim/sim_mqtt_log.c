@@ -597,6 +597,7 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_KICK:
     case COMMAND_DRAIN:
     case COMMAND_PURGE:
+    case COMMAND_END_GROUP:
     case COMMAND_PASS:
     case COMMAND_REFILL:
     case COMMAND_SHELVE:

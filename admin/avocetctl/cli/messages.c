@@ -2,6 +2,7 @@
 #include "admin/avocetctl/cli/commands.h"
 
 #include "admin/avocetctl/delayed.h"
+#include "admin/avocetctl/group_end.h"
 #include "admin/avocetctl/groups.h"
 #include "admin/avocetctl/history/history.h"
 #include "admin/avocetctl/publish.h"
@@ -259,6 +260,30 @@ const struct ctl_command commands_messages[] = {
                                "deleted.",
         .examples = "avocetctl groups delete-message '$share/workers/jobs' "
                     "00000000002A0000",
+    },
+    {
+        .name = "groups delete",
+        .arguments = "SUBSCRIPTION",
+        .options = OPTIONS_DELETION | OPTION(DISCARD),
+        .run = group_end_run,
+        .summary = "Delete a group that has no members",
+        .details = "Its backlog becomes dead letters. Its policy stays, and a "
+                   "declared group needs 'groups unset' first.",
+        .examples = "avocetctl groups delete '$queue/jobs' --dry-run\n"
+                    "avocetctl groups delete '$queue/#' --discard",
+    },
+    {
+        .name = "groups move",
+        .arguments = "OLD NEW",
+        .options = OPTIONS_DELETION | OPTION(DISCARD),
+        .run = group_end_run,
+        .summary = "Give a group's jobs to its successor, and delete it",
+        .details =
+            "OLD must have no members, and NEW must belong to the same user or "
+            "tenant. NEW gets the jobs that match its filter and were accepted "
+            "before it began, as fast as it has room. Jobs that both groups "
+            "received are dropped from OLD. Any others become dead letters.",
+        .examples = "avocetctl groups move '$queue/jobs/+' '$queue/jobs/#'",
     },
     {
         .name = "groups purge",

@@ -109,6 +109,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_DRY_RUN] =
         {"dry-run", 0, NULL, AT(dry_run),
          "Report what would be imported or deleted. Change nothing."},
+    [OPTION_DISCARD] = {"discard", 0, NULL, AT(discard),
+                        "Discard the jobs that would become dead letters."},
     [OPTION_ALGORITHM] =
         {"algorithm", 0, "NAME", AT(algorithm),
          "Password hash algorithm: plain, md5, sha, sha256, sha512, pbkdf2 or "

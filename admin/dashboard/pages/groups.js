@@ -2,6 +2,7 @@ import * as api from "../lib/api.js";
 import {meter} from "../lib/chart.js";
 import {h, show} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
+import {endGroupDialog} from "../lib/group_end.js";
 import {groupCharts} from "../lib/history.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t, textOr} from "../lib/text.js";
@@ -47,7 +48,7 @@ function listPage(page) {
       },
       {title: t("strategy"), show: (g) => strategyName(g.strategy)},
       {title: t("groups.members"), kind: "number", show: members},
-      {title: t("queue.waiting"), kind: "number", show: (g) => g.durable ? bounded(g, "depth") : "–"},
+      {title: t("queue.waiting"), kind: "number", show: (g) => g.durable || g.ending ? bounded(g, "depth") : "–"},
       {title: t("inflight"), kind: "number", show: (g) => g.durable ? number(g.inflight) : "–"},
       {
         title: t("groups.oldest"),
@@ -186,17 +187,19 @@ function jobActions(subscription, message, done) {
 }
 
 function groupState(g) {
+  if (g.ending) return t("groupend.ending");
   if (!g.durable) return undefined;
   return g.paused ? badge(t("groups.paused"), "bad") : t("groups.running");
 }
 
 const groupFacts = (g) => facts([
   [t("state"), groupState(g)],
+  [t("groupend.at"), g.ends_at ? when(g.ends_at) : undefined],
   [t("strategy"), strategyName(g.strategy)],
   [t("groups.members"), members(g)],
   [
     t("queue.waiting"),
-    g.durable ? t("traffic", {n: bounded(g, "depth"), bytes: bytes(g.bytes)}) : t("groups.transient")
+    g.durable || g.ending ? t("traffic", {n: bounded(g, "depth"), bytes: bytes(g.bytes)}) : t("groups.transient")
   ],
   [t("groups.retrying"), g.retrying > 0 ? number(g.retrying) : undefined],
   [t("groups.oldest"), g.unfinished > 0 ? duration(g.oldest_age * 1000) : undefined],
@@ -312,7 +315,9 @@ function groupPage(page, subscription) {
   const pause = button(t("groups.pause"), () => attempt(() => post("pause")).then(refresh));
   const resume = button(t("groups.resume"), () => attempt(() => post("resume")).then(refresh));
   const retryAll = button(t("jobs.retry.all"), () => changeJobs(() => post("retry"), "retried", refresh));
-  pause.hidden = resume.hidden = retryAll.hidden = true;
+  const move = button(t("groupend.move"), () => endGroupDialog(subscription, "move"));
+  const remove = button(t("groupend.delete"), () => endGroupDialog(subscription, "delete"));
+  pause.hidden = resume.hidden = retryAll.hidden = move.hidden = remove.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
   const held = heldJobs(subscription);
   const heldPanel = section(t("jobs.held"), held.element);
@@ -328,6 +333,7 @@ function groupPage(page, subscription) {
     pause.hidden = !group.durable || group.paused;
     resume.hidden = !group.paused;
     retryAll.hidden = !group.retrying;
+    move.hidden = remove.hidden = group.member_count !== 0 || group.policy.declared;
     queuePanel.hidden = heldPanel.hidden = charts.element.hidden = !group.durable;
     if (group.durable) await Promise.all([queue.refresh(), held.refresh(), keys.refresh()]);
   };
@@ -338,6 +344,8 @@ function groupPage(page, subscription) {
     retryAll,
     button(t("policy"), () => policyDialog(group, refresh)),
     button(t("drain"), () => drain(group, refresh)),
+    move,
+    remove,
   ]);
   page.root.append(
     section("", about), charts.element, section(t("groups.members"), h("div", {}, omitted, rows.element)),

@@ -1,5 +1,7 @@
 #include "admin/http/messages/group_row.h"
 
+#include "admin/http/core/dates.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/stream_gaps.h"
 
@@ -43,6 +45,8 @@ void group_row_put(struct buf *out, const struct group *g)
     buf_add_uvarint(out, group_inflight(g));
     buf_add_uvarint(out, group_backoff_count(g));
     buf_add_uvarint(out, group_oldest_ms(g));
+    buf_add_uvarint(out, groups_linger_end_ms(g));
+    buf_add_u8(out, group_is_abandoned(g));
     put_policy(out, &g->policy);
     put_counts(out, &g->counts);
 }
@@ -84,6 +88,8 @@ bool group_row_next(struct reader *r, struct group_row *out)
     out->inflight = reader_uvarint(r);
     out->retrying = reader_uvarint(r);
     out->oldest_ms = reader_uvarint(r);
+    out->ends_ms = reader_uvarint(r);
+    out->ending = reader_u8(r) != 0;
     take_policy(r, &out->policy);
     take_counts(r, &out->counts);
     return true;
@@ -139,6 +145,8 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     count_bound_set(o, "unfinished_bound", row->bound);
     set(o, "retrying", json_uint(row->retrying));
     set(o, "paused", json_boolean(row->durable && row->policy.paused));
+    set(o, "ends_at", json_deadline(row->ends_ms));
+    set(o, "ending", json_boolean(row->ending));
     set(o, "delivered", json_uint(row->counts.delivered));
     set(o, "redelivered", json_uint(row->counts.redelivered));
     set(o, "retried", json_uint(row->counts.retried));

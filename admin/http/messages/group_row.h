@@ -16,6 +16,8 @@ struct group_row {
     uint64_t waiting, bytes, inflight;
     uint64_t retrying;  /* of the waiting ones, those in a back-off */
     uint64_t oldest_ms; /* cluster time of the oldest unfinished; 0: none */
+    uint64_t ends_ms;   /* cluster time at which its wait ends; 0: none */
+    bool ending;        /* it only disposes of its backlog */
     struct group_counts counts;
 };
 

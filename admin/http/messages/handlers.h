@@ -44,6 +44,8 @@ void api_groups_unset(struct request *q);
 void api_groups_pause(struct request *q);
 void api_groups_resume(struct request *q);
 void api_groups_drain(struct request *q);
+void api_groups_delete(struct request *q);
+void api_groups_move(struct request *q);
 void api_groups_keys(struct request *q);
 void api_groups_inflight(struct request *q);
 

@@ -57,8 +57,9 @@ enum command_type {
     COMMAND_SET_ASIDE, /* leader: blocked jobs move to side lanes, from level 4
                         */
     COMMAND_PURGE,     /* administrator: deletes one object of a tenant */
+    COMMAND_END_GROUP, /* administrator: deletes a group, or moves its jobs */
 };
-#define COMMAND_LAST COMMAND_PURGE
+#define COMMAND_LAST COMMAND_END_GROUP
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -370,6 +371,13 @@ struct command_purge {
     struct bytes name;       /* a client id, a topic, or a group as for DRAIN */
 };
 
+/* See groups/handover.h. The result's reason is an enum handover_refusal. */
+struct command_end_group {
+    struct bytes group;     /* as for DRAIN */
+    struct bytes successor; /* likewise; may be empty */
+    bool discards;
+};
+
 enum command_jobs_action {
     COMMAND_JOBS_RETRY_ALL, /* ends every back-off of the group */
     COMMAND_JOBS_RETRY,     /* ends one job's back-off */
@@ -443,6 +451,7 @@ struct command {
         struct command_jobs jobs;
         struct command_seek seek;
         struct command_purge purge;
+        struct command_end_group end_group;
         struct command_clock clock;
         struct command_shelve_blocked shelve_blocked;
         struct bytes import; /* see import_record.h */

@@ -37,6 +37,23 @@ void command_purge_decode(struct reader *r, struct command_purge *c)
     c->name = reader_blob(r);
 }
 
+void command_end_group_encode(struct buf *out,
+                              const struct command_end_group *c)
+{
+    buf_add_blob(out, c->group);
+    buf_add_blob(out, c->successor);
+    buf_add_u8(out, c->discards);
+}
+
+void command_end_group_decode(struct reader *r, struct command_end_group *c)
+{
+    c->group = reader_blob(r);
+    c->successor = reader_blob(r);
+    unsigned discards = reader_u8(r);
+    r->failed |= discards > 1;
+    c->discards = discards != 0;
+}
+
 void command_seek_encode(struct buf *out, const struct command_seek *c)
 {
     buf_add_blob(out, c->group);

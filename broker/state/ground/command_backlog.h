@@ -1,6 +1,7 @@
 /* Encodes and decodes the bodies of the commands that work on backlogs: DRAIN,
  * REFILL, SHELVE, LETTERS, SINK, SINK_HOLD, JOBS, SHELVE_BLOCKED, SET_ASIDE,
- * SEEK and PURGE. A malformed body fails the reader. Private to command.c. */
+ * SEEK, PURGE and END_GROUP. A malformed body fails the reader.
+ * Private to command.c. */
 #ifndef BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 #define BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 
@@ -10,6 +11,9 @@ void command_drain_encode(struct buf *out, const struct command_drain *c);
 void command_drain_decode(struct reader *r, struct command_drain *c);
 void command_purge_encode(struct buf *out, const struct command_purge *c);
 void command_purge_decode(struct reader *r, struct command_purge *c);
+void command_end_group_encode(struct buf *out,
+                              const struct command_end_group *c);
+void command_end_group_decode(struct reader *r, struct command_end_group *c);
 void command_seek_encode(struct buf *out, const struct command_seek *c);
 void command_seek_decode(struct reader *r, struct command_seek *c);
 void command_refill_encode(struct buf *out, const struct command_refill *f);

@@ -55,6 +55,8 @@
       command_set_aside_decode, machine_do_set_aside)                          \
     X(PURGE, purge, 4, command_purge_encode, command_purge_decode,             \
       machine_do_purge)                                                        \
+    X(END_GROUP, end_group, QUEUE_LIFE_LEVEL, command_end_group_encode,        \
+      command_end_group_decode, machine_do_end_group)                          \
     X(STEP, publish, 3, step_put, step_take, machine_do_step)                  \
     X(SEEK, seek, 3, command_seek_encode, command_seek_decode, machine_do_seek)
 

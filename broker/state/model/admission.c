@@ -1,6 +1,7 @@
 #include "broker/state/model/admission.h"
 
 #include "broker/state/ground/groups/incidents.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/quota/disk.h"
 
@@ -8,6 +9,7 @@
 
 /* Percentages of the disk bound; see admission.h. */
 enum {
+    MARK_DORMANT = 55,
     MARK_LONG = 70,
     MARK_SHORT = 85,
     MARK_FULL = 100,
@@ -16,6 +18,8 @@ enum {
 };
 /* A backlog of up to so many messages may grow until MARK_SHORT. */
 #define SHORT_BACKLOG 1000U
+/* A backlog counts as full if it could not grow by this fraction. */
+#define NEARLY_FULL_DIVISOR 10U
 
 /* The highest mark of each class, and the answer from there on. */
 static const struct {
@@ -45,6 +49,7 @@ struct queue_view {
     bool has_lane;           /* new messages must follow others on disk */
     bool served;             /* a client reads it */
     bool reserved;           /* it may use all of queue_disk_max */
+    bool dormant;            /* see linger.h */
     bool bounded;            /* backlog_bytes_max applies */
 };
 
@@ -85,15 +90,22 @@ static struct queue_view view_session(const struct machine *m,
 
 /* At a bound, its publishers are refused. Offline members do not count, so that
  * an abandoned session cannot block a topic. */
-static bool is_served_queue(const struct group *g)
+static bool is_served_queue(const struct machine *m, const struct group *g)
 {
-    return g->policy.queue && g->durable && g->online > 0 &&
+    return g->policy.queue && g->durable &&
+           (g->online > 0 || group_keeps_refusing(g, m->at.stamp_ms)) &&
            g->policy.overflow == SHARE_REJECT;
 }
 
-static bool may_fill_disk(const struct group *g)
+/* An abandoned queue does not block a topic, whatever its policy is. */
+static bool never_refuses(const struct machine *m, const struct group *g)
 {
-    return g->policy.declared || is_served_queue(g);
+    return group_is_unattended(g) && !group_keeps_refusing(g, m->at.stamp_ms);
+}
+
+static bool may_fill_disk(const struct machine *m, const struct group *g)
+{
+    return g->policy.declared || is_served_queue(m, g);
 }
 
 /* It assumes that a message has a hot key, if the group has one. */
@@ -110,7 +122,8 @@ static struct queue_view view_group(const struct machine *m,
                                .stored = stored,
                                .has_lane = has_lane,
                                .served = group_is_consumed(g),
-                               .reserved = may_fill_disk(g),
+                               .reserved = may_fill_disk(m, g),
+                               .dormant = group_is_dormant(g, m->at.stamp_ms),
                                .bounded = !p->declared && p->max_bytes == 0};
 }
 
@@ -136,6 +149,10 @@ static enum backlog_route route(const struct machine *m,
     }
     if (!needs_lane(m, q)) {
         return BACKLOG_TO_HEAD;
+    }
+    if (q->dormant && !accepted &&
+        !quota_disk_is_ample(m->quotas, q->quota.holder, MARK_DORMANT)) {
+        return BACKLOG_DROP;
     }
     unsigned share = count > SHORT_BACKLOG ? MARK_LONG : MARK_SHORT;
     bool misses = !q->reserved && !accepted &&
@@ -214,14 +231,16 @@ static bool is_full_at(const struct machine *m, const struct group *g,
 
 bool admission_group_has_reserve(const struct machine *m, const struct group *g)
 {
-    return !is_full_at(m, g, MARK_RESERVE);
+    return !group_is_dormant(g, m->at.stamp_ms) &&
+           !is_full_at(m, g, MARK_RESERVE);
 }
 
 bool admission_may_shelve(const struct machine *m, const struct group *g)
 {
-    return may_fill_disk(g) ? !quota_disk_is_at(m->quotas, MARK_FULL)
-                            : !quota_disk_is_short(m->quotas, quota_of_group(g),
-                                                   MARK_LONG, false);
+    return may_fill_disk(m, g)
+               ? !quota_disk_is_at(m->quotas, MARK_FULL)
+               : !quota_disk_is_short(m->quotas, quota_of_group(g), MARK_LONG,
+                                      false);
 }
 
 static bool needs_reserved_lane(const struct machine *m, const struct group *g)
@@ -234,7 +253,7 @@ static bool needs_reserved_lane(const struct machine *m, const struct group *g)
 static bool publishes_letters(const struct machine *m, const struct group *g)
 {
     return machine_level(m) >= LETTER_FLOW_LEVEL && g->durable &&
-           g->policy.dead_letter.len > 0;
+           g->policy.dead_letter.len > 0 && !never_refuses(m, g);
 }
 
 static bool blocks_at(const struct machine *m, const struct group *g,
@@ -243,7 +262,7 @@ static bool blocks_at(const struct machine *m, const struct group *g,
     return is_full_at(m, g, mark) &&
            (g->policy.stream || publishes_letters(m, g) ||
             needs_reserved_lane(m, g) ||
-            (may_fill_disk(g) &&
+            (may_fill_disk(m, g) &&
              quota_disk_limits_letters(m->quotas, g, mark))) &&
            quota_disk_is_full(m->quotas, quota_of_group(g), mark, true);
 }
@@ -275,8 +294,10 @@ static bool lacks_lane_for_timeout(const struct machine *m,
                                    const struct group *g)
 {
     const struct queue_view q = view_group(m, g);
-    /* Offline members may never return, but a group without any ends. */
-    bool awaited = q.reserved || groups_is_served(g) || g->member_count == 0;
+    /* Offline members may never return, but a group without any soon ends
+     * or becomes dormant. */
+    bool awaited = q.reserved || groups_is_served(g) ||
+                   (g->member_count == 0 && !q.dormant);
     return awaited && !g->policy.stream && needs_lane(m, &q) &&
            is_full_at(m, g, MARK_FULL);
 }
@@ -335,11 +356,29 @@ bool admission_has_room(const struct machine *m, const struct group *g,
            !groups_drops_newest(g, msg);
 }
 
+bool admission_is_nearly_full(const struct machine *m, const struct group *g)
+{
+    uint64_t count = group_waiting(g);
+    if (count == 0) {
+        return false;
+    }
+    const struct share_policy *p = &g->policy;
+    uint64_t bytes = group_waiting_bytes(g);
+    uint64_t more = count / NEARLY_FULL_DIVISOR + 1;
+    uint64_t more_bytes = bytes / count * more;
+    struct queue_view q = view_group(m, g);
+    q.reserved = false;
+    q.dormant = false;
+    return (p->max_messages != 0 && count + more > p->max_messages) ||
+           (p->max_bytes != 0 && bytes + more_bytes > p->max_bytes) ||
+           route(m, &q, more_bytes, false) == BACKLOG_DROP;
+}
+
 static bool refuses_at_builtin_bound(const struct machine *m,
                                      const struct group *g,
                                      const struct message *msg)
 {
-    if (msg->qos == 0 || !is_served_queue(g) || g->policy.declared) {
+    if (msg->qos == 0 || !is_served_queue(m, g) || g->policy.declared) {
         return false;
     }
     const struct queue_view q = view_group(m, g);
@@ -355,9 +394,10 @@ enum admission admission_of_limits(const struct machine *m, struct group *g,
 {
     bool is_taken = !whole && g->ready.count > 0 && group_waiting(g) == 0 &&
                     groups_gate_admits(m->groups, g);
-    bool full = (!is_taken && groups_reject(g, msg)) ||
-                refuses_at_builtin_bound(m, g, msg) ||
-                (g->durable && backlog_holds_group(m, g));
+    bool full =
+        (!is_taken && groups_reject(g, msg)) ||
+        refuses_at_builtin_bound(m, g, msg) ||
+        (g->durable && backlog_holds_group(m, g) && !never_refuses(m, g));
     return answer(CLASS_ORDINARY, full);
 }
 
@@ -372,7 +412,7 @@ struct placement admission_place_group(const struct machine *m,
     bool accepted =
         stage == BACKLOG_PROMISED ||
         (stage == BACKLOG_ACCEPTED && (groups_is_served(g) || q.reserved)) ||
-        (stage == BACKLOG_ADMITTED && is_served_queue(g));
+        (stage == BACKLOG_ADMITTED && is_served_queue(m, g));
     enum backlog_route to = route(m, &q, message_size(msg), accepted);
     bool rejects = g->policy.overflow == SHARE_REJECT;
     if (to == BACKLOG_DROP || (group_is_vacant(g) && rejects && !accepted &&

@@ -9,6 +9,7 @@
  * does so earlier. The marks are percentages of queue_disk_max, or of a
  * tenant's share of it (quota/disk.h):
  *
+ *    55  a dormant queue skips messages (ground/groups/linger.h)
  *    60  dead letters are trimmed (routing/letters.h)
  *    70  an unused receiver with a long backlog skips messages
  *    85  every unused receiver does
@@ -101,6 +102,9 @@ enum backlog_fit {
 };
 enum backlog_fit admission_fit(const struct machine *m, const struct group *g,
                                size_t size);
+/* Would the group soon skip messages, if it could not refuse them? A queue that
+ * is at its bound has a little room after each finished job. */
+bool admission_is_nearly_full(const struct machine *m, const struct group *g);
 /* Is there disk space to which this group may move blocked jobs? */
 bool admission_may_shelve(const struct machine *m, const struct group *g);
 

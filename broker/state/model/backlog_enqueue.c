@@ -1,5 +1,6 @@
 /* Adds a message to a group's backlog, where admission.h places it. */
 #include "base/counter.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
@@ -62,6 +63,9 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            enum backlog_admission admission)
 {
     enum backlog_outcome outcome = enqueue_group(m, g, body, origin, admission);
+    if (outcome != BACKLOG_QUEUED) {
+        handover_note_missed(g);
+    }
     g->counts.received += outcome == BACKLOG_QUEUED;
     /* A hint for the leader, so that the jobs need not pass the main lane. */
     if (group_is_fair(g) && g->lane == NULL && m->crowded_group == 0 &&

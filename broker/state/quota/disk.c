@@ -148,6 +148,15 @@ static bool is_at(const struct frame *f, unsigned percent)
     return f->gauge.use >= quota_percent(f->gauge.bound, percent);
 }
 
+bool quota_disk_is_ample(const struct quotas *q, const struct holder *holder,
+                         unsigned percent)
+{
+    unsigned before_shares = q->share * q->share / 100 * 9 / 10;
+    const struct frame f = limit_frame(q, holder_tenant(holder), 100);
+    return !quota_disk_is_at(q, percent) &&
+           !quota_disk_is_at(q, before_shares) && !is_at(&f, percent);
+}
+
 /* Below half of the mean of its tenant's backlogs on disk. */
 static bool is_small(const struct quotas *q, struct quota_backlog b)
 {

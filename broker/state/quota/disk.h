@@ -36,6 +36,11 @@ bool quota_disk_is_full(const struct quotas *q, struct quota_backlog backlog,
 bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
                                unsigned percent);
 
+/* Are the cluster and the holder's tenant below `percent` of their bounds, and
+ * well below the point from which shares can refuse a publisher? */
+bool quota_disk_is_ample(const struct quotas *q, const struct holder *holder,
+                         unsigned percent);
+
 /* Does a threshold of `percent` (below 90) apply to this backlog? The cluster
  * and its tenant must both be there. Small backlogs of that tenant are spared
  * up to 90 %, and other tenants up to 95 %. A declared limit counts like a

@@ -13,6 +13,7 @@
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/store/lane_stubs.h"
+#include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
@@ -437,6 +438,20 @@ static void on_policy(void *ctx, struct bytes name, struct bytes filter,
     settings_policy(ctx, name, filter, out);
 }
 
+static bool is_full(void *ctx, const struct group *g)
+{
+    return admission_is_nearly_full(ctx, g);
+}
+
+static bool on_adopt(void *ctx, struct group *g, const struct group_entry *e)
+{
+    const struct group_origin origin = {e->node, e->publisher, e->due_ms};
+    return admission_fit(ctx, g, message_size(e->body->message)) ==
+               BACKLOG_FITS &&
+           backlog_enqueue_group(ctx, g, e->body, &origin, BACKLOG_PROMISED) ==
+               BACKLOG_QUEUED;
+}
+
 struct groups_events machine_groups_events(struct machine *m)
 {
     return (struct groups_events){
@@ -454,6 +469,8 @@ struct groups_events machine_groups_events(struct machine *m)
         .resume = on_resume,
         .is_reachable = is_reachable,
         .failed = on_failed,
+        .is_full = is_full,
+        .adopt = on_adopt,
         .ctx = m,
     };
 }

@@ -55,4 +55,16 @@ static inline void random_purge(const char *group)
                                        bytes_str(names[kind])}});
 }
 
+static inline void random_end_group(const char *const groups[3])
+{
+    if (w->f->at.level < QUEUE_LIFE_LEVEL) {
+        return;
+    }
+    struct command c = {.type = COMMAND_END_GROUP};
+    c.end_group.group = bytes_str(groups[below(3)]);
+    c.end_group.successor = bytes_str(below(3) == 0 ? "" : groups[below(3)]);
+    c.end_group.discards = below(2) == 0;
+    put(1, &c);
+}
+
 #endif

@@ -350,6 +350,7 @@ static void do_group(void)
         .shelve_blocked.group = bytes_str(names[below(3)])};
     put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
     random_set_aside(bytes_str(names[below(3)]));
+    random_end_group(names);
     random_purge(names[below(3)]);
 }
 

@@ -2,7 +2,6 @@
 
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/backlog.h"
-#include "broker/state/model/settings.h"
 #include "broker/state/routing/letters.h"
 #include "tests/sim/jobs/jobs.h"
 
@@ -11,30 +10,13 @@
 
 enum { FILLERS = 40, TIME_OUTS = 20 };
 
-static void submit(struct jobs *j, const struct command *c)
-{
-    (void)jobs_submit(j, 1 + sim_below(j->sim, j->sim->opt.nodes), c);
-}
-
-/* Proposes the setting unless the log has it. True if it has. */
-static bool ensure(struct jobs *j, const char *name, const char *value)
-{
-    if (bytes_equal_str(machine_setting(j->reference, bytes_str(name)),
-                        value)) {
-        return true;
-    }
-    submit(j,
-           &(struct command){.type = COMMAND_SETTING,
-                             .setting = {bytes_str(name), bytes_str(value)}});
-    return false;
-}
-
 static void publish(struct jobs *j, const char *topic, struct command_publish p)
 {
     p.expiry_s = UINT32_MAX;
     p.message = (struct message_parts){
         .topic = bytes_str(topic), .payload = bytes_str("x"), .qos = 1};
-    submit(j, &(struct command){.type = COMMAND_PUBLISH, .publish = p});
+    jobs_submit_anywhere(
+        j, &(struct command){.type = COMMAND_PUBLISH, .publish = p});
 }
 
 static void misaddress(struct jobs *j)
@@ -53,9 +35,9 @@ static uint64_t waiting_in(const struct jobs *j, const char *group)
 
 bool full_disk_fill(struct jobs *j)
 {
-    if (!ensure(j, "shared_group/g/" FULL, "declared=true") ||
-        !ensure(j, "shared_group/g/" OTHER, "declared=true") ||
-        !ensure(j, "queue_head_max", "16")) {
+    if (!jobs_ensure_setting(j, "shared_group/g/" FULL, "declared=true") ||
+        !jobs_ensure_setting(j, "shared_group/g/" OTHER, "declared=true") ||
+        !jobs_ensure_setting(j, "queue_head_max", "16")) {
         return false;
     }
     const struct lane *kept = lanes_find(machine_lanes(j->reference),
@@ -73,8 +55,8 @@ bool full_disk_fill(struct jobs *j)
 bool full_disk_hold(struct jobs *j)
 {
     const struct full_disk *full = &j->full;
-    if (!ensure(j, "queue_head_max", "1000") ||
-        !ensure(j, "queue_disk_max", "100")) {
+    if (!jobs_ensure_setting(j, "queue_head_max", "1000") ||
+        !jobs_ensure_setting(j, "queue_disk_max", "100")) {
         return false;
     }
     if (waiting_in(j, "$share/g/" FULL) != full->fillers) {
@@ -95,7 +77,7 @@ bool full_disk_hold(struct jobs *j)
 
 bool full_disk_release(struct jobs *j)
 {
-    if (!ensure(j, "queue_disk_max", "") ||
+    if (!jobs_ensure_setting(j, "queue_disk_max", "") ||
         delayed_count(machine_delayed(j->reference)) > 0) {
         return false;
     }

@@ -182,7 +182,8 @@ struct jobs {
     struct jobs_scenario scenario;
     struct job jobs[JOBS_MAX + 1];
     struct full_disk full;
-    struct shop shop; /* in runs with steps */
+    uint64_t move_accepted; /* jobs of move.h */
+    struct shop shop;       /* in runs with steps */
     uint32_t published;
     uint64_t ranks;
     uint32_t newest_sent[JOBS_MAX + 1]; /* a job for each key; 0: none */
@@ -219,6 +220,9 @@ static inline bool jobs_run_late(const struct jobs_scenario *s)
 
 /* Proposes a command on this node. False if the node is not serving. */
 bool jobs_submit(struct jobs *j, uint64_t node, const struct command *c);
+void jobs_submit_anywhere(struct jobs *j, const struct command *c);
+/* Proposes the setting unless the log has it. True if it has. */
+bool jobs_ensure_setting(struct jobs *j, const char *name, const char *value);
 void jobs_drive(struct sim *s);
 void jobs_destroy(void *jobs);
 

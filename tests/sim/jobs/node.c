@@ -3,6 +3,8 @@
 #include "tests/sim/jobs/jobs.h"
 
 #include "base/mem.h"
+#include "broker/state/model/settings.h"
+#include "tests/sim/jobs/move.h"
 #include "tests/sim/recount.h"
 
 #include <inttypes.h>
@@ -110,6 +112,7 @@ static void on_entry(void *m, const struct cluster_entry *e)
     struct command c;
     for (size_t i = 0; command_next(&r, &c) == 1; i++) {
         if (!shop_check(&j->shop, &c, &results[i]) &&
+            !move_note(j, &c, &results[i]) &&
             !full_disk_note(&j->full, &c, &results[i])) {
             jobs_oracle_command(j, e->node, &c, &results[i]);
         }
@@ -162,6 +165,23 @@ bool jobs_submit(struct jobs *j, uint64_t node, const struct command *c)
     mq_submit(n->machine, c);
     sim_turn_end(n);
     return true;
+}
+
+void jobs_submit_anywhere(struct jobs *j, const struct command *c)
+{
+    (void)jobs_submit(j, 1 + sim_below(j->sim, j->sim->opt.nodes), c);
+}
+
+bool jobs_ensure_setting(struct jobs *j, const char *name, const char *value)
+{
+    if (bytes_equal_str(machine_setting(j->reference, bytes_str(name)),
+                        value)) {
+        return true;
+    }
+    jobs_submit_anywhere(
+        j, &(struct command){.type = COMMAND_SETTING,
+                             .setting = {bytes_str(name), bytes_str(value)}});
+    return false;
 }
 
 const struct sim_machine sim_jobs = {

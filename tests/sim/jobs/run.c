@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/session/step.h"
 #include "broker/state/ground/dedup.h"
+#include "tests/sim/jobs/move.h"
 #include "tests/support/silent_events.h"
 
 #include <stdio.h>
@@ -397,6 +398,17 @@ static void run_full_disk(struct jobs *j)
     wait_for(j, all_serve, "the nodes to agree");
 }
 
+static void run_move(struct jobs *j)
+{
+    wait_for(j, move_strand_jobs, "jobs in the old queue");
+    wait_for(j, move_collect_copies, "jobs in both queues");
+    restart_node(j, &j->sim->nodes[any_node(j)]);
+    wait_for(j, move_until_full, "a move to fill its destination");
+    restart_node(j, &j->sim->nodes[any_node(j)]);
+    wait_for(j, move_finish, "the end of the move");
+    wait_for(j, all_serve, "the nodes to agree");
+}
+
 void jobs_drive(struct sim *s)
 {
     struct jobs *j = mem_zalloc(1, sizeof *j);
@@ -437,6 +449,7 @@ void jobs_drive(struct sim *s)
     }
     if (!s->failed && j->scenario.trouble == TROUBLE_NODES) {
         run_full_disk(j);
+        run_move(j);
     }
 }
 

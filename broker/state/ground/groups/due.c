@@ -257,6 +257,10 @@ static uint64_t lapse_due(const struct group *g)
 
 static uint64_t group_deadline(const struct group *g)
 {
+    if (g->life.handover.retry_ms != 0 && g->waiting.count > 0 &&
+        g->gate.release_ms == 0) {
+        return g->life.handover.retry_ms;
+    }
     if (group_is_abandoned(g) && g->waiting.count > 0) {
         return 1; /* at once: one command could not bury them all */
     }

@@ -348,7 +348,8 @@ static struct group_entry *next_of(const struct groups *gs, struct group *g,
 {
     *to = NULL;
     if (group_is_abandoned(g)) {
-        return ordered_at(&g->waiting, ordered_first());
+        return handover_waits(g) ? NULL
+                                 : ordered_at(&g->waiting, ordered_first());
     }
     if (g->policy.sink) {
         return NULL; /* the leader reads what waits */
@@ -416,6 +417,9 @@ void groups_serve(struct groups *gs, struct group *g)
             gs->budget--;
             groups_entry_unwait(gs, e);
             groups_entry_age_out(gs, e, why);
+        } else if (g->life.handover.active) {
+            gs->budget--;
+            handover_entry(gs, e);
         } else {
             gs->budget--;
             set_aside(gs, e);
@@ -441,10 +445,11 @@ static bool is_over(const struct group *g)
 
 bool groups_reject(struct group *g, const struct message *msg)
 {
-    bool rejects = g->durable && g->policy.overflow == SHARE_REJECT &&
-                   !group_is_vacant(g) &&
-                   exceeds(&g->policy, group_waiting(g) + 1,
-                           group_waiting_bytes(g) + message_size(msg));
+    bool rejects =
+        g->durable && g->policy.overflow == SHARE_REJECT &&
+        (!group_is_vacant(g) || group_keeps_refusing(g, g->groups->now_ms)) &&
+        exceeds(&g->policy, group_waiting(g) + 1,
+                group_waiting_bytes(g) + message_size(msg));
     g->counts.dropped[GROUP_DROP_FULL] += rejects;
     return rejects;
 }

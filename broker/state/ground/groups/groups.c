@@ -93,6 +93,9 @@ void groups_set_level(struct groups *gs, uint32_t level)
     bool reaches_3 = gs->level < 3 && level >= 3;
     bool reaches_4 = gs->level < 4 && level >= 4;
     bool rises = gs->level < level && level > FIRST_LEVEL;
+    if (gs->level < QUEUE_LIFE_LEVEL && level >= QUEUE_LIFE_LEVEL) {
+        groups_linger_upgrade(gs);
+    }
     gs->level = level;
     if (!rises) {
         return;
@@ -336,6 +339,10 @@ static void durable_set(struct groups *gs, struct group *g)
     if (!g->durable) {
         rows_touch(gs->rows, &g->row);
         g->durable = true;
+        handover_cancel(g);
+        if (g->created_index != gs->index) {
+            handover_note_missed(g);
+        }
         LIST_FOREACH_LINK (it, &g->members) {
             groups_load_review(container_of(it, struct group_member, link));
         }
@@ -352,6 +359,9 @@ void groups_take_policy(struct groups *gs, struct group *g)
         share_defaults_apply(&p, bytes_str("$queue"));
     }
     void *old = (void *)(uintptr_t)g->policy.key.p;
+    if (g->policy.paused && !p.paused) {
+        groups_linger_resume(gs, g);
+    }
     bool rekey = keys_differ(&g->policy, &p) || groups_key_limit_differs(g, &p);
     if (rekey && g->keys != NULL) {
         groups_keys_close(g);
@@ -411,6 +421,7 @@ static struct group *group_make(struct groups *gs, uint64_t id,
     struct group *g = groups_find(gs, key->name, key->filter);
     if (g == NULL) {
         g = groups_group_new(gs, id, key);
+        g->created_index = gs->index;
         rows_add_volatile(gs->rows, &g->row, ROW_GROUP, id);
         groups_take_policy(gs, g);
     }
@@ -625,7 +636,7 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (m->durable || g->policy.linger_s != 0 || job_options_are_set(m->jobs)) {
         durable_set(gs, g);
     }
-    groups_linger_cancel(gs, g);
+    groups_linger_join(gs, m);
     gs->events.changed(gs->events.ctx, g, m, true);
     groups_serve(gs, g);
     return m;
@@ -722,6 +733,7 @@ void groups_member_offline(struct groups *gs, struct group_member *m)
     } else {
         take_back(gs, m, !m->durable);
     }
+    groups_linger_disconnect(gs, m->group);
     groups_member_arm(gs, m);
     groups_serve(gs, m->group);
 }

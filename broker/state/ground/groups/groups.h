@@ -21,6 +21,7 @@
 #include "broker/mqtt/share_job.h"
 #include "broker/state/ground/groups/charge.h"
 #include "broker/state/ground/groups/gate.h"
+#include "broker/state/ground/groups/life.h"
 #include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
 #include "broker/state/ground/store/lanes.h"
@@ -266,6 +267,10 @@ struct group {
     /* A member has had job options, so it has the defaults of a $queue. */
     bool is_job_queue;
 
+    struct group_life life;
+    uint64_t created_index; /* of the log; 0 after a load */
+    uint8_t vacant_rank;    /* its first key among the vacant groups */
+
     struct group_stream stream;
     struct group_charge charge;
 };
@@ -350,7 +355,7 @@ static inline bool group_is_abandoned(const struct group *g)
     return g->member_count == 0 && g->left_ms == 0 &&
            (!g->durable || (g->stream.reads && !g->policy.declared));
 }
-/* It has no member, and lingers by default. It never refuses a publisher. */
+/* It has no member, and lingers by default. */
 static inline bool group_is_vacant(const struct group *g)
 {
     return g->vacant_ms != 0;
@@ -445,6 +450,11 @@ struct groups_events {
      * have received it. Its retry or its end follows. May be NULL. */
     void (*failed)(void *ctx, const struct group_entry *e, uint64_t session,
                    enum group_failure how);
+    /* These two are called from QUEUE_LIFE_LEVEL on. Is the group at a bound of
+     * its backlog, or close to one? May be NULL. */
+    bool (*is_full)(void *ctx, const struct group *g);
+    /* Adds the job of another group's entry. False if there is no room. */
+    bool (*adopt)(void *ctx, struct group *g, const struct group_entry *e);
     void *ctx;
 };
 

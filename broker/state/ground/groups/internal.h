@@ -16,6 +16,7 @@
 #include "base/hashmap.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs_internal.h"
 #include "broker/state/ground/groups/linger.h"

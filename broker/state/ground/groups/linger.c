@@ -13,7 +13,55 @@ static bool lingers_by_default(const struct group *g)
     return share_is_default(&g->policy, SHARE_LINGER);
 }
 
-/* ---- the vacant groups, by use, age and id */
+static bool has_life_cycle(const struct group *g)
+{
+    return g->groups->level >= QUEUE_LIFE_LEVEL && lingers_by_default(g) &&
+           !g->policy.declared;
+}
+
+static uint32_t default_linger_s(const struct group *g)
+{
+    return g->policy.queue && g->life.had_worker ? SHARE_QUEUE_LINGER_S
+                                                 : SHARE_DEFAULT_LINGER_S;
+}
+
+/* ---- stages */
+
+bool group_is_unattended(const struct group *g)
+{
+    return g->member_count == 0 && g->durable && g->policy.queue &&
+           has_life_cycle(g);
+}
+
+bool group_keeps_refusing(const struct group *g, uint64_t now_ms)
+{
+    return now_ms < g->life.refuses_until_ms && has_life_cycle(g);
+}
+
+bool group_is_dormant(const struct group *g, uint64_t now_ms)
+{
+    return group_is_unattended(g) &&
+           now_ms >= g->left_ms + SHARE_DEFAULT_LINGER_S * UINT64_C(1000);
+}
+
+/* ---- the vacant groups, by rank, use, age and id */
+
+/* A group's vacant_rank may be too low, because it is not updated for each
+ * message. vacant_at() corrects that, so all replicas see the same order. */
+enum rank { RANK_EMPTY, RANK_BACKLOG, RANK_PAUSED };
+
+static enum rank rank_of(const struct group *g)
+{
+    if (!has_life_cycle(g)) {
+        return RANK_EMPTY;
+    }
+    if (g->policy.paused) {
+        return RANK_PAUSED;
+    }
+    return g->entry_count > 0 || g->lane != NULL || g->sides != NULL
+               ? RANK_BACKLOG
+               : RANK_EMPTY;
+}
 
 /* Groups that never had a job go first, so that a flood of subscriptions does
  * not end a queue whose consumers restart. It is constant without members. */
@@ -22,10 +70,8 @@ static bool has_served(const struct group *g)
     return g->rotor != 0;
 }
 
-static bool left_before(const void *element, const void *key)
+static bool left_before(const struct group *a, const struct group *b)
 {
-    const struct group *a = element;
-    const struct group *b = key;
     if (has_served(a) != has_served(b)) {
         return has_served(b);
     }
@@ -33,18 +79,27 @@ static bool left_before(const void *element, const void *key)
                                         : a->row.key < b->row.key;
 }
 
+static bool ends_before(const void *element, const void *key)
+{
+    const struct group *a = element;
+    const struct group *b = key;
+    return a->vacant_rank != b->vacant_rank ? a->vacant_rank < b->vacant_rank
+                                            : left_before(a, b);
+}
+
 static void review_vacancy(struct groups *gs, struct group *g)
 {
     size_t bytes = g->name.len + g->filter.len;
     if (group_is_vacant(g)) {
-        struct ordered_pos pos = ordered_seek(&gs->vacant, left_before, g);
+        struct ordered_pos pos = ordered_seek(&gs->vacant, ends_before, g);
         assert(ordered_at(&gs->vacant, pos) == g);
         ordered_remove(&gs->vacant, pos);
         gs->vacant_bytes -= bytes;
     }
+    g->vacant_rank = (uint8_t)rank_of(g);
     g->vacant_ms = lingers_by_default(g) ? g->left_ms : 0;
     if (group_is_vacant(g)) {
-        ordered_insert(&gs->vacant, ordered_seek(&gs->vacant, left_before, g),
+        ordered_insert(&gs->vacant, ordered_seek(&gs->vacant, ends_before, g),
                        g);
         gs->vacant_bytes += bytes;
     }
@@ -67,21 +122,31 @@ static bool is_of_flood(const struct groups *gs, const struct group *g)
                         USE_RECEIVERS) > gs->vacant.count / 2;
 }
 
-static struct group *least_needed(const struct groups *gs)
+/* Call it for rising indexes, from 0. */
+static struct group *vacant_at(struct groups *gs, size_t index)
 {
-    struct ordered_pos pos = ordered_first();
-    struct group *least = ordered_at(&gs->vacant, pos);
+    struct group *g = ordered_nth(&gs->vacant, index);
+    while (g->vacant_rank != rank_of(g)) {
+        review_vacancy(gs, g);
+        g = ordered_nth(&gs->vacant, index);
+    }
+    return g;
+}
+
+static struct group *least_needed(struct groups *gs)
+{
+    struct group *least = vacant_at(gs, 0);
     unsigned least_need = UINT_MAX;
     for (size_t i = 0;
          i < EVICTION_LOOKS && i < gs->vacant.count && least_need > 0; i++) {
-        struct group *g = ordered_at(&gs->vacant, pos);
-        unsigned need =
-            (is_of_flood(gs, g) ? 0U : 2U) + (group_unfinished(g) > 0);
+        struct group *g = vacant_at(gs, i);
+        unsigned need = (g->vacant_rank == RANK_PAUSED ? 4U : 0U) +
+                        (is_of_flood(gs, g) ? 0U : 2U) +
+                        (group_unfinished(g) > 0);
         if (need < least_need) {
             least = g;
             least_need = need;
         }
-        pos = ordered_next(&gs->vacant, pos);
     }
     return least;
 }
@@ -136,9 +201,72 @@ void groups_linger_evict_reader(struct groups *gs, const struct holder *tenant)
 
 /* ---- one group */
 
+static void note_worker(struct groups *gs, struct group *g)
+{
+    if (!g->life.had_worker) {
+        rows_touch(gs->rows, &g->row);
+        g->life.had_worker = true;
+        groups_linger_review(gs, g);
+    }
+}
+
+/* Earlier members are unknown, so a group without any counts as a worker's. */
+static bool may_have_had_worker(const struct group *g)
+{
+    LIST_FOREACH_LINK (it, &g->members) {
+        if (container_of(it, const struct group_member, link)->qos > 0) {
+            return true;
+        }
+    }
+    return g->member_count == 0;
+}
+
+void groups_linger_upgrade(struct groups *gs)
+{
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while ((g = groups_next(gs, &cursor)) != NULL) {
+        if (may_have_had_worker(g)) {
+            note_worker(gs, g);
+        }
+    }
+}
+
+void groups_linger_join(struct groups *gs, const struct group_member *m)
+{
+    set_left(gs, m->group, 0);
+    handover_cancel(m->group);
+    if (gs->level >= QUEUE_LIFE_LEVEL && m->qos > 0) {
+        note_worker(gs, m->group);
+    }
+}
+
+void groups_linger_disconnect(struct groups *gs, struct group *g)
+{
+    if (g->online > 0 || !g->policy.queue || !has_life_cycle(g)) {
+        return;
+    }
+    bool refuses = g->policy.overflow == SHARE_REJECT &&
+                   gs->events.is_full != NULL &&
+                   gs->events.is_full(gs->events.ctx, g);
+    rows_touch(gs->rows, &g->row);
+    g->life.refuses_until_ms = refuses ? gs->now_ms + GROUP_FULL_GRACE_MS : 0;
+}
+
+void groups_linger_resume(struct groups *gs, struct group *g)
+{
+    if (g->left_ms != 0 && has_life_cycle(g)) {
+        rows_touch(gs->rows, &g->row);
+        g->life.resumed_ms = gs->now_ms;
+    }
+}
+
 void groups_linger_leave(struct groups *gs, const struct group_member *m)
 {
     struct group *g = m->group;
+    if (m->online) {
+        groups_linger_disconnect(gs, g);
+    }
     bool by_default =
         lingers_by_default(g) && !g->policy.declared && !g->row.volatile_row;
     /* Without the default, such a group would keep its backlog for ever. */
@@ -168,12 +296,18 @@ void groups_linger_review(struct groups *gs, struct group *g)
     if (lingers_by_default(g) && g->policy.declared) {
         set_left(gs, g, 0);
     }
+    if (lingers_by_default(g) && g->policy.queue) {
+        g->policy.linger_s = default_linger_s(g);
+    }
     review_vacancy(gs, g);
 }
 
 /* For ordinary messages, a $share group ends here as the standard demands. */
 void groups_linger_drained(struct groups *gs, struct group *g)
 {
+    if (g->vacant_rank == RANK_BACKLOG) {
+        review_vacancy(gs, g);
+    }
     if (group_is_vacant(g) && g->durable && !g->policy.queue) {
         rows_touch(gs->rows, &g->row);
         g->durable = false;
@@ -184,17 +318,35 @@ void groups_linger_drained(struct groups *gs, struct group *g)
 
 uint64_t groups_linger_due(const struct group *g)
 {
-    uint64_t linger_s =
-        lingers_by_default(g) ? SHARE_DEFAULT_LINGER_S : g->policy.linger_s;
-    return g->left_ms == 0 || g->policy.declared ? GROUP_NEVER
-                                                 : g->left_ms + linger_s * 1000;
+    if (g->left_ms == 0 || g->policy.declared ||
+        (g->policy.paused && has_life_cycle(g))) {
+        return GROUP_NEVER;
+    }
+    if (!lingers_by_default(g)) {
+        return g->left_ms + g->policy.linger_s * UINT64_C(1000);
+    }
+    uint64_t from_ms =
+        g->left_ms > g->life.resumed_ms ? g->left_ms : g->life.resumed_ms;
+    return from_ms + default_linger_s(g) * UINT64_C(1000);
+}
+
+static bool outlasts_linger(const struct group *g)
+{
+    bool by_policy = !lingers_by_default(g) && g->policy.linger_s != 0;
+    return g->durable && g->keeps_backlog && !by_policy;
+}
+
+uint64_t groups_linger_end_ms(const struct group *g)
+{
+    uint64_t due_ms = groups_linger_due(g);
+    bool stays = outlasts_linger(g) && !g->stream.reads && group_waiting(g) > 0;
+    return due_ms == GROUP_NEVER || stays ? 0 : due_ms;
 }
 
 void groups_linger_end(struct groups *gs, struct group *g)
 {
     assert(g->left_ms != 0 && g->member_count == 0);
-    bool by_policy = !lingers_by_default(g) && g->policy.linger_s != 0;
     set_left(gs, g, 0);
-    g->durable = g->durable && g->keeps_backlog && !by_policy;
+    g->durable = outlasts_linger(g);
     gs->events.changed(gs->events.ctx, g, NULL, true);
 }

@@ -1,6 +1,16 @@
 /* The time for which a group outlives its last member: linger_s, or else the
  * default of share_defaults.h. Any client can cause the latter, so such vacant
- * groups are bounded. Owner: the machine's thread. */
+ * groups are bounded.
+ *
+ * From QUEUE_LIFE_LEVEL on, a queue with the default passes these stages:
+ *
+ *   10 minutes  if it was full, it still refuses publishers
+ *   1 hour      it stores like an offline session
+ *   1 week      it is dormant: it stores only while the disk has ample room
+ *
+ * It ends after the hour if it never had a member at QoS 1 or 2. A paused group
+ * does not end, and its wait starts anew when it is resumed.
+ * Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_LINGER_H
 #define BROKER_STATE_GROUND_GROUPS_LINGER_H
 
@@ -11,10 +21,26 @@
 #define GROUP_VACANT_MAX        10000U
 #define GROUP_VACANT_NAME_BYTES (16U << 20) /* their names and filters */
 
+#define GROUP_FULL_GRACE_MS 600000U
+
+/* Is it an undeclared queue with the default wait, and without members? */
+bool group_is_unattended(const struct group *g);
+/* These two tell the stage at a cluster time. */
+bool group_keeps_refusing(const struct group *g, uint64_t now_ms);
+bool group_is_dormant(const struct group *g, uint64_t now_ms);
+
+/* The cluster is about to reach QUEUE_LIFE_LEVEL. */
+void groups_linger_upgrade(struct groups *gs);
+/* The member has joined, or has new options. */
+void groups_linger_join(struct groups *gs, const struct group_member *m);
+/* A member has gone offline, and its jobs have returned. */
+void groups_linger_disconnect(struct groups *gs, struct group *g);
+/* The group's pause is about to end. */
+void groups_linger_resume(struct groups *gs, struct group *g);
 /* The member has been taken out of its group. May free other groups, but only
  * vacant ones. */
 void groups_linger_leave(struct groups *gs, const struct group_member *m);
-/* The group has a member again, or is deleted. */
+/* The group is deleted. */
 void groups_linger_cancel(struct groups *gs, struct group *g);
 /* The group has been loaded, or its policy has changed. */
 void groups_linger_review(struct groups *gs, struct group *g);
@@ -22,6 +48,9 @@ void groups_linger_review(struct groups *gs, struct group *g);
 void groups_linger_drained(struct groups *gs, struct group *g);
 /* Cluster time at which to call groups_linger_end(); UINT64_MAX: never. */
 uint64_t groups_linger_due(const struct group *g);
+/* The same for operators: 0 if the group will not end, because it has no such
+ * time or keeps the backlog of a persistent session. */
+uint64_t groups_linger_end_ms(const struct group *g);
 /* The group takes no more messages. The caller serves it, which turns its
  * backlog into dead letters. */
 void groups_linger_end(struct groups *gs, struct group *g);

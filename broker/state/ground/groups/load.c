@@ -44,6 +44,7 @@
 #define GROUP_TAG_JOBS     96u  /* the same: group.is_job_queue; level 4 */
 #define GROUP_TAG_CREATOR  100u /* the same: group.charge.creator */
 #define GROUP_TAG_TENANTS  104u /* the same: group.charge.has_other_tenant */
+#define GROUP_TAG_LIFE     112u /* the same: group.life; level 5 */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -178,6 +179,10 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
+    if (group_life_is_set(&g->life)) {
+        buf_add_u8(out, GROUP_TAG_LIFE);
+        group_life_encode(out, &g->life);
+    }
     if (g->last_key != 0) {
         buf_add_u8(out, GROUP_TAG_LAST_KEY);
         buf_add_u64(out, g->last_key);
@@ -301,6 +306,10 @@ static void rotors_take(struct reader *r, struct group *g,
             g->keeps_backlog = true;
             continue;
         }
+        if (node == GROUP_TAG_LIFE) {
+            group_life_decode(r, &g->life);
+            continue;
+        }
         if (node == GROUP_TAG_LAST_KEY) {
             g->last_key = reader_u64(r);
             continue;
@@ -366,6 +375,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
     g->keeps_backlog = rotors.keeps_backlog;
     g->is_job_queue = rotors.is_job_queue;
+    g->life = rotors.life;
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;
     g->stream.at = rotors.stream.at;

@@ -242,6 +242,8 @@ Test(command, the_small_ones_round_trip)
          .purge = {COMMAND_PURGE_LETTERS,
                    {HOLDER_TENANT, bytes_str("b")},
                    bytes_str("$queue/t")}},
+        {.type = COMMAND_END_GROUP,
+         .end_group = {bytes_str("$queue/t"), bytes_str("$queue/#"), true}},
         {.type = COMMAND_SET_ASIDE, .set_aside = bytes_str("items")},
         {.type = COMMAND_SINK_HOLD,
          .sink_hold = {bytes_str("retries"), bytes_str("blockers")}},

@@ -1,0 +1,46 @@
+/** The dialogs that delete a group without members, or move its jobs. Both show a dry run first. */
+import * as api from "./api.js";
+import {h} from "./dom.js";
+import {number} from "./format.js";
+import {t} from "./text.js";
+import {attempt, check, dialog, facts, field, input, say} from "./ui.js";
+
+const COUNTS = ["moved", "copies", "dead_letters", "discarded", "unknown"];
+
+/**
+ * @param {string} subscription
+ * @param {"delete" | "move"} verb
+ */
+export function endGroupDialog(subscription, verb) {
+  const title = t(`groupend.${verb}`);
+  const to = input({required: true, placeholder: "$queue/jobs/#"});
+  const discard = check(t("groupend.discard"), {checked: false});
+  /** @param {boolean} dryRun */
+  const send = (dryRun) => api.post(
+    api.path`/shared_groups/${subscription}/${verb}` +
+      api.query({discard: discard.querySelector("input").checked, dry_run: dryRun}),
+    verb === "move" ? {to: to.value} : undefined);
+  const end = async () => {
+    const answer = await send(false);
+    say(t(answer.pending ? "groupend.pending" : "groupend.done"), "good");
+    location.hash = "#/groups";
+  };
+  const preview = async () => {
+    const answer = await send(true);
+    dialog({
+      title,
+      body: [
+        h("p", {}, t("groupend.ask", {subscription})),
+        facts(COUNTS.filter((name) => answer[name] > 0).map((name) => [t(`groupend.${name}`), number(answer[name])])),
+      ],
+      action: title,
+      submit: () => attempt(end),
+    });
+  };
+  dialog({
+    title,
+    body: [h("p", {}, t(`groupend.${verb}.about`)), verb === "move" ? field(t("groupend.to"), to) : null, discard],
+    action: t("groupend.preview"),
+    submit: () => attempt(preview),
+  });
+}

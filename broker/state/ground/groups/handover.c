@@ -1,0 +1,172 @@
+#include "broker/state/ground/groups/handover.h"
+
+#include "broker/mqtt/identity.h"
+#include "broker/mqtt/topic.h"
+#include "broker/state/ground/groups/internal.h"
+
+#include <assert.h>
+
+/* A full successor is asked again after so long, if it has a consumer or not.
+ */
+#define RETRY_SERVED_MS   200U
+#define RETRY_UNSERVED_MS 5000U
+
+/* ---- checks */
+
+static bool is_of_sink_or_stream(const struct group *g)
+{
+    return g->policy.sink || g->policy.stream;
+}
+
+enum handover_refusal handover_check_end(const struct group *g)
+{
+    if (g == NULL) {
+        return HANDOVER_NO_GROUP;
+    }
+    if (is_of_sink_or_stream(g)) {
+        return HANDOVER_OF_SINK_OR_STREAM;
+    }
+    if (g->member_count > 0) {
+        return HANDOVER_HAS_MEMBERS;
+    }
+    return g->policy.declared ? HANDOVER_DECLARED : HANDOVER_ALLOWED;
+}
+
+/* NULL if no client has joined, and the policy names no tenant. */
+static const struct holder *tenant_of(const struct group *g)
+{
+    return holder_tenant(g->policy.tenant.len > 0 ? g->charge.holder
+                                                  : g->charge.creator);
+}
+
+enum handover_refusal handover_check_move(const struct group *g,
+                                          const struct group *successor)
+{
+    enum handover_refusal refusal = handover_check_end(g);
+    if (refusal != HANDOVER_ALLOWED) {
+        return refusal;
+    }
+    if (successor == NULL || successor == g) {
+        return successor == NULL ? HANDOVER_NO_SUCCESSOR : HANDOVER_SAME_GROUP;
+    }
+    if (is_of_sink_or_stream(successor)) {
+        return HANDOVER_OF_SINK_OR_STREAM;
+    }
+    if (g->stream.reads || successor->stream.reads) {
+        return HANDOVER_READS_STREAM;
+    }
+    if (!successor->durable) {
+        return HANDOVER_TRANSIENT_SUCCESSOR;
+    }
+    const struct holder *from = tenant_of(g);
+    const struct holder *to = tenant_of(successor);
+    return from != NULL && to != NULL && from != to ? HANDOVER_OTHER_TENANT
+                                                    : HANDOVER_ALLOWED;
+}
+
+/* Groups and bodies take their numbers from one sequence. */
+enum handover_fate handover_fate_of(const struct group *successor, uint64_t id,
+                                    const struct message_parts *message)
+{
+    if (successor == NULL ||
+        !topic_matches(successor->filter, message->topic)) {
+        return HANDOVER_REST;
+    }
+    uint64_t max_bytes = successor->policy.max_bytes;
+    if (max_bytes != 0 && message_parts_size(message) > max_bytes) {
+        return HANDOVER_REST;
+    }
+    /* A replayed dead letter has a new body, but went to only one group. */
+    uint64_t original = identity_tag_decode(message->publisher).original.number;
+    if (id < successor->row.key ||
+        (original != 0 && original < successor->row.key)) {
+        return HANDOVER_MOVES;
+    }
+    return original != 0 || message->published_ms <= successor->life.missed_ms
+               ? HANDOVER_REST
+               : HANDOVER_COPY;
+}
+
+/* ---- changes */
+
+void handover_begin(struct group *g, const struct group *successor,
+                    bool discards)
+{
+    struct groups *gs = g->groups;
+    assert(gs->level >= QUEUE_LIFE_LEVEL && g->member_count == 0);
+    groups_linger_cancel(gs, g);
+    rows_touch(gs->rows, &g->row);
+    g->durable = false;
+    g->keeps_backlog = false;
+    g->life.refuses_until_ms = 0;
+    /* A reader ends in its own way, because its stream has the messages. */
+    if (!g->stream.reads || discards) {
+        g->life.handover = (struct group_handover){
+            .successor = successor != NULL ? successor->row.key : 0,
+            .active = true,
+            .discards = discards};
+    }
+    gs->events.changed(gs->events.ctx, g, NULL, true);
+}
+
+void handover_note_missed(struct group *g)
+{
+    struct groups *gs = g->groups;
+    if (gs->level >= QUEUE_LIFE_LEVEL && g->life.missed_ms < gs->now_ms) {
+        rows_touch(gs->rows, &g->row);
+        g->life.missed_ms = gs->now_ms;
+    }
+}
+
+void handover_cancel(struct group *g)
+{
+    if (g->life.handover.active) {
+        rows_touch(g->groups->rows, &g->row);
+        g->life.handover = (struct group_handover){0};
+        groups_group_arm(g->groups, g);
+    }
+}
+
+bool handover_waits(const struct group *g)
+{
+    const struct group_handover *h = &g->life.handover;
+    return h->active &&
+           (h->retry_ms > g->groups->now_ms || g->gate.release_ms != 0);
+}
+
+static void move(struct groups *gs, struct group_entry *e,
+                 struct group *successor)
+{
+    struct group *g = e->group;
+    uint64_t delay_ms =
+        successor->online > 0 ? RETRY_SERVED_MS : RETRY_UNSERVED_MS;
+    if (gs->events.adopt(gs->events.ctx, successor, e)) {
+        groups_remove(gs, e);
+        return;
+    }
+    rows_touch(gs->rows, &g->row);
+    g->life.handover.retry_ms = gs->now_ms + delay_ms;
+    groups_group_arm(gs, g);
+}
+
+void handover_entry(struct groups *gs, struct group_entry *e)
+{
+    const struct group_handover *h = &e->group->life.handover;
+    assert(h->active && e->member == NULL);
+    struct group *successor = groups_get(gs, h->successor);
+    successor = successor != NULL && successor->durable ? successor : NULL;
+    /* Jobs that were meant for a successor that has ended are not discarded. */
+    bool discards = h->discards && (successor != NULL || h->successor == 0);
+    const struct message_parts message = message_parts_of(e->body->message);
+    enum handover_fate fate =
+        handover_fate_of(successor, e->body->row.key, &message);
+    rows_touch(gs->rows, &e->row);
+    if (fate == HANDOVER_MOVES) {
+        move(gs, e, successor);
+    } else if (fate == HANDOVER_COPY || discards) {
+        groups_delete(gs, e);
+    } else {
+        groups_entry_unwait(gs, e);
+        groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);
+    }
+}

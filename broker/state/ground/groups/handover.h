@@ -1,0 +1,54 @@
+/* An operator ends a group that has no members. It takes no more messages, and
+ * disposes of its backlog in slices, like a group whose wait has ended. Jobs
+ * can go to a successor, as fast as that has room. A new member or a
+ * declaration revives the group with what is left. Needs QUEUE_LIFE_LEVEL.
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_GROUPS_HANDOVER_H
+#define BROKER_STATE_GROUND_GROUPS_HANDOVER_H
+
+#include "broker/state/ground/groups/groups.h"
+
+enum handover_refusal {
+    HANDOVER_ALLOWED,
+    HANDOVER_NO_GROUP,
+    HANDOVER_OF_SINK_OR_STREAM, /* either group belongs to one */
+    HANDOVER_HAS_MEMBERS,
+    HANDOVER_DECLARED,
+    HANDOVER_NO_SUCCESSOR,
+    HANDOVER_SAME_GROUP,
+    HANDOVER_READS_STREAM, /* either group of a move */
+    HANDOVER_TRANSIENT_SUCCESSOR,
+    HANDOVER_OTHER_TENANT,
+    HANDOVER_REFUSALS
+};
+/* Either group may be NULL. The second function includes the first. */
+enum handover_refusal handover_check_end(const struct group *g);
+enum handover_refusal handover_check_move(const struct group *g,
+                                          const struct group *successor);
+
+enum handover_fate {
+    HANDOVER_MOVES, /* it was accepted before the successor began */
+    HANDOVER_COPY,  /* the successor has received it too, so it is dropped */
+    HANDOVER_REST,  /* it does not suit the successor, or that is uncertain */
+    HANDOVER_FATES
+};
+/* `id` is the number of the message's body. `successor` may be NULL. */
+enum handover_fate handover_fate_of(const struct group *successor, uint64_t id,
+                                    const struct message_parts *message);
+
+/* Needs HANDOVER_ALLOWED. Call groups_settle() afterwards. */
+void handover_begin(struct group *g,
+                    const struct group *successor /* or NULL */, bool discards);
+/* The group has not stored a message that its filter matches. */
+void handover_note_missed(struct group *g);
+
+/* ---- private to this folder */
+
+/* Does nothing unless a handover is active. */
+void handover_cancel(struct group *g);
+/* Must the next job wait, for room or for an older job's back-off to end? */
+bool handover_waits(const struct group *g);
+/* Disposes of a waiting entry, or makes handover_waits() true. */
+void handover_entry(struct groups *gs, struct group_entry *e);
+
+#endif

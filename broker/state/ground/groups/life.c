@@ -1,0 +1,45 @@
+#include "broker/state/ground/groups/life.h"
+
+enum {
+    LIFE_HAD_WORKER = 1U << 0,
+    LIFE_HANDS_OVER = 1U << 1,
+    LIFE_DISCARDS = 1U << 2,
+    LIFE_MASK = (1U << 3) - 1,
+};
+
+bool group_life_is_set(const struct group_life *life)
+{
+    return life->had_worker || life->handover.active || life->resumed_ms != 0 ||
+           life->refuses_until_ms != 0 || life->missed_ms != 0;
+}
+
+void group_life_encode(struct buf *out, const struct group_life *life)
+{
+    const struct group_handover *h = &life->handover;
+    buf_add_u8(out, (uint8_t)((life->had_worker ? LIFE_HAD_WORKER : 0U) |
+                              (h->active ? LIFE_HANDS_OVER : 0U) |
+                              (h->discards ? LIFE_DISCARDS : 0U)));
+    buf_add_uvarint(out, life->resumed_ms);
+    buf_add_uvarint(out, life->refuses_until_ms);
+    buf_add_uvarint(out, life->missed_ms);
+    if (h->active) {
+        buf_add_uvarint(out, h->successor);
+        buf_add_uvarint(out, h->retry_ms);
+    }
+}
+
+void group_life_decode(struct reader *r, struct group_life *out)
+{
+    unsigned flags = reader_u8(r);
+    r->failed |= flags > LIFE_MASK;
+    *out = (struct group_life){.had_worker = (flags & LIFE_HAD_WORKER) != 0};
+    out->resumed_ms = reader_uvarint(r);
+    out->refuses_until_ms = reader_uvarint(r);
+    out->missed_ms = reader_uvarint(r);
+    if ((flags & LIFE_HANDS_OVER) != 0) {
+        out->handover.active = true;
+        out->handover.discards = (flags & LIFE_DISCARDS) != 0;
+        out->handover.successor = reader_uvarint(r);
+        out->handover.retry_ms = reader_uvarint(r);
+    }
+}

@@ -1,0 +1,31 @@
+/* What a group remembers for its life cycle, which linger.h and handover.h
+ * describe. All of it is 0 below QUEUE_LIFE_LEVEL. Times are cluster times, and
+ * 0 stands for none. Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_GROUPS_LIFE_H
+#define BROKER_STATE_GROUND_GROUPS_LIFE_H
+
+#include "base/bytes.h"
+
+/* An operator has ended the group, and its backlog is being disposed of. */
+struct group_handover {
+    uint64_t successor; /* the id of the group that gets jobs; 0: none */
+    uint64_t retry_ms;  /* when to ask a full successor again */
+    bool active;
+    bool discards; /* the other jobs do not become dead letters */
+};
+
+struct group_life {
+    uint64_t resumed_ms;       /* a pause ended while it had no member */
+    uint64_t refuses_until_ms; /* it was full when its last consumer left */
+    uint64_t missed_ms;        /* it may lack messages up to this time */
+    struct group_handover handover;
+    bool had_worker; /* a member at QoS 1 or 2 */
+};
+
+/* The group's row has these values only while one of them is set. */
+bool group_life_is_set(const struct group_life *life);
+void group_life_encode(struct buf *out, const struct group_life *life);
+/* Malformed input fails the reader. */
+void group_life_decode(struct reader *r, struct group_life *out);
+
+#endif

@@ -1,0 +1,391 @@
+/* The life cycle of a queue without members, and its end by an operator. */
+#include "broker/mqtt/share_defaults.h"
+#include "broker/state/ground/groups/handover.h"
+#include "broker/state/ground/groups/linger.h"
+#include "tests/broker/state/queue_world.h"
+
+#define OLD        "$queue/t/+"
+#define NEW        "$queue/t/#"
+#define OLD_POLICY "shared_group/" OLD
+#define NEW_POLICY "shared_group/" NEW
+#define HOUR       SHARE_DEFAULT_LINGER_S
+#define WEEK       SHARE_QUEUE_LINGER_S
+
+static void set(const char *name, const char *value)
+{
+    note_effects();
+    cr_assert_not(fixture_setting(f, name, value).ignored);
+}
+
+static void open_at(uint32_t level)
+{
+    world_open();
+    f->at.level = level;
+    set(SHARE_DEFAULTS_SETTING, "true");
+}
+
+static void setup(void)
+{
+    open_at(QUEUE_LIFE_LEVEL);
+}
+
+TestSuite(queue_life, .init = setup, .fini = world_close);
+
+static struct group *find(const char *subscription)
+{
+    return groups_named(machine_groups(f->m[0]), bytes_str(subscription));
+}
+
+static void work_on(size_t i, const char *subscription, uint8_t qos,
+                    uint32_t expiry_s)
+{
+    struct consumer *c = &consumers[i];
+    const char name[] = {'w', (char)('0' + i), '\0'};
+    note_effects();
+    c->node = 1;
+    c->conn = ++last_conn;
+    c->session = OPEN(f, .node = 1, .conn = c->conn, .client = name,
+                      .expiry_s = expiry_s);
+    (void)SUBSCRIBE(f, .node = 1, .conn = c->conn, .session = c->session,
+                    .filter = subscription, .qos = qos);
+    note_effects();
+}
+
+static void visit(const char *subscription)
+{
+    work_on(3, subscription, 1, 0);
+    leave(3);
+}
+
+/* Also restarts the second machine. */
+static void skip_seconds(unsigned seconds)
+{
+    fixture_check(f);
+    f->at.stamp_ms += (seconds - 1) * UINT64_C(1000);
+    pass_seconds(1);
+}
+
+static enum answer hang(unsigned job)
+{
+    return ANSWER_NONE;
+}
+
+static enum answer reject(unsigned job)
+{
+    return ANSWER_REJECT;
+}
+
+/* ---- waiting */
+
+Test(queue_life, only_a_queue_with_a_worker_waits_a_week)
+{
+    visit(OLD);
+    visit(GROUP);
+    work_on(0, "$queue/#", 0, 0);
+    leave(0);
+    skip_seconds(HOUR - 1);
+    cr_assert(find(GROUP) != NULL && find("$queue/#") != NULL);
+    skip_seconds(1);
+    cr_assert(find(GROUP) == NULL && find("$queue/#") == NULL);
+    cr_assert_eq(find(OLD)->policy.linger_s, WEEK);
+    publish_jobs(1, 3, 1);
+    skip_seconds(WEEK - HOUR - 1);
+    cr_assert_eq(group_waiting(find(OLD)), 3);
+    skip_seconds(1);
+    cr_assert_null(find(OLD));
+    cr_assert_eq(read_letters(OLD), 3);
+}
+
+Test(queue_life, a_pause_stops_the_wait_and_a_resume_restarts_it)
+{
+    visit(OLD);
+    publish_jobs(1, 3, 1);
+    set(OLD_POLICY, "paused=true");
+    skip_seconds(3 * WEEK);
+    set(OLD_POLICY, "");
+    skip_seconds(WEEK - 1);
+    cr_assert_eq(group_waiting(find(OLD)), 3);
+    skip_seconds(1);
+    cr_assert_null(find(OLD));
+}
+
+Test(queue_life, an_explicit_linger_is_unchanged)
+{
+    set(OLD_POLICY, "linger_s=60 paused=true");
+    visit(OLD);
+    skip_seconds(60);
+    cr_assert_null(find(OLD));
+}
+
+Test(queue_upgrade, a_waiting_queue_gets_the_week, .fini = world_close)
+{
+    open_at(QUEUE_LIFE_LEVEL - 1);
+    visit(OLD);
+    work_on(0, NEW, 1, 0);
+    work_on(1, "$queue/#", 0, 0);
+    f->at.level = QUEUE_LIFE_LEVEL;
+    leave(0);
+    leave(1);
+    skip_seconds(WEEK - 1);
+    cr_assert(find(OLD) != NULL && find(NEW) != NULL);
+    cr_assert_null(find("$queue/#"));
+}
+
+/* ---- bounds */
+
+static void expect_refusals_for_ten_minutes(uint32_t expiry_s)
+{
+    set_policy("declared=true"); /* a bystander */
+    consumers[0].answer = hang;
+    work_on(0, OLD, 1, expiry_s);
+    for (unsigned job = 1; publish_job(job, "t/a", 1, 0).reason == 0; job++) {
+    }
+    leave(0);
+    skip_seconds(GROUP_FULL_GRACE_MS / 1000 - 1);
+    cr_assert_eq(publish_job(0, "t/a", 1, 0).reason, REASON_QUOTA_EXCEEDED);
+    skip_seconds(1);
+    publish_jobs(0, 0, 1);
+}
+
+Test(queue_life, a_queue_at_max_messages_keeps_refusing)
+{
+    set(OLD_POLICY, "max_messages=5");
+    expect_refusals_for_ten_minutes(0);
+}
+
+Test(queue_life, a_queue_at_the_built_in_bound_keeps_refusing)
+{
+    set("backlog_bytes_max", "3000");
+    expect_refusals_for_ten_minutes(0);
+}
+
+Test(queue_life, a_queue_with_an_offline_member_keeps_refusing)
+{
+    set("backlog_bytes_max", "3000");
+    expect_refusals_for_ten_minutes(NEVER);
+}
+
+Test(queue_life, a_queue_that_fills_later_refuses_no_publisher)
+{
+    set_policy("declared=true");
+    set(OLD_POLICY, "max_messages=10");
+    visit(OLD);
+    publish_jobs(1, 5, 1);
+    visit(OLD);
+    publish_jobs(6, 20, 1);
+    cr_assert_eq(group_waiting(find(OLD)), 10);
+}
+
+Test(queue_life, a_dormant_queue_displaces_no_dead_letter)
+{
+    set("queue_head_max", "2");
+    set("queue_disk_max", "200000");
+    set_policy("declared=true");
+    consumers[0].answer = reject;
+    join(0, 1, false);
+    publish_jobs(1, 500, 1);
+    settle();
+    cr_assert_gt(fixture_backlog(f).disk_bytes, 200000 / 10);
+    consumers[0].answer = NULL;
+    visit(OLD);
+    skip_seconds(HOUR);
+    for (unsigned job = 501; job <= 4000; job++) {
+        publish_jobs(job, job, 1);
+        settle();
+    }
+    pass_seconds(2);
+    expect_acknowledged(501, 4000);
+    cr_assert_gt(find(OLD)->counts.dropped[GROUP_DROP_FULL], 0);
+    cr_assert_eq(read_letters(GROUP), 500);
+}
+
+Test(queue_life, empty_groups_end_first_however_young_they_are)
+{
+    const unsigned with_jobs = 200;
+    char name[32];
+    for (unsigned i = 0; i < GROUP_VACANT_MAX + 10; i++) {
+        (void)snprintf(name, sizeof name, "$queue/%u", i);
+        if (i == GROUP_VACANT_MAX) {
+            fixture_reload(f, 1);
+        }
+        visit(name);
+        if (i < with_jobs) {
+            (void)publish_job(i, strchr(name, '/') + 1, 1, 0);
+        }
+    }
+    for (unsigned i = 0; i < with_jobs + 10; i++) {
+        (void)snprintf(name, sizeof name, "$queue/%u", i);
+        cr_assert_eq(find(name) != NULL, i < with_jobs, "%s", name);
+    }
+}
+
+/* ---- deleting and moving */
+
+static enum handover_refusal end_group(const char *group, const char *successor,
+                                       bool discards)
+{
+    const struct command c = {
+        .type = COMMAND_END_GROUP,
+        .end_group = {bytes_str(group), bytes_str(successor), discards}};
+    note_effects();
+    uint8_t reason = fixture_apply(f, 1, &c).reason;
+    note_effects();
+    return (enum handover_refusal)reason;
+}
+
+static void strand_jobs(unsigned count)
+{
+    set("queue_head_max", "1200");
+    visit(OLD);
+    publish_jobs(1, count, 1);
+}
+
+Test(queue_life, deleting_leaves_dead_letters_unless_they_are_discarded)
+{
+    visit(NEW);
+    strand_jobs(3000);
+    cr_assert_eq(end_group(OLD, "", false), HANDOVER_ALLOWED);
+    cr_assert_eq(end_group(NEW, "", true), HANDOVER_ALLOWED);
+    cr_assert_eq(publish_job(0, "t/a", 1, 0).reason,
+                 REASON_NO_MATCHING_SUBSCRIBERS);
+    skip_seconds(1);
+    cr_assert_eq(groups_count(machine_groups(f->m[0])), 0);
+    cr_assert_eq(read_letters(OLD), 3000);
+    cr_assert_eq(read_letters(NEW), 0);
+}
+
+Test(queue_life, a_move_runs_each_job_once)
+{
+    strand_jobs(2500);
+    (void)publish_job(2501, "t/a", 1, 500); /* it fires into both */
+    work_on(0, NEW, 1, 0);
+    publish_jobs(2502, 3000, 1);
+    pass_seconds(1);
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    skip_seconds(1);
+    expect_acknowledged(1, 3000);
+    cr_assert_null(find(OLD));
+    cr_assert_eq(read_letters(OLD), 0);
+}
+
+Test(queue_life, a_move_waits_for_room)
+{
+    strand_jobs(50);
+    set(NEW_POLICY, "max_messages=10 overflow=drop_oldest");
+    visit(NEW);
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    skip_seconds(HOUR);
+    cr_assert(group_waiting(find(OLD)) == 40 && group_waiting(find(NEW)) == 10);
+    work_on(0, NEW, 1, 0);
+    pass_seconds(10);
+    expect_acknowledged(1, 50);
+    cr_assert_null(find(OLD));
+}
+
+static void begin_stalled_move(void)
+{
+    strand_jobs(50);
+    set(NEW_POLICY, "max_messages=10");
+    visit(NEW);
+    cr_assert_eq(end_group(OLD, NEW, true), HANDOVER_ALLOWED);
+}
+
+Test(queue_life, a_returning_worker_stops_a_move)
+{
+    begin_stalled_move();
+    work_on(0, OLD, 1, 0);
+    skip_seconds(10);
+    expect_acknowledged(11, 50);
+    cr_assert_eq(consumers[0].received, 40);
+}
+
+Test(queue_life, jobs_for_a_successor_that_ends_become_dead_letters)
+{
+    begin_stalled_move();
+    cr_assert_eq(end_group(NEW, "", false), HANDOVER_ALLOWED);
+    skip_seconds(10);
+    cr_assert_eq(read_letters(OLD) + read_letters(NEW), 50);
+}
+
+Test(queue_life, a_job_that_the_successor_lacks_is_not_dropped_as_a_copy)
+{
+    visit(OLD);
+    set("shared_group/$queue/t/a", "max_messages=1");
+    visit("$queue/t/a");
+    publish_jobs(1, 2, 1);
+    pass_seconds(1);
+    (void)publish_job(3, "t/b", 1, 0);
+    cr_assert_eq(end_group(OLD, "$queue/t/a", false), HANDOVER_ALLOWED);
+    (void)read_letters(OLD);
+    cr_assert(jobs[2].letters == 1 && jobs[3].letters == 1);
+}
+
+Test(queue_life, replayed_dead_letters_move)
+{
+    strand_jobs(5);
+    cr_assert_eq(end_group(OLD, "", false), HANDOVER_ALLOWED);
+    visit(OLD);
+    work_on(0, NEW, 1, 0);
+    (void)request_letters(OLD, true, 0);
+    pass_seconds(1);
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    pass_seconds(1);
+    expect_acknowledged(1, 5);
+}
+
+static enum answer expect_key_order(unsigned job)
+{
+    cr_assert(job <= 3 || jobs[job - 3].acknowledged == 1, "job %u", job);
+    return ANSWER_ACK;
+}
+
+static void expect_move_of_failing_jobs(const char *policy)
+{
+    static const char *const topics[] = {"t/a", "t/b", "t/c"};
+    set("queue_head_max", "16");
+    set(OLD_POLICY, policy);
+    consumers[0].answer = reject;
+    work_on(0, OLD, 1, 0);
+    for (unsigned job = 1; job <= 300; job++) {
+        (void)publish_job(job, topics[job % 3], 1, 0);
+    }
+    pass_seconds(30);
+    cr_assert_not_null(find(OLD)->sides);
+    leave(0);
+    work_on(1, NEW, 1, 0);
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    skip_seconds(1);
+    pass_seconds(2);
+    expect_acknowledged(1, 300);
+    cr_assert_null(find(OLD));
+}
+
+Test(queue_life, jobs_in_a_back_off_move_at_once)
+{
+    expect_move_of_failing_jobs(
+        "on_reject=retry retry_min_s=3000 retry_max_s=3000");
+}
+
+Test(queue_life, blocked_keys_move_in_order)
+{
+    consumers[1].answer = expect_key_order;
+    expect_move_of_failing_jobs(
+        "ordered=true on_reject=retry retry_min_s=3000 retry_max_s=3000");
+}
+
+Test(queue_life, an_unsafe_end_is_refused)
+{
+    cr_assert_eq(end_group(OLD, "", true), HANDOVER_NO_GROUP);
+    strand_jobs(1);
+    cr_assert_eq(end_group(OLD, NEW, true), HANDOVER_NO_SUCCESSOR);
+    cr_assert_eq(end_group(OLD, OLD, true), HANDOVER_SAME_GROUP);
+    visit(GROUP);
+    cr_assert_eq(end_group(OLD, GROUP, true), HANDOVER_TRANSIENT_SUCCESSOR);
+    set_policy("declared=true tenant=other");
+    cr_assert_eq(end_group(OLD, GROUP, true), HANDOVER_OTHER_TENANT);
+    cr_assert_eq(end_group(GROUP, "", true), HANDOVER_DECLARED);
+    work_on(0, NEW, 1, NEVER);
+    leave(0);
+    cr_assert_eq(end_group(NEW, "", true), HANDOVER_HAS_MEMBERS);
+    cr_assert_eq(group_waiting(find(OLD)), 1);
+}

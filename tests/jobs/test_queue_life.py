@@ -1,0 +1,180 @@
+"""A queue without workers, with the shipped options and the test clock."""
+import json
+import urllib.parse
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from clock import DAY, HOUR, Clock
+from control_case import PATIENCE_S
+from ctl import ctl
+from harness import Cluster, wait_until
+from step_case import StepCase, step
+
+OLD, NEW = "$queue/jobs/+", "$queue/jobs/#"
+
+
+def path_of(group):
+    return "/shared_groups/" + urllib.parse.quote(group, safe="")
+
+
+class LifeCase(StepCase):
+    """Each test has its own cluster, because it moves the clock."""
+
+    @classmethod
+    def setUpClass(cls):
+        pass
+
+    def setUp(self):
+        self.cluster = Cluster(self.node_count, options=self.options)
+        self.clock = Clock(self.cluster)
+        self.enterContext(self.cluster)
+        self.node = (self.cluster.followers() or self.cluster.nodes)[0]
+        self.group, self.path, self.topic = OLD, path_of(OLD), "jobs/mail"
+
+    def worker(self, group, qos=1, name="", **options):
+        client = mqtt.Client(self.node.mqtt, name, timeout=PATIENCE_S, keepalive=0, **options)
+        self.addCleanup(client.close)
+        client.subscribe(group, qos)
+        return client
+
+    def visit(self, group, **options):
+        self.worker(group, **options).disconnect()
+        wait_until(lambda: self.get(path_of(group))["online"] == 0, PATIENCE_S, "it has left")
+
+    def send(self, numbers, size=1):
+        publisher = self.connect(version=4)
+        for start in range(0, len(numbers), 100):
+            batch = numbers[start:start + 100]
+            for number in batch:
+                publisher.publish(self.topic, str(number).ljust(size), 1, wait=False)
+            for _ in batch:
+                publisher.expect(mqtt.PUBACK)
+        publisher.disconnect()
+
+    def expect_jobs(self, worker, numbers):
+        self.assertEqual([int(worker.message().payload) for _ in numbers], list(numbers))
+        self.assertIsNone(worker.message(0.2))
+
+    def groups(self):
+        return [group["subscription"] for group in self.get("/shared_groups")["data"]]
+
+    def end(self, *words):
+        """The counts of 'groups delete' or 'groups move' that are not zero."""
+        answer = json.loads(ctl(self.node, "groups", *words, "--json").stdout)
+        return {name: value for name, value in answer.items()
+                if value and name not in ("pending", "dry_run")}
+
+
+class ClusterTest(LifeCase):
+    node_count = 3
+
+    def test_jobs_wait_through_an_outage_and_a_weekend_beside_a_sink(self):
+        self.call(200, "PUT", "/sinks/audit", {"type": "http", "filter": "jobs/#", "paused": True,
+                                               "url": f"http://127.0.0.1:{self.node.http}/"})
+        self.visit(OLD)
+        self.send(range(10))
+        for node in self.cluster.nodes:
+            node.kill()
+        self.clock.advance(2 * HOUR)
+        for node in self.cluster.nodes:
+            node.start()
+        for node in self.cluster.nodes:
+            node.wait_serving()
+        self.send(range(10, 110))
+        shop = self.connect(keepalive=0)
+        shop.publish("$delayed/900;id=paid/jobs/mail", "-1", 1)
+        shop.publish("$delayed/900;id=unpaid/jobs/mail", "111", 1)
+        self.assertEqual(step(shop, self.topic, "110", delayed_cancel="paid", dedup_id="p").reason, 0)
+        self.clock.advance(3 * DAY)
+        self.expect_jobs(self.worker(OLD), range(112))
+
+    @tier.deep_only
+    def test_a_large_move_outlasts_the_leader(self):
+        count = 100_000
+        self.visit(OLD)
+        self.send(range(count), size=500)
+        self.call(200, "PUT", path_of(NEW), {"max_messages": 30_000})
+        self.assertEqual(sum(self.end("move", OLD, NEW).values()), count)
+        self.wait_for(ending=True, depth=count - 30_000)
+        self.cluster.leader().kill()
+        self.node = self.cluster.leader()
+        self.node.wait_serving()
+        self.expect_jobs(self.worker(NEW), range(count))
+        self.assertEqual(self.groups(), [NEW])
+
+
+class CommandTest(LifeCase):
+    def test_a_paused_queue_does_not_end(self):
+        self.visit(OLD)
+        self.send(range(5))
+        self.assertIsNotNone(self.get(self.path)["ends_at"])
+        ctl(self.node, "groups", "pause", OLD)
+        self.clock.advance(10 * DAY)
+        self.wait_for(depth=5, ends_at=None)
+        ctl(self.node, "groups", "resume", OLD)
+        self.clock.advance(6 * DAY)
+        self.expect_jobs(self.worker(OLD), range(5))
+
+    def test_a_move_does_what_its_dry_run_says(self):
+        narrow = "$queue/jobs/mail"
+        self.visit(OLD)
+        self.send(range(200), size=100_000)  # more than a head holds
+        worker = self.worker(narrow)
+        self.send(range(200, 205))
+        self.expect_jobs(worker, range(200, 205))
+        self.connect().publish("jobs/print", "205", 1)
+        expected = {"moved": 200, "copies": 5, "dead_letters": 1}
+        self.assertEqual(self.end("move", OLD, narrow, "--dry-run"), expected)
+        self.wait_for(depth=206, ending=False)
+        self.assertEqual(self.end("move", OLD, narrow), expected)
+        self.expect_jobs(worker, range(200))
+        self.wait_for(dead_letters_stored=1)
+        self.assertEqual(self.groups(), [narrow])
+
+    def test_deleting_keeps_the_jobs_unless_they_are_discarded(self):
+        self.visit(OLD)
+        self.visit(NEW)
+        self.send(range(3))
+        self.call(200, "PUT", path_of(NEW), {"declared": False, "keep_dead_letters": False})
+        self.refused("cannot keep 3", "POST", path_of(NEW) + "/delete", status=409)
+        self.assertEqual(self.end("delete", NEW, "--discard"), {"discarded": 3})
+        self.assertIn("dead letters: 3", ctl(self.node, "groups", "delete", OLD).stdout)
+        self.assertEqual(self.groups(), [])
+        worker = self.worker(OLD)
+        ctl(self.node, "dead-letters", "replay", OLD, "--all")
+        self.expect_jobs(worker, range(3))
+
+    def test_a_reader_of_a_stream_can_be_deleted(self):
+        reader = "$queue/$stream/log"
+        self.call(200, "POST", "/streams", {"name": "log", "topic_filter": "jobs/#"})
+        for options in ((), ("--discard",)):
+            self.visit(reader)
+            self.send(range(3))
+            self.end("delete", reader, *options)
+            self.call(404, "GET", path_of(reader))
+
+    def test_mistakes_are_refused_by_name(self):
+        self.visit(OLD, username="shop")
+        self.send(range(1))
+        move = self.path + "/move"
+        self.refused(NEW, "POST", move, {"to": NEW}, status=404)
+        self.refused("'to'", "POST", move, {"to": ""})
+        self.refused("discard", "POST", self.path + "/delete?discard=perhaps")
+        self.refused("dry_run", "POST", self.path + "/delete", {"dry_run": True})
+        self.refused("dry-run", "POST", self.path + "/delete?dry-run=true")
+        self.assertTrue(self.call(200, "POST", self.path + "/delete?dry_run=true").body["dry_run"])
+        worker = self.worker(NEW, username="shop-2")
+        self.refused("has members", "POST", path_of(NEW) + "/delete", status=409)
+        self.refused("tenants set", "POST", move, {"to": NEW}, status=409)
+        ctl(self.node, "tenants", "set", "shop", "users=shop,shop-2")
+        self.declare()
+        self.refused("groups unset", "POST", move, {"to": NEW}, status=409)
+        ctl(self.node, "groups", "unset", OLD)
+        self.assertEqual(self.end("move", OLD, NEW), {"moved": 1})
+        self.expect_jobs(worker, range(1))
+
+
+if __name__ == "__main__":
+    unittest.main()
