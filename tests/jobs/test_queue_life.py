@@ -1,7 +1,8 @@
 """A queue without workers, with the shipped options and the test clock."""
 import json
-import urllib.parse
+import shlex
 import unittest
+import urllib.parse
 
 import system_modules  # noqa: F401
 import mqtt
@@ -86,7 +87,8 @@ class ClusterTest(LifeCase):
         shop = self.connect(keepalive=0)
         shop.publish("$delayed/900;id=paid/jobs/mail", "-1", 1)
         shop.publish("$delayed/900;id=unpaid/jobs/mail", "111", 1)
-        self.assertEqual(step(shop, self.topic, "110", delayed_cancel="paid", dedup_id="p").reason, 0)
+        payment = step(shop, self.topic, "110", delayed_cancel="paid", dedup_id="p")
+        self.assertEqual(payment.reason, 0)
         self.clock.advance(3 * DAY)
         self.expect_jobs(self.worker(OLD), range(112))
 
@@ -162,7 +164,7 @@ class CommandTest(LifeCase):
         self.refused(NEW, "POST", move, {"to": NEW}, status=404)
         self.refused("'to'", "POST", move, {"to": ""})
         self.refused("discard", "POST", self.path + "/delete?discard=perhaps")
-        self.refused("dry_run", "POST", self.path + "/delete", {"dry_run": True})
+        self.refused("no request body", "POST", self.path + "/delete", {"dry_run": True})
         self.refused("dry-run", "POST", self.path + "/delete?dry-run=true")
         self.assertTrue(self.call(200, "POST", self.path + "/delete?dry_run=true").body["dry_run"])
         worker = self.worker(NEW, username="shop-2")
@@ -174,6 +176,75 @@ class CommandTest(LifeCase):
         ctl(self.node, "groups", "unset", OLD)
         self.assertEqual(self.end("move", OLD, NEW), {"moved": 1})
         self.expect_jobs(worker, range(1))
+
+
+class AlarmTest(LifeCase):
+    def expect_alarm(self, group, severity, *texts):
+        def find():
+            return next((row for row in self.get("/alarms?merged=true")["data"]
+                         if row["name"] == "queue_abandoned/" + group
+                         and row["severity"] == severity), None)
+        alarm = wait_until(find, PATIENCE_S, f"a {severity} for {group}")
+        for text in texts:
+            self.assertIn(text, alarm["message"])
+        return alarm
+
+    def follow(self, alarm):
+        for command in alarm["commands"]:
+            ctl(self.node, *shlex.split(command)[1:])
+        wait_until(lambda: not self.get("/alarms")["data"], PATIENCE_S, "all alarms end")
+
+    def test_the_notice_becomes_a_warning_on_the_last_day(self):
+        self.visit(OLD)
+        self.send(range(3))
+        self.clock.advance(6 * DAY - HOUR)
+        self.expect_alarm(OLD, "notice", self.get(self.path)["ends_at"][:10], "declared=true")
+        self.clock.advance(HOUR)
+        self.follow(self.expect_alarm(OLD, "warning"))
+        self.clock.advance(2 * DAY)
+        self.expect_jobs(self.worker(OLD), range(3))
+
+    def test_one_command_repairs_a_changed_filter(self):
+        self.visit(OLD)
+        self.send(range(20))
+        worker = self.worker(NEW)
+        self.send(range(20, 30))
+        self.expect_jobs(worker, range(20, 30))
+        self.clock.advance(300)
+        self.follow(self.expect_alarm(OLD, "warning", "rollback", "groups delete"))
+        self.expect_jobs(worker, range(20))
+        self.assertEqual(self.groups(), [NEW])
+
+    def test_one_command_ends_a_look_at_everything(self):
+        self.visit("$queue/#", qos=0)
+        worker = self.worker(NEW)
+        self.send(range(3))
+        self.expect_jobs(worker, range(3))
+        self.clock.advance(300)
+        self.follow(self.expect_alarm("$queue/#", "warning", "--discard"))
+        self.assertEqual(self.groups(), [NEW])
+
+    @tier.deep_only
+    def test_an_offline_session_does_not_hide_a_changed_filter(self):
+        self.visit(OLD, name="old", clean=False)
+        self.send(range(3))
+        worker = self.worker(NEW)
+        self.clock.advance(300)
+        self.expect_alarm(OLD, "warning", "clients end")
+        ctl(self.node, "clients", "end", "old")
+        self.assertEqual(self.end("move", OLD, NEW), {"moved": 3})
+        self.expect_jobs(worker, range(3))
+
+    @tier.deep_only
+    def test_a_dormant_queue_stops_growing_with_an_alarm(self):
+        ctl(self.node, "config", "set", "max_queue_disk=20MB")
+        self.connect(keepalive=0).subscribe(self.topic, 0)
+        self.visit(OLD)
+        self.send(range(1))
+        self.clock.advance(HOUR)
+        self.send(range(400), size=100_000)
+        self.expect_alarm(OLD, "critical", "stopped growing")
+        self.assertLess(self.get(self.path)["depth"], 300)
 
 
 if __name__ == "__main__":

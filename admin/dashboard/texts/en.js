@@ -371,6 +371,7 @@ export default {
   "alarm.dead_letters_at_risk": "Dead letters may soon be deleted",
   "alarm.delayed_held": "Due time-outs are waiting",
   "alarm.delayed_full": "Delayed message limit reached",
+  "alarm.queue_abandoned": "Queue has jobs but no consumer",
   "alarm.group_ended": "Group ended with unfinished jobs",
   "alarm.group_full": "Shared group full",
   "alarm.group_limit": "Too many groups without consumers",

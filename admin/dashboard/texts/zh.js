@@ -371,6 +371,7 @@ export default {
   "alarm.dead_letters_at_risk": "死信可能即将被删除",
   "alarm.delayed_held": "已到期的超时消息正在等待",
   "alarm.delayed_full": "延迟消息达到上限",
+  "alarm.queue_abandoned": "队列有任务但没有消费者",
   "alarm.group_ended": "共享订阅组结束时仍有未完成任务",
   "alarm.group_full": "共享订阅组已满",
   "alarm.group_limit": "无消费者的共享订阅组过多",

@@ -60,6 +60,7 @@ Test(queue_defaults, only_a_new_cluster_has_them)
 
 Test(queue_defaults, both_forms_wait_for_an_hour)
 {
+    ONLY_BELOW(QUEUE_LIFE_LEVEL);
     visit(QUEUE);
     visit(GROUP);
     publish_jobs(1, 1, 1);

@@ -1,6 +1,7 @@
 #include "admin/http/monitoring/checks/groups.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/monitoring/checks/abandoned.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
@@ -133,6 +134,7 @@ void group_alarms_sample_group(struct findings *out, const struct machine *m,
     check_progress(out, m, g, now_ms, silence_s);
     check_members(out, g);
     check_stream(out, g);
+    abandoned_check(out, m, g, now_ms, silence_s);
 }
 
 /* ---- incidents */
@@ -157,6 +159,7 @@ static void report_missed(struct findings *out, struct bytes group,
     finding_advise(f, "start a consumer, or declare the group with");
     finding_command(f, "avocetctl groups set %s declared=true",
                     SHELL_WORD(group));
+    finding_caused_by(f, ALARM_QUEUE_ABANDONED, group);
 }
 
 static void report_evicted(struct findings *out, struct bytes group,

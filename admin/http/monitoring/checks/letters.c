@@ -27,6 +27,10 @@ static void report_ended(struct findings *out, struct bytes name,
     finding_advise(f, "start a consumer or declare the group, then run");
     finding_command(f, "avocetctl dead-letters replay %s --all",
                     SHELL_WORD(name));
+    finding_advise(f,
+                   "if another queue has run these jobs, instead run avocetctl "
+                   "dead-letters delete %s --all",
+                   SHELL_WORD(name));
 }
 
 static void report_unconfirmed(struct findings *out, struct bytes name,

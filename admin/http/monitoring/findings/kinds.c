@@ -43,6 +43,7 @@ const struct alarm_kind_info alarm_kinds[ALARM_KINDS] = {
                           .per_node = true, .lasts_ms = 5 * MINUTE_MS},
 
     [ALARM_GROUP_STALLED] = {"group_stalled", SEVERITY_WARNING, .limit = 32},
+    [ALARM_QUEUE_ABANDONED] = {"queue_abandoned", SEVERITY_NOTICE, .limit = 32},
     [ALARM_GROUP_ENDED] = {"group_ended", SEVERITY_WARNING, .limit = 64},
     [ALARM_GROUP_FULL] = {"group_full", SEVERITY_WARNING, .limit = 16,
                           .lasts_ms = MINUTE_MS},

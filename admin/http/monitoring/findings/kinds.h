@@ -39,6 +39,7 @@ enum alarm_kind {
     ALARM_UNENFORCED,
     /* Groups and consumers */
     ALARM_GROUP_STALLED,
+    ALARM_QUEUE_ABANDONED,
     ALARM_GROUP_ENDED,
     ALARM_GROUP_FULL,
     ALARM_GROUP_LIMIT,

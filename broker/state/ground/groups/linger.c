@@ -27,10 +27,14 @@ static uint32_t default_linger_s(const struct group *g)
 
 /* ---- stages */
 
+bool group_is_default_queue(const struct group *g)
+{
+    return g->durable && g->policy.queue && has_life_cycle(g);
+}
+
 bool group_is_unattended(const struct group *g)
 {
-    return g->member_count == 0 && g->durable && g->policy.queue &&
-           has_life_cycle(g);
+    return g->member_count == 0 && group_is_default_queue(g);
 }
 
 bool group_keeps_refusing(const struct group *g, uint64_t now_ms)
@@ -243,7 +247,7 @@ void groups_linger_join(struct groups *gs, const struct group_member *m)
 
 void groups_linger_disconnect(struct groups *gs, struct group *g)
 {
-    if (g->online > 0 || !g->policy.queue || !has_life_cycle(g)) {
+    if (g->online > 0 || !group_is_default_queue(g)) {
         return;
     }
     bool refuses = g->policy.overflow == SHARE_REJECT &&

@@ -1,0 +1,188 @@
+#include "admin/http/monitoring/checks/abandoned.h"
+
+#include "admin/http/core/dates.h"
+#include "admin/http/core/request.h"
+#include "base/units.h"
+#include "broker/state/ground/groups/handover.h"
+#include "broker/state/ground/groups/linger.h"
+#include "broker/state/routing/successor.h"
+
+#include <inttypes.h>
+
+#define WARNING_LEAD_MS   (UINT64_C(86400) * 1000)
+#define DEFAULT_SILENCE_S 300U
+/* A queue has stopped growing if it has missed a job this recently. */
+#define MISSED_RECENTLY_MS 60000U
+
+struct queue {
+    const struct group *group;
+    const struct group *other; /* it gets the same messages; may be NULL */
+    struct bytes name, other_name;
+    uint64_t ends_ms; /* 0: never */
+    bool has_stopped;
+};
+
+/* Since when it has had jobs but no connected member. */
+static uint64_t idle_since_ms(const struct group *g)
+{
+    uint64_t since_ms = group_oldest_ms(g);
+    since_ms = g->left_ms > since_ms ? g->left_ms : since_ms;
+    LIST_FOREACH_LINK (it, &g->members) {
+        uint64_t left_ms =
+            container_of(it, const struct group_member, link)->changed_ms;
+        since_ms = left_ms > since_ms ? left_ms : since_ms;
+    }
+    return since_ms;
+}
+
+static struct finding *add(struct findings *out, const struct queue *q,
+                           enum severity severity)
+{
+    struct buf facts = {0};
+    char date[UNITS_TEXT_SIZE];
+    if (q->has_stopped) {
+        buf_add_str(&facts, ", has stopped growing and misses new jobs");
+    }
+    if (q->ends_ms != 0) {
+        buf_printf(&facts, ", and ends at %s",
+                   units_format_time(date_of_deadline(q->ends_ms), date));
+    }
+    if (q->other != NULL) {
+        buf_printf(&facts, "; \"%s\" has consumers and gets the same messages",
+                   BYTES_TEXT(q->other_name));
+    }
+    buf_add_u8(&facts, 0);
+    struct finding *f = findings_add_as(
+        out, ALARM_QUEUE_ABANDONED,
+        q->has_stopped ? SEVERITY_CRITICAL : severity, q->name,
+        "queue \"%s\" has jobs (%" PRIu64 ") but no consumer%s",
+        BYTES_TEXT(q->name), group_depth(q->group), (const char *)facts.data);
+    buf_close(&facts);
+    return f;
+}
+
+/* ---- remedies */
+
+static void advise_declaring(struct finding *f, const struct queue *q)
+{
+    finding_advise(f, "start a consumer, or keep the queue for ever with");
+    finding_command(f, "avocetctl groups set %s declared=true",
+                    SHELL_WORD(q->name));
+    if (q->other != NULL) {
+        finding_advise(f,
+                       "if a rollback has left it behind, instead run "
+                       "avocetctl groups move %s %s",
+                       SHELL_WORD(q->name), SHELL_WORD(q->other_name));
+    } else {
+        finding_advise(
+            f,
+            "if it is no longer used, instead run avocetctl groups delete %s",
+            SHELL_WORD(q->name));
+    }
+}
+
+static void advise_discarding(struct finding *f, const struct queue *q)
+{
+    finding_advise(
+        f,
+        "it had subscribers only at QoS 0, so if they were just looking, run");
+    finding_command(f, "avocetctl groups delete %s --discard",
+                    SHELL_WORD(q->name));
+    finding_advise(f,
+                   "to keep it, instead subscribe at QoS 1 or run avocetctl "
+                   "groups set %s declared=true",
+                   SHELL_WORD(q->name));
+}
+
+static void advise_moving(struct finding *f, const struct queue *q)
+{
+    enum handover_refusal refusal = handover_check_move(q->group, q->other);
+    finding_advise(f, "a rollback to the old queue would run the jobs that "
+                      "both have received again");
+    if (refusal == HANDOVER_ALLOWED) {
+        finding_advise(
+            f, "if the new queue replaces it, hand over the older jobs with");
+        finding_command(f, "avocetctl groups move %s %s", SHELL_WORD(q->name),
+                        SHELL_WORD(q->other_name));
+    } else {
+        finding_advise(
+            f,
+            "if the new queue replaces it, %s, and run avocetctl groups move "
+            "%s %s",
+            refusal == HANDOVER_HAS_MEMBERS
+                ? "end its offline sessions with avocetctl clients end"
+                : "put the users of both into one tenant with avocetctl "
+                  "tenants set",
+            SHELL_WORD(q->name), SHELL_WORD(q->other_name));
+    }
+    finding_advise(
+        f,
+        "otherwise start its consumer, keep it with avocetctl groups set %s "
+        "declared=true, or end it with avocetctl groups delete %s",
+        SHELL_WORD(q->name), SHELL_WORD(q->name));
+}
+
+/* ---- cases */
+
+static void report_waiting_move(struct findings *out, const struct queue *q)
+{
+    struct finding *f = findings_add(out, ALARM_QUEUE_ABANDONED, q->name,
+                                     "jobs of queue \"%s\" (%" PRIu64
+                                     ") wait to move, because \"%s\" is full",
+                                     BYTES_TEXT(q->name), group_depth(q->group),
+                                     BYTES_TEXT(q->other_name));
+    finding_advise(f, "add consumers to that group, or raise its limits");
+}
+
+static void report(struct findings *out, const struct queue *q, uint64_t now_ms,
+                   bool has_notices)
+{
+    const struct group *g = q->group;
+    bool ends_soon = q->ends_ms != 0 && q->ends_ms <= now_ms + WARNING_LEAD_MS;
+    if (g->life.handover.active) {
+        report_waiting_move(out, q);
+    } else if (g->life.had_worker && q->other != NULL &&
+               q->other->row.key > g->row.key) {
+        advise_moving(add(out, q, SEVERITY_WARNING), q);
+    } else if (g->member_count == 0 &&
+               (ends_soon || q->has_stopped || has_notices)) {
+        struct finding *f =
+            add(out, q, ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE);
+        (g->life.had_worker ? advise_declaring : advise_discarding)(f, q);
+    }
+}
+
+void abandoned_check(struct findings *out, const struct machine *m,
+                     const struct group *g, uint64_t now_ms, uint32_t silence_s)
+{
+    const struct group_handover *move = &g->life.handover;
+    uint64_t patience_ms =
+        (silence_s != 0 ? silence_s : DEFAULT_SILENCE_S) * UINT64_C(1000);
+    bool is_idle = group_is_default_queue(g) && g->online == 0 &&
+                   group_waiting(g) > 0 &&
+                   idle_since_ms(g) + patience_ms <= now_ms;
+    if (!is_idle && move->retry_ms == 0) {
+        return;
+    }
+    const struct group *other =
+        is_idle ? successor_find(m, g) : groups_get(g->groups, move->successor);
+    struct buf name = {0};
+    struct buf other_name = {0};
+    groups_full(&name, g);
+    if (other != NULL) {
+        groups_full(&other_name, other);
+    }
+    const struct queue q = {
+        .group = g,
+        .other = other,
+        .name = buf_bytes(&name),
+        .other_name = buf_bytes(&other_name),
+        .ends_ms = groups_linger_end_ms(g),
+        .has_stopped = g->life.missed_ms > g->left_ms &&
+                       g->life.missed_ms + MISSED_RECENTLY_MS > now_ms};
+    if (is_idle || other != NULL) {
+        report(out, &q, now_ms, silence_s != 0);
+    }
+    buf_close(&name);
+    buf_close(&other_name);
+}
