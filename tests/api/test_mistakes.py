@@ -161,6 +161,7 @@ class AlarmTest(MistakeCase):
         self.call(204, "POST", RULES + "/all", DENY_ALL)
         self.connect().publish("$delayed/900;id=empty/orders/1/close", "", 1)
         for name, text in (("usage_mistake/session_taken", '"taken"'),
+                           ("usage_mistake/session_resumed", '"renewed"'),
                            ("usage_mistake/qos0_unlimited", '"$queue/passed"'),
                            ("usage_mistake/short_timeout", '"worker"'),
                            ("usage_mistake/schedules_cancelled", '"key:repeating"'),

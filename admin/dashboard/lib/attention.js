@@ -28,6 +28,7 @@ function causeOf(kind, subject) {
 function alarmItems(alarms) {
   const items = alarms.slice(0, ALARMS_SHOWN).map((alarm) => ({
     key: `${alarm.node} ${alarm.name}`,
+    name: alarm.name,
     severity: colourOf(alarm),
     what: titleOf(alarm),
     to: causeOf(alarm.kind, alarm.subject),
@@ -62,7 +63,7 @@ function backlogItems({groups, largest, oldest}) {
   const listed = new Map([...largest, ...oldest].map((g) => [g.subscription, g]));
   const items = [...listed.values()].map((group) => ({
     key: `backlog/${group.subscription}`,
-    severity: group.online > 0 && !group.paused ? "blue" : "rust",
+    severity: (group.online > 0 || SINK_GROUP.test(group.subscription)) && !group.paused ? "blue" : "rust",
     what: t("sinks.backlog"),
     to: pageOf("groups", group.subscription),
     subject: group.subscription,
@@ -95,6 +96,9 @@ const lateItems = ({delayed_late: n, delayed_late_s: seconds}) => n === 0 ? [] :
   detail: t("attention.late.detail", {n: number(n), age: age(seconds)}),
 }];
 
+const explains = (alarm, item) => (alarm.to === item.to && alarm.subject === item.subject) ||
+  alarm.name === `sink_failing/${SINK_GROUP.exec(item.subject)?.[1]}`;
+
 /** Calls `changed` with "bad", "rust" or "good" after each refresh. */
 export function attentionPanel(page, changed) {
   const rows = table({
@@ -112,7 +116,7 @@ export function attentionPanel(page, changed) {
   // Each list refreshes alone, so that alarms still appear when other routes need a quorum.
   const follow = (name, seconds, read) => page.every(seconds, async () => {
     lists[name] = await read();
-    const explained = (item) => lists.alarms.some((alarm) => alarm.to === item.to && alarm.subject === item.subject);
+    const explained = (item) => lists.alarms.some((alarm) => explains(alarm, item));
     const items = [...lists.alarms, ...Object.values(lists).flat().filter((item) => !explained(item))];
     rows.update(items);
     element.hidden = items.length === 0;

@@ -355,15 +355,17 @@ static void tell_lost(struct machine *m, const struct session *s,
 }
 
 /* A client that resumes an offline session may be the same device with a new
- * token as its user name, and is not reported. */
+ * token as its user name, and then nothing is lost. */
 static void report_other_user(struct machine *m, const struct session *s,
                               const struct command_open *o)
 {
     if (s != NULL && s->durable != NULL && m->opt.events->mistake != NULL &&
         s->durable->queue.inflight + queue_waiting(&s->durable->queue) > 0 &&
-        (session_online(m, s) || is_fresh(m, s, o)) &&
         machine_has_other_user(m, o, m->at.stamp_ms)) {
-        m->opt.events->mistake(m->opt.ctx, MISTAKE_SESSION_TAKEN, o->client_id);
+        bool taken = session_online(m, s) || is_fresh(m, s, o);
+        m->opt.events->mistake(
+            m->opt.ctx, taken ? MISTAKE_SESSION_TAKEN : MISTAKE_SESSION_RESUMED,
+            o->client_id);
     }
 }
 

@@ -24,7 +24,11 @@ static void report_ended(struct findings *out, struct bytes name,
                      "group \"%s\" ended with unfinished jobs (%" PRIu32
                      "), which are dead letters now",
                      BYTES_TEXT(name), count);
-    finding_advise(f, "start a consumer or declare the group, then run");
+    const struct bytes sink = bytes_str("$share/" SINK_GROUP_PREFIX);
+    bool of_sink = name.len > sink.len && memcmp(name.p, sink.p, sink.len) == 0;
+    finding_advise(f, "%s, then run",
+                   of_sink ? "create the sink again"
+                           : "start a consumer or declare the group");
     finding_command(f, "avocetctl dead-letters replay %s --all",
                     SHELL_WORD(name));
     finding_advise(f,

@@ -12,6 +12,7 @@
 static const struct {
     const char *name, *subject, *summary, *remedy;
     const char *command; /* ends the remedy; may be NULL */
+    bool is_notice;      /* it may well be intended */
 } kinds[MISTAKE_KINDS] = {
     [MISTAKE_SESSION_TAKEN] =
         {"session_taken", "client id",
@@ -20,6 +21,12 @@ static const struct {
          .remedy = "unless your devices change their user names, refuse such "
                    "connections with",
          .command = "avocetctl config set session_owner=user"},
+    [MISTAKE_SESSION_RESUMED] =
+        {"session_resumed", "client id",
+         "had waiting messages when another user resumed its session",
+         .remedy = "unless your devices change their user names, set "
+                   "session_owner to user",
+         .is_notice = true},
     [MISTAKE_SHORT_TIMEOUT] = {"short_timeout", "consumer",
                                "had a job time out behind a longer job of "
                                "another group, and may run it several times",
@@ -62,9 +69,10 @@ void mistakes_check(struct findings *out)
                           &found)) {
             continue;
         }
-        struct finding *f = findings_add(
-            out, ALARM_USAGE_MISTAKE, bytes_str(kinds[kind].name),
-            "%s \"%s\" %s", kinds[kind].subject,
+        struct finding *f = findings_add_as(
+            out, ALARM_USAGE_MISTAKE,
+            kinds[kind].is_notice ? SEVERITY_NOTICE : SEVERITY_WARNING,
+            bytes_str(kinds[kind].name), "%s \"%s\" %s", kinds[kind].subject,
             LOG_TEXT(found.subject, found.subject_len), kinds[kind].summary);
         finding_advise(f, "%s", kinds[kind].remedy);
         if (kinds[kind].command != NULL) {
