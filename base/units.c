@@ -492,3 +492,52 @@ const char *units_format_time(uint64_t wall_ms, char out[UNITS_TEXT_SIZE])
     memcpy(out + sizeof "YYYY-MM-DD hh:mm:ss" - 1, "Z", sizeof "Z");
     return out;
 }
+
+/* ---- values of options */
+
+static bool has_suffix(struct bytes name, const char *suffix)
+{
+    size_t len = strlen(suffix);
+    return name.len > len && memcmp(name.p + name.len - len, suffix, len) == 0;
+}
+
+enum value_unit units_of_name(struct bytes name)
+{
+    if (has_suffix(name, "_bytes")) {
+        return UNIT_BYTES;
+    }
+    if (has_suffix(name, "_ms")) {
+        return UNIT_MILLISECONDS;
+    }
+    return has_suffix(name, "_s") ? UNIT_SECONDS : UNIT_NONE;
+}
+
+int units_parse_quantity(struct bytes text, enum value_unit unit, uint64_t *out,
+                         char error[UNITS_ERROR_SIZE])
+{
+    assert(unit != UNIT_NONE);
+    if (unit == UNIT_BYTES) {
+        return units_parse_size(text, out, error);
+    }
+    uint64_t unit_ms = unit == UNIT_SECONDS ? UNITS_SECOND_MS : 1;
+    uint64_t ms = 0;
+    if (units_parse_duration(text, unit_ms, &ms, error) != 0) {
+        return ERR_SYNTAX;
+    }
+    if (ms % unit_ms != 0) {
+        return reject(error, text, "is not a whole number of seconds");
+    }
+    *out = ms / unit_ms;
+    return 0;
+}
+
+bool units_parse_switch(struct bytes text, bool *out)
+{
+    text = trim(text);
+    bool on = is_word(text, "true") || is_word(text, "1");
+    if (!on && !is_word(text, "false") && !is_word(text, "0")) {
+        return false;
+    }
+    *out = on;
+    return true;
+}

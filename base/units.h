@@ -36,6 +36,19 @@ uint64_t units_duration_factor(struct bytes name);
 int units_parse_duration(struct bytes text, uint64_t bare_ms, uint64_t *out_ms,
                          char error[UNITS_ERROR_SIZE]);
 
+enum value_unit { UNIT_NONE, UNIT_BYTES, UNIT_MILLISECONDS, UNIT_SECONDS };
+
+/* The unit of an option whose name ends in _bytes, _ms or _s. */
+enum value_unit units_of_name(struct bytes name);
+
+/* A size or a duration, as a whole number of `unit`, which is not UNIT_NONE. A
+ * number alone counts in that unit. */
+int units_parse_quantity(struct bytes text, enum value_unit unit, uint64_t *out,
+                         char error[UNITS_ERROR_SIZE]);
+
+/* "true", "false", "1" or "0". Returns false for any other text. */
+bool units_parse_switch(struct bytes text, bool *out);
+
 /* A point in time from 1970 to 9999, as UNIX time in milliseconds:
  * - RFC 3339, with "T" or a space. Seconds, the time of day and the zone may be
  *   left out; the defaults are midnight and UTC.

@@ -49,25 +49,15 @@ static json_t *setting_value(struct bytes name, const char *text)
 {
     char error[UNITS_ERROR_SIZE];
     uint64_t n = 0;
-    bool seconds = name.len > 2 && memcmp(name.p + name.len - 2, "_s", 2) == 0;
-    bool bytes =
-        name.len > 6 && memcmp(name.p + name.len - 6, "_bytes", 6) == 0;
-    if (!seconds && !bytes) {
+    enum value_unit unit = units_of_name(name);
+    if (unit == UNIT_NONE) {
         return json_string(text);
     }
-    if ((seconds
-             ? units_parse_duration(bytes_str(text), UNITS_SECOND_MS, &n, error)
-             : units_parse_size(bytes_str(text), &n, error)) != 0) {
+    if (units_parse_quantity(bytes_str(text), unit, &n, error) != 0) {
         (void)control_usage("%.*s: %s", (int)name.len, name.p, error);
         return NULL;
     }
-    if (seconds && n % UNITS_SECOND_MS != 0) {
-        (void)control_usage("%.*s must be a whole number of seconds",
-                            (int)name.len, name.p);
-        return NULL;
-    }
-    return json_sprintf(
-        "%llu", (unsigned long long)(seconds ? n / UNITS_SECOND_MS : n));
+    return json_sprintf("%llu", (unsigned long long)n);
 }
 
 bool groups_set_words(json_t *policy, char *const *words, int count)

@@ -32,21 +32,16 @@ static bool reject(struct config_parser *p, const char *error)
     return false;
 }
 
-static bool parse_time_span(struct config_parser *p, uint64_t unit_ms,
-                            uint64_t *out)
+static enum value_unit unit_of(const struct config_option *o)
 {
-    char error[UNITS_ERROR_SIZE];
-    uint64_t ms = 0;
-    if (units_parse_duration(bytes_str(p->value), unit_ms, &ms, error) != 0) {
-        return reject(p, error);
+    if ((o->flags & CONFIG_BYTES) != 0) {
+        return UNIT_BYTES;
     }
-    if (ms % unit_ms != 0) {
-        config_complain(p, "%s must be a whole number of seconds, not '%s'",
-                        p->option, config_show(p, p->value));
-        return false;
+    if ((o->flags & CONFIG_SECONDS) != 0) {
+        return UNIT_SECONDS;
     }
-    *out = ms / unit_ms;
-    return true;
+    return (o->flags & CONFIG_MILLISECONDS) != 0 ? UNIT_MILLISECONDS
+                                                 : UNIT_NONE;
 }
 
 static bool check_range(struct config_parser *p, const struct config_option *o,
@@ -81,19 +76,15 @@ bool config_parse_quantity(struct config_parser *p,
         *out = o->min == 0 ? 0 : o->max;
         return true;
     }
-    if ((o->flags & CONFIG_BYTES) != 0) {
-        char error[UNITS_ERROR_SIZE];
-        if (units_parse_size(bytes_str(p->value), out, error) != 0) {
-            return reject(p, error);
-        }
-        return check_range(p, o, out);
+    if (unit_of(o) == UNIT_NONE) {
+        return config_parse_number(p, p->value, o->min, o->max, out);
     }
-    if ((o->flags & (CONFIG_SECONDS | CONFIG_MILLISECONDS)) != 0) {
-        uint64_t unit_ms =
-            (o->flags & CONFIG_SECONDS) != 0 ? UNITS_SECOND_MS : 1;
-        return parse_time_span(p, unit_ms, out) && check_range(p, o, out);
+    char error[UNITS_ERROR_SIZE];
+    if (units_parse_quantity(bytes_str(p->value), unit_of(o), out, error) !=
+        0) {
+        return reject(p, error);
     }
-    return config_parse_number(p, p->value, o->min, o->max, out);
+    return check_range(p, o, out);
 }
 
 bool config_parse_expiry(struct config_parser *p, uint32_t *out_s)

@@ -2,6 +2,7 @@
 #include "broker/config/parser.h"
 
 #include "base/mem.h"
+#include "base/units.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -115,9 +116,7 @@ bool config_parse_number(struct config_parser *p, const char *text,
 
 bool config_parse_bool(struct config_parser *p, const char *text, bool *out)
 {
-    bool yes = strcasecmp(text, "true") == 0 || strcmp(text, "1") == 0;
-    if (yes || strcasecmp(text, "false") == 0 || strcmp(text, "0") == 0) {
-        *out = yes;
+    if (units_parse_switch(bytes_str(text), out)) {
         return true;
     }
     config_complain(p, "%s must be true or false, not '%s'", p->option,

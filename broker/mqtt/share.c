@@ -1,6 +1,7 @@
 #include "broker/mqtt/share.h"
 
 #include "base/error.h"
+#include "base/units.h"
 #include "broker/mqtt/tenant_name.h"
 #include "broker/mqtt/topic.h"
 
@@ -222,7 +223,7 @@ static struct bytes take_until(struct bytes *rest, char end)
 
 static int refuse(char *error, struct bytes word, const char *why)
 {
-    (void)snprintf(error, ERROR_SIZE, "invalid group policy '%.*s': %s",
+    (void)snprintf(error, ERROR_SIZE, "invalid group policy '%.*s': %.150s",
                    word.len < 80 ? (int)word.len : 80, (const char *)word.p,
                    why);
     return ERR_INVALID;
@@ -369,6 +370,30 @@ static bool names_filter(struct bytes subscription)
     return topic_filter_parse(&f, subscription) == 0 && f.group.len > 0;
 }
 
+/* A stored policy has only plain numbers, true and false, because every
+ * version must be able to apply it. */
+static int add_word(struct buf *out, struct bytes word, char *error)
+{
+    struct bytes value = word;
+    const struct word *w = find_word(take_until(&value, '='));
+    enum value_unit unit = w != NULL ? units_of_name(name_of(word)) : UNIT_NONE;
+    char cause[UNITS_ERROR_SIZE];
+    uint64_t n = 0;
+    bool on = false;
+    if (unit != UNIT_NONE && !take_number(value, UINT64_MAX, &n)) {
+        if (units_parse_quantity(value, unit, &n, cause) != 0) {
+            return refuse(error, word, cause);
+        }
+        buf_printf(out, "%s=%llu", w->name, (unsigned long long)n);
+    } else if (w != NULL && w->type == WORD_BOOL &&
+               units_parse_switch(value, &on)) {
+        buf_printf(out, "%s=%s", w->name, booleans[on]);
+    } else {
+        buf_add(out, word.p, word.len);
+    }
+    return 0;
+}
+
 static int add_words(struct buf *out, struct bytes *words, size_t n,
                      char *error)
 {
@@ -378,7 +403,9 @@ static int add_words(struct buf *out, struct bytes *words, size_t n,
             return refuse(error, words[i], "the keyword appears twice");
         }
         buf_add(out, " ", i > 0);
-        buf_add(out, words[i].p, words[i].len);
+        if (add_word(out, words[i], error) != 0) {
+            return ERR_INVALID;
+        }
     }
     return 0;
 }

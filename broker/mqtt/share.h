@@ -139,7 +139,7 @@ int share_setting_name(struct buf *out, struct bytes subscription);
  * space between them, so that equal policies are equal texts. `words` may have
  * more blanks; each must be right by itself. What names a filter declares its
  * group unless it says `declared=false`. 0; or ERR_INVALID and a sentence in
- * `error` (256 bytes). */
+ * `error` (256 bytes). It converts values such as 1m, 64MB and True. */
 int share_setting_value(struct buf *out, struct bytes subscription,
                         struct bytes words, char *error);
 

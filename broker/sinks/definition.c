@@ -4,6 +4,7 @@
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/tenant_name.h"
 #include "broker/sinks/destination.h"
+#include "broker/sinks/option.h"
 #include "broker/sinks/secrets.h"
 #include "broker/state/model/presence_sinks.h"
 #include "plugins/sinks/common/where.h"
@@ -280,6 +281,7 @@ static char *dump_options(const json_t *body, const struct sink_record *stored,
                           char *error)
 {
     json_t *options = json_deep_copy(body);
+    sink_options_convert_units(options);
     for (size_t i = 0; i < COUNT(outer_fields); i++) {
         (void)json_object_del(options, outer_fields[i]);
     }

@@ -1,6 +1,7 @@
 #include "broker/sinks/option.h"
 
 #include "base/mem.h"
+#include "base/units.h"
 
 #include <stdbool.h>
 #include <stdlib.h>
@@ -8,6 +9,12 @@
 
 #define DIGITS_MAX 15u
 #define SPACE      " \t\r\n"
+
+static const char *const quantities[] = {
+    [UNIT_BYTES] = "must be a size, such as 65536 or 1MB",
+    [UNIT_MILLISECONDS] = "must be a duration, such as 500ms or 30s",
+    [UNIT_SECONDS] = "must be a duration in whole seconds, such as 30s or 1m",
+};
 
 static bool is_boolean(const char *key)
 {
@@ -21,15 +28,23 @@ static bool is_integer(const char *key)
     if (unit == NULL) {
         return strcmp(key, "concurrency") == 0;
     }
-    return strcmp(unit, "_s") == 0 || strcmp(unit, "_ms") == 0 ||
-           strcmp(unit, "_size") == 0 || strcmp(unit, "_bytes") == 0 ||
-           strcmp(unit, "_messages") == 0 || strcmp(unit, "_attempts") == 0;
+    return strcmp(unit, "_size") == 0 || strcmp(unit, "_messages") == 0 ||
+           strcmp(unit, "_attempts") == 0;
 }
 
 static json_t *parse_boolean(const char *text)
 {
-    bool on = strcmp(text, "true") == 0;
-    return on || strcmp(text, "false") == 0 ? json_boolean(on) : NULL;
+    bool on = false;
+    return units_parse_switch(bytes_str(text), &on) ? json_boolean(on) : NULL;
+}
+
+static json_t *parse_quantity(struct bytes text, enum value_unit unit)
+{
+    char error[UNITS_ERROR_SIZE];
+    uint64_t n = 0;
+    bool valid =
+        units_parse_quantity(text, unit, &n, error) == 0 && n <= INT64_MAX;
+    return valid ? json_integer((json_int_t)n) : NULL;
 }
 
 static json_t *parse_integer(const char *text)
@@ -183,7 +198,11 @@ const char *sink_option_set(json_t *object, const char *key, const char *value)
     if (dot != NULL) {
         return set_member(object, key, (size_t)(dot - key), value);
     }
-    if (is_boolean(key)) {
+    enum value_unit unit = units_of_name(bytes_str(key));
+    if (unit != UNIT_NONE) {
+        expected = quantities[unit];
+        parsed = parse_quantity(bytes_str(value), unit);
+    } else if (is_boolean(key)) {
         expected = "must be true or false";
         parsed = parse_boolean(value);
     } else if (is_integer(key)) {
@@ -208,6 +227,21 @@ const char *sink_option_set(json_t *object, const char *key, const char *value)
         parsed = json_string(value);
     }
     return json_object_set_new(object, key, parsed) == 0 ? NULL : expected;
+}
+
+void sink_options_convert_units(json_t *object)
+{
+    const char *key = NULL;
+    json_t *value = NULL;
+    json_object_foreach(object, key, value)
+    {
+        enum value_unit unit = units_of_name(bytes_str(key));
+        if (unit != UNIT_NONE && json_is_string(value)) {
+            struct bytes text =
+                bytes_of(json_string_value(value), json_string_length(value));
+            (void)json_object_set_new(object, key, parse_quantity(text, unit));
+        }
+    }
 }
 
 void sink_option_remove(json_t *object, const char *key)

@@ -3,7 +3,8 @@
  * password of digits stays a string:
  *
  *   paused, ordered, tls                       true or false
- *   concurrency, *_s, *_ms, *_size, *_bytes,
+ *   *_s, *_ms, *_bytes                         an integer, also from 30s or 1MB
+ *   concurrency, *_size,
  *   *_messages, *_attempts                     an integer
  *   parameters                                 a list of strings
  *   reject_statuses                            a list of integers
@@ -25,6 +26,8 @@
 /* Sets the option in `object`. Returns NULL, or a static text that says what
  * the value must be, such as "must be true or false". */
 const char *sink_option_set(json_t *object, const char *key, const char *value);
+/* Replaces strings such as "30s" with integers. Invalid ones stay. */
+void sink_options_convert_units(json_t *object);
 /* Removes the option, or the member that the key names. */
 void sink_option_remove(json_t *object, const char *key);
 

@@ -3,6 +3,7 @@
  *
  * A user who does not exist costs the same work as one who does. */
 #include "base/mem.h"
+#include "base/units.h"
 #include "plugins/api/shipped.h"
 #include "plugins/database/database_private.h"
 #include "plugins/kit/rights.h"
@@ -42,12 +43,12 @@ static bool take_options(const struct avocet_host *host,
                          bool *rules)
 {
     for (size_t i = 0; i < count; i++) {
-        bool off = strcmp(options[i].value, "false") == 0;
+        bool on = false;
         if (strcmp(options[i].name, "rules") != 0 ||
-            (!off && strcmp(options[i].value, "true") != 0)) {
+            !units_parse_switch(bytes_str(options[i].value), &on)) {
             return false;
         }
-        if (off) {
+        if (!on) {
             *rules = false;
             host->without(host, AVOCET_WITHOUT_AUTHORISE);
         }

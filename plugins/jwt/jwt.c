@@ -363,16 +363,17 @@ static int jwt_open(const struct avocet_host *host,
     const struct option_row rows[] = {
         {"key", .list = &keys},
         {"jwks_url", .text = &jwks.url},
-        {"jwks_refresh", .number = &jwks.refresh_s, .min = 1, .max = 86400},
+        {"jwks_refresh", .number = &jwks.refresh_s, .min = 1, .max = 86400,
+         .unit = UNIT_SECONDS},
         {"timeout", .number = &jwks.endpoint.timeout_ms, .min = 10,
-         .max = 60000},
+         .max = 60000, .unit = UNIT_MILLISECONDS},
         {"cafile", .text = &jwks.endpoint.cafile},
         {"proxy", .text = &jwks.endpoint.proxy},
         {"from", .text = &from},
         {"claim", .list = &j->claims},
         {"acl_claim", .text = &j->acl_claim},
         {"superuser_claim", .text = &j->superuser_claim},
-        {"leeway", .number = &j->leeway_s, .max = 3600}};
+        {"leeway", .number = &j->leeway_s, .max = 3600, .unit = UNIT_SECONDS}};
     if (options_take(rows, sizeof rows / sizeof rows[0], options, option_count,
                      "jwt", error, error_size) != 0 ||
         check(j, &keys, from, error, error_size) != 0 ||

@@ -5,13 +5,29 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool take_number(const struct option_row *row, const char *value)
+static const char *const unit_names[] = {
+    [UNIT_NONE] = "",
+    [UNIT_BYTES] = " bytes",
+    [UNIT_MILLISECONDS] = " milliseconds",
+    [UNIT_SECONDS] = " seconds",
+};
+
+static bool parse_number(const char *value, enum value_unit unit, uint64_t *out)
 {
+    if (unit != UNIT_NONE) {
+        char error[UNITS_ERROR_SIZE];
+        return units_parse_quantity(bytes_str(value), unit, out, error) == 0;
+    }
     char *end = NULL;
     errno = 0;
-    unsigned long n = strtoul(value, &end, 10);
-    if (value[0] < '0' || value[0] > '9' || *end != '\0' || errno != 0 ||
-        n < row->min || n > row->max) {
+    *out = strtoull(value, &end, 10);
+    return value[0] >= '0' && value[0] <= '9' && *end == '\0' && errno == 0;
+}
+
+static bool take_number(const struct option_row *row, const char *value)
+{
+    uint64_t n = 0;
+    if (!parse_number(value, row->unit, &n) || n < row->min || n > row->max) {
         return false;
     }
     *row->number = (unsigned)n;
@@ -20,8 +36,7 @@ static bool take_number(const struct option_row *row, const char *value)
 
 static bool take_flag(const struct option_row *row, const char *value)
 {
-    *row->flag = strcmp(value, "true") == 0 || strcmp(value, "1") == 0;
-    return *row->flag || strcmp(value, "false") == 0 || strcmp(value, "0") == 0;
+    return units_parse_switch(bytes_str(value), row->flag);
 }
 
 /* What is wrong with the value, or NULL. */
@@ -63,8 +78,9 @@ int options_take(const struct option_row *rows, size_t row_count,
         if (wanted != NULL && row->number != NULL) {
             (void)snprintf(
                 error, error_size,
-                "%s: %s must be a number from %u to %u, not \"%.32s\"", plugin,
-                row->name, row->min, row->max, options[i].value);
+                "%s: %s must be a number from %u to %u%s, not \"%.32s\"",
+                plugin, row->name, row->min, row->max, unit_names[row->unit],
+                options[i].value);
         } else if (wanted != NULL) {
             (void)snprintf(error, error_size, "%s: %s %s", plugin, row->name,
                            wanted);

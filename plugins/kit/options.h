@@ -3,6 +3,7 @@
 #ifndef PLUGINS_KIT_OPTIONS_H
 #define PLUGINS_KIT_OPTIONS_H
 
+#include "base/units.h"
 #include "plugins/api/avocet_plugin.h"
 
 #include <stdbool.h>
@@ -24,6 +25,7 @@ struct option_row {
     bool *flag;       /* true or false */
     struct option_list *list;
     unsigned min, max;
+    enum value_unit unit; /* of the number, which then also reads 30s or 1MB */
 };
 
 /* 0, or -1 with a sentence in error that names the plugin and the option. */

@@ -246,13 +246,6 @@ json_t *group_words_json(struct bytes words)
     return o;
 }
 
-static bool ends_with(const char *name, const char *suffix)
-{
-    size_t len = strlen(name);
-    return len > strlen(suffix) &&
-           strcmp(name + len - strlen(suffix), suffix) == 0;
-}
-
 /* Reads "1MiB" or "2h" for a field in bytes or seconds. A stored policy has
  * only plain numbers. */
 static bool parse_quantity(const char *name, const json_t *value, uint64_t *out)
@@ -260,16 +253,9 @@ static bool parse_quantity(const char *name, const json_t *value, uint64_t *out)
     char error[UNITS_ERROR_SIZE];
     struct bytes text =
         bytes_of(json_string_value(value), json_string_length(value));
-    uint64_t ms = 0;
-    if (ends_with(name, "_bytes")) {
-        return units_parse_size(text, out, error) == 0;
-    }
-    if (!ends_with(name, "_s") ||
-        units_parse_duration(text, UNITS_SECOND_MS, &ms, error) != 0) {
-        return false;
-    }
-    *out = ms / UNITS_SECOND_MS;
-    return ms % UNITS_SECOND_MS == 0;
+    enum value_unit unit = units_of_name(bytes_str(name));
+    return unit != UNIT_NONE &&
+           units_parse_quantity(text, unit, out, error) == 0;
 }
 
 const char *group_words_of_json(struct buf *out, const json_t *object)

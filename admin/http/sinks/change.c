@@ -195,9 +195,15 @@ static void resume_sink(struct request *q, struct job *j)
 
 static void delete_sink(struct request *q, struct job *j)
 {
-    if (sink_samples_require(q, j) != NULL) {
-        store(q, NULL);
+    const struct sink_sample *stored = sink_samples_require(q, j);
+    if (stored == NULL) {
+        return;
     }
+    if (stored->record.from_file) {
+        request_warn(q, "this sink came from a configuration file; remove its "
+                        "lines there, or a reload creates it again");
+    }
+    store(q, NULL);
 }
 
 void api_sinks_pause(struct request *q)

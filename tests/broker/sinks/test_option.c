@@ -75,11 +75,19 @@ Test(option, the_first_of_several_templates_can_be_an_array)
                    "[\"a]\", \"b\"]");
 }
 
+Test(option, units_and_switches_are_converted)
+{
+    EXPECT_OPTIONS("{\"timeout_s\": 60, \"retry_max_ms\": 30000}", "timeout_s",
+                   "1m", "retry_max_ms", "30s");
+    EXPECT_OPTIONS("{\"max_request_bytes\": 1024, \"tls\": true}",
+                   "max_request_bytes", "1KiB", "tls", "True");
+}
+
 Test(option, a_wrong_value_sets_nothing)
 {
     json_t *o = json_pack("{s:s}", "url", "x");
     cr_assert_str_eq(sink_option_set(o, "tls", "yes"), "must be true or false");
-    cr_assert_not_null(sink_option_set(o, "timeout_s", "5s"));
+    cr_assert_not_null(sink_option_set(o, "timeout_s", "500ms"));
     cr_assert_not_null(
         sink_option_set(o, "batch_size", "99999999999999999999"));
     cr_assert_not_null(sink_option_set(o, "reject_statuses", "400,x"));
