@@ -33,7 +33,7 @@ class TroubleTest(unittest.TestCase):
 
     @classmethod
     def connect(cls, name, subscription=None):
-        client = mqtt.Client(cls.node.mqtt, name, version=5, timeout=SECONDS)
+        client = mqtt.Client(cls.node.mqtt, name, version=5, keepalive=0, timeout=SECONDS)
         cls.addClassCleanup(client.close)
         if subscription is not None:
             client.subscribe(subscription, 1)
@@ -46,10 +46,12 @@ class TroubleTest(unittest.TestCase):
 
     @classmethod
     def cause_trouble(cls):
-        destination = WebServer(lambda request: (503, b"maintenance"))
+        cls.destination_status = [503]
+        destination = WebServer(lambda request: (cls.destination_status[0], b"maintenance"))
         cls.addClassCleanup(destination.stop)
         cls.put("/sinks/warehouse",
-                {"type": "http", "filter": "stock/#", "url": destination.url("/stock")})
+                {"type": "http", "filter": "stock/#", "url": destination.url("/stock"),
+                 "retry_max_ms": 1000})
         for group in ("%24queue%2Fmail", "%24queue%2Forders%2F%23"):
             cls.put("/shared_groups/" + group, {"declared": True})
         cls.connect("mailer-7", "$queue/mail")
@@ -116,7 +118,7 @@ class TroubleTest(unittest.TestCase):
         self.wait("td[data-label='Last error']", "503")
         self.keep("sink")
 
-    def test_the_time_out_is_found_and_letters_are_deleted_in_bulk(self):
+    def test_the_time_out_is_found_and_the_overview_is_green_after_the_cleanup(self):
         self.click(".attention a[href^='#/letters']", "$queue/orders/#")
         self.wait("td[data-label=Name]", "order-42")
         self.wait(".pager", "of 4")
@@ -141,6 +143,15 @@ class TroubleTest(unittest.TestCase):
         topic.send_keys(Keys.CONTROL, "a", Keys.NULL, Keys.BACKSPACE)
         self.wait(".pager", "of 1")
         self.assertEqual(self.browser.texts("td code"), ["orders/42/close"])
+
+        self.click("td input")
+        self.click(".top button", "Delete selected (1)")
+        self.click("dialog button", "Delete")
+        self.destination_status[0] = 200
+        self.setUp()
+        self.wait(".attention.healthy h2", "Notices")
+        self.wait(".attention td", "$queue/mail")
+        self.wait(".said[data-state=good]")
 
 
 if __name__ == "__main__":

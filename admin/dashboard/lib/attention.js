@@ -1,7 +1,7 @@
 // The overview's list of what needs attention. Each row links to the page that shows the cause.
 import {colourOf, titleOf} from "./alarm.js";
 import * as api from "./api.js";
-import {h} from "./dom.js";
+import {h, setText} from "./dom.js";
 import {bounded, duration, number} from "./format.js";
 import {t} from "./text.js";
 import {badge, code, link, section, table} from "./ui.js";
@@ -9,6 +9,7 @@ import {badge, code, link, section, table} from "./ui.js";
 const ALARMS_SHOWN = 6;
 const CLIENTS_SHOWN = 3;
 const CLIENT_BEHIND_MS = 10000;
+const GROUP_BEHIND_S = 900;  // as in the alert AvocetGroupBehind
 const SINK_GROUP = /^\$share\/\$sink\.([^/]+)\//;
 
 const pageOf = (page, name) => `${page}/${encodeURIComponent(name)}`;
@@ -33,7 +34,7 @@ function alarmItems(alarms) {
     what: titleOf(alarm),
     to: causeOf(alarm.kind, alarm.subject),
     subject: alarm.subject ?? alarm.nodes.join(", "),
-    detail: [alarm.summary, " ", link("alarms", t("alarms.remedy"))],
+    detail: [alarm.summary, ". ", link("alarms", t("alarms.remedy"))],
   }));
   const rest = alarms.slice(ALARMS_SHOWN);
   return rest.length === 0 ? items : [...items, ...more("alarms", colourOf(rest[0]), rest.length)];
@@ -59,11 +60,14 @@ function consumersOf(group) {
   return t("attention.consumers", {online: number(group.online), inflight: number(group.inflight)});
 }
 
+const isServed = (group) =>
+  !group.paused && group.oldest_age <= GROUP_BEHIND_S && (group.online > 0 || SINK_GROUP.test(group.subscription));
+
 function backlogItems({groups, largest, oldest}) {
   const listed = new Map([...largest, ...oldest].map((g) => [g.subscription, g]));
   const items = [...listed.values()].map((group) => ({
     key: `backlog/${group.subscription}`,
-    severity: (group.online > 0 || SINK_GROUP.test(group.subscription)) && !group.paused ? "blue" : "rust",
+    severity: isServed(group) ? "blue" : "rust",
     what: t("sinks.backlog"),
     to: pageOf("groups", group.subscription),
     subject: group.subscription,
@@ -120,7 +124,10 @@ export function attentionPanel(page, changed) {
     const items = [...lists.alarms, ...Object.values(lists).flat().filter((item) => !explained(item))];
     rows.update(items);
     element.hidden = items.length === 0;
-    changed(["bad", "rust"].find((colour) => items.some((item) => (item.severity ?? "rust") === colour)) ?? "good");
+    const state = ["bad", "rust"].find((colour) => items.some((item) => (item.severity ?? "rust") === colour)) ?? "good";
+    element.classList.toggle("healthy", state === "good");
+    setText(element.querySelector("h2"), t(state === "good" ? "attention.notices" : "attention"));
+    changed(state);
   });
   follow("alarms", 3, async () => alarmItems((await api.get("/alarms?merged=true&limit=1000")).data));
   follow("backlogs", 3, async () => {

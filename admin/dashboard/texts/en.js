@@ -161,6 +161,7 @@ export default {
 
   // ---- overview
   "attention": "Needs attention",
+  "attention.notices": "Notices",
   "attention.what": "Problem",
   "attention.more": "{n} more",
   "attention.sink": "Sink paused",

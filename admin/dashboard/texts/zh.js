@@ -161,6 +161,7 @@ export default {
 
   // ---- 概览
   "attention": "需要关注",
+  "attention.notices": "提示",
   "attention.what": "问题",
   "attention.more": "另有 {n} 项",
   "attention.sink": "数据输出已暂停",
