@@ -1,0 +1,21 @@
+package shop;
+
+import avocet.client.AvocetClient;
+import org.springframework.beans.factory.annotation.Value;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.context.annotation.Bean;
+
+/** A shop in which each order is either paid or closed. Any number of copies can run. */
+@SpringBootApplication
+public class ShopApplication {
+  /** Takes Spring's usual arguments, such as {@code --avocet.urls=mqtt://host:1883}. */
+  public static void main(String[] args) {
+    SpringApplication.run(ShopApplication.class, args);
+  }
+
+  @Bean
+  AvocetClient avocet(@Value("${avocet.urls}") String[] urls) {
+    return AvocetClient.connect(urls);
+  }
+}

@@ -1,0 +1,82 @@
+package avocet.client;
+
+import java.time.Duration;
+
+/**
+ * Jobs and time-outs on Avocet, with blocking calls. Any thread may use it. It keeps the JVM
+ * running until it is closed.
+ *
+ * <p>A call is repeated through a failover, and takes effect once. After an
+ * {@link UnknownOutcomeException} it may have taken effect. After any other exception it has not.
+ */
+public final class AvocetClient implements AutoCloseable {
+  private final AsyncClient async;
+
+  AvocetClient(AsyncClient async) {
+    this.async = async;
+  }
+
+  /** Connects to one of the nodes with the default options, and fails over to the others. */
+  public static AvocetClient connect(String... urls) {
+    return builder(urls).connect();
+  }
+
+  /** Starts a client with options. A URL is mqtt://HOST:PORT or mqtts://HOST:PORT. */
+  public static ClientBuilder builder(String... urls) {
+    return new ClientBuilder(urls);
+  }
+
+  /** Returns this client with calls that do not block. */
+  public AsyncClient async() {
+    return async;
+  }
+
+  /** Stores a job in every group whose filter matches the topic, or throws NoGroupException. */
+  public Outcome enqueue(String topic, Object data) {
+    return enqueue(Message.of(topic, data));
+  }
+
+  /** Stores a job that has properties or a deduplication id. */
+  public Outcome enqueue(Message message) {
+    return enqueue(message, Duration.ZERO);
+  }
+
+  /** Stores a job after a delay. If no group exists then, it is a dead letter of $delayed. */
+  public Outcome enqueue(Message message, Duration delay) {
+    return async.await(Call.enqueue(message, delay, async.codec()));
+  }
+
+  /** Sets a time-out, or replaces a pending one. A name that has ended gives DUPLICATE. */
+  public Outcome schedule(String name, Message message, Schedule schedule) {
+    return async.await(Call.schedule(name, message, schedule, async.codec()));
+  }
+
+  /**
+   * Cancels a pending time-out and publishes a job in one step, or returns why it cannot. The
+   * message needs a deduplication id, which identifies the payment.
+   */
+  public Settlement settle(String name, Message message) {
+    return async.await(Call.settle(name, message, async.codec()));
+  }
+
+  /** Cancels a time-out, and returns how it has ended. The topic is the time-out's. */
+  public TimeoutState cancel(String name, String topic) {
+    return async.await(Call.cancel(name, topic));
+  }
+
+  /** Runs the jobs of {@code $queue/FILTER} one at a time. Returns when it has joined the group. */
+  public void work(String filter, Handler handler) {
+    work(WorkOptions.of(filter), handler);
+  }
+
+  /** Runs the handler for each job until close(). Returns when it has joined the groups. */
+  public void work(WorkOptions options, Handler handler) {
+    Futures.await(async.work(options, handler), null);
+  }
+
+  /** Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait. */
+  @Override
+  public void close() {
+    async.close().join();
+  }
+}

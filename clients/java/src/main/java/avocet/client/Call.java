@@ -1,0 +1,45 @@
+package avocet.client;
+
+import java.time.Duration;
+import java.util.Map;
+import java.util.UUID;
+import java.util.function.Function;
+
+/** A publishing call: what it sends, and how it reads the answer. */
+record Call<T>(Packet packet, Function<Answer, T> result) {
+  static Call<Outcome> enqueue(Message message, Duration delay, Codec codec) {
+    long delayMs = Checks.milliseconds("delay", delay, 0, Schedule.DELAY_MAX_MS);
+    Packet packet = message.toPacket(delayMs > 0 ? "$delayed/" + delayMs + "ms/" : "", codec);
+    if (delayMs == 0) {
+      packet.properties().put("job-required", "true");
+    }
+    return new Call<>(repeatable(packet),
+        message.dedupId() == null ? answer -> Outcome.ACCEPTED : Answer::outcome);
+  }
+
+  static Call<Outcome> schedule(String name, Message message, Schedule schedule, Codec codec) {
+    return new Call<>(repeatable(schedule.toPacket(name, message, codec)), Answer::outcome);
+  }
+
+  static Call<Settlement> settle(String name, Message message, Codec codec) {
+    Checks.require(message.dedupId() != null,
+        "settle() needs a message with a dedupId, the payment's idempotency key");
+    Packet packet = message.toPacket("", codec);
+    packet.properties().put("delayed-cancel", Checks.name(name));
+    return new Call<>(packet,
+        answer -> Settlement.valueOf(answer.state().orElse(answer.outcome().name())));
+  }
+
+  /** With a deduplication id, a repeat would be answered as a duplicate, without the state. */
+  static Call<TimeoutState> cancel(String name, String topic) {
+    String target = "$delayed/0;id=" + Checks.name(name) + "/" + Checks.topic(topic);
+    return new Call<>(new Packet(target, new byte[0], Map.of()), answer -> answer.state()
+        .map(TimeoutState::valueOf)
+        .orElse(answer.code() == Answer.NO_MATCH ? TimeoutState.UNKNOWN : TimeoutState.CANCELLED));
+  }
+
+  private static Packet repeatable(Packet packet) {
+    packet.properties().computeIfAbsent("dedup-id", name -> UUID.randomUUID().toString());
+    return packet;
+  }
+}

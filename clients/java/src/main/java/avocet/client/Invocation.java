@@ -1,0 +1,52 @@
+package avocet.client;
+
+import java.util.concurrent.CompletableFuture;
+
+/** One call of a handler, which another thread can interrupt. */
+final class Invocation implements Runnable {
+  private final Handler handler;
+  private final Job job;
+  private final CompletableFuture<Throwable> ended = new CompletableFuture<>();
+  private Thread thread; // guarded by this
+  private boolean interrupted; // guarded by this
+
+  Invocation(Handler handler, Job job) {
+    this.handler = handler;
+    this.job = job;
+  }
+
+  /** Completes with the handler's error or null, when the handler has really ended. */
+  CompletableFuture<Throwable> ended() {
+    return ended;
+  }
+
+  @Override
+  public void run() {
+    Throwable error = null;
+    try {
+      enter();
+      handler.handle(job);
+    } catch (Throwable e) { // even a StackOverflowError fails only this job
+      error = Futures.unwrap(e);
+    }
+    synchronized (this) {
+      thread = null;
+    }
+    job.end();
+    ended.complete(error);
+  }
+
+  synchronized void interrupt() {
+    interrupted = true;
+    if (thread != null) {
+      thread.interrupt();
+    }
+  }
+
+  private synchronized void enter() throws InterruptedException {
+    if (interrupted) {
+      throw new InterruptedException();
+    }
+    thread = Thread.currentThread();
+  }
+}

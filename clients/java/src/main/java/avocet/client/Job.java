@@ -1,0 +1,139 @@
+package avocet.client;
+
+import com.fasterxml.jackson.core.JsonParseException;
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+import java.util.function.Supplier;
+
+/** One attempt at a job. Any thread may use it. */
+public final class Job {
+  private final Packet packet;
+  private final String id;
+  private final int attempt;
+  private final Codec codec;
+  private final Function<Packet, CompletableFuture<Boolean>> publisher;
+  private final Object lock = new Object(); // for `completion` and `ended`
+  private volatile boolean abandoned;
+  private volatile Message result;
+  private CompletableFuture<Boolean> completion;
+  private boolean ended;
+
+  Job(Packet packet, String id, int attempt, Codec codec,
+      Function<Packet, CompletableFuture<Boolean>> publisher) {
+    this.packet = packet;
+    this.id = id;
+    this.attempt = attempt;
+    this.codec = codec;
+    this.publisher = publisher;
+  }
+
+  /** Returns a job for a handler's unit test. Completing it only sets {@link #result()}. */
+  public static Job of(String topic, Object data) {
+    return of(Message.of(topic, data), 1, Codec.json());
+  }
+
+  /** Returns a job for a unit test, with properties, a later attempt or another codec. */
+  public static Job of(Message message, int attempt, Codec codec) {
+    return new Job(message.toPacket("", codec), "1", attempt, codec,
+        result -> CompletableFuture.completedFuture(true));
+  }
+
+  /** Returns the topic to which the job was published. */
+  public String topic() {
+    return packet.topic();
+  }
+
+  /** Returns a copy of the payload. */
+  public byte[] payload() {
+    return packet.payload().clone();
+  }
+
+  /** Decodes the payload. Throws PermanentException if that fails. */
+  public <T> T data(Class<T> type) {
+    try {
+      return type == byte[].class ? type.cast(payload()) : codec.decode(packet.payload(), type);
+    } catch (JsonParseException e) {
+      throw new PermanentException("the payload is not valid JSON", e);
+    } catch (IOException | RuntimeException e) {
+      throw new PermanentException("the payload cannot be decoded: " + e.getMessage(), e);
+    }
+  }
+
+  /** Returns a copy of the publisher's properties, without those that control the broker. */
+  public Map<String, String> properties() {
+    var properties = new HashMap<>(packet.properties());
+    properties.keySet().removeAll(Checks.BROKER_PROPERTIES);
+    return properties;
+  }
+
+  /** Returns the same id in every attempt, or null for a QoS 0 message, which is never retried. */
+  public String id() {
+    return id;
+  }
+
+  /** Returns the number of this attempt, from 1. */
+  public int attempt() {
+    return attempt;
+  }
+
+  /** Returns true after the time limit or the loss of the connection. The job will run again. */
+  public boolean isAbandoned() {
+    return abandoned;
+  }
+
+  /** Returns the message with which the handler has completed the job. */
+  public Optional<Message> result() {
+    return Optional.ofNullable(result);
+  }
+
+  /** Completes the job and publishes a result in one step. False if it was finished before. */
+  public boolean complete(String topic, Object data) {
+    return Futures.await(startCompletion(() -> Message.of(topic, data)), null);
+  }
+
+  /** Completes the job with a result that has properties. */
+  public boolean complete(Message message) {
+    return Futures.await(completeAsync(message), null);
+  }
+
+  /** Starts the completion. If it fails, so does the job, even after the handler has returned. */
+  public CompletableFuture<Boolean> completeAsync(Message message) {
+    return startCompletion(() -> message);
+  }
+
+  @Override
+  public String toString() {
+    return "Job[id=" + id + ", topic=" + topic() + ", attempt=" + attempt + "]";
+  }
+
+  void abandon() {
+    abandoned = true;
+  }
+
+  /** Refuses later completions. Returns the one that has begun, or null. */
+  CompletableFuture<Boolean> end() {
+    synchronized (lock) {
+      ended = true;
+      return completion;
+    }
+  }
+
+  private CompletableFuture<Boolean> startCompletion(Supplier<Message> message) {
+    var begun = new CompletableFuture<Boolean>();
+    synchronized (lock) {
+      if (ended || completion != null) {
+        throw new AvocetException("complete() works only once, while the job runs");
+      }
+      completion = begun;
+    }
+    Futures.forward(Futures.attempt(() -> {
+      result = message.get();
+      return publisher.apply(result.toPacket("", codec));
+    }), begun);
+    return Futures.forApplication(begun);
+  }
+}

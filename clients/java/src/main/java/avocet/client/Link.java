@@ -1,0 +1,158 @@
+package avocet.client;
+
+import java.lang.System.Logger.Level;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.UnknownHostException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
+
+/** Keeps a connection to one of the nodes. Owner: the network thread. */
+final class Link {
+  static final String CLOSED = "the client is closed";
+  private static final System.Logger LOG = System.getLogger(Link.class.getPackageName());
+  private static final long PAUSE_MIN_MS = 50;
+  private static final long PAUSE_MAX_MS = 1000;
+
+  private record Target(InetSocketAddress socket, Credentials login) {}
+
+  private final Settings settings;
+  private final Network network;
+  private final Function<Connection, CompletableFuture<Void>> prepare;
+  private final Runnable onReady;
+  private final List<Address> addresses;
+  private final CompletableFuture<Void> started = new CompletableFuture<>();
+  private final Set<String> reported = new HashSet<>();
+  private String problem = "no node has answered";
+  private Connection latest;
+  private Connection current;
+  private long pauseMs = PAUSE_MIN_MS;
+  private int attempts; // since the last success
+  private boolean stopped;
+
+  /** Each new connection passes {@code prepare}, becomes current, and then {@code onReady} runs. */
+  Link(Settings settings, Network network, Function<Connection, CompletableFuture<Void>> prepare,
+      Runnable onReady) {
+    this.settings = settings;
+    this.network = network;
+    this.prepare = prepare;
+    this.onReady = onReady;
+    addresses = new ArrayList<>(settings.addresses());
+    Collections.shuffle(addresses);
+  }
+
+  /** Fails if the first connection is refused, or does not succeed within the time-out. */
+  CompletableFuture<Void> start() {
+    Future<?> deadline = network.after(settings.timeoutMs(),
+        () -> stop(new UnavailableException("cannot connect: " + problem)));
+    connect();
+    return started.whenComplete((ignored, error) -> deadline.cancel(false));
+  }
+
+  /** Returns null while there is no connection. */
+  Connection current() {
+    return current == null || current.ended().isDone() ? null : current;
+  }
+
+  /** Returns why the last connection or attempt has failed. */
+  String problem() {
+    return problem;
+  }
+
+  /** Leaves the current connection open, and makes no further one. */
+  void stop() {
+    stop(new UnavailableException(CLOSED));
+  }
+
+  private void stop(Throwable reason) {
+    stopped = true;
+    started.completeExceptionally(reason);
+    if (latest != current) {
+      latest.drop(reason);
+    }
+  }
+
+  CompletableFuture<Void> close() {
+    stop();
+    return current() == null ? Futures.done() : current.close();
+  }
+
+  private void connect() {
+    if (stopped) {
+      return;
+    }
+    Collections.rotate(addresses, 1);
+    Address address = addresses.get(0);
+    int round = attempts++ / addresses.size();
+    var connection = new Connection(network);
+    latest = connection;
+    connection.ended().thenAccept(cause -> reconnect(address, cause));
+    CompletableFuture.supplyAsync(() -> resolve(address, round), Futures.CALLBACKS)
+        .orTimeout(settings.timeoutMs(), TimeUnit.MILLISECONDS)
+        .thenComposeAsync(target -> connection.open(target.socket(),
+            address.tls() ? settings.tls() : null, target.login(), settings.keepAliveS()), network)
+        .thenCompose(ignored -> prepare.apply(connection))
+        .whenCompleteAsync((ignored, error) -> {
+          if (error != null) {
+            connection.drop(error);
+          } else if (!connection.ended().isDone()) {
+            use(connection);
+          }
+        }, network);
+  }
+
+  /** Blocks, so it runs on another thread. Each round tries the next IP address of a name. */
+  private Target resolve(Address address, int round) {
+    Credentials login = address.login();
+    try {
+      if (settings.credentials() != null) {
+        login = Objects.requireNonNull(settings.credentials().call(), "it has returned null");
+      }
+    } catch (Exception e) {
+      throw new AvocetException("the credentials callback failed: " + e, e);
+    }
+    try {
+      InetAddress[] hosts = InetAddress.getAllByName(address.host());
+      InetAddress host = hosts[round % hosts.length];
+      return new Target(new InetSocketAddress(host, address.port()), login);
+    } catch (UnknownHostException e) {
+      throw new AvocetException("unknown host: " + e.getMessage(), e);
+    }
+  }
+
+  private void use(Connection connection) {
+    current = connection;
+    attempts = 0;
+    reported.clear();
+    pauseMs = PAUSE_MIN_MS;
+    started.complete(null);
+    onReady.run();
+  }
+
+  private void reconnect(Address address, Throwable cause) {
+    if (cause instanceof RefusedException && !started.isDone()) {
+      stop(cause);
+    }
+    if (stopped) {
+      return;
+    }
+    problem = address + ": " + (cause instanceof TimeoutException
+        ? "the credentials callback or the DNS lookup did not answer in time"
+        : Objects.requireNonNullElse(cause.getMessage(), cause));
+    if (reported.add(problem)) {
+      LOG.log(Level.WARNING, "no connection to " + problem);
+    }
+    network.after(pauseMs / 2 + ThreadLocalRandom.current().nextLong(pauseMs), this::connect);
+    pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
+  }
+}

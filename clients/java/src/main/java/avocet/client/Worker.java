@@ -1,0 +1,215 @@
+package avocet.client;
+
+import io.netty.util.concurrent.DefaultThreadFactory;
+import java.lang.System.Logger.Level;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.Map;
+import java.util.Queue;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A member of some groups. Its own connection keeps publishers from delaying acknowledgements.
+ * Handlers never run on the network thread, which owns the rest.
+ *
+ * <p>A handler that runs past its time limit is overdue, and gives up its slot. With more of them
+ * than slots, the worker leaves its groups. So at most twice the concurrency of handlers run.
+ */
+final class Worker {
+  private static final System.Logger LOG = System.getLogger(Worker.class.getPackageName());
+  private static final long EXTEND_INTERVAL_MS = 300; // ack_timeout_s can be set to 1 s at any time
+  private static final long QOS0_BYTES_MAX = 16 << 20; // the broker's window does not limit these
+  /** A handler that is overdue for so long no longer counts, or one job could stop all workers. */
+  private static final long HUNG_AFTER_MS = 300_000;
+
+  private final Network network;
+  private final Codec codec;
+  private final WorkOptions options;
+  private final Handler handler;
+  private final Link link;
+  private final ThreadPoolExecutor threads;
+  private final Queue<Delivery> waiting = new ArrayDeque<>();
+  /** The jobs that have a slot. Those of a lost connection keep it until they end. */
+  private final Set<Delivery> active = new HashSet<>();
+  private CompletableFuture<Void> membership = Futures.done(); // the last change; never fails
+  private CompletableFuture<Void> drained; // once close() has unsubscribed
+  private CompletableFuture<Void> closed;
+  private Connection member; // the connection that has subscribed
+  private long qos0Bytes;
+  private int inTime; // running handlers that are not overdue
+  private int overdue;
+
+  Worker(Settings settings, Network network, WorkOptions options, Handler handler) {
+    this.network = network;
+    this.options = options;
+    this.handler = handler;
+    codec = settings.codec();
+    link = new Link(settings, network, this::prepare, () -> {
+      updateMembership();
+      dispatch();
+    });
+    // Daemon threads, so that a handler that never returns cannot keep the JVM from exiting.
+    threads = new ThreadPoolExecutor(options.concurrency, Integer.MAX_VALUE, 1, TimeUnit.MINUTES,
+        new LinkedBlockingQueue<>(), new DefaultThreadFactory("avocet-handler", true));
+  }
+
+  CompletableFuture<Void> start() {
+    return link.start();
+  }
+
+  CompletableFuture<Void> close() {
+    if (closed == null) {
+      closed = new CompletableFuture<>();
+      link.stop();
+      // No job follows the UNSUBACK, nor the loss of the connection.
+      Futures.forward(updateMembership()
+          .thenCompose(ignored -> drain())
+          .thenCompose(ignored -> link.close())
+          .thenRun(threads::shutdown), closed);
+    }
+    return closed;
+  }
+
+  private CompletableFuture<Void> drain() {
+    drained = new CompletableFuture<>();
+    dispatch();
+    return drained;
+  }
+
+  private CompletableFuture<Void> prepare(Connection connection) {
+    connection.onMessage((packet, packetId) -> accept(connection, packet, packetId));
+    connection.ended().thenRun(this::abandonAll);
+    network.repeatUntil(connection.ended(), EXTEND_INTERVAL_MS, () -> {
+      if (!isIdle()) {
+        connection.extendJobs();
+      }
+    });
+    return updateMembership(connection);
+  }
+
+  private CompletableFuture<Void> updateMembership() {
+    return link.current() == null ? Futures.done() : updateMembership(link.current());
+  }
+
+  private CompletableFuture<Void> updateMembership(Connection connection) {
+    membership = membership.thenCompose(ignored -> joinOrLeave(connection))
+        .exceptionallyAsync(error -> {
+          connection.drop(error);
+          return null;
+        }, network);
+    return membership;
+  }
+
+  private CompletableFuture<Void> joinOrLeave(Connection connection) {
+    boolean join = closed == null && overdue <= options.concurrency;
+    if (join == (member == connection)) {
+      return Futures.done();
+    }
+    member = join ? connection : null;
+    var properties =
+        Map.of("job-properties", "true", "job-concurrency", Integer.toString(options.concurrency));
+    var requests = new ArrayList<CompletableFuture<?>>();
+    for (String filter : options.subscriptions()) {
+      requests.add(join
+          ? connection.subscribe(filter, properties).thenAccept(ack -> ack.requireSuccess(filter))
+          : connection.unsubscribe(filter));
+    }
+    return Futures.all(requests);
+  }
+
+  private void abandonAll() {
+    active.forEach(delivery -> delivery.job.abandon());
+    waiting.forEach(delivery -> qos0Bytes -= delivery.qos0Bytes);
+    waiting.clear();
+    dispatch();
+  }
+
+  private void accept(Connection connection, Packet packet, int packetId) {
+    var delivery = new Delivery(network, connection, packet, packetId, codec);
+    if (packetId != 0 && delivery.job.id() == null) {
+      connection.drop(new AvocetException("a job has no id"));
+    } else if (packetId == 0 && qos0Bytes > QOS0_BYTES_MAX) {
+      LOG.log(Level.ERROR,
+          "dropped a QoS 0 message to " + packet.topic() + ": too many wait; use QoS 1");
+    } else {
+      qos0Bytes += delivery.qos0Bytes;
+      waiting.add(delivery);
+      dispatch();
+    }
+  }
+
+  private boolean isIdle() {
+    return active.isEmpty() && waiting.isEmpty();
+  }
+
+  private void dispatch() {
+    assert network.isCurrentThread();
+    // Until the SUBACK is handled, close() would drop the connection under a running job.
+    while (link.current() != null && active.size() < options.concurrency && !waiting.isEmpty()) {
+      Delivery delivery = waiting.remove();
+      active.add(delivery);
+      run(delivery.job).thenCompose(delivery::finish).thenRun(() -> {
+        active.remove(delivery);
+        qos0Bytes -= delivery.qos0Bytes;
+        dispatch();
+      });
+    }
+    if (drained != null && isIdle()) {
+      drained.complete(null);
+    }
+  }
+
+  /** Completes with the job's error or null, when the handler ends or at its time limit. */
+  private CompletableFuture<Throwable> run(Job job) {
+    if (inTime + overdue >= 2 * options.concurrency) { // the job came before the UNSUBACK
+      return CompletableFuture.completedFuture(
+          new AvocetException("too many handlers are running past their time limit"));
+    }
+    var invocation = new Invocation(handler, job);
+    var outcome = new CompletableFuture<Throwable>();
+    inTime++;
+    Future<?> limit = network.after(options.limitMs, () -> {
+      inTime--;
+      job.end();
+      job.abandon();
+      watchOverdue(invocation);
+      // Leaves before the failure report makes room for another job.
+      updateMembership().thenRun(() -> outcome.complete(
+          new AvocetException("the job exceeded its time limit of " + options.limitMs + " ms")));
+    });
+    invocation.ended().thenAcceptAsync(error -> {
+      if (limit.cancel(false)) {
+        inTime--;
+        outcome.complete(error);
+      }
+    }, network);
+    threads.execute(invocation);
+    return outcome;
+  }
+
+  private void watchOverdue(Invocation invocation) {
+    invocation.interrupt();
+    if (overdue++ == options.concurrency) {
+      LOG.log(Level.ERROR, "the worker of " + String.join(", ", options.subscriptions())
+          + " pauses: " + overdue + " handlers are running past their time limit");
+    }
+    addThreads(1);
+    invocation.ended().thenRunAsync(() -> addThreads(-1), network);
+    invocation.ended().copy()
+        .completeOnTimeout(null, HUNG_AFTER_MS, TimeUnit.MILLISECONDS)
+        .thenRunAsync(() -> {
+          overdue--;
+          updateMembership();
+        }, network);
+  }
+
+  private void addThreads(int count) {
+    threads.setCorePoolSize(threads.getCorePoolSize() + count);
+  }
+}
