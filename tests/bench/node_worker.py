@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Jobs a second of one Node.js worker with an empty handler: avocet-client beside BullMQ.
+With --java, it runs beside a worker of clients/java instead.
 
 The time runs from the first job of a backlog until the server reports that none is unfinished.
 The servers are those of orders.py, which also says how to install BullMQ. Rounds alternate, and
@@ -12,26 +13,30 @@ import statistics
 import subprocess
 import time
 
+import system_modules  # noqa: F401
 import brokers
+import jvm
 import keyload
 import orders
 import page
 
 
 def run(system, **task):
+    command = (jvm.command(jvm.ROOT / "tests/clients/BenchWorker.java", flags=())
+               if system == "java" else ["node", brokers.HERE + "/node_worker.js"])
     return json.loads(subprocess.run(
-        ["node", brokers.HERE + "/node_worker.js"], check=True, stdout=subprocess.PIPE, timeout=600,
+        command, check=True, stdout=subprocess.PIPE, timeout=600,
         input=json.dumps({"system": system, "password": keyload.PASSWORD, **task}).encode(),
         env={**os.environ, "NODE_PATH": brokers.ROOT + "/build/bullmq/node_modules"}).stdout)
 
 
-def avocet(options, **task):
+def avocet(options, system="avocet", **task):
     group = "/shared_groups/%24queue%2Forders%2Fmail"
     with keyload.cluster(options.nodes) as cluster:
         leader = cluster.leader()
         node = (cluster.followers() or [leader])[0]
         leader.call(group, "PUT", {"declared": True})
-        result = run("avocet", port=node.mqtt, username=keyload.USER, **task)
+        result = run(system, port=node.mqtt, username=keyload.USER, **task)
         brokers.wait_until(lambda: leader.call(group)["unfinished"] == 0, 60, "all are committed")
         return task["jobs"] / (time.time() - result["began_s"])
 
@@ -42,11 +47,12 @@ def bullmq(**task):
         return task["jobs"] / (result["ended_s"] - result["began_s"])
 
 
-def measure(concurrency, options):
-    """Returns the median jobs a second of Avocet and of BullMQ."""
+def measure(concurrency, options, java=False):
+    """Returns the median jobs a second of Avocet and BullMQ, or of Java and Node.js."""
     subprocess.run([brokers.ROOT + "/tests/clients/build.sh"], check=True)
     task = {"jobs": options.jobs, "concurrency": concurrency}
-    rounds = [(avocet(options, **task), bullmq(**task)) for _ in range(options.rounds)]
+    rounds = [(avocet(options, "java", **task), avocet(options, **task)) if java
+              else (avocet(options, **task), bullmq(**task)) for _ in range(options.rounds)]
     return map(statistics.median, zip(*rounds))
 
 
@@ -56,10 +62,12 @@ def main():
     parser.add_argument("--jobs", type=int, default=50000)
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--java", action="store_true")
     options = parser.parse_args()
-    print(page.line(["Concurrency", "Avocet: jobs/s", "BullMQ: jobs/s", "Ratio"]))
+    names = ("Java", "Node.js") if options.java else ("Avocet", "BullMQ")
+    print(page.line(["Concurrency", *(name + ": jobs/s" for name in names), "Ratio"]))
     for concurrency in options.concurrency:
-        ours, theirs = measure(concurrency, options)
+        ours, theirs = measure(concurrency, options, options.java)
         print(page.line([str(concurrency), *map(brokers.text, (ours, theirs, ours / theirs))]),
               flush=True)
 

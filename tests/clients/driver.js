@@ -1,19 +1,25 @@
+/* global Atomics, SharedArrayBuffer */
 // Lets library_case.py call the Node.js library. driver.py describes the protocol.
+const {AsyncLocalStorage} = require("async_hooks");
 const fs = require("fs");
 const readline = require("readline");
-const {connect, PermanentError, RetryError} = require("../../clients/node");
+const {connect, createJob, PermanentError, RetryError} = require("../../clients/node");
 
 const print = event => console.log(JSON.stringify(event));
+const context = new AsyncLocalStorage();
 let client, release;
 const released = new Promise(resolve => release = resolve);
 
 const steps = {
   wait: () => released,
+  stubborn: () => released,
+  block: (job, ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms),
+  context: () => context.getStore(),
   throw: (job, text) => { throw new Error(text); },
   odd: () => { throw undefined; },
   fail: (job, text) => { throw new PermanentError(text); },
   retry: (job, delay) => { throw new RetryError("later", {delay}); },
-  complete: (job, topic) => job.complete(topic, []),
+  complete: (job, topic) => job.complete(topic, [], {properties: job.properties}),
   careless: (job, topic) => void job.complete(topic, []),
   enqueue: (job, topic) => client.enqueue(topic, []),
   abandoned: job => job.signal.aborted,
@@ -21,12 +27,21 @@ const steps = {
 };
 
 async function handle(job) {
-  print({began: job.topic, attempt: job.attempt});
+  print({began: job.topic, attempt: job.attempt, properties: job.properties});
   const results = [];
   for (const [step, argument] of job.data[job.attempt - 1] || []) {
     results.push(await steps[step](job, argument));
   }
   print({ended: job.topic, results});
+}
+
+const around = (job, run) => job.properties.forget ||
+  context.run(job.properties.traceparent, run).then(
+    () => print({hook: "returned"}), error => print({hook: error.message}));
+
+async function unitTest(job) {
+  await handle(job);
+  return Object.values(job.result);
 }
 
 async function call(method, args, given) {
@@ -36,6 +51,16 @@ async function call(method, args, given) {
   }
   if (options.at) options.at = new Date(options.at);
   for (const name in options.tls) options.tls[name] = fs.readFileSync(options.tls[name]);
+  if (given.around) options.around = around;
+  if (given.encode) {
+    options.encode = data => "v2" + JSON.stringify(data);
+    options.decode = payload => JSON.parse(String(payload).split("v2")[1]);
+  }
+  if (given.credentials) {
+    options.credentials = async () =>
+      ({username: "shop", password: await fs.promises.readFile(given.credentials, "utf8")});
+  }
+  if (method === "unit_test") return unitTest(createJob(...args, options));
   if (method === "connect") client = await connect(...args, options);
   else if (method === "release") release();
   else return client[method](...args, ...method === "work" ? [handle] : [], options);
@@ -45,5 +70,5 @@ readline.createInterface({input: process.stdin}).on("line", line => {
   const [id, ...request] = JSON.parse(line);
   call(...request).then(
     value => print({id, value}),
-    ({name, message, code, key}) => print({id, error: name, message, code, key}));
+    ({name, message, code, dedupId}) => print({id, error: name, message, code, dedup_id: dedupId}));
 });

@@ -5,18 +5,22 @@ such a call, or an event of the handler. A job's data lists the handler's steps 
 import asyncio
 import concurrent.futures
 import contextlib
+import contextvars
 import datetime
 import inspect
 import json
 import os
+import pathlib
 import ssl
 import sys
 import threading
+import time
 
-from avocet_client import AsyncClient, AvocetError, Client, PermanentError, RetryError
+from avocet_client import AsyncClient, AvocetError, Client, Job, PermanentError, RetryError
 
 ASYNC = sys.argv[1:] == ["async"]
 released = asyncio.Event() if ASYNC else threading.Event()
+context = contextvars.ContextVar("context")
 client = None
 
 
@@ -24,11 +28,35 @@ def report(**event):
     os.write(1, json.dumps(event).encode() + b"\n")
 
 
+async def ignore_cancellation():
+    while not released.is_set():
+        with contextlib.suppress(asyncio.CancelledError):
+            await released.wait()
+
+
+@contextlib.contextmanager
+def around(job):
+    if "forget" in job.properties:
+        return
+    context.set(job.properties.get("traceparent"))
+    try:
+        yield
+        report(hook="returned")
+    except Exception as error:
+        report(hook=str(error))
+
+
 def step(job, name, argument=None):
     complete = job.acomplete if ASYNC else job.complete
     match name:
         case "wait":
             return released.wait()
+        case "stubborn":
+            return ignore_cancellation() if ASYNC else released.wait()
+        case "block":
+            time.sleep(argument / 1000)
+        case "context":
+            return context.get()
         case "throw":
             raise TimeoutError(argument)
         case "odd":
@@ -38,7 +66,7 @@ def step(job, name, argument=None):
         case "retry":
             raise RetryError("later", delay=argument)
         case "complete":
-            return complete(argument, [])
+            return complete(argument, [], properties=job.properties)
         case "careless":
             with contextlib.suppress(AvocetError):
                 complete(argument, [])
@@ -51,7 +79,7 @@ def step(job, name, argument=None):
 
 
 def steps(job):
-    report(began=job.topic, attempt=job.attempt)
+    report(began=job.topic, attempt=job.attempt, properties=job.properties)
     return job.data[job.attempt - 1] if job.attempt <= len(job.data) else []
 
 
@@ -67,6 +95,11 @@ async def handle_async(job):
     report(ended=job.topic, results=[await resolved(step(job, *words)) for words in steps(job)])
 
 
+async def unit_test(job):
+    await resolved((handle_async if ASYNC else handle)(job))
+    return job.result
+
+
 def call(method, arguments, options):
     global client
     if "at" in options:
@@ -74,6 +107,18 @@ def call(method, arguments, options):
     if files := options.get("tls"):
         options["tls"] = ssl.create_default_context(cafile=files["ca"])
         options["tls"].load_cert_chain(files["cert"], files["key"])
+    if "around" in options:
+        options["around"] = around
+    if "encode" in options:
+        options.update(encode=lambda data: "v2" + json.dumps(data),
+                       decode=lambda payload: json.loads(payload.split(b"v2")[1]))
+    if token := options.get("credentials"):
+        def login():
+            return "shop", pathlib.Path(token).read_text()
+        options["credentials"] = (lambda: asyncio.to_thread(login)) if ASYNC else login
+    if method == "unit_test":
+        test = unit_test(Job(*arguments, **options))
+        return test if ASYNC else asyncio.run(test)
     if method == "connect":
         client = (AsyncClient if ASYNC else Client)(*arguments, **options)
         return client.connect()

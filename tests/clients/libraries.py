@@ -1,11 +1,11 @@
 """Starts programs that use the client libraries of this checkout."""
 import functools
 import os
-import pathlib
 import subprocess
 import sys
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+import jvm
+from jvm import ROOT
 
 
 @functools.cache
@@ -13,13 +13,20 @@ def build_for_node():
     subprocess.run([ROOT / "tests/clients/build.sh"], check=True, timeout=300)
 
 
-def start(program, *arguments, **options):
-    """`program` is a path that ends in .js or .py. Its input and output are pipes."""
+def command(program):
+    if program.suffix == ".java":
+        return jvm.command(program)
     if program.suffix == ".js":
         build_for_node()
+        return ["node", program]
+    return [sys.executable, program]
+
+
+def start(program, *arguments, **options):
+    """`program` is a path that ends in .java, .js or .py. Its input and output are pipes."""
     path = filter(None, [str(ROOT / "clients/python"), os.environ.get("PYTHONPATH")])
     return subprocess.Popen(
-        ["node" if program.suffix == ".js" else sys.executable, program, *map(str, arguments)],
+        [*command(program), *map(str, arguments)],
         env={**os.environ, "PYTHONPATH": ":".join(path), "PYTHONUNBUFFERED": "1"},
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1, **options)
 

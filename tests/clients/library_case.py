@@ -1,4 +1,5 @@
-"""What the tests of both libraries share. Each test runs against each library, through a driver."""
+"""What the tests of all libraries share. Each test runs against each library, through a driver."""
+import collections
 import contextlib
 import itertools
 import json
@@ -6,6 +7,7 @@ import select
 import socket
 import tempfile
 import threading
+import time
 import unittest
 import urllib.parse
 
@@ -14,7 +16,9 @@ import harness
 import libraries
 
 PATIENCE_S = 60
+BAD_ARGUMENT = "TypeError|RangeError|ValueError|IllegalArgumentError"
 NODE, PYTHON, ASYNCIO = ["driver.js"], ["driver.py"], ["driver.py", "async"]
+JAVA, JAVA_FUTURES = ["Driver.java"], ["Driver.java", "futures"]
 
 
 def wait_until(condition, what):
@@ -68,10 +72,13 @@ class Driver:
 
 
 class Proxy:
-    """In front of a node. While `muted`, it discards what the node sends."""
+    """In front of a node. While `muted`, it discards what the node sends.
 
-    def __init__(self, node):
-        self.node = node
+    It holds all data for `delay_s`, and passes at most `bytes_per_s` in each direction."""
+
+    def __init__(self, node, delay_s=0, bytes_per_s=float("inf")):
+        self.node, self.delay_s, self.bytes_per_s = node, delay_s, bytes_per_s
+        self.held = collections.defaultdict(collections.deque)  # by source: (due time, data)
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.mqtt = self.listener.getsockname()[1]
         self.muted = self.cutting = self.stopping = False
@@ -81,26 +88,37 @@ class Proxy:
 
     def serve(self):
         while not self.stopping:
-            for source in select.select([self.listener, *self.peers], [], [], 0.02)[0]:
+            unended = [peer for peer in self.peers if not self.held[peer] or self.held[peer][-1][1]]
+            for source in select.select([self.listener, *unended], [], [], 0.02)[0]:
                 if source is self.listener:
                     near = source.accept()[0]
                     far = socket.create_connection(("127.0.0.1", self.node.mqtt))
                     self.peers |= {near: far, far: near}
-                elif source in self.peers and not self.forward(source):
-                    self.peers.pop(far := self.peers.pop(source)).close()
-                    far.close()
+                else:
+                    self.hold(source)
+            for source, held in self.held.items():
+                while source in self.peers and held and held[0][0] <= time.monotonic():
+                    self.forward(source, held.popleft()[1])
             if self.cutting:
                 self.close_all()
                 self.muted = self.cutting = False
         self.listener.close()
         self.close_all()
 
-    def forward(self, source):
+    def hold(self, source):
+        held, data = self.held[source], b""
         with contextlib.suppress(OSError):
             data = source.recv(65536)
-            if not self.muted or source.getsockname()[1] == self.mqtt:
+        begins = max(time.monotonic() + self.delay_s, held[-1][0] if held else 0)
+        held.append((begins + len(data) / self.bytes_per_s, data))
+
+    def forward(self, source, data):
+        if not data:
+            self.peers.pop(far := self.peers.pop(source)).close()
+            far.close()
+        elif not self.muted or source.getsockname()[1] == self.mqtt:
+            with contextlib.suppress(OSError):
                 self.peers[source].sendall(data)
-            return data
 
     def close_all(self):
         while self.peers:
@@ -139,8 +157,8 @@ class LibraryCase(unittest.TestCase):
         driver.call("connect", libraries.urls(*nodes or [self.node]), **options)
         return driver
 
-    def proxy(self, node=None):
-        proxy = Proxy(node or self.node)
+    def proxy(self, node=None, **link):
+        proxy = Proxy(node or self.node, **link)
         self.addCleanup(proxy.stop)
         return proxy
 

@@ -4,13 +4,11 @@ import subprocess
 import tempfile
 import unittest
 
-from library_case import ASYNCIO, NODE, PYTHON, LibraryCase, wait_until
+from library_case import ASYNCIO, BAD_ARGUMENT, NODE, PYTHON, LibraryCase, wait_until
 import harness
 import tier
 from certificates import Certificates
 from libraries import urls
-
-BAD_ARGUMENT = "TypeError|RangeError|ValueError"
 
 
 class Calls:
@@ -24,11 +22,11 @@ class Calls:
             self.assertEqual(call("schedule", name, topic, None, delay=delay), "accepted")
         self.wait_for_group(depth=1)
         self.assertEqual(call("cancel", "dropped", topic), "cancelled")
-        self.assertEqual(call("settle", "paid", topic, 1, key="card"), "accepted")
-        self.assertEqual(call("settle", "paid", topic, 1, key="card"), "duplicate")
+        self.assertEqual(call("settle", "paid", topic, 1, dedup_id="card"), "accepted")
+        self.assertEqual(call("settle", "paid", topic, 1, dedup_id="card"), "duplicate")
         ends = {"paid": "settled", "dropped": "cancelled", "late": "fired", "other": "unknown"}
         for name, state in ends.items():
-            self.assertEqual(call("settle", name, topic, 1, key="cash"), state)
+            self.assertEqual(call("settle", name, topic, 1, dedup_id="cash"), state)
             self.assertEqual(call("cancel", name, topic), state)
         self.assertEqual(call("schedule", "paid", topic, 1, delay="1h"), "duplicate")
         self.assertEqual((self.pending(), self.group()["depth"]), ([], 2))
@@ -44,10 +42,10 @@ class Calls:
 
     def test_refusals_are_distinct_and_keep_the_connection(self):
         client, topic = self.connect(), self.topic
-        self.assert_error(client.answer("enqueue", topic, 1, key="k"), "NoGroupError", topic)
+        self.assert_error(client.answer("enqueue", topic, 1, dedup_id="k"), "NoGroupError", topic)
         self.group(max_messages=1)
-        self.assertEqual(client.call("enqueue", topic, 1, key="k"), "accepted")
-        self.assertEqual(client.call("enqueue", topic, 1, key="k"), "duplicate")
+        self.assertEqual(client.call("enqueue", topic, 1, dedup_id="k"), "accepted")
+        self.assertEqual(client.call("enqueue", topic, 1, dedup_id="k"), "duplicate")
         for code, answer in ((0x97, client.answer("enqueue", topic, 1)),
                              (0x95, client.answer("enqueue", topic, "x" * 4000000)),
                              (0x90, client.answer("cancel", "n", "a/" * 197)),
@@ -57,13 +55,15 @@ class Calls:
         for text, words, options in (
                 *(("topic", ("enqueue", bad, 1), {})
                   for bad in ("", "a/+", "$queue/a", "a\0", "a\uffff", "a" * 65001, "a/" * 198)),
-                ("key", ("enqueue", topic, 1), {"key": "é" * 65}),
-                ("delay", ("enqueue", topic, 1), {"delay": "1s"}),
+                ("dedup", ("enqueue", topic, 1), {"dedup_id": "é" * 65}),
+                ("delay", ("enqueue", topic, 1), {"delay": -1}),
+                ("reserved", ("enqueue", topic, 1), {"properties": {"job-ack": "1"}}),
+                ("property a", ("enqueue", topic, 1), {"properties": {"a": "\0"}}),
+                ("property a", ("enqueue", topic, 1), {"properties": {"a": "é" * 32768}}),
                 ("key", ("settle", "n", topic, 1), {}),
                 ("name", ("schedule", "n;every=1", topic, 1), {"delay": "1s"}),
-                ("delay", ("schedule", "n", topic, 1), {}),
-                ("delay", ("schedule", "n", topic, 1), {"delay": "900"}),
                 ("delay", ("schedule", "n", topic, 1), {"delay": -1}),
+                ("filter", ("work", []), {}),
                 ("filter", ("work", "a/#/b"), {}),
                 ("filter", ("work", "$queue/a"), {}),
                 ("concurrency", ("work", topic), {"concurrency": 1025})):
@@ -88,8 +88,8 @@ class Calls:
         proxy.muted = True
         unknown = client.answer("enqueue", self.topic, 1)
         self.assert_error(unknown, "UnknownOutcomeError")
-        self.assertEqual(self.connect().call("enqueue", self.topic, 1, key=unknown["key"]),
-                         "duplicate")
+        repeat = self.connect().call("enqueue", self.topic, 1, dedup_id=unknown["dedup_id"])
+        self.assertEqual(repeat, "duplicate")
         proxy.stop()
         wait_until(client.errors, "the loss is reported")
         for _ in range(2):
@@ -135,8 +135,9 @@ class Calls:
         client, url, tls = self.driver(), f"mqtts://127.0.0.1:{port}", certificates.of_client()
         self.assert_error(client.answer("connect", url, tls=tls, username="shop", password="no"),
                           "RefusedError", "login")
-        self.assert_error(client.answer("connect", url, timeout="2s"), "UnavailableError",
-                          "certificate")
+        untrusted = client.answer("connect", url, timeout="2s")
+        self.assert_error(untrusted, "UnavailableError")
+        self.assertRegex(untrusted["message"], "certificate|certification path")
         self.assert_error(client.answer("connect", urls(self.node), tls=tls), BAD_ARGUMENT, "mqtts")
         client.call("connect", url.replace("//", "//shop:s%3Ac%40ret@"), tls=tls)
         client.call("close")
@@ -149,16 +150,36 @@ class Calls:
         self.assertEqual(client.seen(attempt=2), [])
 
 
-class NodeTest(Calls, LibraryCase):
+class UntypedCalls(Calls):
+    """Node.js and Python take options by name, and have the names of release 0.4.0."""
+
+    def test_options_by_name(self):
+        client, topic = self.connect(), self.topic
+        self.group(declared=True)
+        for words, options in ((("enqueue", topic, 1), {}),
+                               (("schedule", topic, topic, 1), {"delay": "1h"}),
+                               (("settle", topic, topic, 1), {})):
+            self.assertEqual(client.call(*words, **options, key=words[0]), "accepted")
+            self.assertEqual(client.call(*words, **options, dedup_id=words[0]), "duplicate")
+            for text, bad in (("properties", {"key": "a"}), ("priority", {"priority": 1}),
+                              ("property a", {"properties": {"a": None}})):
+                self.assert_error(client.answer(*words, **options, **bad, dedup_id="b"),
+                                  BAD_ARGUMENT, text)
+        for bad in {}, {"delay": "900"}:
+            self.assert_error(client.answer("schedule", "n", topic, 1, **bad), BAD_ARGUMENT,
+                              "delay")
+
+
+class NodeTest(UntypedCalls, LibraryCase):
     library = NODE
 
 
-class PythonTest(Calls, LibraryCase):
+class PythonTest(UntypedCalls, LibraryCase):
     library = PYTHON
 
 
 @tier.deep_only
-class AsyncioTest(Calls, LibraryCase):
+class AsyncioTest(UntypedCalls, LibraryCase):
     library = ASYNCIO
 
 

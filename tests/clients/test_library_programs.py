@@ -26,6 +26,21 @@ class ProgramCase(LibraryCase):
         self.addCleanup(process.kill)
         return process
 
+    def run_here(self, *words):
+        result = subprocess.run(words, cwd=self.folder, capture_output=True, text=True, timeout=300)
+        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
+
+    def check_example(self, library, interpreter, name):
+        readme = (CLIENTS / library / "README.md").read_text()
+        code = re.search(r"```(?:java|js|python)\n(.*?)```", readme, re.S)[1]
+        code = re.sub(r"mqtt://[\w.]+:\d+", self.url, code).replace("-42", "-" + library)
+        (self.folder / name).write_text(code)
+        process = self.own(subprocess.Popen([*interpreter, name], cwd=self.folder, text=True,
+                                            stdout=subprocess.PIPE))
+        output = "".join(process.stdout.readline() for _ in range(3))
+        for text in "accepted", "orders/42/paid", "orders/42/mail":
+            self.assertIn(text, output.lower())
+
     def dead_letter_errors(self, count):
         self.wait_for_group(dead_letters_stored=count)
         return [letter.get("error") for letter in self.group("/dead_letters")["data"]]
@@ -53,6 +68,49 @@ class NodeTest(ProgramCase):
         self.assertCountEqual(self.dead_letter_errors(3), [
             "TypeError: fetch failed; caused by AggregateError; caused by Error: down",
             "; caused by ".join(["Error: loop"] * 5), "unprintable error"])
+
+    def start(self, code, library=CLIENTS / "node"):
+        program = self.folder / "program.js"
+        program.write_text(f"""
+            const topic = {self.topic!r};
+            const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+            require({str(library)!r}).connect({self.url!r}, {{ keepAlive: '5s', onError() {{}} }})
+              .then(async (client) => {{ {code} }});""")
+        return self.own(libraries.start(program, stderr=subprocess.STDOUT))
+
+    @tier.deep_only
+    def test_sixteen_blocking_jobs_run_once_and_are_acknowledged_one_by_one(self):
+        self.group(declared=True)
+        process = self.start("""
+            for (let n = 0; n < 16; n++) await client.enqueue(topic, n);
+            process.once('SIGTERM', () => client.close());
+            await client.work(topic, (job) => console.log(job.data, block(7000)),
+              { concurrency: 8, timeLimit: '10s' });""")
+        for number in range(16):
+            self.assertEqual(process.stdout.readline(), f"{number} timed-out\n")
+            self.wait_for_group(unfinished=15 - number)
+        process.terminate()
+        self.assertEqual(process.communicate(timeout=PATIENCE_S)[0], "")
+
+    @tier.deep_only
+    def test_a_process_that_is_blocked_for_ever_gives_up_its_job(self):
+        self.group(declared=True)
+        self.start("""
+            await client.enqueue(topic);
+            await client.work(topic, () => block(Infinity), { timeLimit: '1s' });""")
+        self.wait_for_group(inflight=1)
+        self.wait_for_group(inflight=0, member_count=0, unfinished=1)
+
+    @tier.deep_only
+    def test_a_bundle_without_the_network_thread_works_and_warns(self):
+        libraries.build_for_node()
+        (self.folder / "node_modules").symlink_to(CLIENTS / "node/node_modules")
+        bundle = shutil.copytree(CLIENTS / "node/dist", self.folder / "bundle",
+                                 ignore=shutil.ignore_patterns("network-thread.*"))
+        process = self.start(
+            "await client.work(topic, () => client.close()); await client.enqueue(topic);", bundle)
+        self.assertIn("cannot use its network thread", process.communicate(timeout=PATIENCE_S)[0])
+        self.wait_for_group(unfinished=0)
 
 
 class PythonTest(ProgramCase):
@@ -99,6 +157,35 @@ class PythonTest(ProgramCase):
         self.assertEqual(process.communicate(timeout=PATIENCE_S)[0], "[0, 0, 0] accepted\n")
         self.assertEqual(self.group()["depth"], 5)
 
+    def test_a_closed_client_can_be_opened_again(self):
+        self.group(declared=True)
+        process = self.start("""
+            async def lifespan():
+                client.enqueue(topic)
+                client.close()
+            for _ in range(2):
+                with client:
+                    client.enqueue(topic)
+            client.connect()
+            for _ in range(2):
+                asyncio.run(lifespan())
+            """)
+        self.assertEqual(process.communicate(timeout=PATIENCE_S)[0], "")
+        self.assertEqual(self.group()["depth"], 4)
+
+    def test_handlers_that_never_end_stop_a_worker_only_for_a_while(self):
+        self.group(max_deliveries=1)
+        self.start("""
+            import threading
+            avocet_client._worker.HUNG_AFTER_S = 1
+            client.work(topic, lambda job: threading.Event().wait(), time_limit="100ms")
+            for _ in range(4):
+                client.enqueue(topic)
+            client.run()
+            """)
+        self.assertEqual(set(self.dead_letter_errors(4)),
+                         {"AvocetError: the job exceeded its time limit of 100 ms"})
+
     def test_a_child_does_not_keep_the_connection_of_its_dead_parent(self):
         process = self.start(f"""
             avocet_client.Client({self.url!r}, keep_alive="1h").work(topic, print)
@@ -128,21 +215,6 @@ class PythonTest(ProgramCase):
 
 @tier.deep_only
 class PackageTest(ProgramCase):
-    def run_here(self, *words):
-        result = subprocess.run(words, cwd=self.folder, capture_output=True, text=True, timeout=300)
-        self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
-
-    def check_example(self, library, interpreter, name):
-        readme = (CLIENTS / library / "README.md").read_text()
-        code = re.search(r"```(?:js|python)\n(.*?)```", readme, re.S)[1]
-        code = re.sub(r"mqtt://[\w.]+:\d+", self.url, code).replace("-42", "-" + library)
-        (self.folder / name).write_text(code)
-        process = self.own(subprocess.Popen([*interpreter, name], cwd=self.folder, text=True,
-                                            stdout=subprocess.PIPE))
-        output = "".join(process.stdout.readline() for _ in range(3))
-        for text in "accepted", "orders/42/paid", "orders/42/mail":
-            self.assertIn(text, output)
-
     def test_node(self):
         libraries.build_for_node()
         self.run_here("npm", "pack", "--ignore-scripts", CLIENTS / "node")
@@ -159,7 +231,7 @@ class PackageTest(ProgramCase):
                       "./source")
         self.check_example("python", ["v/bin/python", "-u"], "shop.py")
         with open(self.folder / "shop.py", "a") as file:  # --strict reports an unused comment
-            file.write("avocet.settle('no', 'key')  # type: ignore[call-arg]\n")
+            file.write("avocet.settle('no topic')  # type: ignore[call-arg]\n")
         self.run_here("mypy", "--strict", "--python-executable", "v/bin/python", "shop.py")
 
 

@@ -19,7 +19,8 @@ class Workers:
         client.call("enqueue", self.topic, attempts)
 
     def errors(self, suffix="/dead_letters"):
-        return sorted(row["error"] for row in self.group(suffix)["data"])
+        rows = self.group(suffix)["data"]
+        return sorted(row["error"].replace("Exception", "Error") for row in rows)
 
     def test_failed_jobs_are_retried_or_given_up_with_their_errors(self):
         client = self.worker(concurrency=2)
@@ -91,6 +92,52 @@ class Workers:
         client.call("close")
         client.process.stdin.close()
         self.assertEqual(client.process.wait(30), 0)
+
+    def test_at_most_twice_the_concurrency_runs_past_the_time_limit(self):
+        self.group(max_deliveries=1)
+        client = self.worker(time_limit="1s")
+        for _ in range(6):
+            self.enqueue(client, [["stubborn"]])
+        self.wait_for_group(dead_letters=2, member_count=0, depth=4)  # free for other workers
+        self.assertEqual(len(client.seen(began=self.topic)), 2)
+        self.assertIn("pauses: 2 handlers", client.errors())
+        client.call("release")
+        self.wait_for_group(unfinished=0, dead_letters=2, member_count=1)
+
+    def test_a_long_job_does_not_hold_back_later_ones(self):
+        client = self.worker(concurrency=2)
+        self.enqueue(client, [WAIT])
+        for _ in range(5):
+            self.enqueue(client)
+        self.wait_for_group(unfinished=1)
+
+    @tier.deep_only
+    def test_jobs_that_block_beyond_the_time_out_and_the_keep_alive_run_once(self):
+        self.group(ack_timeout_s=3)
+        client = self.connect(keep_alive="5s")
+        for block_ms in 9000, 1000, 1000, 1000:
+            self.enqueue(client, [WAIT, ["block", block_ms], ["enqueue", self.topic]])
+        client.call("work", self.topic, concurrency=3)
+        client.expect(3, began=self.topic)
+        client.call("release")
+        self.wait_for_group(unfinished=0)
+        client.expect(8, ended=self.topic)
+        self.assertEqual(len(client.seen(began=self.topic)), 8)
+
+    @tier.deep_only
+    def test_a_slow_link(self):
+        """A round trip takes 0.6 s. The large job needs longer than a hung node is given."""
+        self.group(topic=(results := self.topic + "/results"), declared=True)
+        client = self.worker(self.proxy(delay_s=0.3, bytes_per_s=100_000), concurrency=8)
+        for _ in range(16):
+            client.send("enqueue", self.topic, [[["throw", "once"]], [["complete", results]]])
+        self.enqueue(client, [], "x" * 1_500_000)
+        client.expect(17, ended=self.topic)
+        client.call("close")
+        self.assertEqual(len(client.seen(began=self.topic)), 33)
+        self.assertEqual(self.group(topic=results)["depth"], 16)
+        self.assertNotIn("silent", client.errors())
+        self.wait_for_group(unfinished=0)
 
     @tier.deep_only
     def test_a_killed_worker_loses_nothing(self):

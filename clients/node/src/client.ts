@@ -2,23 +2,28 @@ import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import type { ConnectionOptions } from 'node:tls';
 import type { IClientOptions } from 'mqtt';
-import { type Answer, Code, type Message, refusal, sizeOf } from './connection';
+import { type Answer, Code, Connection, type Message, refusal, sizeOf } from './connection';
 import { NoGroupError, UnavailableError, UnknownOutcomeError } from './errors';
-import { Link, type Settings } from './link';
+import type { Handler, Hook } from './job';
+import { type Credentials, Link, type Settings } from './link';
 import {
-  checkKey, checkName, checkOptions, checkTopic, type Duration, encode, integer, milliseconds, text,
+  checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkTopic, type Codec,
+  type Duration, integer, milliseconds, type Properties, text, toPayload,
 } from './values';
 import { Waiters } from './waiting';
-import { type Handler, Worker, type WorkOptions } from './worker';
+import { Worker, type WorkOptions } from './worker';
 
-export interface ConnectOptions {
+export interface ConnectOptions extends Codec {
   username?: string;
   password?: string;
+  /** Replaces `username` and `password`. It is called before each connection attempt. */
+  credentials?: () => Credentials | Promise<Credentials>;
+  around?: Hook;
   /** For mqtts:// and wss://, such as `ca`, `cert` and `key`. */
   tls?: ConnectionOptions;
   /** How long a call is repeated: at most 60 s, and half of `duplicate_window`. Default: '30s'. */
   timeout?: Duration;
-  /** A process that is blocked for longer can lose its jobs to other workers. Default: '30s'. */
+  /** A process that is silent for longer can lose its jobs to other workers. Default: '30s'. */
   keepAlive?: Duration;
   /** Bounds the unanswered calls. Each counts as its message and 1 KiB. Default: 64 MiB. */
   maxPendingBytes?: number;
@@ -26,23 +31,36 @@ export interface ConnectOptions {
   onError?: (error: Error) => void;
 }
 
+export interface MessageOptions {
+  /** Such as `traceparent`, or the key of a fair or ordered group. */
+  properties?: Properties;
+  /** A second message with this id is dropped as a duplicate. */
+  dedupId?: string;
+  /** @deprecated The older name of `dedupId`. A group's key belongs in `properties`. */
+  key?: string;
+}
+
+export interface EnqueueOptions extends MessageOptions {
+  delay?: Duration;
+}
+
 /** Give one of `delay`, `at` and `cron`. */
-export interface ScheduleOptions {
+export interface ScheduleOptions extends MessageOptions {
   delay?: Duration;
   /** Rounded up to a second. */
   at?: Date;
   cron?: string;
   /** For `cron`. Default: 'UTC'. */
   timezone?: string;
-  /** Also schedules a name that has fired, or was cancelled or settled. */
+  /** Also schedules a name that has fired, or was cancelled or settled. `cron` implies it. */
   reuse?: boolean;
-  key?: string;
 }
 
 /** 'duplicate' is a success too: an earlier call, or an earlier try of this one, took effect. */
 export type Outcome = 'accepted' | 'duplicate';
 export type TimeoutState = 'fired' | 'cancelled' | 'settled' | 'unknown';
 
+const MESSAGE_OPTIONS = ['properties', 'dedupId', 'key'] as const;
 const OVERHEAD_BYTES = 1024;
 const DELAY_MAX_MS = 3650 * 86_400_000;
 const UNIX_TIME_MIN = 42_949_670; // the broker reads a smaller number as a delay
@@ -51,6 +69,14 @@ const outcomeOf = (answer: Answer) => answer.properties.duplicate ? 'duplicate' 
 const stateOf = (answer: Answer) => answer.properties['timeout-state'] as TimeoutState | undefined;
 const lacksGroup = ({ code, reason }: Answer) => code === Code.NoMatch ||
   (code === Code.TopicInvalid && reason.startsWith('job-required: no group'));
+
+function propertiesOf({ properties, dedupId, key }: MessageOptions): Record<string, string> {
+  if (dedupId !== undefined && key !== undefined) {
+    throw new TypeError("key is another name for dedupId; put a group's key into properties");
+  }
+  const id = text(key === undefined ? 'dedupId' : 'key', dedupId ?? key ?? randomUUID(), 128);
+  return { ...checkProperties(properties), 'dedup-id': id };
+}
 
 function dueTime({ delay, at, cron, timezone }: ScheduleOptions): string {
   if ([delay, at, cron].filter((value) => value !== undefined).length !== 1) {
@@ -76,9 +102,10 @@ function parseUrl(address: string, needsTls: boolean): URL {
 export async function connect(
   urls: string | readonly string[], options: ConnectOptions = {},
 ): Promise<Client> {
-  checkOptions(options,
-    'username', 'password', 'tls', 'timeout', 'keepAlive', 'maxPendingBytes', 'onError');
-  const { username, password, tls, timeout = '30s', keepAlive = '30s' } = options;
+  checkOptions(options, 'username', 'password', 'credentials', 'tls', 'timeout', 'keepAlive',
+    'maxPendingBytes', 'onError', 'around', 'encode', 'decode');
+  const { username, password, credentials, around, tls } = options;
+  const { timeout = '30s', keepAlive = '30s' } = options;
   const { maxPendingBytes = 64 << 20, onError = console.error } = options;
   if (!urls?.length) throw new TypeError('connect() needs at least one URL');
   integer('maxPendingBytes', maxPendingBytes, 1, Number.MAX_SAFE_INTEGER);
@@ -86,17 +113,22 @@ export async function connect(
   const settings: Settings = {
     urls: [urls].flat().map((url) => parseUrl(url, tls !== undefined)),
     mqtt: { ...tls as IClientOptions, username, password, keepalive },
+    ...checkFunctions({ credentials, around }),
+    codec: checkCodec(options),
     timeoutMs: milliseconds('timeout', timeout, 1, 60_000),
     report: (error) => queueMicrotask(() => onError(error)),
   };
-  const link = new Link(settings);
+  if (credentials && (username || password || settings.urls.some((url) => url.username))) {
+    throw new TypeError('give either credentials or a username, not both');
+  }
+  const link = new Link(settings, (url, mqtt) => new Connection(url, mqtt));
   await link.started;
   return new Client(settings, link, maxPendingBytes);
 }
 
 export class Client {
   readonly #settings: Settings;
-  readonly #link: Link;
+  readonly #link: Link<Connection>;
   readonly #maxPendingBytes: number;
   readonly #workers = new Set<Worker>();
   readonly #idle = new Waiters();
@@ -105,31 +137,35 @@ export class Client {
   #closed = false;
 
   /** @internal */
-  constructor(settings: Settings, link: Link, maxPendingBytes: number) {
+  constructor(settings: Settings, link: Link<Connection>, maxPendingBytes: number) {
     this.#settings = settings;
     this.#link = link;
     this.#maxPendingBytes = maxPendingBytes;
   }
 
-  /** Stores a job in every group whose filter matches the topic. */
-  async enqueue(topic: string, data?: unknown, options: { key?: string } = {}): Promise<Outcome> {
-    checkOptions(options, 'key');
-    const answer = await this.#call(checkTopic(topic), encode(data),
-      { 'dedup-id': checkKey(options.key ?? randomUUID()), 'job-required': 'true' });
-    return options.key ? outcomeOf(answer) : 'accepted';
+  /** Stores a job in every group whose filter matches the topic, now or after `delay`. */
+  async enqueue(topic: string, data?: unknown, options: EnqueueOptions = {}): Promise<Outcome> {
+    checkOptions(options, 'delay', ...MESSAGE_OPTIONS);
+    const delayMs = milliseconds('delay', options.delay ?? 0, 0, DELAY_MAX_MS);
+    const prefix = delayMs > 0 ? `$delayed/${delayMs}ms/` : '';
+    const payload = toPayload(data, this.#settings.codec);
+    const answer = await this.#call(prefix + checkTopic(topic), payload,
+      { ...propertiesOf(options), ...!prefix && { 'job-required': 'true' } });
+    return options.dedupId ?? options.key ? outcomeOf(answer) : 'accepted';
   }
 
   /** Sets a time-out, or replaces a pending one. A name that has ended gives 'duplicate'. */
   async schedule(
     name: string, topic: string, data: unknown, options: ScheduleOptions,
   ): Promise<Outcome> {
-    checkOptions(options ??= {}, 'delay', 'at', 'cron', 'timezone', 'reuse', 'key');
-    const { cron, timezone, reuse, key = randomUUID() } = options;
-    const prefix = `$delayed/${dueTime(options)};id=${checkName(name)}${reuse ? '' : ';once'}`;
-    const payload = encode(data);
+    checkOptions(options ??= {}, 'delay', 'at', 'cron', 'timezone', 'reuse', ...MESSAGE_OPTIONS);
+    const { cron, timezone, reuse } = options;
+    const once = reuse || cron ? '' : ';once';
+    const prefix = `$delayed/${dueTime(options)};id=${checkName(name)}${once}`;
+    const payload = toPayload(data, this.#settings.codec);
     if (payload.length === 0) throw new TypeError('the payload of a time-out must not be empty');
     return outcomeOf(await this.#call(`${prefix}/${checkTopic(topic)}`, payload, {
-      'dedup-id': checkKey(key),
+      ...propertiesOf(options),
       ...cron !== undefined && { 'delayed-cron': text('cron', cron, 512) },
       ...timezone !== undefined && { 'delayed-timezone': text('timezone', timezone, 512) },
     }));
@@ -137,11 +173,15 @@ export class Client {
 
   /** Cancels a pending time-out and publishes a job in one step, or returns why it cannot. */
   async settle(
-    name: string, topic: string, data: unknown, options: { key: string },
+    name: string, topic: string, data: unknown,
+    options: MessageOptions & ({ dedupId: string } | { key: string }),
   ): Promise<Outcome | TimeoutState> {
-    const properties = { 'dedup-id': checkKey(options?.key), 'delayed-cancel': checkName(name) };
-    checkOptions(options, 'key');
-    const answer = await this.#call(checkTopic(topic), encode(data), properties);
+    if (!(options?.dedupId ?? options?.key)) {
+      throw new TypeError("settle() needs dedupId, the payment's idempotency key");
+    }
+    checkOptions(options, ...MESSAGE_OPTIONS);
+    const answer = await this.#call(checkTopic(topic), toPayload(data, this.#settings.codec),
+      { ...propertiesOf(options), 'delayed-cancel': checkName(name) });
     return stateOf(answer) ?? outcomeOf(answer);
   }
 
@@ -153,9 +193,12 @@ export class Client {
     return stateOf(answer) ?? (answer.code === Code.NoMatch ? 'unknown' : 'cancelled');
   }
 
-  /** Runs the handler for each job until close(). Resolves when the worker has joined its group. */
+  /**
+   * Runs the handler for each job until close(). Resolves when the worker has joined its groups.
+   * Several filters share `concurrency`, and are served by the `priority` of their groups.
+   */
   async work<T = unknown>(
-    filter: string, handler: Handler<T>, options: WorkOptions = {},
+    filter: string | readonly string[], handler: Handler<T>, options: WorkOptions = {},
   ): Promise<void> {
     if (this.#closing) throw new UnavailableError('the client is closed');
     const worker = new Worker(this.#settings, filter, handler as Handler, options);

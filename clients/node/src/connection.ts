@@ -3,6 +3,7 @@ import { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import * as mqtt from 'mqtt';
 import { RefusedError, UnavailableError, UnknownOutcomeError } from './errors';
+import { BROKER_PROPERTY } from './values';
 import { Semaphore } from './waiting';
 
 export const enum Code {
@@ -19,6 +20,13 @@ export interface Message {
   properties: Record<string, string>;
 }
 
+/** Its `properties` lack those of the broker. At QoS 0, it has neither of the ids. */
+export interface Received extends Message {
+  packetId?: number;
+  jobId?: string;
+  attempt: number;
+}
+
 export interface Answer {
   code: Code;
   reason: string;
@@ -30,6 +38,9 @@ type AnswerProperties = Extract<mqtt.Packet, { cmd: 'puback' }>['properties'];
 const CONNECT_TIMEOUT_MS = 5000;
 const PING_INTERVAL_MS = 3000;
 const UNANSWERED_PINGS_MAX = 3;
+/** A ping waits behind a large message on a slow link, so each 64 KiB allows one more. */
+const BYTES_PER_EXTRA_PING = 64 << 10;
+const EXTRA_PINGS_MAX = 4;
 /** CONNACK codes that describe the state of a node, and not a fault of the client. */
 const TRY_ANOTHER_NODE = [0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f];
 const WITHHOLD_PUBACK = new Error('the job is acknowledged later');
@@ -39,6 +50,21 @@ function answerOf(code = 0, properties?: AnswerProperties): Answer {
     code,
     reason: properties?.reasonString ?? (mqtt.ReasonCodes as Record<number, string>)[code],
     properties: properties?.userProperties ?? {},
+  };
+}
+
+function receivedOf({ topic, payload, qos, messageId, properties }: mqtt.IPublishPacket): Received {
+  const all = properties?.userProperties ?? {};
+  const trusted = qos > 0 ? all : {};
+  return {
+    topic,
+    payload: payload as Buffer,
+    properties: Object.fromEntries(Object.keys(all)
+      .filter((name) => !BROKER_PROPERTY.test(name))
+      .map((name) => [name, [all[name]].flat().pop() ?? ''])),
+    packetId: messageId,
+    jobId: trusted['job-id']?.toString(),
+    attempt: Number(trusted['job-attempt'] ?? 1),
   };
 }
 
@@ -54,11 +80,11 @@ export function sizeOf({ topic, payload, properties }: Message): number {
 export class Connection {
   /** Why the connection has ended, once it has. */
   error?: Error;
-  onMessage?: (packet: mqtt.IPublishPacket) => void;
+  onMessage?: (message: Received) => void;
   readonly opened: Promise<void>;
   readonly ended: Promise<Error>;
   readonly #client: mqtt.MqttClient;
-  readonly #requests = new Map<number, (answer?: Answer) => void>();
+  readonly #requests = new Map<number, { resolve: (answer?: Answer) => void; bytes: number }>();
   readonly #pubacks: number[] = [];
   #window = new Semaphore(0);
   #maxPacketSize = Infinity;
@@ -77,7 +103,7 @@ export class Connection {
     });
     // mqtt.js reads nothing more until done(), and then acknowledges unless it is given an error.
     client.handleMessage = (packet, done) => {
-      if (!this.error) this.onMessage?.(packet);
+      if (!this.error) this.onMessage?.(receivedOf(packet));
       done(WITHHOLD_PUBACK);
     };
     // The callback of publish() does not get the PUBACK of a success.
@@ -103,7 +129,7 @@ export class Connection {
     // mqtt.js cannot encode an empty set of user properties.
     const properties = Object.keys(userProperties).length > 0 ? { userProperties } : {};
     return this.#request(
-      () => this.#client.publish(topic, payload, { qos: 1, properties }), signal);
+      () => this.#client.publish(topic, payload, { qos: 1, properties }), signal, payload.length);
   }
 
   subscribe(filter: string, userProperties: Record<string, string>): Promise<Answer> {
@@ -147,7 +173,7 @@ export class Connection {
     if (bytes.length > 0 && !this.error) this.#client.stream.write(bytes);
   }
 
-  async #request(send: () => void, signal?: AbortSignal): Promise<Answer> {
+  async #request(send: () => void, signal?: AbortSignal, bytes = 0): Promise<Answer> {
     await this.#window.acquire(signal);
     if (this.error) {
       this.#window.release();
@@ -155,7 +181,7 @@ export class Connection {
     }
     const answer = await new Promise<Answer | undefined>((resolve) => {
       send();
-      this.#requests.set(this.#client.getLastMessageId(), resolve);
+      this.#requests.set(this.#client.getLastMessageId(), { resolve, bytes });
       signal?.addEventListener('abort', () => resolve(undefined));
     });
     if (!answer) throw new UnknownOutcomeError('the node did not answer');
@@ -163,7 +189,7 @@ export class Connection {
   }
 
   #answer(id = 0, answer?: Answer): void {
-    this.#requests.get(id)?.(answer);
+    this.#requests.get(id)?.resolve(answer);
     if (this.#requests.delete(id)) this.#window.release();
   }
 
@@ -197,7 +223,10 @@ export class Connection {
 
   /** Counts pings instead of time, so that a blocked event loop does not look like a hung node. */
   #ping(): void {
-    if (this.#unansweredPings++ >= UNANSWERED_PINGS_MAX) this.drop(new Error('the node is silent'));
+    const largest = Math.max(0, ...[...this.#requests.values()].map(({ bytes }) => bytes));
+    const extra = Math.min(Math.floor(largest / BYTES_PER_EXTRA_PING), EXTRA_PINGS_MAX);
+    const isSilent = this.#unansweredPings++ >= UNANSWERED_PINGS_MAX + extra;
+    if (isSilent) this.drop(new Error('the node is silent'));
     else if (!this.#client.disconnecting) this.#client.sendPing();
   }
 }

@@ -17,10 +17,14 @@ export class NoGroupError extends AvocetError {}
 /** The call could not be sent, and had no effect. */
 export class UnavailableError extends AvocetError {}
 
-/** The call may have taken effect. Repeat it with `key` to find out. */
+/** The call may have taken effect. Repeat it with `dedupId` to find out. */
 export class UnknownOutcomeError extends AvocetError {
-  constructor(message: string, readonly key?: string) {
+  /** @deprecated The older name of `dedupId`. */
+  readonly key?: string;
+
+  constructor(message: string, readonly dedupId?: string) {
     super(message);
+    this.key = dedupId;
   }
 }
 

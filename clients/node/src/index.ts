@@ -1,5 +1,10 @@
 export { connect } from './client';
-export type { Client, ConnectOptions, Outcome, ScheduleOptions, TimeoutState } from './client';
+export type {
+  Client, ConnectOptions, EnqueueOptions, MessageOptions, Outcome, ScheduleOptions, TimeoutState,
+} from './client';
 export * from './errors';
-export type { Duration } from './values';
-export type { Handler, Job, WorkOptions } from './worker';
+export { createJob } from './job';
+export type { Handler, Hook, Job, JobOptions, Result } from './job';
+export type { Credentials } from './link';
+export type { Codec, Duration, Properties } from './values';
+export type { WorkOptions } from './worker';

@@ -1,12 +1,22 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { IClientOptions } from 'mqtt';
-import { Connection } from './connection';
+import type { Connection } from './connection';
 import { RefusedError, UnavailableError } from './errors';
-import { Waiters } from './waiting';
+import type { Hook } from './job';
+import type { Codec } from './values';
+import { endsWithin, Waiters } from './waiting';
+
+export interface Credentials {
+  username: string;
+  password: string;
+}
 
 export interface Settings {
   urls: URL[];
-  mqtt: IClientOptions;
+  mqtt: IClientOptions & { keepalive: number };
+  credentials?: () => Credentials | Promise<Credentials>;
+  around?: Hook;
+  codec: Codec;
   timeoutMs: number;
   report: (error: Error) => void;
 }
@@ -14,29 +24,45 @@ export interface Settings {
 const PAUSE_MIN_MS = 50;
 const PAUSE_MAX_MS = 1000;
 
+async function mqttOptions({ mqtt, credentials, timeoutMs }: Settings): Promise<IClientOptions> {
+  if (!credentials) return mqtt;
+  try {
+    const pending = Promise.resolve(credentials());
+    if (!await endsWithin(pending, timeoutMs)) throw new Error('it did not answer in time');
+    const { username, password } = await pending;
+    if (typeof username !== 'string' || typeof password !== 'string') {
+      throw new TypeError('it must return the strings { username, password }');
+    }
+    return { ...mqtt, username, password };
+  } catch (cause) {
+    throw new Error(`the credentials callback failed: ${String(cause)}`, { cause });
+  }
+}
+
 /** Keeps a connection to one of the nodes. `prepare` runs on each new one before it is used. */
-export class Link {
+export class Link<C extends Pick<Connection, 'error' | 'opened' | 'ended' | 'close' | 'drop'>> {
   /** Rejects if the first connection is refused, or does not succeed within the time-out. */
   readonly started: Promise<void>;
   /** Why the last connection or attempt failed. */
   problem = 'no node has answered';
   readonly #waiters = new Waiters();
   readonly #stop = new AbortController();
-  #latest?: Connection;
-  #prepared?: Connection;
+  #latest?: C;
+  #prepared?: C;
 
   constructor(
     private readonly settings: Settings,
-    private readonly prepare?: (connection: Connection) => Promise<void>,
+    private readonly open: (url: URL, options: IClientOptions) => C,
+    private readonly prepare?: (connection: C) => Promise<void>,
   ) {
     this.started = this.#start();
   }
 
-  get current(): Connection | undefined {
+  get current(): C | undefined {
     return this.#prepared?.error ? undefined : this.#prepared;
   }
 
-  async connection(signal: AbortSignal): Promise<Connection> {
+  async connection(signal: AbortSignal): Promise<C> {
     while (!this.current) await this.#waiters.wait(signal);
     return this.current;
   }
@@ -67,7 +93,9 @@ export class Link {
     for (let turn = Math.floor(Math.random() * urls.length); !signal.aborted; turn++) {
       const url = urls[turn % urls.length];
       try {
-        const connection = this.#latest = new Connection(url, this.settings.mqtt);
+        const options = await mqttOptions(this.settings);
+        if (signal.aborted) return;
+        const connection = this.#latest = this.open(url, options);
         await connection.opened;
         await this.prepare?.(connection);
         this.#prepared = connection;

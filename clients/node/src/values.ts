@@ -1,7 +1,21 @@
 // Checks of arguments. A malformed packet would end the connection that other calls share.
+import { isUint8Array } from 'node:util/types';
 
 /** Milliseconds, or text such as '15m' and '1h30m' with the units w, d, h, m, s and ms. */
 export type Duration = number | string;
+
+/** MQTT user properties. An undefined value is left out. */
+export type Properties = Readonly<Record<string, string | number | boolean | undefined>>;
+
+/** Replaces JSON. Bytes are always sent unchanged. */
+export interface Codec {
+  encode?(this: void, data: unknown): Uint8Array | string;
+  decode?(this: void, payload: Buffer): unknown;
+}
+
+export const BROKER_PROPERTY = new RegExp(
+  '^(dedup-id|job-(id|attempt|due|timeout-ms|delay-ms|ack|required)|' +
+  'delayed-(id|once|every|times|until|cron|timezone|cancel))$');
 
 const UNITS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 const LEVELS_MAX = 198; // the broker's fixed limit, less a prefix
@@ -43,7 +57,6 @@ function levels(what: string, value: string, reserved: RegExp): string {
   return value;
 }
 
-export const checkKey = (key: unknown) => text('key', key, 128);
 export const checkName = (name: string) => text('name', name, 64, /[/;+#]/);
 export const checkTopic = (topic: string) => levels('topic', topic, /^\$|[+#]/);
 export const checkFilter = (filter: string) =>
@@ -54,7 +67,37 @@ export function checkOptions<T extends object>(options: T, ...known: (keyof T & 
   if (unknown) throw new TypeError(`unknown option '${unknown}'; use ${known.join(', ')}`);
 }
 
-/** Bytes stay as they are, and everything else becomes JSON. */
-export function encode(data: unknown): Buffer {
-  return data instanceof Uint8Array ? Buffer.from(data) : Buffer.from(JSON.stringify(data ?? null));
+export function checkProperties(properties?: Properties): Record<string, string> {
+  if (Object.prototype.toString.call(properties ??= {}) !== '[object Object]') {
+    throw new TypeError('properties must be a plain object');
+  }
+  const given = Object.entries(properties).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(given.map(([name, value]) => {
+    if (BROKER_PROPERTY.test(text('property name', name, 65_535))) {
+      throw new TypeError(`the property ${name} is reserved for the broker`);
+    }
+    const isSafe = value === '' || typeof value === 'number' || typeof value === 'boolean';
+    return [name, isSafe ? String(value) : text(`property ${name}`, value, 65_535)];
+  }));
+}
+
+export function checkFunctions<T extends object>(functions: T): T {
+  for (const [name, value] of Object.entries(functions)) {
+    if (value !== undefined && typeof value !== 'function') {
+      throw new TypeError(`${name} must be a function`);
+    }
+  }
+  return functions;
+}
+
+export const checkCodec = ({ encode, decode }: Codec): Codec => checkFunctions({ encode, decode });
+
+/** Bytes stay as they are, and everything else is encoded. */
+export function toPayload(data: unknown, { encode }: Codec): Buffer {
+  if (isUint8Array(data)) return Buffer.from(data);
+  const encoded = encode ? encode(data) : JSON.stringify(data ?? null);
+  if (typeof encoded !== 'string' && !isUint8Array(encoded)) {
+    throw new TypeError(`encode must return bytes or a string, not ${typeof encoded}`);
+  }
+  return Buffer.from(encoded);
 }

@@ -42,3 +42,32 @@ export class Semaphore {
     if (!this.#waiters.wakeOne()) this.free++;
   }
 }
+
+/** Whether the promise is fulfilled in time. Rejects if it is rejected in time. */
+export function endsWithin(
+  promise: Promise<unknown>, limitMs: number, ref = true,
+): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(resolve, limitMs, false);
+    if (!ref) timer.unref();
+    promise.then(() => {
+      clearTimeout(timer);
+      resolve(true);
+    }, (error: Error) => {
+      clearTimeout(timer);
+      reject(error);
+    });
+  });
+}
+
+const BUSY_AFTER_MS = 20;
+let firstCallMs: number | undefined;
+
+/** Whether much time has passed since the first call in this iteration of the event loop. */
+export function isLoopBusy(): boolean {
+  if (firstCallMs === undefined) {
+    firstCallMs = performance.now();
+    setImmediate(() => firstCallMs = undefined);
+  }
+  return performance.now() - firstCallMs > BUSY_AFTER_MS;
+}

@@ -1,30 +1,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { inspect } from 'node:util';
-import type { IPublishPacket } from 'mqtt';
-import { Code, type Connection, refusal } from './connection';
-import { AvocetError, PermanentError, RetryError } from './errors';
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import { Code, type Received, refusal } from './connection';
+import { Delivery } from './delivery';
+import { AvocetError } from './errors';
+import type { Handler, Hook } from './job';
 import { Link, type Settings } from './link';
-import {
-  checkFilter, checkOptions, checkTopic, type Duration, encode, integer, milliseconds, text,
-} from './values';
-import { Semaphore, Waiters } from './waiting';
-
-export interface Job<T = unknown> {
-  readonly topic: string;
-  readonly payload: Buffer;
-  /** The payload as JSON. Throws PermanentError if it is not JSON. */
-  readonly data: T;
-  /** The same in every attempt. A message at QoS 0 has none, and is never retried. */
-  readonly id?: string;
-  /** Counts from 1. */
-  readonly attempt: number;
-  /** Aborted at the time limit, or when the connection is lost. The job will run again. */
-  readonly signal: AbortSignal;
-  /** Completes the job and publishes a result in one step. False if it was finished before. */
-  complete(topic: string, data?: unknown): Promise<boolean>;
-}
-
-export type Handler<T = unknown> = (job: Job<T>) => unknown;
+import { OVERHEAD_BYTES, QOS0_BYTES_MAX } from './relay';
+import { RemoteConnection } from './remote';
+import { checkFilter, checkOptions, type Duration, integer, milliseconds, text } from './values';
+import { endsWithin, isLoopBusy, Semaphore, Waiters } from './waiting';
 
 export interface WorkOptions {
   /** Jobs that run at a time, up to 1,024. Default: 1. */
@@ -35,143 +19,69 @@ export interface WorkOptions {
   group?: string;
 }
 
-const EXTEND_INTERVAL_MS = 300; // ack_timeout_s can be set to 1 s at any time
-const ERROR_LENGTH_MAX = 512;
-const CAUSES_MAX = 4;
-const QOS0_BYTES_MAX = 16 << 20; // the broker's window does not limit these messages
-const OVERHEAD_BYTES = 1024;
+/** A handler that is overdue for this long no longer counts, or one job could stop all workers. */
+const HUNG_AFTER_MS = 300_000;
 
 const callingJob = new AsyncLocalStorage<Delivery>();
 
-/** An error and its causes. The message of an AvocetError is the whole reason. Never throws. */
-function describe(error: unknown, causes = CAUSES_MAX): string {
-  try {
-    if (!(error instanceof Error)) return inspect(error);
-    const cause: unknown = error instanceof AggregateError ? error.errors[0] : error.cause;
-    if (!cause || causes === 0 || error instanceof AvocetError) return String(error);
-    return `${String(error)}; caused by ${describe(cause, causes - 1)}`;
-  } catch {
-    return 'unprintable error';
-  }
-}
-
-class Delivery implements Job {
-  readonly topic: string;
-  readonly payload: Buffer;
-  readonly id?: string;
-  readonly attempt: number;
-  readonly #connection: Connection;
-  readonly #abandoned = new AbortController();
-  #data: unknown;
-  #completion?: Promise<boolean>;
-  #running = true;
-
-  constructor(connection: Connection, packet: IPublishPacket) {
-    const properties = packet.qos > 0 ? packet.properties?.userProperties : undefined;
-    this.topic = packet.topic;
-    this.payload = packet.payload as Buffer;
-    this.id = properties?.['job-id']?.toString();
-    this.attempt = Number(properties?.['job-attempt'] ?? 1);
-    this.#connection = connection;
-  }
-
-  get data(): unknown {
-    try {
-      return this.#data ??= JSON.parse(this.payload.toString()) as unknown;
-    } catch (cause) {
-      throw new PermanentError('the payload is not valid JSON', { cause });
-    }
-  }
-
-  get signal(): AbortSignal {
-    return this.#abandoned.signal;
-  }
-
-  readonly complete = (topic: string, data?: unknown): Promise<boolean> => {
-    if (!this.#running || this.#completion) {
-      return Promise.reject(new AvocetError('complete() works only once, while the job runs'));
-    }
-    this.#completion = this.#publishResult(topic, data);
-    this.#completion.catch(() => {}); // run() handles it
-    return this.#completion;
+/** The handler's error fails the job even if the hook ignores it, or forgets to await it. */
+function withHook(handler: Handler, around: Hook): Handler {
+  return async (job) => {
+    let running: Promise<unknown> | undefined;
+    await around(job, () => {
+      running = new Promise((resolve) => resolve(handler(job)));
+      running.catch(() => {});
+      return running;
+    });
+    if (!running) throw new AvocetError('the hook did not run the handler');
+    await running;
   };
-
-  abandon(reason: Error): void {
-    this.#abandoned.abort(reason);
-  }
-
-  async run(handler: Handler, limitMs: number): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    try {
-      await new Promise((resolve, reject) => {
-        timer = setTimeout(() => {
-          const error = new AvocetError(`the job exceeded its time limit of ${limitMs} ms`);
-          reject(error);
-          this.abandon(error);
-        }, limitMs);
-        Promise.resolve(callingJob.run(this, handler, this)).then(resolve, reject);
-      });
-    } finally {
-      clearTimeout(timer);
-      this.#running = false;
-    }
-    // The handler may have ignored its failure. A PUBACK would then lose the result.
-    await this.#completion;
-  }
-
-  /** Returns the job to the broker. Throws if a PUBACK could still complete it. */
-  async reject(error: unknown): Promise<void> {
-    if (await this.#completion?.then(() => true, () => false)) return;
-    const topic = `$job/${error instanceof PermanentError ? 'fail' : 'retry'}/${this.id}`;
-    const answer = await this.#connection.publish({
-      topic,
-      payload: Buffer.from(describe(error).slice(0, ERROR_LENGTH_MAX)),
-      properties: {
-        'job-attempt': String(this.attempt),
-        ...error instanceof RetryError && { 'job-delay-ms': String(error.delay) },
-      },
-    });
-    if (answer.code >= Code.Failure) throw refusal(topic, answer);
-  }
-
-  async #publishResult(topic: string, data: unknown): Promise<boolean> {
-    const answer = await this.#connection.publish({
-      topic: checkTopic(topic),
-      payload: encode(data),
-      properties: this.id ? { 'job-ack': this.id } : {},
-    });
-    if (answer.code > Code.Failure) throw refusal(topic, answer);
-    return answer.code !== Code.Failure;
-  }
 }
 
-/** A member of one group. Its own connection keeps publishers from delaying acknowledgements. */
+/**
+ * A member of some groups. Its own connection keeps publishers from delaying acknowledgements.
+ *
+ * A handler that runs past its time limit is overdue, and gives up its slot. With more of them
+ * than slots, the worker leaves its groups. So at most twice `concurrency` handlers run.
+ */
 export class Worker {
-  readonly #link: Link;
-  readonly #subscription: string;
+  readonly #link: Link<RemoteConnection>;
+  readonly #subscriptions: string[];
+  readonly #handler: Handler;
   readonly #concurrency: number;
   readonly #limitMs: number;
   /** Handlers of a lost connection keep their slots until they end. */
   readonly #slots: Semaphore;
   readonly #jobs = new Set<Delivery>();
   readonly #idle = new Waiters();
+  readonly #membership = new Semaphore(1);
+  /** The connection that has subscribed. */
+  #member?: RemoteConnection;
   #qos0Bytes = 0;
+  #inTime = 0; // running handlers that are not overdue
+  #overdue = 0;
+  #closing = false;
 
   constructor(
     private readonly settings: Settings,
-    filter: string,
-    private readonly handler: Handler,
+    filters: string | readonly string[],
+    handler: Handler,
     options: WorkOptions,
   ) {
     checkOptions(options, 'concurrency', 'timeLimit', 'group');
     if (typeof handler !== 'function') throw new TypeError('the handler must be a function');
     const { concurrency = 1, timeLimit = '30m', group } = options;
     const prefix = group === undefined ? '$queue' : `$share/${text('group', group, 256, /[/+#]/)}`;
-    this.#subscription = `${prefix}/${checkFilter(filter)}`;
+    this.#subscriptions = [filters].flat().map((filter) => `${prefix}/${checkFilter(filter)}`);
+    if (this.#subscriptions.length === 0) throw new TypeError('work() needs at least one filter');
+    this.#handler = settings.around ? withHook(handler, settings.around) : handler;
     this.#concurrency = integer('concurrency', concurrency, 1, 1024);
     this.#limitMs = milliseconds('timeLimit', timeLimit, 1, 24 * 86_400_000);
     this.#slots = new Semaphore(concurrency);
-    this.#link = new Link(settings, (connection) => this.#join(connection));
+    const blockedMaxMs = Math.max(this.#limitMs, 1500 * settings.mqtt.keepalive);
+    this.#link = new Link(settings,
+      (url, mqtt) => new RemoteConnection({ url: url.href, mqtt, blockedMaxMs }, settings.report),
+      (connection) => this.#prepare(connection));
   }
 
   get started(): Promise<void> {
@@ -185,29 +95,52 @@ export class Worker {
   }
 
   async close(): Promise<void> {
+    this.#closing = true;
     this.#link.stop();
     // No job follows the UNSUBACK, nor the loss of the connection.
-    await this.#link.current?.unsubscribe(this.#subscription).catch(() => {});
+    await this.#updateMembership();
     while (this.#jobs.size > 0) await this.#idle.wait();
     await this.#link.close();
   }
 
-  async #join(connection: Connection): Promise<void> {
-    const extend = () => this.#jobs.size > 0 && connection.extendJobs();
-    const extender = setInterval(extend, EXTEND_INTERVAL_MS);
+  async #prepare(connection: RemoteConnection): Promise<void> {
     void connection.ended.then((error) => {
-      clearInterval(extender);
       for (const job of this.#jobs) job.abandon(error);
     });
-    connection.onMessage = (packet) => void this.#process(connection, packet);
-    const answer = await connection.subscribe(this.#subscription,
-      { 'job-properties': 'true', 'job-concurrency': String(this.#concurrency) });
-    if (answer.code >= Code.Failure) throw refusal(this.#subscription, answer);
+    connection.onMessage = (message) => void this.#process(connection, message);
+    await this.#joinOrLeave(connection);
   }
 
-  async #process(connection: Connection, packet: IPublishPacket): Promise<void> {
-    const job = new Delivery(connection, packet);
-    if (packet.qos > 0 && !job.id) return connection.drop(new Error('a job has no id'));
+  get #wantsJobs(): boolean {
+    return !this.#closing && this.#overdue <= this.#concurrency;
+  }
+
+  async #joinOrLeave(connection: RemoteConnection): Promise<void> {
+    const properties = { 'job-properties': 'true', 'job-concurrency': String(this.#concurrency) };
+    await this.#membership.acquire();
+    try {
+      while (this.#wantsJobs !== (this.#member === connection)) {
+        const join = this.#wantsJobs;
+        for (const filter of this.#subscriptions) {
+          const answer = await (
+            join ? connection.subscribe(filter, properties) : connection.unsubscribe(filter));
+          if (join && answer.code >= Code.Failure) throw refusal(filter, answer);
+        }
+        this.#member = join ? connection : undefined;
+      }
+    } finally {
+      this.#membership.release();
+    }
+  }
+
+  async #updateMembership(): Promise<void> {
+    const { current } = this.#link;
+    if (current) await this.#joinOrLeave(current).catch((error: Error) => current.drop(error));
+  }
+
+  async #process(connection: RemoteConnection, message: Received): Promise<void> {
+    const job = new Delivery(connection, message, this.settings.codec);
+    if (message.packetId && !job.id) return connection.drop(new Error('a job has no id'));
     if (!job.id && this.#qos0Bytes > QOS0_BYTES_MAX) {
       return this.settings.report(
         new AvocetError(`dropped a QoS 0 message to ${job.topic}: too many wait; use QoS 1`));
@@ -221,9 +154,9 @@ export class Worker {
       // Creating a signal is slow, and only a job that waits needs one.
       await this.#slots.acquire(this.#jobs.size > this.#concurrency ? job.signal : undefined);
       await this.#run(job);
-      if (packet.messageId) connection.acknowledge(packet.messageId);
+      job.acknowledge();
     } catch (error) {
-      connection.drop(error as Error); // which returns the job
+      job.connection.drop(error as Error); // which returns the job
     }
     this.#qos0Bytes -= qos0Bytes;
     this.#jobs.delete(job);
@@ -232,13 +165,47 @@ export class Worker {
 
   async #run(job: Delivery): Promise<void> {
     try {
-      await job.run(this.handler, this.#limitMs);
+      // After a handler that blocks, its acknowledgement, timers and signals come first.
+      while (isLoopBusy()) await nextIteration();
+      if (job.connection.error) return;
+      await this.#callHandler(job);
+      // The handler may have ignored a failure of complete(). A PUBACK would then lose the result.
+      await job.end();
     } catch (cause) {
       this.settings.report(
         new AvocetError(`attempt ${job.attempt} of a job on ${job.topic} failed`, { cause }));
-      if (job.id) await job.reject(cause);
+      await job.reject(cause);
     } finally {
       this.#slots.release();
     }
+  }
+
+  async #callHandler(job: Delivery): Promise<void> {
+    if (this.#inTime + this.#overdue >= 2 * this.#concurrency) { // it came before the UNSUBACK
+      throw new AvocetError('too many handlers are running past their time limit');
+    }
+    const running = Promise.resolve(callingJob.run(job, this.#handler, job));
+    this.#inTime++;
+    try {
+      if (await endsWithin(running, this.#limitMs)) return;
+      void this.#watchOverdue(running);
+    } finally {
+      this.#inTime--;
+    }
+    const error = new AvocetError(`the job exceeded its time limit of ${this.#limitMs} ms`);
+    void job.end();
+    job.abandon(error);
+    await this.#updateMembership(); // before the failure report makes room for another job
+    throw error;
+  }
+
+  async #watchOverdue(running: Promise<unknown>): Promise<void> {
+    if (this.#overdue++ === this.#concurrency) {
+      this.settings.report(new AvocetError(`the worker of ${this.#subscriptions.join(', ')} ` +
+        `pauses: ${this.#overdue} handlers are running past their time limit`));
+    }
+    await endsWithin(running.catch(() => {}), HUNG_AFTER_MS, false);
+    this.#overdue--;
+    await this.#updateMembership();
   }
 }

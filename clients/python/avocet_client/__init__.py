@@ -1,8 +1,8 @@
 """Jobs and time-outs on the Avocet MQTT broker."""
 from ._client import AsyncClient, Client
 from ._core import Outcome, TimeoutState
+from ._job import Job
 from ._values import Duration
-from ._worker import Job
 from .errors import (AvocetError, NoGroupError, PermanentError, RefusedError, RetryError,
                      UnavailableError, UnknownOutcomeError)
 

@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import functools
+import json
 import os
 import signal
 import ssl
@@ -9,25 +10,36 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine, Iterable, Iterator
+from concurrent.futures import Future
+from contextlib import AbstractContextManager
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from urllib.parse import unquote, urlsplit
 
 from ._connection import Address, close_inherited_sockets
 from ._core import Core
-from ._link import Settings
-from ._values import Duration, integer, milliseconds
+from ._handler import Hook
+from ._link import Credentials, Settings
+from ._values import Decoder, Duration, Encoder, encode_json, integer, milliseconds
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 SIGNAL_CHECK_S = 0.1  # a signal that another thread receives does not end a wait
 
-_process_lock = threading.RLock()  # a new one in each process, which it also identifies
+_process_locks: dict[int, AbstractContextManager[object]] = {}
+
+
+def _process_lock() -> AbstractContextManager[object]:
+    """A new one in each process, which it also identifies. uWSGI forks without Python's hooks."""
+    pid = os.getpid()
+    if pid not in _process_locks:
+        close_inherited_sockets()
+        _process_locks.setdefault(pid, threading.RLock())
+    return _process_locks[pid]
 
 
 def _after_fork() -> None:
-    global _process_lock
-    _process_lock = threading.RLock()
+    _process_locks.clear()  # the id of an ancestor can be used again
     close_inherited_sockets()
 
 
@@ -73,36 +85,65 @@ class _Base:
     def __init__(self, urls: str | Iterable[str], *, username: str | None = None,
                  password: str | None = None, tls: ssl.SSLContext | None = None,
                  timeout: Duration = 30, keep_alive: Duration = 30,
-                 max_pending_bytes: int = 64 << 20) -> None:
+                 max_pending_bytes: int = 64 << 20, credentials: Credentials | None = None,
+                 around: Hook | None = None, encode: Encoder = encode_json,
+                 decode: Decoder = json.loads) -> None:
         """Connects to one of the nodes on its first use in each process, and fails over.
 
         timeout: how long a call is repeated; at most 60 s, and half of `duplicate_window`.
         keep_alive: a process that is blocked for longer can lose its jobs to other workers.
         max_pending_bytes: bounds the unanswered calls. Each counts as its message and 1 KiB.
+        credentials: returns (username, password) before each connection attempt. It may be async.
+        around: gets each job, and returns a context manager in which the handler runs.
+        encode, decode: replace JSON. Bytes are always sent unchanged.
         """
         addresses = [_parse_url(url, username, password, tls)
                      for url in ([urls] if isinstance(urls, str) else urls)]
         if not addresses:
             raise ValueError("a client needs at least one URL")
+        if credentials and any(address.username for address in addresses):
+            raise ValueError("give either credentials or a username, not both")
+        functions = {"credentials": credentials, "around": around, "encode": encode,
+                     "decode": decode}
+        for name, function in functions.items():
+            if function is not None and not callable(function):
+                raise TypeError(f"{name} must be a function")
         self._settings = Settings(
             addresses, milliseconds("timeout", timeout, 1, 60_000) / 1000,
             milliseconds("keep_alive", keep_alive, 5000, 65_535_000) // 1000,
-            integer("max_pending_bytes", max_pending_bytes, 1, sys.maxsize))
+            integer("max_pending_bytes", max_pending_bytes, 1, sys.maxsize),
+            credentials, around, encode, decode)
         # A child keeps its parent's core unused, so that no finalizer of it runs.
         self._cores: dict[object, Core] = {}
 
     @property
     def _core(self) -> Core:
-        with _process_lock:
-            if _process_lock not in self._cores:
-                self._cores[_process_lock] = Core(self._settings)
-            return self._cores[_process_lock]
+        return self._open(again=False)
+
+    def _open(self, again: bool) -> Core:
+        """A close() ends with its event loop: a test suite runs an ASGI application many times."""
+        process = _process_lock()
+        with process:
+            core = self._cores.get(process)
+            if not core or (core.closed.done() and
+                            (again or core.closed_from and core.closed_from.is_closed())):
+                core = self._cores[process] = Core(self._settings)
+            return core
+
+    def _start_closing(self) -> Future[None] | None:
+        """Returns what to wait for, except in a handler."""
+        core = self._core
+        if not core.start_closing():
+            return None
+        with contextlib.suppress(RuntimeError):
+            core.closed_from = asyncio.get_running_loop()
+        return core.closed
 
 
 def _blocking(call: Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]
               ) -> Callable[Concatenate[_Base, P], T]:
     def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        core = self._core
+        core = self._open(again=call.__name__ == "connect")
         return core.submit(call(core, *args, **kwargs)).result()
     functools.update_wrapper(method, call)
     return method
@@ -111,7 +152,7 @@ def _blocking(call: Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]
 def _awaitable(call: Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]
                ) -> Callable[Concatenate[_Base, P], Coroutine[Any, Any, T]]:
     async def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        core = self._core
+        core = self._open(again=call.__name__ == "connect")
         return await asyncio.wrap_future(
             core.submit(call(core, *args, **kwargs), asyncio.get_running_loop()))
     functools.update_wrapper(method, call)
@@ -129,16 +170,17 @@ class Client(_Base):
 
     def run(self) -> None:
         """Waits on the main thread until SIGTERM, SIGINT or close() has closed the client."""
-        with _closing_on_signals(self._core):
-            while not self._core.closed.done():
+        with _closing_on_signals(core := self._core):
+            while not core.closed.done():
                 time.sleep(SIGNAL_CHECK_S)
 
     def close(self) -> None:
         """Finishes running jobs and pending calls, and disconnects. A handler does not wait."""
-        if self._core.start_closing():
-            self._core.closed.result()
+        if closed := self._start_closing():
+            closed.result()
 
     def __enter__(self) -> Self:
+        self._open(again=True)
         return self
 
     def __exit__(self, *exception: object) -> None:
@@ -156,16 +198,17 @@ class AsyncClient(_Base):
 
     async def run(self) -> None:
         """Waits on the main thread until SIGTERM, SIGINT or close() has closed the client."""
-        with _closing_on_signals(self._core):
-            while not self._core.closed.done():
+        with _closing_on_signals(core := self._core):
+            while not core.closed.done():
                 await asyncio.sleep(SIGNAL_CHECK_S)
 
     async def close(self) -> None:
         """Finishes running jobs and pending calls, and disconnects. A handler does not wait."""
-        if self._core.start_closing():
-            await asyncio.wrap_future(self._core.closed)
+        if closed := self._start_closing():
+            await asyncio.wrap_future(closed)
 
     async def __aenter__(self) -> Self:
+        self._open(again=True)
         return self
 
     async def __aexit__(self, *exception: object) -> None:

@@ -24,14 +24,18 @@ TRY_ANOTHER_NODE = {0x80, 0x83, 0x88, 0x89, 0x97, 0x9C, 0x9D, 0x9F}
 CONNECT_TIMEOUT_S = 5
 PING_INTERVAL_S = 3
 UNANSWERED_PINGS_MAX = 3
+# A ping waits behind a large message on a slow link, so each 64 KiB allows one more.
+BYTES_PER_EXTRA_PING, EXTRA_PINGS_MAX = 64 << 10, 4
 
-_sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+# With the id of the process that has opened each.
+_sockets: weakref.WeakKeyDictionary[socket.socket, int] = weakref.WeakKeyDictionary()
 
 
 def close_inherited_sockets() -> None:
     """A child's copy would keep the connection and its jobs after the parent's death."""
-    for inherited in list(_sockets):
-        inherited.close()
+    for reference in _sockets.keyrefs():
+        if (inherited := reference()) and _sockets[inherited] != os.getpid():
+            inherited.close()
 
 
 @dataclass(frozen=True)
@@ -101,6 +105,7 @@ class Connection:
         self._loop = asyncio.get_running_loop()
         self._socket: socket.socket | None = None
         self._requests: dict[int, asyncio.Future[Answer]] = {}
+        self._request_bytes: dict[int, int] = {}
         self._handshake_over = asyncio.Event()
         self._unanswered_pings = 0
         versions = getattr(paho, "CallbackAPIVersion", None)
@@ -123,7 +128,7 @@ class Connection:
             self._socket = self._paho.socket()
             if self._socket is None:
                 raise ConnectionError("the connection was closed")
-            _sockets.add(self._socket)
+            _sockets[self._socket] = os.getpid()
             self._fd = self._socket.fileno()
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self._loop.add_reader(self._fd, self._read)
@@ -143,7 +148,7 @@ class Connection:
             return self._paho.publish(message.topic, message.payload, 1,
                                       properties=_pack(PacketTypes.PUBLISH, message.properties))
 
-        answer = await self._request(send)
+        answer = await self._request(send, len(message.payload))
         message.open_tries -= 1
         return answer
 
@@ -182,7 +187,7 @@ class Connection:
         self.ended.set()
         self.on_end()
 
-    async def _request(self, send: Callable[[], Any]) -> Answer:
+    async def _request(self, send: Callable[[], Any], size: int = 0) -> Answer:
         await self._window.acquire()
         failure = UnavailableError if self.error else UnknownOutcomeError
         sent = self._drive(send)
@@ -191,6 +196,7 @@ class Connection:
             raise failure(str(self.error))
         _, packet_id = sent
         self._requests[packet_id] = self._loop.create_future()
+        self._request_bytes[packet_id] = size
         return await self._requests[packet_id]
 
     def _drive(self, operation: Callable[..., Any], *arguments: object) -> Any:
@@ -217,7 +223,8 @@ class Connection:
             self._drive(self._paho.loop_read)
 
     def _ping(self) -> None:
-        if self._unanswered_pings >= UNANSWERED_PINGS_MAX:
+        extra = max(self._request_bytes.values(), default=0) // BYTES_PER_EXTRA_PING
+        if self._unanswered_pings >= UNANSWERED_PINGS_MAX + min(extra, EXTRA_PINGS_MAX):
             self.drop(TimeoutError("the node is silent"))
         elif not self.error:
             self._unanswered_pings += 1
@@ -265,6 +272,7 @@ class Connection:
 
     def _resolve(self, packet_id: bytes, answer: Answer) -> None:
         request = self._requests.pop(int.from_bytes(packet_id))
+        del self._request_bytes[int.from_bytes(packet_id)]
         self._window.release()
         if not request.cancelled():
             request.set_result(answer)

@@ -1,30 +1,35 @@
-"""The calls of a client in one process. Its coroutines run on the network thread."""
+"""The calls of a client in one process.
+
+A call checks and encodes its arguments on the caller's thread. It returns a coroutine, which runs
+on the network thread.
+"""
 import asyncio
 import contextvars
 import math
 import threading
-from collections.abc import Coroutine
+import uuid
+from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import Future
 from datetime import datetime
 from typing import Any, Literal, TypeVar, cast
 
 from ._connection import FAILURE, NO_MATCH, QUOTA, TOPIC_INVALID, Answer, Message
-from ._link import Link, Settings
+from ._handler import Handler
+from ._link import Link, Settings, caller_loop
 from ._threads import start_loop
-from ._values import (DAY_MS, Duration, check_filter, check_key, check_name, check_topic, encode,
-                      integer, key_or_fresh, milliseconds, text)
-from ._worker import OVERHEAD_BYTES, Handler, Worker
+from ._values import (DAY_MS, Duration, Properties, check_dedup_id, check_filter, check_name,
+                      check_properties, check_topic, integer, milliseconds, text, to_payload)
+from ._worker import OVERHEAD_BYTES, Worker
 from .errors import NoGroupError, UnavailableError, UnknownOutcomeError
 
 # "duplicate" is a success too: an earlier call, or an earlier try of this one, took effect.
 Outcome = Literal["accepted", "duplicate"]
 TimeoutState = Literal["fired", "cancelled", "settled", "unknown"]
 T = TypeVar("T")
+Call = Coroutine[Any, Any, T]
 
 UNIX_TIME_MIN = 42_949_670  # the broker reads a smaller number as a delay
-
-_caller_loop: contextvars.ContextVar[asyncio.AbstractEventLoop | None]
-_caller_loop = contextvars.ContextVar("caller_loop")
+CLOSED = "the client is closed; connect() opens it again"
 
 
 def _outcome(answer: Answer) -> Outcome:
@@ -66,16 +71,16 @@ class Core:
         self._calls: set[Future[Any]] = set()
         self._closing: Future[None] | None = None
         self._accepts_calls = True
+        self.closed_from: asyncio.AbstractEventLoop | None = None  # the loop that called close()
 
-    def submit(self, call: Coroutine[Any, Any, T],
-               caller_loop: asyncio.AbstractEventLoop | None = None) -> Future[T]:
+    def submit(self, call: Call[T], loop: asyncio.AbstractEventLoop | None = None) -> Future[T]:
         """Starts one of the coroutines below, from any thread."""
         context = contextvars.Context()
-        context.run(_caller_loop.set, caller_loop)
+        context.run(caller_loop.set, loop)
         with self._lock:
             if not self._accepts_calls:
                 call.close()
-                raise UnavailableError("the client is closed")
+                raise UnavailableError(CLOSED)
             future = context.run(lambda: asyncio.run_coroutine_threadsafe(call, self._loop))
             self._calls.add(future)
         future.add_done_callback(self._calls.discard)
@@ -89,42 +94,59 @@ class Core:
         return not any(worker.is_caller() for worker in self._workers.copy())
 
     async def connect(self) -> None:
-        """Connects now. Otherwise the first call does."""
+        """Connects now, also after close(). Otherwise the first call does."""
         await self._link.start()
 
-    async def enqueue(self, topic: str, data: object = None, *, key: str | None = None) -> Outcome:
-        """Stores a job in every group whose filter matches the topic."""
-        properties = {"dedup-id": key_or_fresh(key), "job-required": "true"}
-        answer = await self._call(Message(check_topic(topic), encode(data), properties))
-        return _outcome(answer) if key else "accepted"
+    def enqueue(self, topic: str, data: object = None, *, delay: Duration | None = None,
+                properties: Properties | None = None, dedup_id: str | None = None,
+                key: str | None = None) -> Call[Outcome]:
+        """Stores a job in every group whose filter matches the topic, now or after `delay`.
 
-    async def schedule(self, name: str, topic: str, data: object = None, *,
-                       delay: Duration | None = None, at: datetime | None = None,
-                       cron: str | None = None, timezone: str | None = None,
-                       reuse: bool = False, key: str | None = None) -> Outcome:
+        properties: such as `traceparent`, or the key of a fair or ordered group.
+        dedup_id: a second job with this id is dropped as a duplicate. `key` is its older name.
+        """
+        dedup_id = check_dedup_id(dedup_id, key)
+        due = _due_time(0 if delay is None else delay, None, None)
+        prefix = "" if due == "0ms" else f"$delayed/{due}/"
+        message = self._message(prefix, topic, data, properties, dedup_id)
+        if not prefix:
+            message.properties["job-required"] = "true"
+        return self._read(message, lambda answer: _outcome(answer) if dedup_id else "accepted")
+
+    def schedule(self, name: str, topic: str, data: object = None, *,
+                 delay: Duration | None = None, at: datetime | None = None,
+                 cron: str | None = None, timezone: str | None = None, reuse: bool = False,
+                 properties: Properties | None = None, dedup_id: str | None = None,
+                 key: str | None = None) -> Call[Outcome]:
         """Sets a time-out, or replaces a pending one. Give one of `delay`, `at` and `cron`.
 
-        Without `reuse`, a name that has fired, or was cancelled or settled, gives "duplicate".
+        Without `reuse` or `cron`, a name that fired or was cancelled or settled gives "duplicate".
         """
-        once = "" if reuse else ";once"
+        once = "" if reuse or cron else ";once"
         prefix = f"$delayed/{_due_time(delay, at, cron)};id={check_name(name)}{once}/"
-        properties = {"dedup-id": key_or_fresh(key)}
+        message = self._message(prefix, topic, data, properties, check_dedup_id(dedup_id, key))
         if cron is not None:
-            properties["delayed-cron"] = text("cron", cron, 512)
+            message.properties["delayed-cron"] = text("cron", cron, 512)
         if timezone is not None:
             if cron is None:
                 raise ValueError("timezone requires cron")
-            properties["delayed-timezone"] = text("timezone", timezone, 512)
-        if not (payload := encode(data)):
+            message.properties["delayed-timezone"] = text("timezone", timezone, 512)
+        if not message.payload:
             raise ValueError("the payload of a time-out must not be empty")
-        return _outcome(await self._call(Message(prefix + check_topic(topic), payload, properties)))
+        return self._read(message, _outcome)
 
-    async def settle(self, name: str, topic: str, data: object = None, *,
-                     key: str) -> Outcome | TimeoutState:
-        """Cancels a pending time-out and publishes a job in one step, or returns why it cannot."""
-        properties = {"dedup-id": check_key(key), "delayed-cancel": check_name(name)}
-        answer = await self._call(Message(check_topic(topic), encode(data), properties))
-        return _state(answer) or _outcome(answer)
+    def settle(self, name: str, topic: str, data: object = None, *,
+               properties: Properties | None = None, dedup_id: str | None = None,
+               key: str | None = None) -> Call[Outcome | TimeoutState]:
+        """Cancels a pending time-out and publishes a job in one step, or returns why it cannot.
+
+        `dedup_id` is required, and identifies the payment.
+        """
+        if not (dedup_id := check_dedup_id(dedup_id, key)):
+            raise TypeError("settle() needs dedup_id, the payment's idempotency key")
+        message = self._message("", topic, data, properties, dedup_id)
+        message.properties["delayed-cancel"] = check_name(name)
+        return self._read(message, lambda answer: _state(answer) or _outcome(answer))
 
     async def cancel(self, name: str, topic: str) -> TimeoutState:
         """Cancels a time-out, and returns how it has ended. `topic` is the time-out's."""
@@ -133,21 +155,26 @@ class Core:
             Message(f"$delayed/0;id={check_name(name)}/{check_topic(topic)}", b"", {}))
         return _state(answer) or ("unknown" if answer.code == NO_MATCH else "cancelled")
 
-    async def work(self, topic_filter: str, handler: Handler, *, concurrency: int = 1,
-                   time_limit: Duration = "30m", group: str | None = None) -> None:
+    async def work(self, topic_filter: str | Iterable[str], handler: Handler, *,
+                   concurrency: int = 1, time_limit: Duration = "30m",
+                   group: str | None = None) -> None:
         """Runs the handler for each job until close(). Returns when it has joined the group.
 
         That is `$queue/FILTER`, or `$share/GROUP/FILTER`. A job is retried after `time_limit`.
+        Several filters share `concurrency`, and are served by the `priority` of their groups.
         """
         with self._lock:
             if self._closing:
-                raise UnavailableError("the client is closed")
+                raise UnavailableError(CLOSED)
         if not callable(handler):
             raise TypeError("the handler must be a function")
         prefix = "$queue/" if group is None else f"$share/{text('group', group, 256, '[/+#]')}/"
-        if not (loop := _caller_loop.get()):
+        filters = [topic_filter] if isinstance(topic_filter, str) else topic_filter
+        if not (subscriptions := [prefix + check_filter(each) for each in filters]):
+            raise ValueError("work() needs at least one filter")
+        if not (loop := caller_loop.get()):
             loop = self._handler_loop = self._handler_loop or start_loop("avocet-handlers")
-        worker = Worker(self._settings, prefix + check_filter(topic_filter), handler,
+        worker = Worker(self._settings, subscriptions, handler,
                         integer("concurrency", concurrency, 1, 1024),
                         milliseconds("time_limit", time_limit, 1, 24 * DAY_MS), loop)
         self._workers.append(worker)
@@ -167,6 +194,14 @@ class Core:
         for loop in filter(None, (self._handler_loop, self._loop)):
             loop.call_soon_threadsafe(loop.stop)
         self.closed.set_result(None)
+
+    def _message(self, prefix: str, topic: str, data: object, properties: Properties | None,
+                 dedup_id: str | None) -> Message:
+        return Message(prefix + check_topic(topic), to_payload(data, self._settings.encode),
+                       check_properties(properties) | {"dedup-id": dedup_id or uuid.uuid4().hex})
+
+    async def _read(self, message: Message, interpret: Callable[[Answer], T]) -> T:
+        return interpret(await self._call(message))
 
     async def _call(self, message: Message) -> Answer:
         size, limit = message.size + OVERHEAD_BYTES, self._settings.max_pending_bytes

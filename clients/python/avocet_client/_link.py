@@ -1,18 +1,28 @@
 """Keeps a connection to one of the nodes. Owner: the network thread."""
 import asyncio
+import contextvars
+import inspect
 import itertools
 import logging
 import random
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ._connection import Address, Connection
+from ._handler import Hook
 from ._threads import Pool
+from ._values import Decoder, Encoder
 from .errors import AvocetError, RefusedError, UnavailableError
 
 PAUSE_MIN_S, PAUSE_MAX_S = 0.05, 1.0
 
 log = logging.getLogger("avocet_client")
+
+Credentials = Callable[[], tuple[str, str] | Awaitable[tuple[str, str]]]
+
+# The event loop of the AsyncClient call that has started the current task.
+caller_loop: contextvars.ContextVar[asyncio.AbstractEventLoop | None]
+caller_loop = contextvars.ContextVar("caller_loop")
 
 
 @dataclass(frozen=True)
@@ -21,6 +31,28 @@ class Settings:
     timeout_s: float
     keep_alive_s: int
     max_pending_bytes: int
+    credentials: Credentials | None
+    around: Hook | None
+    encode: Encoder
+    decode: Decoder
+
+
+async def _fetch(credentials: Credentials, pool: Pool) -> tuple[str, str]:
+    """Runs the application's callback, but not on the network thread."""
+    async def resolve(pending: Awaitable[object]) -> object:
+        return await pending
+
+    login: object = await pool.run(credentials)
+    if inspect.isawaitable(login):
+        loop, call = caller_loop.get(), resolve(login)
+        if loop and loop.is_running():
+            login = await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(call, loop))
+        else:
+            login = await pool.run(lambda: asyncio.run(call))
+    match login:
+        case (str(username), str(password)):
+            return username, password
+    raise TypeError("it must return the strings (username, password)")
 
 
 class Link:
@@ -80,6 +112,14 @@ class Link:
         self._changed.clear()
 
     async def _open(self, address: Address) -> Connection:
+        if self._settings.credentials:
+            fetch = asyncio.wait_for(_fetch(self._settings.credentials, self._pool),
+                                     self._settings.timeout_s)
+            # As a value, the callback's own cancellation cannot end this task.
+            login, = await asyncio.gather(fetch, return_exceptions=True)
+            if isinstance(login, BaseException):
+                raise ConnectionError(f"the credentials callback failed: {login!r}")
+            address = replace(address, username=login[0], password=login[1])
         connection = Connection()
         try:
             await connection.open(address, self._settings.keep_alive_s, self._pool)

@@ -1,5 +1,6 @@
 """Daemon threads, so that a handler that never returns cannot keep the process from exiting."""
 import asyncio
+import os
 import queue
 import selectors
 import threading
@@ -7,17 +8,33 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
+from ._gevent import private_running_loop
+
 T = TypeVar("T")
+
+
+def _selector() -> selectors.BaseSelector:
+    # A forked child would share an epoll or kqueue instance with its parent.
+    selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
+    select, pid = selector.select, os.getpid()
+
+    def select_in_this_process(timeout: float | None = None) -> object:
+        try:
+            return select(timeout)
+        finally:
+            if os.getpid() != pid:  # gevent's threads survive a fork
+                threading.Event().wait()
+
+    setattr(selector, "select", select_in_this_process)
+    return selector
 
 
 def start_loop(name: str) -> asyncio.AbstractEventLoop:
     """Runs a new event loop on a thread of its own, until it is stopped."""
-    # A forked child would share an epoll or kqueue instance with its parent.
-    selector = getattr(selectors, "PollSelector", selectors.SelectSelector)
-    loop = asyncio.SelectorEventLoop(selector())
+    loop = asyncio.SelectorEventLoop(_selector())
 
     def run() -> None:
-        with asyncio.Runner(loop_factory=lambda: loop):
+        with private_running_loop(), asyncio.Runner(loop_factory=lambda: loop):
             loop.run_forever()
 
     threading.Thread(target=run, name=name, daemon=True).start()

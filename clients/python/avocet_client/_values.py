@@ -1,17 +1,23 @@
 """Checks of arguments. A malformed packet would end the connection that other calls share."""
 import json
 import re
-import uuid
+from collections.abc import Callable, Mapping
 from datetime import timedelta
+from typing import Any
 
 # Seconds, or text such as "15m" and "1h30m" with the units w, d, h, m, s and ms.
 Duration = float | timedelta | str
+Properties = Mapping[str, str | int]
+Encoder = Callable[[Any], bytes | str]
+Decoder = Callable[[bytes], Any]
 
 DAY_MS = 86_400_000
 UNITS_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": DAY_MS, "w": 7 * DAY_MS}
 LEVELS_MAX = 198  # the broker's fixed limit, less a prefix
 PLANE_ENDS = "".join(chr(plane << 16 | low) for plane in range(17) for low in (0xFFFE, 0xFFFF))
 NOT_IN_MQTT = re.compile(f"[\0-\x1f\x7f-\x9f\ufdd0-\ufdef{PLANE_ENDS}]")
+BROKER_PROPERTY = re.compile("dedup-id|job-(id|attempt|due|timeout-ms|delay-ms|ack|required)|"
+                             "delayed-(id|once|every|times|until|cron|timezone|cancel)")
 
 
 def integer(what: str, value: int, least: int, most: int) -> int:
@@ -38,12 +44,24 @@ def text(what: str, value: str, max_bytes: int, reserved: str | None = None) -> 
     return value
 
 
-def check_key(key: str) -> str:
-    return text("key", key, 128)
+def check_dedup_id(dedup_id: str | None, key: str | None) -> str | None:
+    """`key` is the older name of `dedup_id`."""
+    if dedup_id is None:
+        return None if key is None else text("key", key, 128)
+    if key is not None:
+        raise ValueError("key is another name for dedup_id; put a group's key into properties")
+    return text("dedup_id", dedup_id, 128)
 
 
-def key_or_fresh(key: str | None) -> str:
-    return uuid.uuid4().hex if key is None else check_key(key)
+def check_properties(properties: Properties | None) -> dict[str, str]:
+    checked = {}
+    for name, value in dict(properties or {}).items():
+        if BROKER_PROPERTY.fullmatch(text("property name", name, 65_535)):
+            raise ValueError(f"the property {name} is reserved for the broker")
+        if isinstance(value, int):
+            value = json.dumps(value)
+        checked[name] = "" if value == "" else text(f"property {name}", value, 65_535)
+    return checked
 
 
 def check_name(name: str) -> str:
@@ -64,8 +82,16 @@ def check_filter(topic_filter: str) -> str:
     return _levels("filter", topic_filter, r"^\$(queue|share)/|#.|[^/][+#]|\+[^/]")
 
 
-def encode(data: object) -> bytes:
-    """Bytes stay as they are, and everything else becomes JSON."""
-    if isinstance(data, (bytes, bytearray, memoryview)):
-        return bytes(data)
-    return json.dumps(data, separators=(",", ":"), allow_nan=False).encode()
+def encode_json(data: object) -> str:
+    return json.dumps(data, separators=(",", ":"), allow_nan=False)
+
+
+def to_payload(data: object, encode: Encoder) -> bytes:
+    """Bytes stay as they are, and everything else is encoded."""
+    binary = (bytes, bytearray, memoryview)
+    encoded = data if isinstance(data, binary) else encode(data)
+    if isinstance(encoded, str):
+        return encoded.encode()
+    if not isinstance(encoded, binary):
+        raise TypeError(f"encode must return bytes or a string, not {type(encoded).__name__}")
+    return bytes(encoded)

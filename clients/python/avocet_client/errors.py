@@ -23,11 +23,11 @@ class UnavailableError(AvocetError):
 
 
 class UnknownOutcomeError(AvocetError):
-    """The call may have taken effect. Repeat it with `key` to find out."""
+    """The call may have taken effect. Repeat it with `dedup_id` to find out."""
 
     def __init__(self, message: str, key: str | None = None) -> None:
         super().__init__(message)
-        self.key = key
+        self.dedup_id = self.key = key
 
 
 class PermanentError(AvocetError):

@@ -1,0 +1,120 @@
+import { AvocetError, PermanentError } from './errors';
+import {
+  checkCodec, checkOptions, checkProperties, checkTopic, type Codec, type Properties, toPayload,
+} from './values';
+
+export interface Job<T = unknown> {
+  readonly topic: string;
+  readonly payload: Buffer;
+  /** The decoded payload. Throws PermanentError if it cannot be decoded. */
+  readonly data: T;
+  /** The publisher's user properties, without those that control the broker. */
+  readonly properties: Readonly<Record<string, string>>;
+  /** The same in every attempt. A message at QoS 0 has none, and is never retried. */
+  readonly id?: string;
+  /** Counts from 1. */
+  readonly attempt: number;
+  /** Aborted at the time limit, or when the connection is lost. The job will run again. */
+  readonly signal: AbortSignal;
+  /** The arguments of complete(), once the handler has called it. */
+  readonly result?: Result;
+  /** Completes the job and publishes a result in one step. False if it was finished before. */
+  complete(topic: string, data?: unknown, options?: { properties?: Properties }): Promise<boolean>;
+}
+
+export interface Result {
+  topic: string;
+  data: unknown;
+  properties: Record<string, string>;
+}
+
+export interface JobOptions extends Codec {
+  properties?: Properties;
+  id?: string;
+  attempt?: number;
+  signal?: AbortSignal;
+}
+
+export type Handler<T = unknown> = (job: Job<T>) => unknown;
+
+/** Runs around each handler. `run` calls the handler, and rejects with its error. */
+export type Hook = (job: Job, run: () => Promise<unknown>) => unknown;
+
+/** @internal The part of a job that needs no broker. */
+export abstract class BaseJob implements Job {
+  abstract readonly signal: AbortSignal;
+  result?: Result;
+  readonly #codec: Codec;
+  #data: unknown;
+  #completion?: Promise<boolean>;
+  #running = true;
+
+  constructor(
+    readonly topic: string,
+    readonly payload: Buffer,
+    readonly properties: Record<string, string>,
+    readonly id: string | undefined,
+    readonly attempt: number,
+    codec: Codec,
+  ) {
+    this.#codec = codec;
+  }
+
+  get data(): unknown {
+    const { decode } = this.#codec;
+    try {
+      return this.#data ??=
+        decode ? decode(this.payload) : JSON.parse(this.payload.toString()) as unknown;
+    } catch (cause) {
+      const why = decode ? `cannot be decoded: ${String(cause)}` : 'is not valid JSON';
+      throw new PermanentError(`the payload ${why}`, { cause });
+    }
+  }
+
+  readonly complete: Job['complete'] = (topic, data, options = {}) => {
+    if (!this.#running || this.#completion) {
+      return Promise.reject(new AvocetError('complete() works only once, while the job runs'));
+    }
+    this.#completion = this.#complete(topic, data, options);
+    this.#completion.catch(() => {}); // the caller of end() handles it
+    return this.#completion;
+  };
+
+  /** Refuses later calls of complete(), and returns the outcome of an earlier one. */
+  end(): Promise<boolean> | undefined {
+    this.#running = false;
+    return this.#completion;
+  }
+
+  protected abstract publish(result: Result, payload: Buffer): Promise<boolean>;
+
+  async #complete(
+    topic: string, data: unknown, options: { properties?: Properties },
+  ): Promise<boolean> {
+    checkOptions(options, 'properties');
+    const properties = checkProperties(options.properties);
+    this.result = { topic: checkTopic(topic), data, properties };
+    return this.publish(this.result, toPayload(data, this.#codec));
+  }
+}
+
+class DetachedJob extends BaseJob {
+  signal = new AbortController().signal;
+
+  protected publish(): Promise<boolean> {
+    return Promise.resolve(true);
+  }
+}
+
+/** A job for a handler's unit test. Its complete() only sets `result`. */
+export function createJob<T>(
+  topic: string, data?: T | Uint8Array, options: JobOptions = {},
+): Job<T> {
+  checkOptions(options, 'properties', 'id', 'attempt', 'signal', 'encode', 'decode');
+  const { properties, id = '1', attempt = 1, signal } = options;
+  const codec = checkCodec(options);
+  const job = new DetachedJob(
+    topic, toPayload(data, codec), checkProperties(properties), id, attempt, codec);
+  if (signal) job.signal = signal;
+  return job as Job<T>;
+}

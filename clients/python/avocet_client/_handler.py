@@ -1,0 +1,102 @@
+"""Calls the application's handler, on a thread of a pool or on an event loop."""
+import asyncio
+import contextlib
+import contextvars
+import inspect
+from collections.abc import Callable, Iterator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from typing import Any
+
+from . import _django
+from ._job import Job
+from ._threads import Pool
+from .errors import AvocetError
+
+Handler = Callable[[Job], object]
+Hook = Callable[[Job], AbstractContextManager[object] | AbstractAsyncContextManager[object]]
+
+calling_job: contextvars.ContextVar[Job | None] = contextvars.ContextVar("job", default=None)
+
+
+class Invocation:
+    """Its methods return the handler's error: a future cannot carry SystemExit or StopIteration."""
+
+    def __init__(self, handler: Handler, around: Hook | None, job: Job,
+                 loop: asyncio.AbstractEventLoop) -> None:
+        self._handler = handler
+        self._around = around
+        self._job = job
+        self._loop = loop
+        self._task: asyncio.Task[Any] | None = None  # of an async handler
+        self._cancelled = False
+        self._error: BaseException | None = None
+
+    async def run(self, pool: Pool) -> BaseException | None:
+        """Returns when the handler has really ended, even after cancel()."""
+        if not inspect.iscoroutinefunction(self._handler):
+            return await pool.run(self._call)
+        try:
+            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(
+                self._await(self._handler, self._around), self._loop))
+        except asyncio.CancelledError as error:  # by the application, before the handler began
+            return error
+
+    def cancel(self) -> None:
+        """Cancels an async handler. A thread cannot be stopped."""
+        self._cancelled = True
+        if self._task:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                self._loop.call_soon_threadsafe(self._task.cancel)
+
+    @contextlib.contextmanager
+    def _recording(self) -> Iterator[None]:
+        """The handler's error fails the job even if the hook suppresses it."""
+        try:
+            yield
+        except BaseException as error:
+            self._error = error
+            raise
+
+    def _call(self) -> BaseException | None:
+        calling_job.set(self._job)
+        try:
+            with _django.connections():
+                hook = self._around(self._job) if self._around else contextlib.nullcontext()
+                if not isinstance(hook, AbstractContextManager):
+                    raise TypeError("around must return a context manager; an async one needs "
+                                    "a handler that is defined with async def")
+                with hook, self._recording():
+                    self._resolve(self._handler(self._job))
+        except BaseException as error:
+            return error
+        return self._error
+
+    def _resolve(self, result: object) -> None:
+        """A plain function, such as a lambda, can return a coroutine that does the work."""
+        if inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise TypeError("the handler must not be a generator")
+        if inspect.isawaitable(result):
+            error = asyncio.run_coroutine_threadsafe(
+                self._await(lambda job: result, None), self._loop).result()
+            if error is not None:
+                raise error
+
+    async def _await(self, handler: Callable[[Job], Any],
+                     around: Hook | None) -> BaseException | None:
+        calling_job.set(self._job)
+        self._task = asyncio.current_task()
+        if self._cancelled:
+            return AvocetError("the job was cancelled before it began")
+        try:
+            async with _django.async_connections():
+                hook = around(self._job) if around else contextlib.nullcontext()
+                if isinstance(hook, AbstractAsyncContextManager):
+                    async with hook:
+                        with self._recording():
+                            await handler(self._job)
+                else:
+                    with hook, self._recording():
+                        await handler(self._job)
+        except BaseException as error:
+            return error
+        return self._error
