@@ -245,6 +245,7 @@ class AlarmTest(LifeCase):
         self.send(range(400), size=100_000)
         self.expect_alarm(OLD, "critical", "stopped growing")
         self.assertLess(self.get(self.path)["depth"], 300)
+        self.refused("max_queue_disk", "POST", self.path + "/delete", status=409)
 
 
 if __name__ == "__main__":

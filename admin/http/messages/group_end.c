@@ -9,7 +9,8 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/replica/backlog.h"
-#include "broker/state/ground/groups/handover.h"
+#include "broker/state/commands/end_group.h"
+#include "broker/state/routing/letters.h"
 
 #include <inttypes.h>
 
@@ -22,7 +23,7 @@ struct survey {
     enum handover_refusal refusal;
     uint64_t total, jobs[HANDOVER_FATES];
     uint64_t rest_bytes;   /* of the jobs with HANDOVER_REST */
-    uint64_t letter_space; /* bytes that the policy keeps as dead letters */
+    uint64_t letter_space; /* bytes that can be kept as dead letters */
     bool is_paused;
 };
 
@@ -88,6 +89,15 @@ static uint64_t letter_space(struct machine *m, const struct group *g)
     uint64_t used = list != NULL ? list->bytes : 0;
     uint64_t max =
         p->dead_letter_max_bytes != 0 ? p->dead_letter_max_bytes : UINT64_MAX;
+    /* On a disk this full, further dead letters would be trimmed at once. */
+    struct backlog_status disk;
+    backlog_status(m, &disk);
+    uint64_t spared = disk.disk_max / 100 * LETTERS_DISK_FLOOR;
+    if (disk.disk_max != 0 && spared < max &&
+        disk.disk_bytes + g->waiting_bytes >
+            disk.disk_max / 100 * LETTERS_DISK_SHARE) {
+        max = spared;
+    }
     return max > used ? max - used : 0;
 }
 
@@ -96,8 +106,8 @@ static bool begin_survey(struct ending_job *e, const struct group *g)
 {
     struct bytes successor = e->ending.command.successor;
     struct survey *s = &e->ending.survey;
-    s->refusal = successor.len > 0 ? handover_check_move(g, find(e, successor))
-                                   : handover_check_end(g);
+    s->refusal =
+        end_group_check(replica_machine(e->replica), &e->ending.command);
     if (s->refusal != HANDOVER_ALLOWED) {
         return false;
     }
@@ -177,6 +187,8 @@ static void reply_refused(struct request *q, enum handover_refusal refusal)
         [HANDOVER_DECLARED] =
             "it is declared; first remove its policy with avocetctl groups "
             "unset, and from the configuration file",
+        [HANDOVER_AWAITS_JOBS] = "a pending broadcast has jobs for it; free "
+                                 "disk space if that is full, and retry",
         [HANDOVER_SAME_GROUP] = "the destination is the same group",
         [HANDOVER_READS_STREAM] = "jobs cannot move from or to a reader of a "
                                   "stream; use avocetctl streams seek",
@@ -285,8 +297,8 @@ static void decide(struct request *q)
         request_error(
             q, 409, "CONFLICT",
             "group \"%s\" cannot keep %" PRIu64 " more dead letters (%" PRIu64
-            " bytes); set keep_dead_letters=true and raise "
-            "dead_letter_max_bytes, or discard the jobs",
+            " bytes); check keep_dead_letters, dead_letter_max_bytes and "
+            "max_queue_disk, or discard the jobs",
             BYTES_TEXT(c->group), s->jobs[HANDOVER_REST], s->rest_bytes);
     } else if (definition_is_dry_run(q)) {
         reply(q, false);

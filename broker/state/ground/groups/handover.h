@@ -19,6 +19,7 @@ enum handover_refusal {
     HANDOVER_READS_STREAM, /* either group of a move */
     HANDOVER_TRANSIENT_SUCCESSOR,
     HANDOVER_OTHER_TENANT,
+    HANDOVER_AWAITS_JOBS, /* only from end_group_check() */
     HANDOVER_REFUSALS
 };
 /* Either group may be NULL. The second function includes the first. */

@@ -373,6 +373,29 @@ Test(queue_life, blocked_keys_move_in_order)
         "ordered=true on_reject=retry retry_min_s=3000 retry_max_s=3000");
 }
 
+Test(queue_life, a_move_does_not_overtake_a_broadcast)
+{
+    for (unsigned i = 0; i < 1000; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "shared_group/g%u/t/a", i);
+        set(name, "declared=true");
+    }
+    visit(OLD);
+    unsigned count = 0;
+    while (fixture_backlog(f).fanouts == 0) {
+        (void)publish_job(++count, "t/a", 1, 0);
+    }
+    visit(NEW);
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_AWAITS_JOBS);
+    while (fixture_backlog(f).fanouts > 0) {
+        (void)fixture_apply(
+            f, 1,
+            &(struct command){.type = COMMAND_FANOUT, .fanout_max = 1000});
+    }
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    cr_assert_eq(group_waiting(find(NEW)), count);
+}
+
 Test(queue_life, an_unsafe_end_is_refused)
 {
     cr_assert_eq(end_group(OLD, "", true), HANDOVER_NO_GROUP);
