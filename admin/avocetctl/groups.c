@@ -115,7 +115,7 @@ static int drain(const struct control *c)
     return control_call_named(c, "POST", GROUPS "/", "/drain");
 }
 
-int groups_drain(const struct control *c)
+int ctl_groups_drain(const struct control *c)
 {
     return deletion_run(c, deletion_count_waiting, drain);
 }
@@ -134,7 +134,7 @@ static int confirm_purge(const struct control *c, json_int_t count)
 int groups_purge(const struct control *c)
 {
     if (c->dry_run) {
-        return groups_drain(c);
+        return ctl_groups_drain(c);
     }
     json_int_t count = 0;
     int rc = deletion_count_waiting(c, &count);
@@ -331,7 +331,7 @@ static char *job_path(const struct control *c, const char *suffix)
     return path;
 }
 
-int groups_retry(const struct control *c)
+int ctl_groups_retry(const struct control *c)
 {
     if (c->all == (c->count > 1)) {
         return control_usage("specify either a message ID or --all");

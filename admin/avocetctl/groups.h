@@ -12,13 +12,13 @@ int groups_set(const struct control *c);
 int groups_unset(const struct control *c);
 int groups_pause(const struct control *c);
 int groups_resume(const struct control *c);
-int groups_drain(const struct control *c);
-/* Like groups_drain(), but shows the count and requires a confirmation. */
+int ctl_groups_drain(const struct control *c);
+/* Like ctl_groups_drain(), but shows the count and requires a confirmation. */
 int groups_purge(const struct control *c);
 int groups_queue(const struct control *c);
 int groups_inflight(const struct control *c);
 int groups_keys(const struct control *c);
-int groups_retry(const struct control *c);
+int ctl_groups_retry(const struct control *c);
 int groups_delete_job(const struct control *c);
 
 int dead_letters_list(const struct control *c);

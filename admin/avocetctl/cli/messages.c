@@ -244,7 +244,7 @@ const struct ctl_command commands_messages[] = {
         .name = "groups retry",
         .arguments = "SUBSCRIPTION [ID]",
         .options = OPTION(ALL),
-        .run = groups_retry,
+        .run = ctl_groups_retry,
         .summary = "Retry messages now that wait in a back-off",
         .details = HELP_JOB_ID " The number of attempts is not reset.",
         .examples = "avocetctl groups retry '$share/workers/jobs' --all\n"
@@ -300,7 +300,7 @@ const struct ctl_command commands_messages[] = {
         .name = "groups drain",
         .arguments = "SUBSCRIPTION",
         .options = OPTIONS_DELETION,
-        .run = groups_drain,
+        .run = ctl_groups_drain,
         .summary = "Older name of 'groups purge'; scripts need no --yes",
         .examples = "avocetctl groups drain '$share/workers/jobs'",
     },
