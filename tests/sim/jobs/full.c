@@ -75,10 +75,20 @@ bool full_disk_hold(struct jobs *j)
            waiting_in(j, "$share/g/" OTHER) == full->passing;
 }
 
+/* Other parts of the run leave time-outs that are due much later. */
+static bool note_pending(void *ctx, const struct delayed_view *v)
+{
+    bool *pending = ctx;
+    *pending = bytes_equal_str(v->message.topic, FULL) ||
+               bytes_equal_str(v->message.topic, OTHER);
+    return !*pending;
+}
+
 bool full_disk_release(struct jobs *j)
 {
-    if (!jobs_ensure_setting(j, "queue_disk_max", "") ||
-        delayed_count(machine_delayed(j->reference)) > 0) {
+    bool pending = false;
+    delayed_list(machine_delayed(j->reference), 0, note_pending, &pending);
+    if (!jobs_ensure_setting(j, "queue_disk_max", "") || pending) {
         return false;
     }
     if (waiting_in(j, "$share/g/" FULL) != j->full.fillers + j->full.held ||
