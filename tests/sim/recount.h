@@ -1,5 +1,4 @@
-/* Counts what each user holds from the objects themselves, and fails the run if
- * the holdings differ. */
+/* Checks the state's invariants whenever replicas are compared. */
 #ifndef TESTS_SIM_RECOUNT_H
 #define TESTS_SIM_RECOUNT_H
 

@@ -15,13 +15,13 @@
 #include "storage/table.h"
 #include "tests/broker/state/effect.h"
 #include "tests/broker/state/levels/fixture_level.h"
+#include "tests/support/state_invariants.h"
 
 #include <criterion/criterion.h>
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #define NEVER UINT32_MAX
 
@@ -421,7 +421,7 @@ static inline void fixture_reload(struct fixture *f, size_t number)
 static inline bool fixture_equal(struct fixture *f)
 {
     return machine_hash(f->m[0]) == machine_hash(f->m[1]) &&
-           fixture_reload_same(f, 1);
+           state_violation(f->m[0]) == NULL && fixture_reload_same(f, 1);
 }
 
 static inline void fixture_check(struct fixture *f)
