@@ -18,6 +18,7 @@ enum mistake_kind {
     MISTAKE_OUTDATED_ZONE,       /* the schedule's topic */
     MISTAKE_QOS2_LOOP,           /* a client id */
     MISTAKE_HANGING_MESSAGE,     /* a sink */
+    MISTAKE_BLOCKED_HANDLER,     /* a client id */
     MISTAKE_KINDS
 };
 

@@ -2,8 +2,10 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "base/report/mistake.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
+#include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/handback.h"
 #include "broker/session/flow/job_list.h"
@@ -71,6 +73,43 @@ INLINED void keep_place_for_rate(const struct job_list *l)
         c->paced_until_ms = h->now_ms + l->interval_ms + JOB_KEEP_MS +
                             UINT64_C(2) * host_state(h)->commit_ms;
     }
+}
+
+/* ---- consumers that publish in their jobs */
+
+INLINED enum job_publishing publishing_of(const struct consumer *c)
+{
+    const struct session *s = c->session;
+    if (s->publisher == NULL || s->publisher->messages == c->published) {
+        return JOB_PUBLISHED_NOTHING;
+    }
+    return s->sent_packets == c->answered || acks_open(s) > 0 ||
+                   s->out->bytes > 0
+               ? JOB_PUBLISH_PENDING
+               : JOB_PUBLISH_ANSWERED;
+}
+
+INLINED void forget_publishing(struct consumer *c)
+{
+    const struct session *s = c->session;
+    if (s->publisher != NULL) {
+        c->published = s->publisher->messages;
+    }
+    c->answered = s->sent_packets;
+}
+
+/* Call after leave_window(), if the consumer has ended the job. */
+INLINED void adapt_window(struct consumer *c, const struct held_job *job)
+{
+    uint64_t now_ms = c->session->host->now_ms;
+    bool in_order = c->sent.next == &job->link;
+    if (c->session->publisher != NULL) {
+        job_window_published(&c->window, now_ms, publishing_of(c),
+                             consumer_in_flight(c), in_order);
+        forget_publishing(c);
+    }
+    job_window_acked(&c->window, now_ms, job->packet_id, consumer_in_flight(c),
+                     in_order);
 }
 
 /* ---- sending */
@@ -144,7 +183,9 @@ INLINED void enter_window(struct held_job *job, uint32_t bytes)
     e->kind = INFLIGHT_JOB;
     e->bytes = bytes;
     e->job = job;
-    r->jobs_in_flight++;
+    if (r->jobs_in_flight++ == 0) {
+        forget_publishing(c);
+    }
     r->unacked_bytes += bytes;
     l->sent_count++;
     host_state(s->host)->shared_unacked++;
@@ -447,8 +488,7 @@ void jobs_acked(struct session *s, struct inflight_entry *e)
         c->acked_ms = s->host->now_ms;
     } else {
         leave_window(e);
-        job_window_acked(&c->window, s->host->now_ms, e->id,
-                         consumer_in_flight(c), c->sent.next == &job->link);
+        adapt_window(c, job);
     }
     job_clock_stop(job, e->revoked);
     keep_place_for_rate(l);
@@ -485,8 +525,7 @@ void jobs_fail_sent(struct held_job *job)
     struct inflight_entry *e = window_find(s, job->packet_id);
     assert(e != NULL && e->job == job && job->id != 0);
     leave_window(e);
-    job_window_acked(&c->window, s->host->now_ms, e->id, consumer_in_flight(c),
-                     c->sent.next == &job->link);
+    adapt_window(c, job);
     c->progress_ms = job->restart_ms = s->host->now_ms;
     job_clock_revoke(job);
     job->failed = true;
@@ -632,6 +671,14 @@ uint64_t jobs_close(struct session *s)
         return 0;
     }
     assert(s->state == SESSION_CLOSING);
+    /* Until its first job publishes, it looks like a consumer that waits for a
+     * batch, so the silence rule may have sent too many. */
+    if (consumer_in_flight(c) > JOB_WINDOW_UNREAD && !c->window.reads_ahead &&
+        !c->unordered && s->publisher != NULL &&
+        s->publisher->messages == c->published + 1 &&
+        s->host->now_ms >= c->progress_ms + JOB_DEADLOCK_MS) {
+        mistake_note(MISTAKE_BLOCKED_HANDLER, session_client_id(s));
+    }
     uint64_t lost = give_up_sent(c);
     LIST_FOREACH_SAFE (it, &c->revoked) {
         struct held_job *job = held_job_of(it);

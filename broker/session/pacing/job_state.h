@@ -94,7 +94,10 @@ struct consumer {
     uint64_t acked_ms;        /* when a job last left the window */
     uint64_t progress_ms;     /* see session_info.jobs_silent_ms */
     uint64_t packets_at_send; /* session.received_packets at the last job */
-    uint64_t due_ms;          /* no job times out earlier */
+    /* publisher.messages and session.sent_packets when a job last ended, or was
+     * sent into an empty window. */
+    uint64_t published, answered;
+    uint64_t due_ms; /* no job times out earlier */
     /* The earliest time of the next REPORT_EXTENDED; 0 before UNSUBSCRIBE. */
     uint64_t next_extended_ms;
     /* Until then, a place is kept for a rate-limited group of that priority. */

@@ -20,6 +20,12 @@
 #define MEAN_WEIGHT       16U
 #define LONGEST_WEIGHT    64U
 
+/* The weights of job_window.awaiting. It outlasts jobs that publish nothing,
+ * and occasional messages from another thread of the client. */
+#define AWAITING_MAX  32U
+#define AWAITING_GAIN 2U
+#define AWAITING_LOSS 3U
+
 static uint32_t lesser(uint64_t a, uint32_t b)
 {
     return a < b ? (uint32_t)a : b;
@@ -72,6 +78,32 @@ static bool ends_pair(const struct job_window *w)
            (w->control.floor - 1U) % JOB_WINDOW_PAIR_ACKS;
 }
 
+void job_window_published(struct job_window *w, uint64_t now_ms,
+                          enum job_publishing publishing, uint32_t in_flight,
+                          bool in_order)
+{
+    const struct window_control *c = &w->control;
+    uint32_t job_ms = (uint32_t)now_ms - c->active_ms;
+    /* The delay includes the wait behind other jobs, so it is an upper bound.
+     */
+    bool beats_round_trip =
+        job_ms + 1 < c->delay_ms / (2 * JOB_WINDOW_AWAITING);
+    w->reads_ahead |=
+        publishing == JOB_PUBLISH_ANSWERED && in_flight >= JOB_WINDOW_UNREAD;
+    if (w->fixed || w->reads_ahead) {
+        w->awaiting = 0;
+    } else if (!in_order || publishing == JOB_PUBLISH_PENDING) {
+        w->awaiting -= (uint8_t)lesser(AWAITING_LOSS, w->awaiting);
+    } else if (publishing == JOB_PUBLISHED_NOTHING || beats_round_trip) {
+        w->awaiting -= (uint8_t)lesser(1, w->awaiting);
+    } else {
+        bool is_first = w->shortest_ms == UINT32_MAX;
+        w->awaiting = (uint8_t)lesser(is_first ? AWAITING_MAX
+                                               : w->awaiting + AWAITING_GAIN,
+                                      AWAITING_MAX);
+    }
+}
+
 void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
                       uint32_t in_flight, bool in_order)
 {
@@ -108,7 +140,10 @@ void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
 bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight)
 {
     uint32_t limit = job_window_limit(w);
-    uint32_t ceiling = lesser(JOB_WINDOW_CONCURRENT, w->control.max);
+    uint32_t ceiling =
+        lesser(w->awaiting > AWAITING_MAX / 2 ? JOB_WINDOW_UNREAD
+                                              : JOB_WINDOW_CONCURRENT,
+               w->control.max);
     uint32_t silence_ms = (uint32_t)now_ms - w->silent_ms;
     if (in_flight < limit || limit >= ceiling ||
         silence_ms < JOB_WINDOW_SILENCE_MS ||

@@ -26,6 +26,11 @@
  * consumer needs more do: an acknowledgement out of order, and the silence
  * rule.
  *
+ * A serial consumer that awaits a PUBACK in its jobs gets at most 8. Each job
+ * then takes a round trip, so a larger window gains nothing. Paho for Java
+ * stops reading when ten messages wait, and would never see that PUBACK. A
+ * consumer that has shown that it reads on is not limited.
+ *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
 #ifndef BROKER_SESSION_PACING_JOB_WINDOW_H
 #define BROKER_SESSION_PACING_JOB_WINDOW_H
@@ -36,6 +41,8 @@
 #include <stdint.h>
 
 #define JOB_WINDOW_SERIAL     2U
+#define JOB_WINDOW_AWAITING   8U
+#define JOB_WINDOW_UNREAD     11U /* that Paho holds without blocking */
 #define JOB_WINDOW_CONCURRENT 20U
 #define JOB_WINDOW_SILENCE_MS 500U
 #define JOB_WINDOW_PAIR_ACKS  8U
@@ -52,6 +59,8 @@ struct job_window {
     uint8_t concurrent_acks;       /* until the consumer counts as serial */
     uint8_t close_run;             /* close acknowledgements in a row */
     uint8_t acks;                  /* modulo 256 */
+    uint8_t awaiting; /* evidence that it awaits PUBACKs; 0: it does not */
+    bool reads_ahead; /* it has read a PUBACK behind many jobs */
     bool fixed;
     bool fragile; /* the latest job is; set by the caller, unless `fixed` */
 };
@@ -67,6 +76,16 @@ static inline void job_window_sent(struct job_window *w, uint64_t now_ms,
     window_control_sent(&w->control, now_ms, id, qos, in_flight);
     w->silent_ms = (uint32_t)now_ms;
 }
+/* What the consumer has published since its previous acknowledgement. */
+enum job_publishing {
+    JOB_PUBLISHED_NOTHING,
+    JOB_PUBLISH_ANSWERED, /* it may have waited for the answer */
+    JOB_PUBLISH_PENDING,  /* it cannot have read the answer yet */
+};
+/* Call directly before job_window_acked(). */
+void job_window_published(struct job_window *w, uint64_t now_ms,
+                          enum job_publishing publishing, uint32_t in_flight,
+                          bool in_order);
 /* As window_control_acked(). `in_order`: no job in flight was sent earlier. */
 void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
                       uint32_t in_flight, bool in_order);
@@ -82,9 +101,12 @@ static inline bool job_window_is_serial(const struct job_window *w)
 
 static inline uint32_t job_window_size(const struct job_window *w)
 {
-    return w->fragile && w->fragile_window < w->control.window
-               ? w->fragile_window
-               : w->control.window;
+    uint32_t window = w->control.window;
+    if (w->awaiting > 0 && window > JOB_WINDOW_AWAITING) {
+        window = JOB_WINDOW_AWAITING;
+    }
+    return w->fragile && w->fragile_window < window ? w->fragile_window
+                                                    : window;
 }
 
 /* How many jobs may be in flight now: the window, adjusted for pairs and

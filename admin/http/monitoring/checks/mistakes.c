@@ -33,6 +33,12 @@ static const struct {
                                .remedy =
                                    "give its groups the same ack_timeout_s, or "
                                    "use a connection for each group"},
+    [MISTAKE_BLOCKED_HANDLER] =
+        {"blocked_handler", "consumer",
+         "published during a job and then hung; its library may stop reading "
+         "while jobs wait, as Paho for Java does",
+         .remedy =
+             "give its group prefetch=8, or publish on a second connection"},
     [MISTAKE_QOS0_UNLIMITED] = {"qos0_unlimited", "group",
                                 "got QoS 0 messages, to which a pause, "
                                 "rate_messages and max_inflight do not apply",

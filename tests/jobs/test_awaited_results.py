@@ -1,0 +1,77 @@
+"""The window of consumers that publish a result in each job."""
+import collections
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from harness import Cluster, wait_until
+
+JOBS = 320
+
+
+class AwaitedResultTest(unittest.TestCase):
+    def setUp(self):
+        self.node = self.enterContext(Cluster(1)).nodes[0]
+        shop = mqtt.Client(self.node.mqtt, "shop")
+        shop.subscribe("$queue/jobs", 1)
+        shop.unsubscribe("$queue/jobs")
+        for job in range(JOBS):
+            shop.publish("jobs", b"%d" % job, 1)
+        self.worker = mqtt.Client(self.node.mqtt, "worker")
+        self.worker.subscribe("$queue/jobs", 1, wait=False)
+        self.held = collections.deque()
+        self.most_held = 0
+
+    def read(self):
+        packet = self.worker.receive()
+        self.assertIsNotNone(packet, f"nothing arrives while {len(self.held)} jobs are held")
+        if packet.kind == mqtt.PUBLISH:
+            self.held.append(packet)
+            self.most_held = max(self.most_held, len(self.held))
+        return packet.kind
+
+    def collect(self, count):
+        while len(self.held) < count:
+            self.read()
+
+    def finish_after_puback(self):
+        self.worker.publish("results", b"done", 1, wait=False)
+        while self.read() != mqtt.PUBACK:
+            pass
+        self.worker.ack(mqtt.PUBACK, self.held.popleft().id)
+
+    def test_a_consumer_that_awaits_each_puback_never_has_more_than_ten_waiting(self):
+        for job in range(JOBS):
+            self.collect(1)
+            time.sleep(2 if job == 100 else 0)
+            self.finish_after_puback()
+        self.assertLessEqual(self.most_held, 11)
+
+    def test_a_batch_writer_that_awaits_each_puback_gets_its_batches(self):
+        for _ in range(JOBS // 16):
+            self.collect(16)
+            for _ in range(16):
+                self.finish_after_puback()
+
+    def test_a_consumer_that_does_not_wait_gets_a_large_window(self):
+        for _ in range(100):
+            self.collect(1)
+            result = mqtt.text("results") + self.worker.new_id().to_bytes(2, "big")
+            answer = self.held.popleft().id.to_bytes(2, "big")
+            self.worker.send(mqtt.packet(mqtt.PUBLISH, 2, result)
+                             + mqtt.packet(mqtt.PUBACK, 0, answer))
+        self.collect(20)
+
+    @tier.deep_only
+    def test_a_consumer_that_hangs_in_a_long_first_job_raises_an_alarm(self):
+        self.collect(12)
+        self.worker.publish("results", b"done", 1, wait=False)
+        time.sleep(10)
+        self.worker.close()
+        wait_until(lambda: "prefetch=8" in str(self.node.api("/api/v5/alarms")), 10, "the alarm")
+
+
+if __name__ == "__main__":
+    unittest.main()
