@@ -1,6 +1,7 @@
 """The judge judged: bugs that are planted in a build of their own
 (base/planted.h), one at a time; each must be found."""
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -61,6 +62,14 @@ SIMULATIONS = {
     "forget_stale": ("D1", "mistakes"),
     "step_moves_delays": ("C1", "clocks"),
 }
+MIX_RUNS = 25
+# Bugs that need two features.
+# name -> the statements of tests/mix/README.md that it can violate
+MIXES = {
+    "timeout_skips_paused": "M1",
+    "refused_payment_cancels": "M1|M8",
+    "replay_skips_readers": "E2",
+}
 
 
 def found_by(line):
@@ -105,6 +114,19 @@ def run_simulation(run, name):
     return ""
 
 
+def run_mix(run, directory, name):
+    """The violation, if it is one that the bug can cause."""
+    os.makedirs(directory, exist_ok=True)
+    done = subprocess.run(
+        [sys.executable, os.path.join(os.path.dirname(run), "..", "mix", "run"),
+         "--seed", "1", "--nodes", "1", "--runs", str(MIX_RUNS)],
+        env=dict(os.environ, PLANTED_BUG=name, TMPDIR=directory,
+                 AVOCETD=built(run, "admin", "avocetd")),
+        capture_output=True, text=True)
+    found = re.search(r"seed .* FAILED: (%s): .{,100}" % MIXES[name], done.stdout)
+    return found[0] if found else ""
+
+
 def run_one(run, directory, name, seed):
     env = dict(os.environ, PLANTED_BUG=name,
                AVOCETD=built(run, "admin", "avocetd"))
@@ -121,8 +143,13 @@ def run_one(run, directory, name, seed):
 def run_all(run, directory, names, seed):
     """Prints a table; how many were missed."""
     missed = 0
-    names = names or [*BUGS, *UNIT_TESTS, *SIMULATIONS]
+    names = names or [*BUGS, *UNIT_TESTS, *SIMULATIONS, *MIXES]
     for name in names:
+        if name in MIXES:
+            by = run_mix(run, directory, name)
+            missed += not by
+            print("%-22s mix        %s" % (name, by or "NOT FOUND"), flush=True)
+            continue
         if name in SIMULATIONS:
             by = run_simulation(run, name)
             missed += not by
@@ -130,7 +157,7 @@ def run_all(run, directory, names, seed):
             continue
         if name not in BUGS and name not in UNIT_TESTS:
             sys.exit("tests/chaos/planted.py does not list the bug %s: add it "
-                     "to BUGS, UNIT_TESTS or SIMULATIONS" % name)
+                     "to BUGS, UNIT_TESTS, SIMULATIONS or MIXES" % name)
         if name in UNIT_TESTS:
             by = run_unit_test(run, name)
             missed += not by

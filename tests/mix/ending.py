@@ -8,6 +8,7 @@ GAUGES = ("cluster_sessions_count", "durable_sessions_count", "durable_subscript
           "subscriptions_shared_count", "retained_count", "delayed_count", "backlog_memory_bytes",
           "backlog_disk_messages", "backlog_fanouts", "backlog_keys", "cluster_proposals_pending")
 QUIET_S = 1.5
+BUG_ALARMS = ("work_stalled", "record_unusable")
 
 
 def letters_route(name):
@@ -93,3 +94,7 @@ def check_quiet(api):
         assert len({state["hash"] for state in both}) == 1, f"E4: replicas differ: {both}"
         return None
     api.wait_until_none(is_moving, "E5: the log is not quiet", 0)
+    # Work that has backed off leaves the log quiet too.
+    alarms = api.rows("/alarms") + api.rows("/alarms", activated="false")
+    bugs = [alarm["message"] for alarm in alarms if alarm["name"].startswith(BUG_ALARMS)]
+    assert not bugs, f"E5: {bugs}"

@@ -198,7 +198,7 @@ class Stream(Receiver):
     is_short = False
 
     def may_drop(self):
-        return self.is_short or not self.exists or "max_queue_disk" in self.model.limits
+        return self.is_short or not self.exists
 
 
 class Latecomer(Receiver):

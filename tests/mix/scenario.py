@@ -16,6 +16,8 @@ def begin(world):
     # Several limits let the cluster drop messages, so a run that had all would check little.
     world.tight_options = ["max_queue_head_messages",
                            *world.random.sample(list(settings.OPTIONS), world.pick((1, 3, 6)))]
+    if world.chance(0.15):
+        world.tight_options.append("max_queue_disk")
     for name in world.tight_options:
         if world.chance(0.75):
             settings.set_option(world, name)

@@ -1,4 +1,5 @@
 /* LETTERS: records a request to replay or delete dead letters. */
+#include "base/planted.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/letters_private.h"
@@ -32,6 +33,12 @@ void machine_do_letters(struct machine *m, const struct command_letters *c,
     if (lane == NULL) {
         result->ignored = true;
         return;
+    }
+    if (PLANTED(replay_skips_readers) && c->replay) {
+        const struct group *g = groups_named(m->groups, c->name);
+        if (g != NULL && g->stream.reads) {
+            return;
+        }
     }
     if (c->replay && !letters_can_replay(m, c->name)) {
         result->reason = REASON_NO_MATCHING_SUBSCRIBERS;

@@ -248,6 +248,9 @@ void step_end(struct machine *m, const struct command_publish *p,
         remember_key(m, p);
     }
     if (!accepted) {
+        if (PLANTED(refused_payment_cancels) && plan->delayed != 0) {
+            cancel(m, p, plan->delayed, 0);
+        }
         if (result->reason == REASON_IMPLEMENTATION_SPECIFIC) {
             refuse(result, STEP_SCHEDULE_OVER);
         }

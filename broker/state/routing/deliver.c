@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/report/mistake.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_rate.h"
@@ -281,6 +282,10 @@ static void route_group(struct routing *r, struct group *g,
 void deliver_to_group(struct routing *r, struct group *g,
                       const struct group_origin *origin)
 {
+    if (PLANTED(timeout_skips_paused) && origin->due_ms != 0 &&
+        g->policy.paused) {
+        return;
+    }
     if (deliver_is_durable(r, g)) {
         allow_drop(r->m);
     }

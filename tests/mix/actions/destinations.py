@@ -55,7 +55,10 @@ def delete_sink(world):
 
 
 def create_stream(world, stream):
-    world.api.call("POST /streams", body={"name": stream.name, "topic_filter": stream.area + "/#"})
+    stream.is_short |= "max_queue_disk" in world.tight_options
+    world.api.call("POST /streams", body={
+        "name": stream.name, "topic_filter": stream.area + "/#",
+        "limits": {"max_shard_message_bytes": "16KiB" if stream.is_short else "16MiB"}})
     stream.exists = True
 
 

@@ -18,7 +18,7 @@ OPTIONS = {
     "consumer_silence_alarm": (1,), "delayed_history": (False,), "duplicate_window": (2,),
     "durable_queues": ("false",), "max_backlog_bytes": (20000, 100000), "max_dedup_keys": (5,),
     "max_delayed_messages": (10,), "max_ended_names": (3,), "max_inflight_bytes": (3000,),
-    "max_inflight_messages": (1, 4), "max_queue_disk": (200000, 1000000),
+    "max_inflight_messages": (1, 4), "max_queue_disk": (100000, 200000, 500000),
     "max_queue_head_messages": (1, 2, 4, 16), "max_queue_memory": (10000, 100000),
     "max_queued_bytes": (20000,), "max_queued_messages": (10,), "max_retained_bytes": (5000,),
     "max_retained_messages": (3,), "max_shared_queue_messages": (30,),
