@@ -142,6 +142,7 @@ class Group(Receiver):
         self.has_qos0_member = False
         self.buries_unseen = False  # a job may be a dead letter that no consumer has seen
         self.paused_after = None  # the number of the last message before the pause
+        self.predecessor = self.successor = None  # in a move
 
     @property
     def declared(self):
@@ -164,6 +165,18 @@ class Group(Receiver):
                 or policy.get("overflow", "reject") != "reject"
                 or ("max_age_s" in policy and policy.get("on_max_age") != "dead_letter")
                 or (not self.declared and (self.has_guest or (self.stream and may_end))))
+
+    def excuse(self, condition=lambda message: True):
+        super().excuse(condition)
+        if self.predecessor:
+            self.predecessor.excuse(condition)
+
+    def has_completed(self, message):
+        return message in self.completed or (
+            self.successor is not None and self.successor.has_completed(message))
+
+    def missing(self):
+        return [message for message in super().missing() if not self.has_completed(message)]
 
     def excuse_letters(self):
         self.excuse(lambda m: self.buries_unseen or self.deliveries[m])

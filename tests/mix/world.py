@@ -51,6 +51,7 @@ class World:
         self.timeouts = []
         self.finished_jobs = set()
         self.tight_options = []  # those that this run may change
+        self.hot_area = None  # it gets more messages, because a backlog there is full or paused
         self.stopped = set()  # nodes
         self.paths = self.api.get("/openapi.json")["paths"]
 
@@ -80,6 +81,8 @@ class World:
 
     def draw_topic(self, source=None):
         source = source or self.random
+        if self.hot_area in AREAS and source.random() < 0.3:
+            return f"{self.hot_area}/{source.choice(KEYS)}"
         return f"{source.choice((*AREAS, *AREAS, UNSERVED))}/{source.choice(KEYS)}"
 
     def poll(self, timeout_s):

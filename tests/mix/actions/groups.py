@@ -2,6 +2,7 @@
 import base64
 
 from actions import action, consumers
+from actions.messages import publish_burst
 from ending import GROUP, LETTER_LISTS, letters, letters_route
 from model import DEAD, Group, Sink, Stream
 from world import AREAS
@@ -86,11 +87,12 @@ def change_general_policy(world):
     world.api.call("PUT " + GROUP, "$share", body={k: world.pick(KEYWORDS[k]) for k in keywords})
 
 
-@action(3, f"POST {GROUP}/pause")
+@action(5, f"POST {GROUP}/pause")
 def pause(world):
     if (group := draw_group(world)) and \
             world.api.call(f"POST {GROUP}/pause", group.name, allow=(404, 409)).ok:
         group.paused_after = len(world.model.messages)
+        world.hot_area = group.area
 
 
 def resume(world, group):
@@ -98,7 +100,7 @@ def resume(world, group):
     world.api.call(f"POST {GROUP}/resume", group.name, allow=(404, 409))
 
 
-@action(4, f"POST {GROUP}/resume")
+@action(5, f"POST {GROUP}/resume")
 def resume_one(world):
     if group := world.pick(g for g in world.receivers(Group, Sink)
                            if g.paused_after is not None or g.policy.get("paused")):
@@ -110,6 +112,40 @@ def purge(world):
     if group := draw_group(world, destructive=True):
         world.api.call(f"POST {GROUP}/drain", group.name, allow=(404,))
         group.excuse()
+
+
+def abandon(world, group):
+    """Leaves the group undeclared, without members, and with new jobs."""
+    set_policy(world, group, {**group.policy, "declared": True, "tenant": "shop"})
+    for consumer in [c for c in world.consumers if group in c.receivers.values()]:
+        consumers.retire(world, consumer)
+    world.hot_area = group.area
+    publish_burst(world)
+    set_policy(world, group, {**group.policy, "declared": False, "linger_s": 600})
+
+
+@action(1, f"POST {GROUP}/delete")
+def delete_group(world):
+    if group := world.pick(consumers.open_groups(world)):
+        abandon(world, group)
+        discard = not group.protected and world.chance(0.5)
+        world.api.call(f"POST {GROUP}/delete", group.name, discard=str(discard).lower(),
+                       allow=(404, 409))
+        if discard:
+            group.excuse()
+
+
+@action(1.5, f"POST {GROUP}/move")
+def move_group(world):
+    if old := world.pick(g for g in world.receivers(Group) if not (g.stream or g.successor)):
+        abandon(world, old)
+        new = Group(world.model, f"$share/{world.new_name('g')}/{old.area}/#", old.area,
+                    old.protected)
+        old.successor, new.predecessor = new, old
+        set_policy(world, new, {**draw_policy(world, new), "tenant": "shop"})
+        consumers.join(world, new)
+        publish_burst(world)
+        world.api.call(f"POST {GROUP}/move", old.name, body={"to": new.name}, allow=(404, 409))
 
 
 @action(3, f"POST {GROUP}/retry")

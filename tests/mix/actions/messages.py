@@ -6,7 +6,7 @@ import time
 import wire
 from actions import action
 from clients import GUEST, QUOTA_EXCEEDED, SERVER_BUSY, Client, properties_of, user_properties
-from model import Fate
+from model import Fate, area_of
 from world import VERSIONS
 
 HTTP = "http"  # in the place of an MQTT user
@@ -48,6 +48,8 @@ def record(world, message, outcome):
         return
     message.decide(Fate.ACCEPTED if outcome.accepted else Fate.VOID)
     world.log(f"{message} {message.fate.value}")
+    if outcome.reason == QUOTA_EXCEEDED and not message.not_before:
+        world.hot_area = area_of(message.topic)
     if message.is_retained_now:
         world.model.retained[message.topic] = message
 

@@ -73,7 +73,7 @@ def publish_repeating(world):
         withdraw(message, False)
 
 
-@action(35, "PUT " + NAME)
+@action(50, "PUT " + NAME)
 def set_timeout(world):
     if not world.timeouts or world.chance(0.6):
         world.timeouts.append(Timeout(world.pick((*USERS, HTTP)), world.new_name("order")))
@@ -89,9 +89,13 @@ def set_timeout(world):
         world.timeouts.remove(timeout)
 
 
-@action(15)
+def draw_timeout(world):
+    return world.pick(world.timeouts[-2:] + [t for t in world.timeouts if is_pending(t.message)])
+
+
+@action(20)
 def pay(world):
-    if not (timeout := world.pick(world.timeouts[-4:])):
+    if not (timeout := draw_timeout(world)):
         return
     key = world.new_name("payment")
     payment = draw_message(world, (1, 2), awaited=True, deferred=True)
@@ -118,7 +122,7 @@ def pay(world):
 
 @action(5, "DELETE " + NAME)
 def cancel_timeout(world):
-    if not (timeout := world.pick(world.timeouts[-4:])):
+    if not (timeout := draw_timeout(world)):
         return
     if timeout.user == HTTP or (timeout.user and world.chance(0.5)):
         owner = {} if timeout.user == HTTP else {"username": timeout.user}
