@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Scheduling and cancelling named time-outs, beside another build, in alternating rounds.
 
-    tests/bench/names.py --base "$(tests/deploy/released.sh 0.3.0 Release)"
+    tests/bench/names.py --base "$(tests/deploy/released.sh 0.4.0 Release)"
 
 The packets are prepared in advance, so the client takes little CPU time. With the default count,
 the last third of the cancellations also displace older names at max_ended_names.
@@ -49,7 +49,7 @@ def cpu_seconds(node):
 
 def measure(count, program, load):
     """Returns schedules/s, cancellations/s, and CPU microseconds for one of each."""
-    cluster = harness.Cluster(count)
+    cluster = harness.Cluster(count, options=["max_ended_names 1000000"])
     for node in cluster.nodes:
         node.program = program
     seconds = [0.0, 0.0]

@@ -1,4 +1,4 @@
-"""The time-outs and keys of 0.3.0 get ends and mount points once the last node is upgraded."""
+"""The time-outs and keys of a release get the newer rules for names once the last node is upgraded."""
 import time
 import unittest
 
@@ -8,11 +8,11 @@ from stored_state import NEW_LEVEL, harness, level, mqtt
 import tier
 
 OLD, OLD_LEVEL = stored_state.release_below(4)
+WITHOUT_REUSE, WITHOUT_REUSE_LEVEL = stored_state.release_below(5)
 NAMES = "/api/v5/mqtt/delayed/names/"
 
 
 @tier.deep_only
-@unittest.skipUnless(OLD and OLD_LEVEL == 3, "release 0.3.0 is not available")
 class NamesUpgradeTest(unittest.TestCase):
     def wait_for_level(self, nodes, wanted):
         for node in nodes:
@@ -33,6 +33,39 @@ class NamesUpgradeTest(unittest.TestCase):
         self.addCleanup(client.close)
         return client.publish(topic, payload, 1).reason
 
+    @unittest.skipUnless(WITHOUT_REUSE and WITHOUT_REUSE_LEVEL == 4, "0.4.0 is not available")
+    def test_an_old_settlement_and_the_defaults_across_the_upgrade(self):
+        cluster = harness.Cluster(3, options=["duplicate_window 1", "memory_limit 1000MiB"])
+        first, *others = cluster.nodes
+        for node in cluster.nodes:
+            node.program = WITHOUT_REUSE
+        self.enterContext(cluster)
+        self.wait_for_level(cluster.nodes, WITHOUT_REUSE_LEVEL)
+        queue = "/api/v5/shared_groups/%24queue%2Ft"
+        first.api(queue, "PUT", {"declared": True, "retry_max_s": 1})
+
+        def pay(month):
+            self.post(first, "$delayed/900;id=plan/t")
+            return self.post(first, "t", dedup_id=month, delayed_cancel="plan")[1]
+
+        def await_defaults(attempts, names):
+            def holds():
+                row = first.api("/api/v5/nodes")[1][0]
+                return (first.api(queue)[1].get("max_deliveries"), row.get("ended_names_limit"),
+                        row.get("dedup_keys")) == (attempts, names, 0)
+            harness.wait_until(holds, 30, f"{attempts} attempts, {names} names and no keys")
+
+        self.assertIn("id", pay("january"))
+        self.upgrade(first)
+        await_defaults(10, 1_000_000)
+        for node in others:
+            self.upgrade(node)
+        self.wait_for_level(cluster.nodes, NEW_LEVEL)
+        await_defaults(541, 1_638_400)
+        self.assertEqual(pay("january"), {"duplicate": True, "timeout_pending": True})
+        self.assertIn("id", pay("february"))
+
+    @unittest.skipUnless(OLD and OLD_LEVEL == 3, "release 0.3.0 is not available")
     def test_names_across_the_upgrade(self):
         cluster = harness.Cluster(3, options=["mount_point site/"])
         first, *others = cluster.nodes
