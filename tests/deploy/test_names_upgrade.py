@@ -1,4 +1,4 @@
-"""The time-outs and keys of a release get the newer rules for names once the last node is upgraded."""
+"""The time-outs and keys of a release get the newer rules once the last node is upgraded."""
 import time
 import unittest
 
@@ -51,7 +51,8 @@ class NamesUpgradeTest(unittest.TestCase):
         def await_defaults(attempts, names):
             def holds():
                 row = first.api("/api/v5/nodes")[1][0]
-                return (first.api(queue)[1].get("max_deliveries"), row.get("ended_names_limit"),
+                policy = first.api(queue)[1].get("policy", {})
+                return (policy.get("max_deliveries"), row.get("ended_names_limit"),
                         row.get("dedup_keys")) == (attempts, names, 0)
             harness.wait_until(holds, 30, f"{attempts} attempts, {names} names and no keys")
 

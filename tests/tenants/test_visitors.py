@@ -1,4 +1,5 @@
 """A share applies only while a second login is present, and an alarm comes first."""
+import shlex
 import unittest
 
 import system_modules  # noqa: F401
@@ -6,6 +7,7 @@ import mqtt
 import tier
 from api_case import send as request
 from clock import DAY, Clock
+from ctl import ctl
 from harness import Cluster, is_sanitized, wait_until
 from ports import free_ports
 from teams import PATIENCE_S, REFUSED, Runaway, TeamsCase, connect, device, send
@@ -20,6 +22,18 @@ class VisitorsCase(TeamsCase):
         colleague = connect(node or self.node, "colleague")
         self.await_shared(True)
         return colleague
+
+    def await_share_alarm(self, tenant, severity, text=""):
+        def found():
+            row = next((a for a in self.api("/alarms")["data"]
+                        if a["name"] == "tenant_share_high/" + tenant), {"message": ""})
+            return row.get("severity") == severity and text in row["message"] and row
+
+        return wait_until(found, PATIENCE_S, f"{tenant}: {severity}, {text}")
+
+    def follow(self, alarm):
+        for command in alarm["commands"]:
+            ctl(self.node, *shlex.split(command)[1:])
 
     def schedule(self, client, count):
         return send(client, ["$delayed/30d/due"] * count)
@@ -85,6 +99,47 @@ class PresenceTest(VisitorsCase):
         self.assertEqual([join("b") for _ in range(2)], [0] * 2)
 
 
+class WarningTest(VisitorsCase):
+    def test_a_lone_user_is_told_what_a_second_would_change(self):
+        self.start("max_delayed_messages 100")
+        fleet = connect(self.node, "fleet")
+        self.assertIsNone(self.schedule(fleet, 64))
+        self.await_share_alarm("fleet", "notice", "with a second login it would be refused at its "
+                                                  "share of max_delayed_messages (80)")
+        self.assertIsNone(self.schedule(fleet, 21))
+        self.follow(self.await_share_alarm("fleet", "warning", "with a second login"))
+        self.await_share_alarm("fleet", None)
+        self.addCleanup(self.visit().close)
+        self.assertIsNone(self.schedule(fleet, 1))
+
+    def test_each_kind_of_bound_warns_before_it_refuses(self):
+        port, = free_ports(1)
+        self.start("max_dedup_keys 100", "max_retained_messages 100", "max_queue_disk 8MiB",
+                   "max_queue_head_messages 1", "global_max_connections 70",
+                   f"listener {port} 127.0.0.1", "max_connections 11")
+        self.api("/tenants/team", "PUT", {"users": ["limited"], "max_sessions": 5})
+        self.assertIsNone(send(connect(self.node, "keys"), [f"$dedup/{n}/t" for n in range(70)]))
+        self.assertIsNone(send(connect(self.node, "states"), [f"s/{n}" for n in range(70)],
+                               retain=True))
+        for name in "busy", "idle":
+            self.declare("$queue/" + name, tenant="queues")
+        publisher = connect(self.node, "a")
+        while self.use("queues")["backlog_bytes"] < 0.55 * (8 << 20):
+            self.assertIsNone(send(publisher, ["busy"] * 10, 16_000))
+        clients = [mqtt.Client(port, version=5, username=user) for user in ["a"] + ["listener"] * 7]
+        clients += [connect(self.node, user) for user in ["limited"] * 4 + ["node"] * 40]
+        self.assertEqual({client.connack.reason for client in clients}, {0})
+        for tenant, bound in {"keys": "share of max_dedup_keys", "team": "max_sessions",
+                              "states": "share of max_retained_messages",
+                              "queues": "share of max_queue_disk",
+                              "listener": "share of a listener's max_connections",
+                              "node": "share of global_max_connections"}.items():
+            self.await_share_alarm(tenant, "warning", "will be refused at its " + bound)
+        self.await_share_alarm("a", None)
+        self.api("/configs", "PUT", {"global_max_connections": 200})
+        self.await_share_alarm("node", None)
+
+
 @tier.deep_only
 @unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")
 class MemoryTest(VisitorsCase):
@@ -108,6 +163,7 @@ class MemoryTest(VisitorsCase):
 
     def test_a_large_fleet_goes_on_during_a_visit_and_after_it(self):
         self.fill(65)
+        self.await_share_alarm("fleet", "warning", "with a second login")
         colleague = self.visit()
         self.assert_fleet_goes_on("during")
         colleague.disconnect()
@@ -117,10 +173,19 @@ class MemoryTest(VisitorsCase):
 
         self.assertIsNone(self.schedule(connect(self.node, "colleague"), 1))
         self.await_shared(True)
+        alarm = self.await_share_alarm("fleet", "warning", "in 23h59m, if the second login stays")
         self.clock.advance(DAY - 600)
         self.assert_fleet_goes_on("last")
         self.clock.advance(1200)
         self.assertIn(b"its share of memory_limit", device(self.node, "fleet", "late").connack.body)
+        self.follow(alarm)
+        self.assert_fleet_goes_on("again")
+
+    def test_with_two_logins_a_warning_comes_first(self):
+        self.addCleanup(self.visit().close)
+        while self.api("/tenant_usage?name=fleet")["data"][0]["percent"] < 85:
+            self.assertIsNone(self.fleet.subscriptions())
+        self.await_share_alarm("fleet", "warning", "will be refused at its share of memory_limit")
 
     def test_the_grace_period_leaves_room_for_the_newcomer(self):
         self.fill(65)

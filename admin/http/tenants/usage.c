@@ -46,6 +46,10 @@ static struct tenant_usage_row measure(struct tenant_usage *u,
 static void insert(struct tenant_usage *u, const struct tenant_usage_row *row,
                    size_t max)
 {
+    if (u->visit != NULL) {
+        u->visit(u, row);
+        return;
+    }
     if (u->count == max && (max == 0 || row->fill <= u->rows[max - 1]->fill)) {
         return;
     }
@@ -107,8 +111,9 @@ static void slice_run(void *owner, struct job *j)
     const struct holder *h = NULL;
     u->quotas = machine_quotas(replica_machine(owner));
     u->node = replica_quota_node(owner);
+    bool walks = u->more || u->begin == NULL || u->begin(u, owner);
     u->more = false;
-    while (!u->more &&
+    while (walks && !u->more &&
            (h = holdings_next(u->quotas->holdings, &u->cursor)) != NULL) {
         visit_holder(u, h);
         u->more = time_slice_is_over(slice);

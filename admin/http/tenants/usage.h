@@ -8,6 +8,8 @@
 
 #define TENANT_USAGE_ROWS_MAX 1000U
 #define TENANT_USAGE_LARGEST  3U
+/* A reader that repeats waits 1 ms for so many tenants, to limit its load. */
+#define TENANT_USAGE_PER_MS 20U
 
 struct tenant_usage_row {
     struct holder_id id; /* owns its name */
@@ -24,6 +26,10 @@ struct tenant_usage {
     size_t limit;      /* of the rows that are not declared tenants */
     struct bytes name; /* only tenants of this name, if `p` is not NULL */
     void *ctx;
+    /* Optional, and called on the cluster thread. If `begin` returns false,
+     * only declared tenants are read. `visit` replaces the result's rows. */
+    bool (*begin)(struct tenant_usage *u, struct replica *r);
+    void (*visit)(struct tenant_usage *u, const struct tenant_usage_row *row);
 
     struct tenant_usage_row **rows; /* the fullest first */
     size_t count;

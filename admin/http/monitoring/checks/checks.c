@@ -10,6 +10,7 @@
 #include "admin/http/monitoring/checks/letters.h"
 #include "admin/http/monitoring/checks/mistakes.h"
 #include "admin/http/monitoring/checks/resources.h"
+#include "admin/http/monitoring/checks/shares.h"
 #include "admin/http/monitoring/checks/silence.h"
 #include "admin/http/monitoring/checks/sinks.h"
 #include "admin/http/monitoring/checks/stalls.h"
@@ -21,6 +22,7 @@ struct checks {
     struct access_checks access;
     struct bridge_checks bridges;
     struct resource_checks resources;
+    struct share_checks shares;
     struct silence silence;
     struct letter_reasons letters;
     struct findings sampled; /* by the last complete sample */
@@ -37,6 +39,7 @@ struct checks *checks_create(void)
 void checks_destroy(struct checks *c)
 {
     findings_close(&c->sampled);
+    share_checks_close(&c->shares);
     silence_close(&c->silence);
     resource_checks_close(&c->resources);
     mem_free(c);
@@ -126,6 +129,7 @@ void checks_run(struct checks *c, struct http *h, struct findings *out)
 {
     cluster_check(h, out);
     resources_check(&c->resources, h, out);
+    shares_check(&c->shares, h, out);
     access_checks_run(&c->access, out);
     findings_copy(out, &c->sampled);
     discards_check(out);

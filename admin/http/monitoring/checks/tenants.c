@@ -4,8 +4,6 @@
 #include "base/mem.h"
 #include "broker/state/model/history.h"
 
-#define TENANTS_PER_MS 20U /* between two searches for the largest */
-
 /* ---- tenant_full, history_flooded */
 
 static const char *remedy_of(enum quota_bound bound)
@@ -118,7 +116,7 @@ static void holders_read(struct request *q, struct job *j)
         holders->texts[b] = (char *)text.data;
     }
     holders->reading = false;
-    holders->due_ms = clock_boot_ms() + u->undeclared / TENANTS_PER_MS;
+    holders->due_ms = clock_boot_ms() + u->undeclared / TENANT_USAGE_PER_MS;
 }
 
 void tenant_holders_refresh(struct tenant_holders *holders, struct http *h)

@@ -1,30 +1,79 @@
 #include "admin/http/monitoring/checks/timeouts.h"
 
 #include "admin/http/core/tenant_json.h"
+#include "base/budget.h"
 #include "base/mem.h"
 #include "base/units.h"
 #include "broker/state/model/settings.h"
-#include "broker/state/timeouts/timeout_names.h"
+#include "broker/state/timeouts/repeats.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+
+/* The advised limit has this margin over a week, and takes at most this part of
+ * memory_limit. */
+#define ADVISED_MARGIN_PERCENT 125U
+#define ADVISED_MEMORY_DIVISOR 4U
+
+static void advise_limit(struct finding *f, const struct ended_usage *usage)
+{
+    char size[UNITS_TEXT_SIZE];
+    uint64_t horizon_s = usage->horizon_ms / UNITS_SECOND_MS + 1;
+    uint64_t week =
+        usage->limit * (ENDED_KEEP_MS / UNITS_SECOND_MS) / horizon_s;
+    uint64_t wanted = week * ADVISED_MARGIN_PERCENT / 100 + ENDED_PAGE_NAMES;
+    uint64_t fits = budget_limit() / ADVISED_MEMORY_DIVISOR / ENDED_NAME_BYTES;
+    fits = fits < ENDED_NAMES_MAX ? fits : ENDED_NAMES_MAX;
+    finding_advise(f, "at this rate, a week needs %s on every node",
+                   units_format_size(week * ENDED_NAME_BYTES, size));
+    if (week > fits) {
+        finding_advise(f, "if the rate lasts, give the nodes more memory");
+    }
+    finding_advise(f, "raise max_ended_names (now %" PRIu64 ")", usage->limit);
+    if (fits > usage->limit) {
+        finding_command(f, "avocetctl config set max_ended_names=%" PRIu64,
+                        wanted < fits ? wanted : fits);
+    }
+}
 
 static void sample_horizon(struct findings *out, const struct machine *m,
                            uint64_t now_ms)
 {
     const struct ended_usage usage = timeout_names_usage(m, now_ms);
-    if (usage.horizon_ms >= UNITS_DAY_MS) {
+    if (usage.horizon_ms >= ENDED_KEEP_MS) {
         return;
     }
+    char time[UNITS_TEXT_SIZE];
     char *owner = login_describe(usage.largest);
-    struct finding *f =
-        findings_add(out, ALARM_ENDED_HORIZON, NO_SUBJECT,
-                     "the ended time-outs of %s are remembered for only %llu "
-                     "min instead of 7 days, so a later repeat of a payment or "
-                     "a schedule is not recognized",
-                     owner, (unsigned long long)(usage.horizon_ms / 60000));
-    finding_advise(f, "raise max_ended_names (now %llu)",
-                   (unsigned long long)usage.limit);
+    enum severity severity =
+        usage.horizon_ms < UNITS_DAY_MS ? SEVERITY_WARNING : SEVERITY_NOTICE;
+    struct finding *f = findings_add_as(
+        out, ALARM_ENDED_HORIZON, severity, NO_SUBJECT,
+        "the ended time-outs of %s are remembered for only %s instead of 7 "
+        "days, so a later repeat of a payment or a schedule is not recognized",
+        owner, units_format_duration(usage.horizon_ms, time));
+    advise_limit(f, &usage);
     mem_free(owner);
+}
+
+static void sample_repeat(struct findings *out, const struct machine *m,
+                          uint64_t now_ms)
+{
+    struct bytes name;
+    if (!timeout_repeat_latest(m, now_ms, &name)) {
+        return;
+    }
+    char text[SHELL_WORD_SIZE];
+    struct finding *f = findings_add(
+        out, ALARM_TIMEOUT_PENDING, NO_SUBJECT,
+        "a payment repeated an earlier one, so it left the next time-out of "
+        "the name \"%s\" pending",
+        log_escape(text, sizeof text, name.p, name.len));
+    finding_advise(f, "that is right for a repeated request; if it was a new "
+                      "payment, send it again with a key of its own");
+    finding_advise(f, "see what has happened to the name");
+    finding_command(f, "avocetctl history --name %s",
+                    SHELL_WORD(delayed_short_name(name)));
 }
 
 /* Clients choose their user names, and an operator pastes the command into a
@@ -109,6 +158,7 @@ void timeout_checks_sample(struct findings *out, const struct machine *m,
                            uint64_t now_ms)
 {
     sample_horizon(out, m, now_ms);
+    sample_repeat(out, m, now_ms);
     struct tenant_mismatch pair;
     if (!tenants_mismatch(m, now_ms, &pair)) {
         return;

@@ -77,11 +77,14 @@ const struct alarm_kind_info alarm_kinds[ALARM_KINDS] = {
     [ALARM_DELAYED_HELD] = {"delayed_held", SEVERITY_WARNING, .limit = 1},
     [ALARM_ENDED_HORIZON] = {"ended_names_horizon", SEVERITY_WARNING,
                              .limit = 1},
+    [ALARM_TIMEOUT_PENDING] = {"timeout_left_pending", SEVERITY_NOTICE,
+                               .limit = 1},
     [ALARM_TIMEOUT_OWNER] = {"timeout_owner_mismatch", SEVERITY_WARNING,
                              .limit = 1},
     [ALARM_DEDUP_HIGH] = {"dedup_keys_high", SEVERITY_WARNING, .limit = 1},
 
     [ALARM_HISTORY_FLOODED] = {"history_flooded", SEVERITY_NOTICE, .limit = 1},
+    [ALARM_TENANT_SHARE] = {"tenant_share_high", SEVERITY_WARNING, .limit = 32},
     [ALARM_TENANT_FULL] = {"tenant_full", SEVERITY_WARNING, .limit = 32,
                            .lasts_ms = MINUTE_MS},
 };
