@@ -64,6 +64,7 @@ for layer in history ground quota model stalls timeouts routing commands backlog
     includes "broker/state/$layer" "$lower"
     lower="broker/state/$layer|$lower"
 done
+includes broker/state/model/bridges "broker/state/model|$mqtt"
 state="state/[a-z]+"
 includes broker/route "broker/filter|base/tls|$mqtt"
 includes broker/mesh "base/net|broker/route|base/tls|$mqtt"
@@ -85,6 +86,7 @@ includes broker/auth "base/net|broker/(config|session|$state)|plugins/(host|api)
 includes broker/replica/policies "broker/(config|$state)|$mqtt"
 includes broker/replica/crash "broker/$state|$mqtt"
 includes broker/replica "broker/(replica/(crash|policies)|auth|config|route|$state(/store)?|limits|filter)|cluster(/offline)?|plugins/(api|database)|storage|base/tls|$mqtt"
+includes broker/replica/bridges "broker/(replica|$state)|plugins/api|$mqtt"
 includes broker/sinks "broker/(replica|config|route|$state)|plugins/sinks(/common)?|$mqtt"
 includes broker/bridge "plugins/(kit|api)|$mqtt"
 includes broker "broker/[a-z]+|broker/replica/policies|cluster|storage|base/tls|base"
@@ -109,11 +111,12 @@ includes admin/http/access "admin/http/auth|$core"
 includes admin/http/assets "admin/http/auth|$core"
 includes admin/http/clients "admin/http/messages|$core"
 includes admin/http/sinks "$core"
+includes admin/http/bridges "$core"
 includes admin/http/streams "admin/http/messages|$core"
 includes admin/http/tenants "admin/http/messages|$core"
 includes admin/http/monitoring/findings "admin/json|base"
 includes admin/http/monitoring/checks "admin/http/(messages|monitoring/findings|tenants)|$core"
-includes admin/http/monitoring "admin/http/(messages|monitoring/[a-z]+|sinks|streams|tenants)|$core"
+includes admin/http/monitoring "admin/http/(bridges|messages|monitoring/[a-z]+|sinks|streams|tenants)|$core"
 includes admin/http/archive "admin/http/(auth|monitoring)|$core"
 includes admin/http/operations "admin/http/(assets|monitoring(/checks)?)|$core"
 includes admin/http/v4 "admin/http/access|$core"
@@ -147,8 +150,8 @@ complain "raft.h is for cluster/raft/ only" \
     "$(grep -rln '#include <raft.h>' --include='*.[ch]' base broker storage plugins admin cluster | grep -v '^cluster/raft/')"
 complain "banned calls" \
     "$(grep -rnE '\b(strcpy|strcat|sprintf|strtok|atoi|atol|gets|system)\(' --include='*.[ch]' base broker cluster storage plugins admin)"
-complain "locks are for base, broker/limits, broker/expiry.c, broker/log_topic.c and secret_file.c only" \
-    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/limits/|broker/(expiry|log_topic|sinks/secret_file)\.c)')"
+complain "locks are for base, broker/limits, broker/expiry.c, broker/log_topic.c, secret_file.c and a bridge's port only" \
+    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/(limits/|bridge/pair)|broker/(expiry|log_topic|sinks/secret_file)\.c)')"
 complain "files over 800 lines" \
     "$(files '*.c' '*.h' '*.py' | xargs wc -l | awk '$1 > 800 && $2 != "total"')"
 # Tests, with their folder; options; counters; constants.

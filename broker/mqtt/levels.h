@@ -109,6 +109,9 @@
 #define STATE_FORMAT_6_LEVEL 5U
 /* A queue waits a week for its workers, and can be deleted or moved. */
 #define QUEUE_LIFE_LEVEL 5U
+/* A bridge holds refused topics on disk, has dead letters, and can be retired.
+ */
+#define BRIDGE_LEVEL 5U
 /* A first lost connection has no default back-off, and the default attempts
  * last nine minutes. */
 #define RETRY_SPAN_LEVEL 5U

@@ -477,6 +477,12 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_SHELVE_BLOCKED:
         out->shelve_blocked = shelve_blocked_of(m, c);
         break;
+    case COMMAND_BRIDGE:
+        buf_add_u16(&c->list, command_delivery_id(c->which));
+        out->bridge = (struct command_bridge){
+            (enum command_bridge_action)(c->how % COMMAND_BRIDGE_ACTIONS),
+            s->id, s->conn, buf_bytes(&c->list), filter};
+        break;
     case COMMAND_SET_ASIDE:
         out->set_aside = set_aside_of(m, c);
         break;

@@ -232,6 +232,7 @@ static void mqtt_step(void *m, struct rand *random, bool calm)
     mq_clients_step(n, random, calm);
     mq_sink_write(n, random);
     mq_presence_write(n, random);
+    mq_bridge_return(n);
     if (!calm || !cluster_is_leader(replica_cluster(n->replica))) {
         return;
     }

@@ -61,6 +61,7 @@ struct mq_message {
     uint64_t group_rank;    /* among the messages of an ordered group */
     bool group_seen;        /* a member got it */
     bool group_acked;       /* a member has acknowledged it */
+    bool set_aside;         /* BRIDGE may have given it a new packet id */
     bool dead;              /* a dead letter told of it */
     bool sink_expected;     /* it was routed while the sink existed */
     bool sink_done;         /* the sink delivered it, or has it as a letter */
@@ -343,6 +344,10 @@ bool mq_presence_setting(struct mq_shared *s, const struct command_setting *c);
 void mq_presence_expect(struct mq_shared *s, struct mq_event event);
 void mq_presence_verdict(const struct mq_shared *s);
 void mq_presence_close(struct mq_presence *p);
+
+/* ---- sim_mqtt_bridges.c */
+void mq_bridge_hold(struct mq_node *n);
+void mq_bridge_return(struct mq_node *n);
 
 /* ---- sim_mqtt_client.c */
 void mq_clients_begin(struct mq_shared *s);

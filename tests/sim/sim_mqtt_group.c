@@ -240,6 +240,7 @@ void mq_operate(struct mq_node *n, struct rand *random)
     operate_import(n, random);
     mq_sink_operate(n, random);
     mq_presence_operate(n, random);
+    mq_bridge_hold(n);
 }
 
 /* ---- what the log says */

@@ -603,6 +603,7 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_SHELVE:
     case COMMAND_SHELVE_BLOCKED:
     case COMMAND_SET_ASIDE:
+    case COMMAND_BRIDGE:
     case COMMAND_JOBS:
     case COMMAND_LETTERS:
     case COMMAND_IMPORT:

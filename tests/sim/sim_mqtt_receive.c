@@ -93,7 +93,8 @@ static void take_new(struct mq_shared *s, struct mq_client *c,
         if (p->qos == 2) {
             sim_fail("%s gets QoS 2 message %llu twice", role->id,
                      (ull)p->message);
-        } else if (!p->dup && m->routed == 1) {
+        } else if (!p->dup && m->routed == 1 &&
+                   !(m->set_aside && role == &mq_roles[0])) {
             sim_fail("%s gets message %llu again without DUP", role->id,
                      (ull)p->message);
         }

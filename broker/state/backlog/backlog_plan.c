@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
+#include "broker/state/backlog/held_plan.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/side_lanes.h"
@@ -83,6 +84,9 @@ static struct head_size head_room(const struct machine *m,
 {
     if (lane->kind == LANE_GROUP) {
         return backlog_group_room(m, groups_get(m->groups, lane->owner));
+    }
+    if (lane->topic_key != 0) {
+        return held_plan_room(m, lane);
     }
     const struct session *s = session_by_id(m, lane->owner);
     if (lane->kind != LANE_SESSION || !session_served(m, s)) {

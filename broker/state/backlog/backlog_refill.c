@@ -10,6 +10,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_sweeps.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/stream_readers.h"
@@ -160,7 +161,10 @@ static bool restore_to_session(struct machine *m, const struct lane *lane,
         return false;
     }
     n.body = body;
-    queue_add(m, session_by_id(m, lane->owner), &n);
+    struct session *s = session_by_id(m, lane->owner);
+    if (lane->topic_key != 0 || !held_topics_divert(m, s, &n)) {
+        queue_add(m, s, &n);
+    }
     return true;
 }
 
@@ -554,7 +558,11 @@ static bool apply_run(struct refilling *f, struct reader *r)
     }
     enum lane_kind kind = lane->kind;
     uint64_t owner = lane->owner;
+    uint64_t topic_key = lane->topic_key;
     (void)lane_advance(lane, run.from, whole ? out.cleared : 0);
+    if (topic_key != 0) {
+        held_topics_update(session_by_id(m, owner), topic_key);
+    }
     resume(m, kind, owner);
     return whole || (isolates(m) && !r->failed);
 }

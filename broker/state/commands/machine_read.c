@@ -1,7 +1,10 @@
 /* Reading the machine: for the API, and to tell what there is. */
 #include "broker/state/commands/machine_read.h"
 
+#include "broker/mqtt/bridge_names.h"
 #include "broker/state/ground/groups/totals.h"
+#include "broker/state/model/bridges.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
 #include "broker/state/model/settings_private.h"
@@ -29,12 +32,17 @@ static void session_fill(const struct machine *m, const struct session *s,
         .connected_ms = s->connected_ms,
         .disconnected_ms = s->disconnected_ms,
     };
+    struct bridge_record bridge;
+    out->is_bridge = bytes_equal_str(out->username, BRIDGE_USERNAME) &&
+                     bridge_find(m, out->client_id, &bridge);
+    out->lacks_remote = out->is_bridge && bridge.absent;
     if (out->online) {
         out->node = s->node;
         out->conn = s->conn;
     }
     if (s->durable != NULL) {
-        out->queued = queue_waiting(&s->durable->queue);
+        out->queued =
+            queue_waiting(&s->durable->queue) + held_count(&s->durable->queue);
         out->inflight = s->durable->queue.inflight;
         out->dropped = s->durable->queue.dropped;
         out->subscriptions = s->durable->subscription_count;

@@ -38,6 +38,8 @@ struct machine_session {
     struct bytes client_id, username, peer, listener;
     uint64_t node, conn; /* node 0: offline */
     bool durable, online;
+    bool is_bridge;    /* the local session of one of this cluster's bridges */
+    bool lacks_remote; /* that bridge is not connected to its remote broker */
     bool unlogged; /* its OPEN is not in the log: a cluster of one */
     uint8_t version;
     bool clean_start;

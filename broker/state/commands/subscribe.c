@@ -332,8 +332,8 @@ void machine_do_subscribe(struct machine *m, const struct command_subscribe *c,
 
 /* ---- UNSUBSCRIBE */
 
-static uint8_t unsubscribe_one(struct machine *m, struct session *s,
-                               struct bytes full)
+uint8_t machine_unsubscribe(struct machine *m, struct session *s,
+                            struct bytes full)
 {
     struct topic_filter t;
     if (topic_filter_parse(&t, full) != 0) {
@@ -374,7 +374,7 @@ void machine_do_unsubscribe(struct machine *m,
     }
     struct reader r = reader_of(c->filters);
     while (reader_left(&r) > 0) {
-        buf_add_u8(&m->reasons, unsubscribe_one(m, s, reader_blob(&r)));
+        buf_add_u8(&m->reasons, machine_unsubscribe(m, s, reader_blob(&r)));
         result->reason_count++;
     }
 }

@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/command_bridge.h"
 #include "broker/state/ground/command_clock.h"
 #include "broker/state/ground/command_report.h"
 #include "broker/state/ground/command_step.h"
@@ -57,9 +58,11 @@ enum command_type {
     COMMAND_SET_ASIDE, /* leader: blocked jobs move to side lanes, from level 4
                         */
     COMMAND_PURGE,     /* administrator: deletes one object of a tenant */
+    /* From machine level 5 on. */
     COMMAND_END_GROUP, /* administrator: deletes a group, or moves its jobs */
+    COMMAND_BRIDGE,    /* leader: changes the session of a bridge */
 };
-#define COMMAND_LAST COMMAND_END_GROUP
+#define COMMAND_LAST COMMAND_BRIDGE
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -446,6 +449,7 @@ struct command {
         struct command_shelve shelve;
         struct command_letters letters;
         struct command_sink sink;
+        struct command_bridge bridge;
         struct command_sink_hold sink_hold;
         struct command_revoke revoke;
         struct command_jobs jobs;

@@ -51,6 +51,8 @@
       command_shelve_blocked_decode, machine_do_shelve_blocked)                \
     X(SINK_HOLD, sink_hold, 3, command_sink_hold_encode,                       \
       command_sink_hold_decode, machine_do_sink_hold)                          \
+    X(BRIDGE, bridge, 5, command_bridge_encode, command_bridge_decode,         \
+      machine_do_bridge)                                                       \
     X(SET_ASIDE, set_aside, 4, command_set_aside_encode,                       \
       command_set_aside_decode, machine_do_set_aside)                          \
     X(PURGE, purge, 4, command_purge_encode, command_purge_decode,             \

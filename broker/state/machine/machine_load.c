@@ -10,6 +10,7 @@
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
@@ -245,9 +246,11 @@ static struct lane **slot_of(const struct machine *m, const struct lane *lane)
         return fits ? &g->stream.lane : NULL;
     }
     struct session *s = session_by_id(m, lane->owner);
-    return s != NULL && s->durable != NULL && !s->ended
-               ? &s->durable->queue.lane
-               : NULL;
+    if (s == NULL || s->durable == NULL || s->ended) {
+        return NULL;
+    }
+    return lane->topic_key != 0 ? held_topics_slot(s, lane->topic_key)
+                                : &s->durable->queue.lane;
 }
 
 /* Connects each lane to its owner. */
@@ -273,6 +276,9 @@ static int link_lanes(struct machine *m)
             return ERR_CORRUPT;
         }
         *lane->slot = lane;
+        if (lane->topic_key != 0) {
+            held_topics_update(session_by_id(m, lane->owner), lane->topic_key);
+        }
     }
     return 0;
 }

@@ -2,6 +2,8 @@
 
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
+#include "broker/state/model/bridges.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/quota/disk.h"
 
@@ -64,18 +66,18 @@ static void add_stored(struct head_size *sum, const struct lane *lane)
 static struct quota_backlog quota_of_session(const struct session *s)
 {
     return (struct quota_backlog){s->charge.holder, s->durable->queue.lane,
-                                  NULL};
+                                  NULL, 0};
 }
 
 static struct quota_backlog quota_of_group(const struct group *g)
 {
-    return (struct quota_backlog){g->charge.holder, g->lane, g};
+    return (struct quota_backlog){g->charge.holder, g->lane, g, 0};
 }
 
 static struct queue_view view_session(const struct machine *m,
                                       const struct session *s)
 {
-    bool online = session_online(m, s);
+    bool online = session_online(m, s) && !bridge_is_cut_off(m, s);
     const struct lane *lane = s->durable->queue.lane;
     struct head_size stored = {0};
     add_stored(&stored, lane);
@@ -212,12 +214,23 @@ enum backlog_route admission_place_session(const struct machine *m,
                                            const struct session *s,
                                            const struct queue_new *n)
 {
+    const struct queue *queue = &s->durable->queue;
+    bool is_held = queue->held != NULL && n->group_entry == 0 &&
+                   held_topic_of(s, n->body->message) != NULL;
     /* A group's window bounds its entries. Retained messages are in memory
      * anyway, and are queued only when nothing else waits. */
-    if (n->group_entry != 0 || n->replayed) {
+    if (n->group_entry != 0 || (n->replayed && !is_held)) {
         return BACKLOG_TO_HEAD;
     }
-    const struct queue_view q = view_session(m, s);
+    struct queue_view q = view_session(m, s);
+    if (is_held) { /* for this topic, the bridge is like an offline session */
+        q.stored.count += held_count(queue);
+        q.stored.bytes += held_bytes(queue);
+        q.quota.held_bytes =
+            held_bytes(queue) + held_count(queue) * LANE_RECORD_BYTES;
+        q.has_lane = true;
+        q.reserved = false;
+    }
     return route(m, &q, message_size(n->body->message), n->accepted);
 }
 

@@ -1,6 +1,7 @@
 #include "broker/state/model/machine_internal.h"
 
 #include "base/mem.h"
+#include "broker/state/model/held_topics.h"
 
 uint32_t machine_level(const struct machine *m)
 {
@@ -186,6 +187,9 @@ void machine_recharge(struct machine *m, struct session *s)
     session_charge_set(hs, &s->charge, next);
     if (d != NULL && d->queue.lane != NULL) {
         lane_set_holder(d->queue.lane, next.holder);
+    }
+    if (d != NULL) {
+        held_topics_charge(&d->queue, next.holder);
     }
     holdings_release(hs, next.holder);
 }

@@ -8,6 +8,7 @@
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/queue_ring.h"
 
 #include <assert.h>
@@ -40,6 +41,7 @@ void queue_close(struct machine *m, struct queue *q)
 {
     m->entries -= queue_count(q);
     list_remove(&q->idle);
+    held_topics_close(q);
     ring_close(q);
     *q = (struct queue){0};
 }
@@ -506,13 +508,17 @@ static bool is_full(const struct machine *m, const struct session *s,
     if (n->group_entry != 0 || n->accepted) {
         return false;
     }
-    if (queue_waiting(q) == 0 && window_open(m, s) && session_served(m, s)) {
+    /* Held topics count only against their own messages. */
+    bool is_held =
+        q->held != NULL && held_topic_of(s, n->body->message) != NULL;
+    uint64_t count = queue_waiting(q) + (is_held ? held_count(q) : 0);
+    if (count == 0 && window_open(m, s) && session_served(m, s)) {
         return false;
     }
     uint64_t bytes = q->waiting_bytes + message_size(n->body->message) +
-                     (q->lane != NULL ? q->lane->bytes : 0);
-    return (backlog_count_limit_applies(m, s) &&
-            queue_waiting(q) >= s->queue_max) ||
+                     (q->lane != NULL ? q->lane->bytes : 0) +
+                     (is_held ? held_bytes(q) : 0);
+    return (backlog_count_limit_applies(m, s) && count >= s->queue_max) ||
            (s->queue_bytes_max != 0 && bytes > s->queue_bytes_max);
 }
 
@@ -616,7 +622,9 @@ bool queue_append(struct machine *m, struct session *s,
     case BACKLOG_DROP:
         return refuse(m, s, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL);
     case BACKLOG_TO_LANE:
-        backlog_append_session(m, s, n);
+        if (s->durable->queue.lane != NULL || !held_topics_divert(m, s, n)) {
+            backlog_append_session(m, s, n);
+        }
         session_review(m, s);
         break;
     case BACKLOG_TO_HEAD:
@@ -644,7 +652,8 @@ struct entry *queue_shelvable(const struct session *s)
     struct entry *e = *slot_of(q, seq);
     bool seen = seq <= q->handed || seq <= q->sent ||
                 (e->flags & (ENTRY_GROUP | ENTRY_AGAIN)) != 0;
-    return seen ? NULL : e;
+    /* From the main lane it would follow the newer ones in its topic's lane. */
+    return seen || held_topic_of(s, e->body->message) != NULL ? NULL : e;
 }
 
 void queue_remove_shelvable(struct machine *m, struct session *s)

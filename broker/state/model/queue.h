@@ -70,6 +70,7 @@ struct queue {
     uint64_t waiting, waiting_bytes;
     uint64_t dropped; /* in the session's life */
     struct lane *lane; /* messages after the waiting ones; NULL: none */
+    struct held_topics *held; /* NULL: none; not part of queue_waiting() */
     struct list idle;  /* in machine.idle_queues, or in no list */
 };
 

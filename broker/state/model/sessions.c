@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/session_row.h"
 
 #include <assert.h>
@@ -381,7 +382,9 @@ bool session_sweep(struct machine *m, struct session *s, size_t max,
     struct durable *d = s->durable;
     size_t n = 0;
     if (d != NULL) {
-        uint64_t on_disk = queue_waiting(&d->queue) - d->queue.waiting;
+        uint64_t on_disk =
+            queue_waiting(&d->queue) - d->queue.waiting + held_count(&d->queue);
+        held_topics_discard(&d->queue);
         if (d->queue.lane != NULL) {
             lane_orphan(d->queue.lane);
         }

@@ -26,10 +26,10 @@ bool quota_disk_is_tight(const struct quotas *q)
 
 static uint64_t bytes_of_backlog(const struct quotas *q, struct quota_backlog b)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = b.held_bytes;
     if (b.lane != NULL) {
-        bytes = lanes_metered_bytes(q->lanes, b.lane->meter.current.own_bytes,
-                                    b.lane->meter.current.shared_bytes);
+        bytes += lanes_metered_bytes(q->lanes, b.lane->meter.current.own_bytes,
+                                     b.lane->meter.current.shared_bytes);
     }
     if (b.group != NULL) {
         const struct lane_sums sides = lane_sides_sums(b.group->sides);

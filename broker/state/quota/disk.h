@@ -14,6 +14,7 @@ struct quota_backlog {
     const struct holder *holder;
     const struct lane *lane;   /* may be NULL */
     const struct group *group; /* may be NULL */
+    uint64_t held_bytes;       /* in a bridge's further lanes */
 };
 
 /* The bytes of the pages of all lanes, and whether they have reached `percent`

@@ -3,12 +3,14 @@
 #include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/bridges.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/quota/disk.h"
+#include "broker/state/routing/bridge_letters.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
@@ -207,6 +209,9 @@ static struct share_policy policy_of(const struct machine *m,
         policy.dead_letter_max_age_s = LETTERS_UNMATCHED_AGE_S;
         policy.dead_letter_max_bytes =
             groupless_max_bytes(m, buf_bytes(&lane->name));
+    } else if (bridge_owns_letters(m, buf_bytes(&lane->name))) {
+        policy.dead_letter_max_age_s = 0; /* only the disk bounds them */
+        policy.dead_letter_max_bytes = 0;
     } else if (topic_filter_parse(&group, buf_bytes(&lane->name)) == 0) {
         settings_policy(m, group.group, group.filter, &policy);
     }
@@ -449,6 +454,9 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
     if (!decode(&letter, record) || (letter.message.qos == 0 && !takes_qos0)) {
         return LETTER_MALFORMED;
     }
+    if (bridge_owns_letters(m, name)) {
+        return bridge_letter_replay(m, &letter, ticket);
+    }
     if (letter.address.len > 0 && !is_group_address(letter.address)) {
         ticket_count_ambiguous(m, ticket);
         return LETTER_STAYS;
@@ -488,6 +496,6 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
 
 bool letters_can_replay(const struct machine *m, struct bytes name)
 {
-    return letters_are_groupless(name) ||
+    return letters_are_groupless(name) || bridge_owns_letters(m, name) ||
            takes_letters(groups_named(m->groups, name));
 }

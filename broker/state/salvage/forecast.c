@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/machine/machine.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letters_private.h"
@@ -38,7 +39,8 @@ static bool count_session(void *ctx, struct wheel_item *item)
     const struct durable *d = container_of(item, struct durable, timer);
     if (d->end_ms <= s->now_ms) {
         s->out->sessions++;
-        s->out->session_messages += queue_waiting(&d->queue);
+        s->out->session_messages +=
+            queue_waiting(&d->queue) + held_count(&d->queue);
     }
     return true;
 }

@@ -28,9 +28,13 @@ static void encode_lane(const struct lane *lane, struct buf *out)
     bool is_split = lane->meter.earlier.holder != NULL;
     buf_add_u8(out, (uint8_t)((lane->pinned ? LANE_ROW_PINNED : 0) |
                               (is_split ? LANE_ROW_SPLIT : 0) |
+                              (lane->topic_key != 0 ? LANE_ROW_TOPIC : 0) |
                               (lane->meter.exact ? LANE_ROW_METERED : 0)));
     buf_add_u32(out, lane->pin);
     lane_meter_encode(lane, out);
+    if (lane->topic_key != 0) {
+        buf_add_u64(out, lane->topic_key);
+    }
     if (lane->kind == LANE_SIDE) {
         lane_side_encode(lane->side, out);
     }
@@ -138,6 +142,10 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     lane->meter.exact = (flags & LANE_ROW_METERED) != 0;
     lane->pin = reader_u32(&r);
     lane_meter_decode(lane, (flags & LANE_ROW_SPLIT) != 0, &r);
+    if ((flags & LANE_ROW_TOPIC) != 0) {
+        lane->topic_key = reader_u64(&r);
+        r.failed |= kind != LANE_SESSION;
+    }
     if (lane->kind == LANE_SIDE) {
         lane_side_decode(lane->side, &r);
     }

@@ -244,6 +244,7 @@ void lane_orphan(struct lane *lane)
     lane_set_holder(lane, NULL);
     lane->kind = LANE_ORPHAN;
     lane->owner = 0;
+    lane->topic_key = 0;
     lane->slot = NULL;
     lane->request_count = 0;
     lane_wake(lane);

@@ -75,6 +75,7 @@ struct lane {
     struct lane **slot;     /* the owner's pointer to this lane; may be NULL */
     struct buf name;        /* LANE_NAMED */
     struct lane_side *side; /* LANE_SIDE */
+    uint64_t topic_key;     /* LANE_SESSION: 0, or see model/held_topics.h */
     /* Records are at positions [front, back). A session's lane has no holes. */
     uint32_t front, back;
     uint32_t count;

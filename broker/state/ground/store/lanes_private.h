@@ -68,5 +68,6 @@ void lane_decode_counters(struct lane *lane, struct reader *r);
 #define LANE_ROW_PINNED  1U
 #define LANE_ROW_METERED 2U /* needs machine level 4 */
 #define LANE_ROW_SPLIT   4U /* the same; see lane_split_charge() */
+#define LANE_ROW_TOPIC   8U /* needs machine level 5 */
 
 #endif

@@ -1,7 +1,7 @@
 /* What the leader remembers of the FIRE commands that it has proposed. Nothing
  * here is replicated. Owner: the machine's thread. */
-#ifndef BROKER_STATE_MODEL_FIRE_CURSOR_H
-#define BROKER_STATE_MODEL_FIRE_CURSOR_H
+#ifndef BROKER_STATE_GROUND_FIRE_CURSOR_H
+#define BROKER_STATE_GROUND_FIRE_CURSOR_H
 
 #include "broker/state/ground/delayed_holds.h"
 

@@ -1,0 +1,65 @@
+/* Bridges in the state machine. A bridge is a session, and a setting that the
+ * leader maintains for it. From BRIDGE_LEVEL on, apply reads that setting's
+ * name and flags. Owner: the machine's thread. */
+#ifndef BROKER_STATE_MODEL_BRIDGES_H
+#define BROKER_STATE_MODEL_BRIDGES_H
+
+#include "broker/state/model/events.h"
+
+#define BRIDGE_SETTING      "bridge/"
+#define BRIDGE_SETTING_SIZE (sizeof BRIDGE_SETTING + 16)
+
+struct session;
+
+struct bridge_record {
+    bool absent;  /* it is not connected to its remote broker */
+    bool refused; /* that broker accepts no message */
+    struct bytes local_id, name;
+    struct bytes state_topic; /* may be empty */
+    struct bytes filters;     /* of bridge_filter_encode() */
+};
+
+struct bridge_filter {
+    bool is_remote;
+    struct bytes text;
+    /* Local: the remote broker has the retained messages up to this message id.
+     * Remote: 1 more than the QoS that was subscribed, or 0 before that. */
+    uint64_t mark;
+};
+void bridge_filter_encode(struct buf *out, const struct bridge_filter *f);
+/* False at the end, or if the rest is malformed. */
+bool bridge_filter_next(struct reader *list, struct bridge_filter *out);
+/* Looks for `is_remote` and `text`, and sets `mark` if it returns true. */
+bool bridge_filter_find(struct bytes list, struct bridge_filter *f);
+
+/* Returns a view of `out`. */
+struct bytes bridge_setting_name(char out[BRIDGE_SETTING_SIZE],
+                                 struct bytes local_id);
+void bridge_record_encode(struct buf *out, const struct bridge_record *record);
+/* The views last until the next apply. *out is zero if there is no record. */
+bool bridge_find(const struct machine *m, struct bytes local_id,
+                 struct bridge_record *out);
+typedef void bridge_visit_fn(void *ctx, const struct bridge_record *record);
+void bridge_each(const struct machine *m, bridge_visit_fn *fn, void *ctx);
+
+/* Is it the session of a bridge that forwards nothing now? At a bound, it then
+ * counts as offline. */
+bool bridge_is_cut_off(const struct machine *m, const struct session *s);
+
+/* Appends `$share/$bridge.NAME/#`, the name of a bridge's dead letters. */
+void bridge_letters_name(struct buf *out, struct bytes bridge);
+bool bridge_owns_letters(const struct machine *m, struct bytes list);
+
+/* All zero if there is no such persistent session. */
+struct bridge_backlog {
+    uint64_t messages, bytes; /* including those in flight */
+    uint64_t waiting;         /* for the window, in topics that are not held */
+    uint64_t held_topics, held_messages;
+    bool has_lanes; /* further topics can be held */
+};
+struct bridge_backlog bridge_backlog_of(const struct machine *m,
+                                        uint64_t session);
+/* No stored message has a higher id. */
+uint64_t bridge_position(const struct machine *m);
+
+#endif

@@ -1,0 +1,163 @@
+#include "broker/state/model/bridges.h"
+
+#include "base/hash.h"
+#include "broker/mqtt/bridge_names.h"
+#include "broker/state/model/held_topics.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/settings.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define FLAG_ABSENT    1U
+#define FLAG_REFUSED   2U
+#define LETTERS_PREFIX "$share/$bridge."
+
+/* ---- records */
+
+void bridge_filter_encode(struct buf *out, const struct bridge_filter *f)
+{
+    buf_add_u8(out, f->is_remote);
+    buf_add_blob(out, f->text);
+    buf_add_uvarint(out, f->mark);
+}
+
+bool bridge_filter_next(struct reader *list, struct bridge_filter *out)
+{
+    out->is_remote = reader_u8(list) != 0;
+    out->text = reader_blob(list);
+    out->mark = reader_uvarint(list);
+    return !list->failed;
+}
+
+bool bridge_filter_find(struct bytes list, struct bridge_filter *f)
+{
+    struct bridge_filter next;
+    for (struct reader r = reader_of(list); bridge_filter_next(&r, &next);) {
+        if (next.is_remote == f->is_remote && bytes_equal(next.text, f->text)) {
+            f->mark = next.mark;
+            return true;
+        }
+    }
+    return false;
+}
+
+struct bytes bridge_setting_name(char out[BRIDGE_SETTING_SIZE],
+                                 struct bytes local_id)
+{
+    (void)snprintf(out, BRIDGE_SETTING_SIZE, BRIDGE_SETTING "%016" PRIx64,
+                   hash_stable(0, local_id.p, local_id.len));
+    return bytes_str(out);
+}
+
+void bridge_record_encode(struct buf *out, const struct bridge_record *record)
+{
+    buf_add_u8(out, (uint8_t)((record->absent ? FLAG_ABSENT : 0) |
+                              (record->refused ? FLAG_REFUSED : 0)));
+    buf_add_blob(out, record->local_id);
+    buf_add_blob(out, record->name);
+    buf_add_blob(out, record->state_topic);
+    buf_add_blob(out, record->filters);
+}
+
+/* A later version may append fields. */
+static bool decode(struct bridge_record *out, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    unsigned flags = reader_u8(&r);
+    out->absent = (flags & FLAG_ABSENT) != 0;
+    out->refused = (flags & FLAG_REFUSED) != 0;
+    out->local_id = reader_blob(&r);
+    out->name = reader_blob(&r);
+    out->state_topic = reader_blob(&r);
+    out->filters = reader_blob(&r);
+    return !r.failed;
+}
+
+bool bridge_find(const struct machine *m, struct bytes local_id,
+                 struct bridge_record *out)
+{
+    char name[BRIDGE_SETTING_SIZE];
+    if (decode(out, machine_setting(m, bridge_setting_name(name, local_id))) &&
+        bytes_equal(out->local_id, local_id)) {
+        return true;
+    }
+    *out = (struct bridge_record){0};
+    return false;
+}
+
+struct visit {
+    bridge_visit_fn *fn;
+    void *ctx;
+};
+
+static bool visit_setting(void *ctx, struct bytes name, struct bytes value)
+{
+    const struct visit *v = ctx;
+    struct bridge_record record;
+    if (decode(&record, value)) {
+        v->fn(v->ctx, &record);
+    }
+    return true;
+}
+
+void bridge_each(const struct machine *m, bridge_visit_fn *fn, void *ctx)
+{
+    machine_settings_list(m, bytes_str(BRIDGE_SETTING), visit_setting,
+                          &(struct visit){fn, ctx});
+}
+
+bool bridge_is_cut_off(const struct machine *m, const struct session *s)
+{
+    struct bridge_record record;
+    /* This runs for every delivery, so the cheapest test comes first. */
+    return s->text_len[SESSION_USERNAME] == sizeof BRIDGE_USERNAME - 1 &&
+           bytes_equal_str(session_text(s, SESSION_USERNAME),
+                           BRIDGE_USERNAME) &&
+           machine_level(m) >= BRIDGE_LEVEL &&
+           bridge_find(m, session_text(s, SESSION_CLIENT_ID), &record) &&
+           (record.absent || record.refused);
+}
+
+/* ---- dead letters */
+
+void bridge_letters_name(struct buf *out, struct bytes bridge)
+{
+    buf_add_str(out, LETTERS_PREFIX);
+    for (size_t i = 0; i < bridge.len; i++) {
+        buf_add_u8(out, strchr("/+#", bridge.p[i]) != NULL ? '_' : bridge.p[i]);
+    }
+    buf_add_str(out, "/#");
+}
+
+bool bridge_owns_letters(const struct machine *m, struct bytes list)
+{
+    const size_t prefix = sizeof LETTERS_PREFIX - 1;
+    return machine_level(m) >= BRIDGE_LEVEL && list.len > prefix &&
+           memcmp(list.p, LETTERS_PREFIX, prefix) == 0;
+}
+
+/* ---- the session */
+
+struct bridge_backlog bridge_backlog_of(const struct machine *m,
+                                        uint64_t session)
+{
+    const struct session *s = session_by_id(m, session);
+    if (s == NULL || s->durable == NULL) {
+        return (struct bridge_backlog){0};
+    }
+    const struct queue *q = &s->durable->queue;
+    return (struct bridge_backlog){
+        .messages = q->inflight + queue_waiting(q) + held_count(q),
+        .bytes = q->inflight_bytes + q->waiting_bytes + held_bytes(q) +
+                 (q->lane != NULL ? q->lane->bytes : 0),
+        .waiting = queue_waiting(q),
+        .held_topics = q->held != NULL ? q->held->by_key.count : 0,
+        .held_messages = held_count(q),
+        .has_lanes = held_topics_have_room(m, s)};
+}
+
+uint64_t bridge_position(const struct machine *m)
+{
+    return m->last_id;
+}
