@@ -641,6 +641,19 @@ static void apply_to(struct broker *b, const struct settings *s, unsigned n)
     sys_set_interval(b->sys, s->shared.sys_interval_s);
 }
 
+/* Opens the last listener, which is the bridges', for the first bridge. */
+static int wake_listener(struct broker *b, const struct config *cfg,
+                         char *error)
+{
+    unsigned last = (unsigned)b->listener_count - 1;
+    int rc = 0;
+    if (b->listeners[last].dormant && !cfg->listeners[last].dormant) {
+        rc = worker_wake_listener(b->workers[0], last, error);
+        b->listeners[last].dormant = rc != 0;
+    }
+    return rc;
+}
+
 /* ---- what the cluster sets */
 static void copy_value(void *ctx, struct bytes value)
 {
@@ -711,7 +724,9 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
     }
     struct settings *fresh = NULL;
     int rc = settings_open(&fresh, cfg, b->settings, error);
+    rc = rc != 0 ? rc : wake_listener(b, cfg, error);
     if (rc != 0) {
+        settings_close(fresh);
         return rc;
     }
     set_memory_limit(cfg);

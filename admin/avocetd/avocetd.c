@@ -229,6 +229,9 @@ static int load(const char *path, struct config *out, char **text)
     }
     int rc = config_load(out, path == NULL ? "/dev/null" : path, errors);
     (void)fclose(errors); /* is memory */
+    if (rc == 0) {
+        config_reserve_bridge_listener(out);
+    }
     return rc;
 }
 

@@ -3,6 +3,7 @@
 
 #include "admin/http/access/handlers.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/bridges/bridges.h"
 #include "admin/http/clients/handlers.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/fresh.h"
@@ -273,8 +274,10 @@ const struct route http_routes[] = {
     CHANGE(HTTP_DELETE, "/sinks/{name}", ROUTE_MEMBERS, api_sinks_delete),
     CHANGE(HTTP_POST, "/sinks/{name}/pause", ROUTE_MEMBERS, api_sinks_pause),
     CHANGE(HTTP_POST, "/sinks/{name}/resume", ROUTE_MEMBERS, api_sinks_resume),
-    CHANGE(HTTP_POST, "/bridges/resume", ROUTE_LEADER, api_bridges_resume),
     CHANGE(HTTP_POST, "/sinks/{name}/test", ROUTE_FRESH, api_sinks_test),
+    READ("/bridges", ROUTE_LEADER | ROUTE_MEMBERS, api_bridges_list),
+    CHANGE(HTTP_DELETE, "/bridges/{name}", ROUTE_LEADER, api_bridges_delete),
+    CHANGE(HTTP_POST, "/bridges/resume", ROUTE_LEADER, api_bridges_resume),
 
     READ("/streams", ROUTE_FRESH, api_streams_list),
     CHANGE(HTTP_POST, "/streams", ROUTE_FRESH, api_streams_create),

@@ -13,7 +13,8 @@
  *   anonymous clients may.
  * - A user name proved by the transport needs no password.
  * - Clients do not publish to $SYS, unless system_publish is on and a plugin
- *   allows it. So $SYS is asked about even where decides() says no.
+ *   allows it. So $SYS is asked about even where decides() says no. The state
+ *   topic of a client's own bridge counts as an ordinary topic.
  * - Everything else is allowed where no plugin of the realm gives rights; where
  *   one does, what no plugin has an answer to is denied, unless one that judges
  *   only what comes in has let it in.

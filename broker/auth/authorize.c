@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "broker/auth/internal.h"
+#include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/api/shipped.h"
@@ -111,7 +112,9 @@ static int ask_right(struct access *a, unsigned realm,
                      const struct host_question *question)
 {
     bool system =
-        r->action == SESSION_ACTION_PUBLISH && topic_is_system(r->topic);
+        r->action == SESSION_ACTION_PUBLISH && topic_is_system(r->topic) &&
+        !bridge_is_state_topic(
+            r->topic, bytes_of(client->client_id.data, client->client_id.size));
     if (system && !atomic_load(&a->system_publish)) {
         return AVOCET_DENY;
     }

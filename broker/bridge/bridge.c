@@ -3,11 +3,12 @@
  * only its own clients come in. */
 #include "base/mem.h"
 #include "broker/bridge/pair.h"
+#include "broker/mqtt/bridge_names.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#define USERNAME    "bridge"
 #define SECRET_SIZE 32u
 
 struct bridge {
@@ -15,6 +16,7 @@ struct bridge {
     char secret[2 * SECRET_SIZE + 1];
     struct pair_local local;
     struct pair **pairs;
+    struct settings **settings; /* each belongs to its pair */
     size_t count;
 };
 
@@ -33,6 +35,7 @@ static void bridge_close(void *state)
 {
     struct bridge *b = state;
     mem_free(b->pairs);
+    mem_free(b->settings);
     explicit_bzero(b, sizeof *b);
     mem_free(b);
 }
@@ -106,6 +109,10 @@ static int open_pairs(struct bridge *b, const struct avocet_option *options,
 {
     struct settings **all = mem_zalloc(count, sizeof(struct settings *));
     size_t n = 0;
+    unsigned inflight_max = 0;
+    if (strcmp(options[count - 1].name, "max_inflight_messages") == 0) {
+        inflight_max = (unsigned)strtoul(options[--count].value, NULL, 10);
+    }
     int rc = read_settings(b->host, options, count, all, &n, error, error_size);
     b->pairs = mem_zalloc(n, sizeof(struct pair *));
     for (size_t i = 0; i < n; i++) {
@@ -113,12 +120,15 @@ static int open_pairs(struct bridge *b, const struct avocet_option *options,
             settings_destroy(all[i]);
             continue;
         }
+        all[i]->inflight_max = inflight_max;
+        all[i]->siblings = all;
+        all[i]->sibling_count = n;
         b->pairs[i] =
             pair_create(b->host, &b->local, all[i], error, error_size);
         rc = b->pairs[i] != NULL ? 0 : -1;
         b->count += rc == 0 ? 1 : 0;
     }
-    mem_free(all);
+    b->settings = all;
     return rc;
 }
 
@@ -135,8 +145,9 @@ static int bridge_open(const struct avocet_host *host,
     struct bridge *b = mem_zalloc(1, sizeof *b);
     b->host = host;
     make_secret(b);
-    b->local = (struct pair_local){
-        .path = options[0].value, .username = USERNAME, .password = b->secret};
+    b->local = (struct pair_local){.path = options[0].value,
+                                   .username = BRIDGE_USERNAME,
+                                   .password = b->secret};
     if (open_pairs(b, options + 1, option_count - 1, error, error_size) != 0) {
         bridge_stop(b);
         bridge_close(b);

@@ -132,6 +132,41 @@ static char *find_remote_id(struct identity *id, const struct bridge_node *node)
     return NULL;
 }
 
+static bool is_derived_from(struct bytes local_id, const char *remote_id)
+{
+    char *derived = mem_printf("local.%s", remote_id);
+    bool same = bytes_equal_str(local_id, derived);
+    mem_free(derived);
+    return same;
+}
+
+static bool sibling_may_use(const struct settings *s, struct bytes local_id)
+{
+    for (size_t i = 0; i < s->sibling_count; i++) {
+        const struct settings *other = s->siblings[i];
+        if (other != s && (strcmp(other->name, s->name) == 0 ||
+                           bytes_equal_str(local_id, other->local_client_id) ||
+                           (other->client_id != NULL &&
+                            is_derived_from(local_id, other->client_id)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A new remote_clientid must not leave the bridge's backlog behind. */
+static char *derive_local_id(const struct settings *s,
+                             const struct bridge_node *node,
+                             const char *remote_id)
+{
+    struct bytes before = has_derived_session(node, remote_id)
+                              ? (struct bytes){0}
+                              : node->session_of(node->ctx, s->name);
+    return before.len > 0 && !sibling_may_use(s, before)
+               ? mem_strndup((const char *)before.p, before.len)
+               : mem_printf("local.%s", remote_id);
+}
+
 static bool resolve(struct identity *id, const struct bridge_node *node)
 {
     const struct settings *s = id->settings;
@@ -145,7 +180,7 @@ static bool resolve(struct identity *id, const struct bridge_node *node)
                     has_derived_session(node, remote_id));
     forget_ids(id);
     id->remote_id = remote_id;
-    id->local_id = derived ? mem_printf("local.%s", remote_id)
+    id->local_id = derived ? derive_local_id(s, node, remote_id)
                            : mem_strdup(s->local_client_id);
     id->state_topic =
         s->notification_topic != NULL
@@ -188,7 +223,7 @@ static bool is_queueing(struct identity *id, const struct bridge_node *node)
         if (rule->from[SIDE_LOCAL] &&
             (id->local_id == NULL ||
              !node->is_subscribed(node->ctx, id->local_id,
-                                  rule->filter[SIDE_LOCAL]))) {
+                                  rule->subscription[SIDE_LOCAL]))) {
             return false;
         }
     }

@@ -12,6 +12,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <strings.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -291,6 +292,12 @@ ssize_t link_write(struct link *l, const void *from, size_t size)
     int most = size < INT32_MAX ? (int)size : INT32_MAX;
     return l->ssl != NULL ? tls_result(l, SSL_write(l->ssl, from, most))
                           : plain_result(send(l->fd, from, size, MSG_NOSIGNAL));
+}
+
+size_t link_unsent(const struct link *l)
+{
+    int bytes = 0;
+    return ioctl(l->fd, TIOCOUTQ, &bytes) == 0 ? (size_t)bytes : 0;
 }
 
 bool link_pending(const struct link *l)

@@ -47,6 +47,8 @@ int link_step(struct link *l);
 /* Bytes, 0: none now, -1: it is over. */
 ssize_t link_read(struct link *l, void *to, size_t size);
 ssize_t link_write(struct link *l, const void *from, size_t size);
+/* Bytes that were written, and that the other host has not acknowledged. */
+size_t link_unsent(const struct link *l);
 /* Is there input that poll(2) does not know of? */
 bool link_pending(const struct link *l);
 

@@ -1,83 +1,23 @@
-#include "broker/bridge/pair.h"
+#include "broker/bridge/pair_private.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/rand.h"
 #include "base/thread.h"
-#include "broker/bridge/identity.h"
-#include "broker/bridge/peer.h"
-#include "broker/mqtt/reason.h"
-#include "broker/mqtt/step.h"
-#include "broker/mqtt/unforwarded.h"
 
 #include <inttypes.h>
 #include <openssl/ssl.h>
 #include <poll.h>
-#include <stdatomic.h>
 #include <stdio.h>
 
 #define LOOK_MS        100 /* for the end, and who leads */
+#define BUSY_LOOK_MS   10  /* while it waits for the node */
 #define LOCAL_RETRY_MS 200u
 /* A shorter outage of the local connection is normal during a failover. */
 #define LOCAL_QUIET_MS 3000u
-#define DISCARD_LOG_MS 1000u
-#define STALL_MS       60000u
-
-/* How the other broker is greeted: one that refuses the first way is asked in
- * the next. */
-enum manner {
-    MANNER_BRIDGE,   /* as Mosquitto's bridges: own messages do not come back */
-    MANNER_NO_STATE, /* without telling it our state on $SYS */
-    MANNER_CLIENT,   /* as any client */
-    MANNER_COUNT,
-};
-
-enum metric {
-    TO_REMOTE,
-    TO_LOCAL,
-    DROPPED,
-    CONNECTS,
-    DISCARDED,
-    STALLED,
-    METRIC_COUNT
-};
-
-struct pair {
-    const struct avocet_host *host;
-    const struct pair_local *local;
-    struct settings *settings;
-    struct identity identity;
-    int metrics[METRIC_COUNT];
-    SSL_CTX *tls;
-    struct thread *thread;
-    atomic_bool stopping;
-    atomic_bool paused; /* written by the cluster thread */
-    /* the thread's own */
-    struct peer peers[2]; /* by enum side */
-    uint64_t retry_at_ms[2];
-    unsigned delay_ms; /* before the next try */
-    size_t address;
-    unsigned choice, choices; /* of the addresses that its name has */
-    enum manner manner;
-    bool was_up; /* the other broker took us, since the last try */
-    struct rand rand;
-    struct buf topic;         /* scratch */
-    struct buf relayed;       /* scratch: properties */
-    struct buf properties[2]; /* of hellos */
-    char *told_down; /* the reason last logged for this outage, or NULL */
-    uint64_t local_down_ms; /* since when local attempts fail; 0: they do not */
-    bool told_local_down, told_paused;
-    struct message_log {
-        uint64_t next_ms, unlogged;
-    } discards, rescues;
-    struct progress {
-        uint64_t ready_ms; /* when it was last connected */
-        uint64_t moved_ms; /* when `oldest` last changed */
-        uint64_t next_log_ms;
-        uint16_t oldest; /* packet id */
-    } progress[2];       /* by enum side */
-    uint64_t watched_ms;
-};
+/* If a message may have ended the connection, the other topics do not wait for
+ * restart_timeout. They do after so many connections without progress. */
+#define QUICK_RETRY_MS    200u
+#define QUICK_RETRIES_MAX 16u
 
 static struct pair *pair_of(struct peer *peer, enum side *side)
 {
@@ -85,66 +25,47 @@ static struct pair *pair_of(struct peer *peer, enum side *side)
     return container_of(peer - peer->side, struct pair, peers[0]);
 }
 
-static void count(const struct pair *p, enum metric m)
-{
-    p->host->count(p->host, p->metrics[m], 1);
-}
-
-static void say(const struct pair *p, int level, enum side side,
-                const char *what)
-{
-    char line[640];
-    const struct address *a = &p->settings->addresses[p->address];
-    if (side == SIDE_LOCAL) {
-        (void)snprintf(line, sizeof line, "connection=%.64s local side: %s",
-                       p->settings->name, what);
-    } else {
-        (void)snprintf(line, sizeof line,
-                       "connection=%.64s address=%.128s:%.16s %s",
-                       p->settings->name, a->host, a->port, what);
-    }
-    p->host->log(p->host, level, line);
-}
-
 /* ---- what the peers say */
-static void subscribe(struct pair *p, enum side side)
+static void log_terms(struct pair *p)
 {
-    const struct topics *t = &p->settings->topics;
-    struct packet_filter *filters = mem_zalloc(t->count, sizeof *filters);
-    size_t filter_count = 0;
-    for (size_t i = 0; i < t->count; i++) {
-        if (t->v[i].from[side]) {
-            filters[filter_count++] = (struct packet_filter){
-                .filter = bytes_str(t->v[i].filter[side]),
-                .qos = t->v[i].qos,
-                .no_local = true,
-                .retain_as_published = true,
-                .retain_handling = 1};
-        }
+    const struct peer *remote = &p->peers[SIDE_REMOTE];
+    struct buf line = {0};
+    buf_printf(&line, "connected as client=%.128s", p->identity.remote_id);
+    if (p->fallback.form != CONNECT_BRIDGE) {
+        buf_printf(&line, "; the broker refuses %s",
+                   p->fallback.form == CONNECT_CLIENT ? "try_private"
+                                                      : "notifications");
     }
-    peer_subscribe(&p->peers[side], filters, filter_count);
-    mem_free(filters);
+    if (!remote->terms.qos1) {
+        buf_add_str(&line, "; it supports only QoS 0");
+    }
+    if (!remote->terms.retain) {
+        buf_add_str(&line, "; it does not retain messages");
+    }
+    if (!p->settings->clean && remote->terms.session_expiry_s != UINT32_MAX) {
+        buf_printf(&line, "; it keeps the session for %" PRIu32 " s",
+                   remote->terms.session_expiry_s);
+    }
+    buf_add_u8(&line, 0);
+    report_log(p, AVOCET_LOG_NOTICE, SIDE_REMOTE, (const char *)line.data);
+    buf_close(&line);
 }
 
 static void on_remote_up(struct pair *p)
 {
     struct peer *remote = &p->peers[SIDE_REMOTE];
-    char line[192];
-    (void)snprintf(line, sizeof line, "connected as client=%.128s",
-                   p->identity.remote_id);
-    say(p, AVOCET_LOG_NOTICE, SIDE_REMOTE, line);
-    count(p, CONNECTS);
+    if (!fallback_on_accepted(&p->fallback)) {
+        peer_disconnect(remote);
+        return;
+    }
+    log_terms(p);
+    report_count(p, METRIC_CONNECTS);
     p->delay_ms = 0;
     mem_free(p->told_down);
     p->told_down = NULL;
     p->was_up = true;
-    subscribe(p, SIDE_REMOTE);
-    if (remote->hello.has_will) {
-        const struct packet_publish state = {.retain = true,
-                                             .topic = remote->hello.will_topic,
-                                             .payload = bytes_str("1")};
-        (void)peer_publish(remote, &state, 0);
-    }
+    p->owes_state = remote->hello.has_will;
+    resync_on_remote_up(p);
 }
 
 /* A clean local session has subscriptions only while both sides are connected,
@@ -159,114 +80,36 @@ static void on_up(struct peer *peer)
     if (p->settings->local_clean ? p->peers[SIDE_LOCAL].state == PEER_UP &&
                                        p->peers[SIDE_REMOTE].state == PEER_UP
                                  : side == SIDE_LOCAL) {
-        subscribe(p, SIDE_LOCAL);
+        subscriber_request(&p->subscribers[SIDE_LOCAL]);
     }
-}
-
-static void log_message(struct pair *p, enum side side, struct message_log *log,
-                        const char *what, const struct peer_discard *d)
-{
-    uint64_t now = clock_mono_ms();
-    char line[400];
-    if (now < log->next_ms) {
-        log->unlogged++;
-        return;
-    }
-    (void)snprintf(line, sizeof line,
-                   "%s: %s; topic=%.*s bytes=%zu count=%" PRIu64, what,
-                   d->reason, (int)(d->topic.len < 200 ? d->topic.len : 200),
-                   (const char *)d->topic.p, d->size, log->unlogged + 1);
-    say(p, AVOCET_LOG_WARNING, side, line);
-    log->next_ms = now + DISCARD_LOG_MS;
-    log->unlogged = 0;
-}
-
-static void on_discarded(struct peer *peer, const struct peer_discard *d)
-{
-    enum side side;
-    struct pair *p = pair_of(peer, &side);
-    const char *what = "discarded a message";
-    if ((d->source & PEER_SOURCE_LETTER) == 0) {
-        count(p, DROPPED);
-    } else {
-        what = "discarded a message that $misaddressed refused (the list needs "
-               "feature level 4 and disk space)";
-    }
-    if (!d->expected) {
-        count(p, DISCARDED);
-        log_message(p, side, &p->discards, what, d);
-    }
-}
-
-/* The source gets its acknowledgement when the dead letter is stored. */
-static bool on_rescue(struct peer *peer, const struct peer_discard *d,
-                      const struct packet_publish *m)
-{
-    enum side side;
-    struct pair *p = pair_of(peer, &side);
-    const char *prefix = side == SIDE_LOCAL ? UNFORWARDED_IN : UNFORWARDED_OUT;
-    if (m->topic.p[0] == '$' || d->size > p->peers[SIDE_LOCAL].packet_max ||
-        m->topic.len + strlen(prefix) > UINT16_MAX) {
-        return false;
-    }
-    count(p, DROPPED);
-    log_message(p, side, &p->rescues, "moving a message to $misaddressed", d);
-    struct buf topic = {0};
-    buf_add_str(&topic, prefix);
-    buf_add(&topic, m->topic.p, m->topic.len);
-    struct packet_publish letter = *m;
-    letter.topic = buf_bytes(&topic);
-    letter.dup = false;
-    letter.retain = false; /* or a replay would replace a newer value */
-    (void)peer_publish(&p->peers[SIDE_LOCAL], &letter,
-                       d->source | PEER_SOURCE_LETTER |
-                           (side == SIDE_REMOTE ? PEER_SOURCE_RETURNED : 0));
-    buf_close(&topic);
-    return true;
 }
 
 static void on_message(struct peer *peer, const struct packet_publish *m)
 {
     enum side side;
     struct pair *p = pair_of(peer, &side);
-    struct peer *other =
-        &p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL];
-    struct packet_publish one = *m;
-    buf_clear(&p->topic);
-    buf_clear(&p->relayed);
-    const char *obstacle = NULL;
-    if (topics_carry(&p->settings->topics, side, m->topic, &p->topic) == NULL) {
-        obstacle = "no topic line matches it";
-    } else if (!step_put_relayed(&p->relayed, m->properties.raw)) {
-        obstacle = "job-ack and delayed-cancel cannot cross a bridge";
-    }
-    if (obstacle != NULL) {
-        const struct peer_discard d = {
-            .topic = m->topic, .size = m->payload.len, .reason = obstacle};
-        on_discarded(peer, &d);
-        if (m->qos > 0) {
-            peer_ack(peer, peer_source(m));
-        }
-        return;
-    }
-    one.topic = buf_bytes(&p->topic);
-    one.properties.raw = buf_bytes(&p->relayed);
-    one.dup = false;
-    one.qos = m->qos > 0 ? 1 : 0;
-    one.retain =
-        m->retain && (side == SIDE_REMOTE || p->settings->outgoing_retain);
-    if (peer_forward(other, &one, peer_source(m),
-                     side == SIDE_LOCAL ? m->topic : one.topic)) {
-        count(p, side == SIDE_LOCAL ? TO_REMOTE : TO_LOCAL);
-    }
+    relay_on_message(p, side, m);
 }
 
-static void on_acked(struct peer *peer, uint32_t source)
+static void on_puback(struct peer *peer, uint16_t id, uint8_t reason)
 {
     enum side side;
     struct pair *p = pair_of(peer, &side);
-    bool incoming = side == SIDE_LOCAL && (source & PEER_SOURCE_RETURNED) == 0;
-    peer_ack(&p->peers[incoming ? SIDE_REMOTE : SIDE_LOCAL], source);
+    sender_on_puback(&p->senders[side], id, reason);
+}
+
+static void on_suback(struct peer *peer, uint16_t id, struct bytes reasons)
+{
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    struct bytes removed =
+        subscriber_on_ack(&p->subscribers[side], id, reasons);
+    if (removed.len > 0) {
+        pair_lock(p);
+        buf_add(&p->port.unsubscribed, removed.p, removed.len);
+        p->port.review_ms = 0;
+        pair_unlock(p);
+    }
 }
 
 /* Later and later, by chance, so that many bridges do not come at once. */
@@ -294,7 +137,8 @@ static void on_local_down(struct pair *p, const char *why)
     bool warns =
         !p->told_local_down && now - p->local_down_ms >= LOCAL_QUIET_MS;
     p->told_local_down = p->told_local_down || warns;
-    say(p, warns ? AVOCET_LOG_WARNING : AVOCET_LOG_DEBUG, SIDE_LOCAL, why);
+    report_log(p, warns ? AVOCET_LOG_WARNING : AVOCET_LOG_DEBUG, SIDE_LOCAL,
+               why);
 }
 
 static void log_remote_down(struct pair *p, const char *why)
@@ -303,40 +147,66 @@ static void log_remote_down(struct pair *p, const char *why)
     if (p->told_down == NULL || strcmp(p->told_down, why) != 0) {
         (void)snprintf(line, sizeof line, "%s: %s",
                        p->was_up ? "disconnected" : "cannot connect", why);
-        say(p, AVOCET_LOG_WARNING, SIDE_REMOTE, line);
+        report_log(p, AVOCET_LOG_WARNING, SIDE_REMOTE, line);
         mem_free(p->told_down);
         p->told_down = mem_strdup(why);
     }
+}
+
+/* `why` is NULL unless a message may be the cause. */
+static void clean_up(struct pair *p, enum side side, const char *why)
+{
+    sender_on_down(&p->senders[side], why);
+    subscriber_on_down(&p->subscribers[side]);
+    relay_forget(p, side);
+    resync_invalidate(p);
+}
+
+static void disconnect(struct pair *p, enum side side)
+{
+    peer_disconnect(&p->peers[side]);
+    clean_up(p, side, NULL);
+}
+
+static bool retries_quickly(struct pair *p)
+{
+    const struct sender *sender = &p->senders[SIDE_REMOTE];
+    p->quick_retries = sender->accepted != p->accepted ? 0 : p->quick_retries;
+    p->accepted = sender->accepted;
+    /* The retries of a blocked topic have their own back-off. */
+    return sender->in_flight > 0 && (sender_is_retrying(sender) ||
+                                     p->quick_retries++ < QUICK_RETRIES_MAX);
 }
 
 static void on_down(struct peer *peer, const char *why, uint8_t refused)
 {
     enum side side;
     struct pair *p = pair_of(peer, &side);
-    /* What came from there comes again. */
-    peer_forget_from(&p->peers[SIDE_LOCAL], side);
-    peer_forget_from(&p->peers[SIDE_REMOTE], side);
+    bool is_quick = side == SIDE_REMOTE && retries_quickly(p);
+    clean_up(p, side, why);
     if (side == SIDE_LOCAL) {
         on_local_down(p, why);
         return;
     }
-    if (p->was_up && p->settings->local_clean) {
-        peer_close(&p->peers[SIDE_LOCAL]);
-        peer_forget(peer);
-    }
-    bool manner = refused != REASON_BAD_USER_OR_PASSWORD &&
-                  refused != REASON_SERVER_UNAVAILABLE;
-    if (peer->greeted && !p->was_up && manner && p->manner + 1 < MANNER_COUNT) {
-        p->manner++; /* at once */
+    if (is_quick) {
+        log_remote_down(p, why);
+        p->retry_at_ms[SIDE_REMOTE] = p->now_ms + QUICK_RETRY_MS;
         return;
+    }
+    if (p->settings->local_clean && p->subscribers[SIDE_LOCAL].requested) {
+        disconnect(p, SIDE_LOCAL);
+    }
+    if (peer->greeted && !p->was_up &&
+        fallback_on_refused(&p->fallback, refused)) {
+        return; /* at once */
     }
     if (!peer->greeted && ++p->choice < p->choices) {
         return; /* the name's next address, at once */
     }
     p->choice = 0;
     log_remote_down(p, why);
-    peer_stop_expecting(peer);
-    p->manner = p->was_up ? p->manner : MANNER_BRIDGE;
+    p->relay.expects_remote = false;
+    fallback_restart(&p->fallback);
     put_off(p);
 }
 
@@ -366,11 +236,18 @@ static void greet_remote(const struct pair *p, struct packet_connect *hello,
     if (v5 && !s->clean) {
         property_put_u32(properties, PROPERTY_SESSION_EXPIRY, UINT32_MAX);
     }
+    if (v5) {
+        /* Without it, Mosquitto keeps only 20 messages in flight, and drops the
+         * retained messages that exceed its queue. */
+        property_put_u16(
+            properties, PROPERTY_RECEIVE_MAXIMUM,
+            (uint16_t)(s->receive_max != 0 ? s->receive_max : UINT16_MAX));
+    }
     *hello = (struct packet_connect){
         .version = (uint8_t)s->version,
-        .bridge = !v5 && s->try_private && p->manner != MANNER_CLIENT,
+        .bridge = !v5 && s->try_private && p->fallback.form != CONNECT_CLIENT,
         .clean_start = s->clean,
-        .has_will = s->notify_remote && p->manner == MANNER_BRIDGE,
+        .has_will = s->notify_remote && p->fallback.form == CONNECT_BRIDGE,
         .will_qos = 1,
         .will_retain = true,
         .will_topic = bytes_str(p->identity.state_topic),
@@ -407,7 +284,7 @@ static void start(struct pair *p, enum side side)
         why = link_open(&link, &to);
         p->choices = link.choices;
         p->was_up = false;
-        peer->expected_up = true;
+        p->relay.expects_remote = true;
         peer->greeted = false;
     }
     peer->hello.properties.raw = buf_bytes(properties);
@@ -419,9 +296,12 @@ static void start(struct pair *p, enum side side)
 }
 
 /* ---- the thread */
-static bool is_ready(const struct peer *peer)
+static bool is_ready(const struct pair *p, enum side side)
 {
-    return peer->state == PEER_UP && peer->subscribing == 0;
+    const struct subscriber *s = &p->subscribers[side];
+    return p->peers[side].state == PEER_UP &&
+           ((s->requested && s->pending == 0) ||
+            (side == SIDE_REMOTE && p->resync.session_suffices));
 }
 
 /* A paused bridge keeps its local side, so that messages wait in its session. */
@@ -430,67 +310,28 @@ static bool may_connect_remote(struct pair *p)
     bool paused = atomic_load(&p->paused);
     if (paused && !p->told_paused) {
         p->told_paused = true;
-        say(p, AVOCET_LOG_WARNING, SIDE_REMOTE,
+        report_log(
+            p, AVOCET_LOG_WARNING, SIDE_REMOTE,
             "paused since the restore; run 'avocetctl bridges resume', or "
             "'avocetctl cluster unfreeze' if the cluster is frozen");
     }
     return !paused && p->peers[SIDE_LOCAL].state == PEER_UP;
 }
 
-static void log_stall(struct pair *p, enum side side)
+/* The next leader gets the unacknowledged messages again. */
+static void follow_leadership(struct pair *p)
 {
-    const struct peer_oldest oldest = peer_oldest(&p->peers[side]);
-    char line[400];
-    int len = snprintf(line, sizeof line, "stalled: %s",
-                       !is_ready(&p->peers[side]) ? "not connected"
-                       : oldest.refused           ? "the destination is full"
-                                        : "a message is not acknowledged");
-    if (oldest.id != 0) {
-        (void)snprintf(line + len, sizeof line - (size_t)len,
-                       "; oldest message: topic=%.*s bytes=%zu",
-                       (int)(oldest.topic.len < 200 ? oldest.topic.len : 200),
-                       (const char *)oldest.topic.p, oldest.size);
+    pair_lock(p);
+    bool leads = p->is_served;
+    pair_unlock(p);
+    leads = leads && p->host->leads(p->host) != 0;
+    if (p->leads && !leads) {
+        disconnect(p, SIDE_LOCAL);
+        disconnect(p, SIDE_REMOTE);
+        relay_close(p);
+        relay_init(p);
     }
-    say(p, AVOCET_LOG_WARNING, side, line);
-}
-
-/* A new connection alone does not end a stall, because the oldest message may
- * be what ends each connection. */
-static bool is_stalled(struct progress *progress, const struct peer *peer,
-                       bool runs, uint64_t now_ms)
-{
-    uint16_t oldest = peer_oldest(peer).id;
-    if (!runs || is_ready(peer)) {
-        progress->ready_ms = now_ms;
-    }
-    if (!runs || oldest == 0 || oldest != progress->oldest) {
-        progress->moved_ms = now_ms;
-    }
-    progress->oldest = oldest;
-    return now_ms - progress->ready_ms >= STALL_MS ||
-           now_ms - progress->moved_ms >= STALL_MS;
-}
-
-static void watch_progress(struct pair *p, bool runs)
-{
-    uint64_t now_ms = clock_mono_ms();
-    uint64_t seconds = now_ms / 1000 - p->watched_ms / 1000;
-    bool stalled = false;
-    for (unsigned side = 0; side < 2; side++) {
-        struct progress *progress = &p->progress[side];
-        if (!is_stalled(progress, &p->peers[side], runs, now_ms)) {
-            continue;
-        }
-        stalled = true;
-        if (now_ms >= progress->next_log_ms) {
-            progress->next_log_ms = now_ms + STALL_MS;
-            log_stall(p, (enum side)side);
-        }
-    }
-    if (stalled) {
-        p->host->count(p->host, p->metrics[STALLED], seconds);
-    }
-    p->watched_ms = now_ms;
+    p->leads = leads;
 }
 
 /* Connects what is down and due; without the lead nothing is connected. The
@@ -498,67 +339,134 @@ static void watch_progress(struct pair *p, bool runs)
  */
 static void look(struct pair *p)
 {
-    bool leads =
-        p->host->leads(p->host) != 0 && atomic_load(&p->identity.resolved);
-    for (unsigned side = 0; side < 2; side++) {
-        struct peer *peer = &p->peers[side];
-        if (!leads) {
-            if (peer->state != PEER_DOWN) {
-                peer_disconnect(peer);
-            }
-            peer_forget(peer); /* who leads now gets it again */
-            peer->expected_up = side == SIDE_REMOTE;
-        } else if (peer->state == PEER_DOWN &&
-                   (side == SIDE_LOCAL || may_connect_remote(p)) &&
-                   clock_mono_ms() >= p->retry_at_ms[side]) {
+    follow_leadership(p);
+    for (unsigned side = 0; p->leads && side < 2; side++) {
+        if (p->peers[side].state == PEER_DOWN &&
+            (side == SIDE_LOCAL || may_connect_remote(p)) &&
+            p->now_ms >= p->retry_at_ms[side]) {
             start(p, (enum side)side);
         }
     }
-    bool local_ready = is_ready(&p->peers[SIDE_LOCAL]);
-    if (local_ready || !leads) {
+    bool local_ready = is_ready(p, SIDE_LOCAL);
+    if (local_ready || !p->leads) {
         p->local_down_ms = 0;
         p->told_local_down = false;
     }
-    atomic_store(&p->identity.connected,
-                 local_ready && is_ready(&p->peers[SIDE_REMOTE]));
-    watch_progress(p, leads && !atomic_load(&p->paused));
+    bool connected = local_ready && is_ready(p, SIDE_REMOTE);
+    atomic_store(&p->identity.connected, connected);
+    report_step(p, connected);
+}
+
+/* May messages be read from this side? The local side is always read while its
+ * acknowledgements are needed, or each side could wait for the other. */
+static bool has_room(const struct pair *p, enum side from)
+{
+    bool has_inbound = !sender_is_full(&p->senders[SIDE_LOCAL]) &&
+                       !peer_is_behind(&p->peers[SIDE_LOCAL]);
+    if (from == SIDE_REMOTE) {
+        return has_inbound;
+    }
+    return !has_inbound || (!sender_is_full(&p->senders[SIDE_REMOTE]) &&
+                            !peer_is_behind(&p->peers[SIDE_REMOTE]));
+}
+
+static void wait_for_work(const struct pair *p)
+{
+    struct pollfd fds[2];
+    bool is_busy = p->relay.awaits_node || p->resync.state == RESYNC_SCANNING;
+    int timeout_ms = is_busy ? BUSY_LOOK_MS : LOOK_MS;
+    for (unsigned side = 0; side < 2; side++) {
+        const struct peer *peer = &p->peers[side];
+        short events = peer_wants(peer, has_room(p, (enum side)side));
+        fds[side] = (struct pollfd){.fd = events != 0 ? peer->link.fd : -1,
+                                    .events = events};
+        if ((events & POLLIN) != 0 && link_pending(&peer->link)) {
+            timeout_ms = 0;
+        }
+    }
+    (void)poll(fds, 2, timeout_ms);
+}
+
+static void publish_remote_state(struct pair *p)
+{
+    struct peer *remote = &p->peers[SIDE_REMOTE];
+    const struct packet_publish state = {.retain = remote->terms.retain,
+                                         .topic = remote->hello.will_topic,
+                                         .payload = bytes_str("1")};
+    packet_publish_encode(&remote->out, remote->hello.version, &state,
+                          (struct bytes){0});
+    p->owes_state = false;
+}
+
+static void step(struct pair *p)
+{
+    p->now_ms = clock_mono_ms();
+    p->peers[SIDE_REMOTE].now_ms = p->now_ms; /* the local side uses it first */
+    for (unsigned side = 0; side < 2; side++) {
+        peer_read(&p->peers[side], has_room(p, (enum side)side), p->now_ms);
+    }
+    relay_step(p);
+    resync_step(p);
+    if (p->owes_state && is_ready(p, SIDE_REMOTE)) {
+        publish_remote_state(p);
+    }
+    for (unsigned side = 0; side < 2; side++) {
+        struct peer *peer = &p->peers[side];
+        subscriber_step(&p->subscribers[side]);
+        peer_write(peer);
+        if (!sender_step(&p->senders[side])) {
+            peer_abort(peer, "a message is not acknowledged");
+        }
+    }
 }
 
 static void run(void *arg)
 {
     struct pair *p = arg;
-    watch_progress(p, false); /* starts its clocks */
+    p->now_ms = clock_mono_ms();
     while (!atomic_load(&p->stopping)) {
-        struct pollfd fds[2];
-        bool pending = false;
         look(p);
-        for (unsigned side = 0; side < 2; side++) {
-            const struct peer *peer = &p->peers[side];
-            bool reads = peer_reads(peer, &p->peers[1 - side]);
-            pending |= reads && link_pending(&peer->link);
-            fds[side] = (struct pollfd){.fd = peer->link.fd,
-                                        .events = peer_wants(peer, reads)};
-        }
-        (void)poll(fds, 2, pending ? 0 : LOOK_MS);
-        for (unsigned side = 0; side < 2; side++) {
-            if (p->peers[side].state != PEER_DOWN) {
-                peer_step(&p->peers[side], &p->peers[1 - side],
-                          clock_mono_ms());
-            }
-        }
+        wait_for_work(p);
+        step(p);
     }
-    peer_close(&p->peers[SIDE_REMOTE]);
-    peer_close(&p->peers[SIDE_LOCAL]);
+    peer_disconnect(&p->peers[SIDE_REMOTE]);
+    peer_disconnect(&p->peers[SIDE_LOCAL]);
 }
 
 /* ---- life */
+static void init_port(struct pair *p)
+{
+    const struct topics *topics = &p->settings->topics;
+    (void)pthread_mutex_init(&p->lock, NULL);
+    p->port = (struct bridge_port){
+        .name = p->settings->name,
+        .clean = p->settings->local_clean,
+        .rules = mem_zalloc(topics->count, sizeof(struct bridge_rule)),
+        .rule_count = topics->count,
+        .status.absent = true};
+    for (size_t i = 0; i < topics->count; i++) {
+        const struct topic_rule *rule = &topics->v[i];
+        p->port.rules[i] =
+            (struct bridge_rule){.local = rule->subscription[SIDE_LOCAL],
+                                 .remote = rule->subscription[SIDE_REMOTE],
+                                 .out = rule->from[SIDE_LOCAL],
+                                 .in = rule->from[SIDE_REMOTE],
+                                 .qos = rule->qos};
+    }
+}
+
 static void release(struct pair *p)
 {
+    relay_close(p);
+    resync_invalidate(p);
     for (unsigned side = 0; side < 2; side++) {
         buf_close(&p->properties[side]);
+        subscriber_close(&p->subscribers[side]);
     }
-    buf_close(&p->topic);
-    buf_close(&p->relayed);
+    mem_free(p->port.rules);
+    buf_close(&p->port.obsolete);
+    buf_close(&p->port.unsubscribed);
+    (void)pthread_mutex_destroy(&p->lock);
     mem_free(p->told_down);
     identity_close(&p->identity);
     SSL_CTX_free(p->tls);
@@ -573,18 +481,22 @@ struct pair *pair_create(const struct avocet_host *host,
 {
     static const struct peer_events events = {.up = on_up,
                                               .message = on_message,
-                                              .acked = on_acked,
-                                              .discarded = on_discarded,
-                                              .rescue = on_rescue,
+                                              .puback = on_puback,
+                                              .suback = on_suback,
                                               .down = on_down};
-    static const char *const names[] = {
-        "messages.out", "messages.in",        "messages.dropped",
-        "connected",    "messages.discarded", "stalled_seconds"};
     struct pair *p = mem_zalloc(1, sizeof *p);
     p->host = host;
     p->local = local;
     p->settings = settings;
     identity_init(&p->identity, settings);
+    init_port(p);
+    for (unsigned side = 0; side < 2; side++) {
+        peer_init(&p->peers[side], (enum side)side, &events);
+        subscriber_init(&p->subscribers[side], &p->peers[side],
+                        &settings->topics);
+    }
+    p->peers[SIDE_REMOTE].packet_limit = settings->packet_max;
+    relay_init(p);
     if (settings->has_tls) {
         char why[192];
         p->tls = link_context(&settings->tls, why, sizeof why);
@@ -595,16 +507,10 @@ struct pair *pair_create(const struct avocet_host *host,
             return NULL;
         }
     }
-    for (unsigned i = 0; i < METRIC_COUNT; i++) {
-        p->metrics[i] = host->metric(host, names[i]);
-    }
+    report_register(p);
     uint64_t seed;
     rand_secret(&seed, sizeof seed);
     rand_seed(&p->rand, seed);
-    peer_init(&p->peers[SIDE_LOCAL], SIDE_LOCAL, &events);
-    peer_init(&p->peers[SIDE_REMOTE], SIDE_REMOTE, &events);
-    p->peers[SIDE_REMOTE].packet_limit = settings->packet_max;
-    p->peers[SIDE_REMOTE].expected_up = true;
     p->thread = thread_try_start("bridge", run, p);
     if (p->thread == NULL) {
         (void)snprintf(error, error_size, "bridge %.32s: " THREAD_START_ERROR,
@@ -618,9 +524,17 @@ struct pair *pair_create(const struct avocet_host *host,
 bool pair_poll(struct pair *p, const struct bridge_node *node)
 {
     /* First: the thread may connect as soon as the identity is resolved. */
-    atomic_store(&p->paused,
-                 node->setting(node->ctx, BRIDGE_PAUSED_SETTING).len > 0);
-    return identity_poll(&p->identity, node);
+    atomic_store(&p->paused, node->paused);
+    struct identity *id = &p->identity;
+    bool is_queueing = identity_poll(id, node);
+    pair_lock(p);
+    p->port.local_id = id->local_id;
+    p->port.remote_id = id->remote_id;
+    p->port.state_topic = p->settings->notify_local ? id->state_topic : NULL;
+    node->serve(node->ctx, &p->port);
+    p->is_served |= atomic_load(&id->resolved);
+    pair_unlock(p);
+    return is_queueing;
 }
 
 void pair_stop(struct pair *p)

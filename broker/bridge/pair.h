@@ -24,7 +24,8 @@ struct pair *pair_create(const struct avocet_host *host,
                          const struct pair_local *local,
                          struct settings *settings, char *error,
                          size_t error_size);
-/* See identity_poll(). Cluster thread only. */
+/* Lets the node serve the bridge. For the result, see identity_poll().
+ * Cluster thread only. */
 bool pair_poll(struct pair *p, const struct bridge_node *node);
 /* Tells it to end, which may take as long as a name server takes to answer. */
 void pair_stop(struct pair *p);

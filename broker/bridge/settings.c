@@ -1,6 +1,7 @@
 #include "broker/bridge/settings.h"
 
 #include "base/mem.h"
+#include "base/units.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/kit/options.h"
@@ -11,7 +12,6 @@
 #include <strings.h>
 
 #define KEEP_ALIVE_MIN_S 5u
-#define RESTART_MAX_S    86400u
 
 /* What is read before it is understood. */
 struct words {
@@ -74,24 +74,35 @@ static bool take_addresses(struct settings *s,
     return s->address_count > 0;
 }
 
-static unsigned restart_ms(unsigned seconds)
+static bool parse_delay(struct bytes text, unsigned *out_ms)
 {
-    return 1000 * (seconds < 1               ? 1
-                   : seconds > RESTART_MAX_S ? RESTART_MAX_S
-                                             : seconds);
+    char error[UNITS_ERROR_SIZE];
+    uint64_t ms = 0;
+    if (units_parse_duration(text, UNITS_SECOND_MS, &ms, error) != 0) {
+        return false;
+    }
+    ms = ms > UNITS_SECOND_MS ? ms : UNITS_SECOND_MS;
+    *out_ms = (unsigned)(ms < UNITS_DAY_MS ? ms : UNITS_DAY_MS);
+    return true;
 }
 
-/* "BASE CAP [STABLE]" or "CONSTANT", in seconds. */
+/* "BASE CAP [STABLE]" or "CONSTANT". STABLE has no effect. */
 static bool take_restart(struct settings *s, const char *text)
 {
-    unsigned base = 5;
-    unsigned cap = 30;
-    int n = text == NULL ? 2 : sscanf(text, "%9u %9u", &base, &cap);
-    s->restart_min_ms = restart_ms(base);
-    s->restart_max_ms = restart_ms(n == 1 ? base : cap);
-    /* "10s" is fine; "5m" must not be read as five seconds. */
-    return n >= 1 && s->restart_max_ms >= s->restart_min_ms &&
-           (text == NULL || text[strspn(text, "0123456789s \t")] == '\0');
+    size_t count = 0;
+    for (const char *c = text != NULL ? text : "5 30"; *c != '\0'; count++) {
+        /* A unit may be a word of its own. */
+        size_t size = strcspn(c, " \t");
+        size += strcspn(c + size, "0123456789");
+        unsigned ms = 0;
+        if (!parse_delay(bytes_of(c, size), &ms)) {
+            return false;
+        }
+        s->restart_min_ms = count == 0 ? ms : s->restart_min_ms;
+        s->restart_max_ms = count <= 1 ? ms : s->restart_max_ms;
+        c += size;
+    }
+    return s->restart_max_ms >= s->restart_min_ms;
 }
 
 static bool is_ip_address(const char *text)
@@ -118,8 +129,8 @@ static const char *wrong(struct settings *s, const struct words *w,
                "65535";
     }
     if (!take_restart(s, w->restart)) {
-        return "restart_timeout must be SECONDS, or BASE CAP in seconds with "
-               "CAP at least BASE";
+        return "restart_timeout must be a duration such as 10 or 1m, or BASE "
+               "CAP with CAP at least BASE";
     }
     if (!take_version(s, w->version)) {
         return "bridge_protocol_version must be mqttv31, mqttv311 or mqttv50";
@@ -192,7 +203,8 @@ static int read_all(struct settings *s, struct words *w,
         {"topic", .text = &w->ignored},
         {"local_clientid", .text = &s->local_client_id},
         {"local_cleansession", .flag = &s->local_clean},
-        {"bridge_max_packet_size", .number = &s->packet_max, .max = UINT32_MAX},
+        {"bridge_max_packet_size", .number = &s->packet_max, .max = UINT32_MAX,
+         .unit = UNIT_BYTES},
         {"remote_clientid", .text = &s->client_id},
         {"clientid", .text = &s->client_id},
         {"remote_username", .text = &s->username},
@@ -200,7 +212,8 @@ static int read_all(struct settings *s, struct words *w,
         {"remote_password", .text = &s->password},
         {"password", .text = &s->password},
         {"cleansession", .flag = &s->clean},
-        {"keepalive_interval", .number = &s->keep_alive_s, .max = 65535},
+        {"keepalive_interval", .number = &s->keep_alive_s, .max = 65535,
+         .unit = UNIT_SECONDS},
         {"restart_timeout", .text = &w->restart},
         {"round_robin", .flag = &s->round_robin},
         {"try_private", .flag = &s->try_private},
@@ -223,15 +236,16 @@ static int read_all(struct settings *s, struct words *w,
         {"bridge_psk", .text = &t->psk},
         {"bridge_bind_address", .text = &s->bind_address},
         {"bridge_require_ocsp", .flag = &t->require_ocsp},
+        {"bridge_attempt_unsubscribe", .flag = &s->unsubscribes},
+        {"bridge_receive_maximum", .number = &s->receive_max,
+         .max = UINT16_MAX},
         /* These have no effect: broker/config/bridge.c warns about them. */
         {"start_type", .text = &w->ignored},
         {"idle_timeout", .text = &w->ignored},
         {"threshold", .text = &w->ignored},
         {"local_username", .text = &w->ignored},
         {"local_password", .text = &w->ignored},
-        {"bridge_attempt_unsubscribe", .text = &w->ignored},
         {"bridge_max_topic_alias", .text = &w->ignored},
-        {"bridge_receive_maximum", .text = &w->ignored},
         {"bridge_session_expiry_interval", .text = &w->ignored},
         {"bridge_reload_type", .text = &w->ignored},
         {"bridge_tcp_keepalive", .text = &w->ignored},
@@ -280,6 +294,7 @@ struct settings *settings_create(const struct avocet_host *host,
     s->written_name = "";
     s->keep_alive_s = 60;
     s->try_private = true;
+    s->unsubscribes = true;
     s->outgoing_retain = true;
     int rc = read_all(s, &w, options, count, error, error_size);
     s->notify_local = w.notifications;

@@ -22,6 +22,12 @@ struct settings {
     unsigned keep_alive_s;
     unsigned version;    /* enum mqtt_version */
     unsigned packet_max; /* bytes sent to the remote broker; 0: no limit */
+    unsigned receive_max;  /* incoming messages in flight, with MQTT 5.0 */
+    unsigned inflight_max; /* the node's max_inflight_messages; 0: not set */
+    bool unsubscribes;     /* from incoming filters that were removed */
+    /* All bridges of this configuration. The plugin sets these. */
+    struct settings *const *siblings;
+    size_t sibling_count;
     bool try_private, clean, local_clean, outgoing_retain;
     unsigned restart_min_ms, restart_max_ms;
     bool notify_local, notify_remote;

@@ -40,13 +40,29 @@ static bool take_qos(struct topic_rule *r, const char *word)
     return good;
 }
 
+/* The length of "$share/NAME/" or "$queue/" at the start of a filter, or 0. */
+static size_t group_length(const char *filter)
+{
+    struct topic_filter parsed;
+    return topic_filter_parse(&parsed, bytes_str(filter)) == 0
+               ? parsed.full.len - parsed.filter.len
+               : 0;
+}
+
+/* A group can begin the pattern or the prefix. Messages arrive without it. */
 static bool take_filter(struct topic_rule *r, enum side side,
                         const char *pattern, const char *prefix)
 {
     prefix = prefix != NULL ? prefix : "";
-    r->prefix[side] = strlen(prefix);
-    r->filter[side] = mem_printf("%s%s", prefix, pattern);
-    return topic_filter_valid(bytes_str(r->filter[side])) &&
+    size_t in_pattern = group_length(pattern);
+    char *whole = mem_printf("%.*s%s%s", (int)in_pattern, pattern, prefix,
+                             pattern + in_pattern);
+    size_t group = group_length(whole);
+    size_t before = in_pattern + strlen(prefix);
+    r->subscription[side] = whole;
+    r->filter[side] = whole + group;
+    r->prefix[side] = before > group ? before - group : 0;
+    return topic_filter_valid(bytes_str(whole)) &&
            strpbrk(prefix, "+#") == NULL;
 }
 
@@ -84,8 +100,8 @@ int topics_add(struct topics *t, const char *line, char *error,
         mem_free(words[i]);
     }
     if (problem != NULL) {
-        mem_free(rule.filter[SIDE_LOCAL]);
-        mem_free(rule.filter[SIDE_REMOTE]);
+        mem_free(rule.subscription[SIDE_LOCAL]);
+        mem_free(rule.subscription[SIDE_REMOTE]);
         (void)snprintf(error, error_size, "invalid topic '%.80s': %s", line,
                        problem);
         return -1;
@@ -98,8 +114,8 @@ int topics_add(struct topics *t, const char *line, char *error,
 void topics_close(struct topics *t)
 {
     for (size_t i = 0; i < t->count; i++) {
-        mem_free(t->v[i].filter[SIDE_LOCAL]);
-        mem_free(t->v[i].filter[SIDE_REMOTE]);
+        mem_free(t->v[i].subscription[SIDE_LOCAL]);
+        mem_free(t->v[i].subscription[SIDE_REMOTE]);
     }
     mem_free(t->v);
     *t = (struct topics){0};

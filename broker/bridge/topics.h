@@ -10,6 +10,7 @@ enum side { SIDE_LOCAL, SIDE_REMOTE };
 struct topics {
     struct topic_rule {
         char *filter[2]; /* by side: prefix and pattern */
+        char *subscription[2]; /* the same, after a $share or $queue prefix */
         size_t prefix[2];
         bool from[2]; /* is it carried from that side? */
         uint8_t qos;  /* 0 or 1 */

@@ -24,11 +24,7 @@ static const struct {
     {"idle_timeout", NULL, ALWAYS_CONNECTED},
     {"local_username", NULL, NOT_AUTHENTICATED},
     {"local_password", NULL, NOT_AUTHENTICATED},
-    {"bridge_attempt_unsubscribe", "false",
-     "has no effect: a bridge never unsubscribes, and discards messages that "
-     "match no topic line"},
     {"bridge_max_topic_alias", "0", NOT_SUPPORTED},
-    {"bridge_receive_maximum", NULL, NOT_SUPPORTED},
     {"bridge_session_expiry_interval", NULL,
      "has no effect: the session never expires unless cleansession is true"},
     {"bridge_reload_type", "immediate",
@@ -105,12 +101,19 @@ void config_bridge_settle(struct config_parser *p)
     if (p->bridge == NULL) {
         return;
     }
-    char *path = mem_printf("%s/bridge.sock", p->config->data_dir);
+    char *path = mem_printf("%s/" CONFIG_BRIDGE_SOCKET, p->config->data_dir);
     p->option = "connection";
     p->at.line = p->bridge->spec.line;
     p->bridge_listener = config_listener_add(p, path);
     config_set_text(&p->bridge->spec.options[0].value, path);
     mem_free(path);
+    const struct session_limits *limits = &p->config->limits;
+    if (!limits->inflight_adaptive) {
+        char *max = mem_printf("%u", (unsigned)limits->inflight_max);
+        config_plugin_add_option(&p->bridge->spec, "max_inflight_messages",
+                                 max);
+        mem_free(max);
+    }
 }
 
 void config_bridge_settle_realm(struct config_parser *p)

@@ -338,7 +338,7 @@ static bool leaves_guards(const struct config *fresh,
 static void align_realm(struct plugin_realm *out, const struct config *fresh,
                         size_t at, const struct config *running, size_t i)
 {
-    if (at == NONE && !is_guarded(running, i)) {
+    if (at == NONE ? !is_guarded(running, i) : fresh->listeners[at].dormant) {
         return;
     }
     const struct config *from = at == NONE ? running : fresh;

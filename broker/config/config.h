@@ -174,6 +174,10 @@ size_t config_compare(const struct config *running, const struct config *fresh,
  * the values that cannot change. */
 void config_align(struct config *fresh, const struct config *running);
 
+/* After config_load(). Without a bridge, it adds the bridges' listener as a
+ * dormant one, so that a reload can bring the first bridge. */
+void config_reserve_bridge_listener(struct config *c);
+
 /* True for cluster_role replica. */
 bool config_is_replica(const struct config *c);
 

@@ -402,3 +402,25 @@ void config_listener_settle(struct config_parser *p)
     }
     config_listener_close(&p->lost);
 }
+
+void config_reserve_bridge_listener(struct config *c)
+{
+    char directory[PATH_MAX] = "";
+    struct listener_options l = {.fd = -1, .dormant = true}; /* admits none */
+    bool relative = c->data_dir[0] != '/';
+    if (c->listener_count == CONFIG_LISTENERS_MAX ||
+        (relative && getcwd(directory, sizeof directory) == NULL) ||
+        snprintf(l.address, sizeof l.address, "%s%s%s/" CONFIG_BRIDGE_SOCKET,
+                 directory, relative ? "/" : "",
+                 c->data_dir) >= (int)sizeof l.address) {
+        return; /* a connection line would be an error, which names the cause */
+    }
+    for (size_t i = 0; i < c->listener_count; i++) {
+        if (strcmp(c->listeners[i].address, l.address) == 0) {
+            return;
+        }
+    }
+    size_t at = c->listener_count++;
+    c->listeners[at] = l;
+    name_listener(c, at, &c->listeners[at]);
+}

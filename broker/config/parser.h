@@ -244,6 +244,7 @@ void config_take_persistence_file(struct config_parser *p, char **words,
 void config_warn_of_old_database(struct config_parser *p);
 
 /* ---- bridges (bridge.c) */
+#define CONFIG_BRIDGE_SOCKET "bridge.sock" /* in the data directory */
 void config_take_bridge(struct config_parser *p, char **words, size_t n);
 /* Gives them the listener that their clients come through … */
 void config_bridge_settle(struct config_parser *p);

@@ -20,6 +20,7 @@ struct listener_options {
     uint32_t connections_max; /* 0: none */
     int fd;                   /* >= 0: inherited (socket activation), else -1 */
     bool shared;              /* another worker is bound to it already */
+    bool dormant;             /* not bound before worker_wake_listener() */
     uint8_t protocol;         /* enum listener_protocol */
     uint8_t family;           /* socket_domain: 4, 6; 0: both */
     const char *interface;    /* bind_interface; NULL: all */

@@ -494,7 +494,7 @@ int worker_listen(struct worker *w, char *error)
     struct listener_events events = {.accepted = worker_on_accepted, .ctx = w};
     for (unsigned i = 0; i < w->opt.listener_count; i++) {
         const struct listener_options *opt = &w->opt.listeners[i];
-        if (w->opt.number > 0 && listener_is_single(opt)) {
+        if (opt->dormant || (w->opt.number > 0 && listener_is_single(opt))) {
             continue;
         }
         int rc =

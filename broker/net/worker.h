@@ -86,6 +86,9 @@ void worker_connect(struct worker *w, struct inbox *const *inboxes, unsigned n);
 int worker_listen(struct worker *w, char *error);
 uint16_t worker_listener_port(const struct worker *w, size_t listener);
 void worker_start(struct worker *w);
+/* From another thread: worker 0 binds a dormant Unix socket. Waits, and returns
+ * as worker_listen() does. */
+int worker_wake_listener(struct worker *w, unsigned place, char *error);
 /* Any thread: stop accepting, wait up to grace_ms for the deliveries of shared
  * groups that are in flight, send DISCONNECT 0x8B to all, flush for up to
  * grace_ms, end. */

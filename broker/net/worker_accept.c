@@ -111,6 +111,49 @@ int worker_add_listener(struct worker *w, const struct worker_listener *l,
     return rc;
 }
 
+struct wake_call {
+    struct exchange_call call;
+    unsigned place;
+    char *error;
+    int rc;
+};
+
+static void wake_listener(void *owner, struct exchange_call *call)
+{
+    struct worker *w = owner;
+    struct wake_call *c = container_of(call, struct wake_call, call);
+    struct listener **l = &w->listeners[c->place];
+    struct listener_events events = {.accepted = worker_on_accepted, .ctx = w};
+    assert(w->opt.listeners[c->place].dormant && *l == NULL);
+    c->rc = listener_open(l, w->base, &w->opt.listeners[c->place], c->place,
+                          &events, c->error);
+    if (c->rc == 0) {
+        listener_start(*l);
+    }
+}
+
+static void on_woken(void *done, struct inbox_item *item)
+{
+    *(bool *)done = true;
+}
+
+int worker_wake_listener(struct worker *w, unsigned place, char *error)
+{
+    bool done = false;
+    struct inbox *back = inbox_create(NULL, on_woken, &done);
+    struct wake_call c = {.call = {.item.type = EXCHANGE_CALL,
+                                   .fn = wake_listener,
+                                   .reply_to = back},
+                          .place = place,
+                          .error = error};
+    inbox_post(w->inbox, &c.call.item);
+    while (!done) {
+        (void)inbox_wait(back, -1);
+    }
+    inbox_destroy(back);
+    return c.rc;
+}
+
 void worker_remove_listener(struct worker *w, unsigned place)
 {
     assert(place >= w->opt.listener_count && place < WORKER_LISTENERS_MAX);

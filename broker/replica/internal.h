@@ -11,7 +11,7 @@
  *   subscribe.c  SUBSCRIBE: interest, command, barrier, retained scan
  *   publish.c    messages that plugins publish
  *   backlog.c    backlog refills and bounds; reader.c reads the lanes
- *   bridges.c    the bridge plugin's access to the replicated state
+ *   bridges/     the bridge plugin's access to the replicated state
  *   pressure.c   admission while disk or memory is short
  */
 #ifndef BROKER_REPLICA_INTERNAL_H
@@ -66,7 +66,7 @@ struct replica {
     struct tables_view *view; /* of this turn; NULL: nothing was read yet */
     struct inbox *inbox;
     struct event *timer;             /* the leader's next duty */
-    struct replica_bridges *bridges; /* NULL: no bridge is configured */
+    struct replica_bridges *bridges; /* NULL without `access` */
     struct ticket_sync *ticket_sync;
     struct thread *thread;
     char *data_dir;

@@ -4,6 +4,7 @@
 #include "broker/config/switch.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/replica/backlog.h"
+#include "broker/replica/bridges.h"
 #include "broker/replica/internal.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/model/history.h"
@@ -26,6 +27,7 @@ void replica_set_access(struct replica *r, struct access *access)
         access_lead(access, cluster_is_leader(r->cluster));
     }
     access_unref(old);
+    replica_bridges_reload(r->bridges);
 }
 
 struct access *replica_access(const struct replica *r)

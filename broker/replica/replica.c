@@ -733,10 +733,10 @@ void replica_destroy(struct replica *r)
     }
     if (r->cluster != NULL) {
         event_free(r->timer);
-        replica_bridges_destroy(r->bridges);
         ticket_sync_destroy(r->ticket_sync);
         inbox_destroy(r->inbox); /* what was in it is proposed … */
         replica_proposals_drop(r);
+        replica_bridges_destroy(r->bridges);
         cluster_close(r->cluster);
     }
     drop_outgoing(r);

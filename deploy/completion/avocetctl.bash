@@ -80,6 +80,8 @@ _avocetctl()
         "dead-letters replay "*) next="--topic --name --reason --from --to --all" ;;
         "dead-letters delete "*) next="--topic --name --reason --from --to --yes --all --dry-run" ;;
         "sinks list "*) next="--page --limit" ;;
+        "bridges list "*) next="--page --limit" ;;
+        "bridges delete "*) next="--discard" ;;
         "streams messages "*) next="--limit" ;;
         "streams delete "*) next="--yes --dry-run" ;;
         "logins list "*) next="--page --limit" ;;
@@ -120,7 +122,7 @@ _avocetctl()
         groups) next="list show queue inflight keys set pause resume unset retry delete-message delete move purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
-        bridges) next="resume" ;;
+        bridges) next="list delete resume" ;;
         streams) next="list show create set messages seek delete" ;;
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;

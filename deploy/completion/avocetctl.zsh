@@ -19,7 +19,7 @@ _avocetctl_argument() {
     groups) _values 'subcommand' list show queue inflight keys set pause resume unset retry delete-message delete move purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
-    bridges) _values 'subcommand' resume ;;
+    bridges) _values 'subcommand' list delete resume ;;
     streams) _values 'subcommand' list show create set messages seek delete ;;
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
@@ -73,7 +73,7 @@ _avocetctl() {
         --all'[Select every dead letter of the group]' \
         --force'[Overwrite what already exists]' \
         --dry-run'[Report what would be imported or deleted]' \
-        --discard'[Discard the jobs that would become dead letters]' \
+        --discard'[Discard the messages that would otherwise be kept]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
         --salt-position'[Where the salt joins the password\: prefix, suffix or disable]:WHERE:' \
         --mac'[Hash function of PBKDF2 (EMQX'\''s mac_fun), such as sha256]:NAME:' \
@@ -108,7 +108,7 @@ _avocetctl() {
             groups\:"list, show, queue, inflight, keys, set, pause, resume, unset, retry, delete-message, delete, move, purge, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
-            bridges\:"resume"
+            bridges\:"list, delete, resume"
             streams\:"list, show, create, set, messages, seek, delete"
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"

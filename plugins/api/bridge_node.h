@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "plugins/api/avocet_plugin.h"
+#include "plugins/api/bridge_port.h"
 
 #define BRIDGE_POLL_SYMBOL "avocet_bridge_poll"
 /* While this setting exists, no bridge connects to its remote broker. Only a
@@ -21,11 +22,17 @@ struct bridge_node {
     /* This node is the leader and its state is up to date. Only then may
      * store_setting() and publish_retained() be called. */
     bool leads;
+    bool paused; /* by that setting, or because the cluster is frozen */
 
     struct bytes (*setting)(void *ctx, const char *name); /* empty: not set */
     bool (*has_session)(void *ctx, const char *client_id);
     /* Does the client's persistent session have this subscription? */
     bool (*is_subscribed)(void *ctx, const char *client_id, const char *filter);
+    /* The client ID of the session that a bridge of this name has used. Empty
+     * unless there is exactly one. */
+    struct bytes (*session_of)(void *ctx, const char *name);
+    /* Call once in each poll for each bridge. */
+    void (*serve)(void *ctx, struct bridge_port *port);
 
     /* These propose a command. It is lost if leadership changes meanwhile. */
     void (*store_setting)(void *ctx, const char *name, const char *value);

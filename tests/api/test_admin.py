@@ -19,8 +19,10 @@ import jsonschema
 
 import system_modules  # noqa: F401
 import mqtt
+from bridge_case import bridge, reload
 from certificates import Certificates
 from harness import AVOCETD, Cluster, PASSWORD, free_ports, wait_until
+from uplink import ScriptedBroker
 
 BANNED = 0x8A
 ADMINISTRATIVE_ACTION = 0x98
@@ -517,6 +519,14 @@ class AdminTest(unittest.TestCase):
                       "id": authenticator, "user_id": "key", "kind": "users",
                       "option": "node_name", "listener": "tcp:default"}
 
+    def populate_bridges(self, node):
+        remote, leader, options = ScriptedBroker(), self.cluster.leader(), self.cluster.options
+        self.addCleanup(remote.close)
+        self.addCleanup(reload, leader, options)
+        reload(leader, options + bridge(remote.port, "topic unused in", "cleansession true",
+                                        "notifications false"))
+        wait_until(lambda: self.expect(200, node, "GET", "/bridges")["data"], 15, "the bridge")
+
     def populate_keys(self, node):
         """Returns the path of a list with one key."""
         group = "/shared_groups/%24queue%2Fturns"
@@ -564,6 +574,8 @@ class AdminTest(unittest.TestCase):
                                      for name, value in values.items()})
             if pattern.endswith(("}/messages", "dead_letters", "/unmatched", "/misaddressed")):
                 continue  # test_admin_queues.py has data for these
+            if pattern == "/bridges":
+                self.populate_bridges(node)
             if pattern.endswith("/density"):
                 path += "?due_from=%2B0&due_to=%2B3600"
             if pattern == "/shared_groups/{subscription}/keys":

@@ -280,9 +280,9 @@ class BridgeTest(unittest.TestCase):
         node.api("/api/v5/mqtt/misaddressed/replay", "POST", {})
         self.assertEqual(worker.message().payload, b"refused")
 
-    def test_an_outgoing_message_is_kept(self):
+    def test_an_outgoing_message_is_kept_at_level_4(self):
         remote = self.start(self.FULL)
-        node = self.bridge(remote, "topic # out 1 from/ to/")
+        node = self.bridge(remote, "topic # out 1 from/ to/", "cluster_feature_level 4")
         self.refuse_and_replay(node, node, remote)
 
     def test_a_backlog_crosses_unchanged_after_a_restart(self):
@@ -307,7 +307,7 @@ class BridgeTest(unittest.TestCase):
 
     def test_a_replay_does_not_replace_a_newer_retained_message(self):
         remote = self.start("max_packet_size 2000")
-        node = self.bridge(remote, "topic state out 1")
+        node = self.bridge(remote, "topic state out 1", "cluster_feature_level 4")
         client = self.connect(node)
         for payload in (b"old" * 1000, b"new"):
             client.publish("state", payload, 1, retain=True)
@@ -329,8 +329,7 @@ class BridgeTest(unittest.TestCase):
         gone.terminate()
         for _ in range(2):
             self.connect(full).publish("to/full", "job", 1)
-        for payload in ("x" * 5000, "small"):
-            self.connect(large).publish("big", payload, 1)
+        self.connect(large).publish("big", "x" * 5000, 1)
         stalled = {down: "not connected", full: "the destination is full", large: "topic=big"}
         for node, cause in stalled.items():
             wait_until(lambda: "bridge_stalled" in alarms(node), 120, cause)
@@ -348,6 +347,7 @@ class BridgeTest(unittest.TestCase):
         config.write_text(config.read_text().replace(
             "topic big out 1", "topic big out 1\nbridge_max_packet_size 2000"))
         large.process.send_signal(signal.SIGHUP)
+        self.connect(large).publish("big", "small", 1)
         self.assertEqual(reader.message().payload, b"small")
         for node in stalled:
             wait_until(lambda: "bridge_stalled" not in alarms(node), 120, "the alarm ends")

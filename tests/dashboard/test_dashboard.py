@@ -26,7 +26,7 @@ PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "tenants", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
          "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
          "history", "history/order-42",
-         "sinks", "streams", "streams/avocet.history",
+         "sinks", "bridges", "streams", "streams/avocet.history",
          "try", "keys", "users", "audit", "trace", "settings"]
 pictures = None
 

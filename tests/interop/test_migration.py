@@ -3,12 +3,30 @@
 carries what is published at either. Here the other one is Mosquitto."""
 import pathlib
 import re
+import subprocess
 import unittest
 
+import system_modules  # noqa: F401
 from interop import Cluster, mqtt, wait_until
+from bridge_case import numbers, publish_all, reload, status
 from test_bridge import Mosquitto
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/guides/migration.md"
+
+
+def bridge_lines(old):
+    text = re.search(r"^(connection old\n(?:\w.*\n)+)", PAGE.read_text(), re.M).group(1)
+    return [re.sub(r"^address .*", "address 127.0.0.1:%d" % old.port, line)
+            for line in text.splitlines() if "remote_" not in line]
+
+
+def compare_retained(old, node):
+    script = re.search(r"^retained\(\).*?(?=^```)", PAGE.read_text(), re.M | re.S).group(0)
+    script = script.replace("-h 127.0.0.1", "-h 127.0.0.1 -p %d" % node.mqtt)
+    script = script.replace("-h 10.0.0.9", "-h 127.0.0.1 -p %d" % old.port)
+    assert set(re.findall(r"-h (\S+)", script)) == {"127.0.0.1"}
+    return subprocess.run(["bash", "-c", script.replace("-W 10", "-W 2")], cwd=old.dir,
+                          capture_output=True, text=True, timeout=60)
 
 
 class MigrationTest(unittest.TestCase):
@@ -17,19 +35,28 @@ class MigrationTest(unittest.TestCase):
         self.addCleanup(client.close)
         return client
 
+    def test_all_retained_messages_are_copied_and_the_bridge_leaves_nothing(self):
+        old = Mosquitto()
+        self.addCleanup(old.close)
+        before = self.client(old.port, "before")
+        publish_all(before, ((b"kept/" + n, n) for n in numbers(5000)), retain=True)
+        node = self.enterContext(Cluster(1)).nodes[0]
+        reload(node, bridge_lines(old))
+        wait_until(lambda: status(node).get("received") == 5000, 60, "all are copied")
+        self.assertIn("the same 5000 ", compare_retained(old, node).stdout)
+        reload(node, [])
+        wait_until(lambda: not node.api("/api/v5/clients")[1]["data"], 30, "its session ends")
+        before.publish("kept/7", "changed", qos=1, retain=True)
+        result = compare_retained(old, node)
+        self.assertEqual((result.returncode, result.stdout.count("kept/7 ")), (1, 2))
+
     def test_clients_move_one_by_one(self):
         old = Mosquitto()
         self.addCleanup(old.close)
         before = self.client(old.port, "before")
         before.publish("kept/1", "old", qos=1, retain=True)
 
-        text = re.search(r"^(connection old\n(?:\w.*\n)+)",
-                         PAGE.read_text(), re.M).group(1)
-        lines = [line.strip() for line in text.splitlines()
-                 if "remote_" not in line]
-        lines = [re.sub(r"^address .*", "address 127.0.0.1:%d" % old.port, line)
-                 for line in lines]
-        with Cluster(1, options=lines) as c:
+        with Cluster(1, options=bridge_lines(old)) as c:
             moved = self.client(c.nodes[0].mqtt, "moved")
 
             def retained():

@@ -7,7 +7,7 @@ import sys
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 FOLDERS = ("system", "sinks", "jobs", "operations", "tenants", "deploy", "clients", "conformance",
-           "chaos", "bench", "month", "shop", "mix")
+           "chaos", "bench", "month", "shop", "mix", "bridges")
 
 # After the running script's own folder, and before the installed packages.
 sys.path[1:1] = [str(TESTS / folder) for folder in FOLDERS]

@@ -242,7 +242,7 @@ class ConfigurationTest(unittest.TestCase):
 
     def test_options_without_effect_warn(self):
         lines = ["start_type lazy", "threshold 100", "idle_timeout 5", "local_username u",
-                 "bridge_attempt_unsubscribe true", "bridge_tcp_keepalive 1 2 3"]
+                 "bridge_max_topic_alias 10", "bridge_tcp_keepalive 1 2 3"]
         valid, messages = self.check(*self.BRIDGE, *lines, "bridge_insecure true",
                                      "keepalive_interval 1", "remote_password secret # old")
         self.assertTrue(valid, messages)
@@ -265,7 +265,7 @@ class ConfigurationTest(unittest.TestCase):
         for lines, text in (
                 (["topic d/# out local/ remote/"], "bridge a: invalid topic"),
                 (["address 127.0.0.1:70000"], "bridge a: address"),
-                (["restart_timeout 5m"], "bridge a: restart_timeout"),
+                (["restart_timeout 5m 10s"], "bridge a: restart_timeout"),
                 (["bridge_cafile /nonexistent"], "bridge_capath: No such file"),
                 (["cleansession maybe"], "bridge a: cleansession must be true or false"),
                 (self.BRIDGE, "have the same local client ID")):

@@ -110,7 +110,7 @@ const struct option_spec option_specs[OPTION_COUNT] = {
         {"dry-run", 0, NULL, AT(dry_run),
          "Report what would be imported or deleted. Change nothing."},
     [OPTION_DISCARD] = {"discard", 0, NULL, AT(discard),
-                        "Discard the jobs that would become dead letters."},
+                        "Discard the messages that would otherwise be kept."},
     [OPTION_ALGORITHM] =
         {"algorithm", 0, "NAME", AT(algorithm),
          "Password hash algorithm: plain, md5, sha, sha256, sha512, pbkdf2 or "

@@ -1,5 +1,6 @@
 #include "admin/avocetctl/sinks/sinks.h"
 #include "admin/avocetctl/cli/commands.h"
+#include "admin/avocetctl/sinks/bridges.h"
 
 const struct ctl_command commands_sinks[] = {
     {
@@ -69,6 +70,26 @@ const struct ctl_command commands_sinks[] = {
         .run = sinks_delete,
         .summary = "Delete a sink; its backlog becomes dead letters",
         .examples = "avocetctl sinks delete orders",
+    },
+    {
+        .name = "bridges list",
+        .options = OPTIONS_PAGING,
+        .run = bridges_list,
+        .summary = "List bridges with their state, backlog and last error",
+        .examples = "avocetctl bridges list",
+    },
+    {
+        .name = "bridges delete",
+        .arguments = "NAME [FILTER]",
+        .options = OPTION(DISCARD),
+        .run = bridges_delete,
+        .summary = "Delete what is left of a removed bridge or topic line",
+        .details =
+            "Remove it from the leader's configuration first. With "
+            "FILTER, only that local subscription ends. A bridge that "
+            "has a backlog needs --discard, and those messages are lost.",
+        .examples = "avocetctl bridges delete old\n"
+                    "avocetctl bridges delete north 'sensors/#'",
     },
     {
         .name = "bridges resume",

@@ -39,11 +39,6 @@ int sinks_pause(const struct control *c)
     return control_call_named(c, "POST", SINKS, "/pause");
 }
 
-int bridges_resume(const struct control *c)
-{
-    return control_change(c, "POST", "/bridges/resume", NULL);
-}
-
 int sinks_resume(const struct control *c)
 {
     return control_call_named(c, "POST", SINKS, "/resume");

@@ -10,7 +10,6 @@ int sinks_set(const struct control *c);
 int sinks_delete(const struct control *c);
 int sinks_pause(const struct control *c);
 int sinks_resume(const struct control *c);
-int bridges_resume(const struct control *c);
 int sinks_test(const struct control *c);
 
 #endif

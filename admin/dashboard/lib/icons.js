@@ -18,6 +18,7 @@ const PATHS = {
   letters: "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5",
   streams: "M3 6h14M3 10h14M3 14h14M13 3v14",
   history: "M3.5 7A7 7 0 1 1 3 10M3 3.5V7h3.5M10 6.5V10l2.5 2",
+  bridges: "M2 7h16M3 7v9M17 7v9M3 16c2-7 12-7 14 0",
   sinks: "M2 10h8M7 7l3 3-3 3M9 4h8v12H9",
   try: "M3 4h14v9h-7l-4 3.5V13H3z",
   users: "M10 3.5a3 3 0 1 0 0 6 3 3 0 0 0 0-6ZM4 16.5c0-3 2.5-5 6-5s6 2 6 5",

@@ -95,13 +95,18 @@ static bool texts_fit(const struct client_filter *f,
            contains(s->username, f->like_username);
 }
 
+static bool is_connected(const struct machine_session *s)
+{
+    return s->online && !s->lacks_remote;
+}
+
 bool client_filter_fits(const struct client_filter *f,
                         const struct machine_session *s)
 {
     if (f->by_node && (f->node == 0 || f->node != s->node)) {
         return false;
     }
-    if (f->by_state && (f->state == CLIENT_CONNECTED) != s->online) {
+    if (f->by_state && (f->state == CLIENT_CONNECTED) != is_connected(s)) {
         return false;
     }
     if (f->by_state && f->state == CLIENT_IDLE) {
@@ -172,7 +177,7 @@ json_t *client_json(struct http *h, const struct machine_session *s,
     set(o, "username",
         s->username.len == 0 ? json_null() : json_bytes(s->username));
     set(o, "node", s->node == 0 ? json_null() : node_name_json(h, s->node));
-    set(o, "connected", json_boolean(s->online));
+    set(o, "connected", json_boolean(is_connected(s)));
     set(o, "connected_at", json_time(s->connected_ms));
     if (!s->online) {
         set(o, "disconnected_at", json_event(s->disconnected_ms));
@@ -186,7 +191,7 @@ json_t *client_json(struct http *h, const struct machine_session *s,
     set(o, "keepalive", json_uint(s->keep_alive));
     set(o, "clean_start", json_boolean(s->clean_start));
     set(o, "expiry_interval", json_uint(s->expiry_s));
-    set(o, "is_bridge", json_false());
+    set(o, "is_bridge", json_boolean(s->is_bridge));
     set(o, "is_persistent", json_boolean(s->durable));
     set(o, "is_expired", json_false());
     set(o, "durable", json_boolean(s->durable));

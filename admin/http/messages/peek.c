@@ -11,6 +11,7 @@
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/bridges.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/routing/letters.h"
 
@@ -155,7 +156,8 @@ static void start(struct peek *p, struct machine *m)
         add_entries(p, &group->deferred);
     }
     p->found = group != NULL || lane != NULL ||
-               (p->letters && letters_are_groupless(p->name));
+               (p->letters && (letters_are_groupless(p->name) ||
+                               bridge_owns_letters(m, p->name)));
     if (lane != NULL) {
         seek(p, lane);
     }

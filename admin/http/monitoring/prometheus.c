@@ -8,6 +8,7 @@
 #include "admin/http/monitoring/metric_help.h"
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/nodes.h"
+#include "admin/http/monitoring/prometheus_bridges.h"
 #include "admin/http/monitoring/prometheus_groups.h"
 #include "admin/http/monitoring/prometheus_names.h"
 #include "admin/http/monitoring/prometheus_sinks.h"
@@ -275,9 +276,14 @@ static void add_streams(struct request *q)
     prometheus_streams(q, add_tenants);
 }
 
+static void add_bridges(struct request *q)
+{
+    prometheus_bridges(q, add_streams);
+}
+
 static void add_sinks(struct request *q)
 {
-    prometheus_sinks(q, add_streams);
+    prometheus_sinks(q, add_bridges);
 }
 
 static void text_close(void *text)

@@ -39,7 +39,7 @@ static bool look_up(const struct http *h, size_t i, struct place *out)
         *out = (struct place){l->name, l->address,
                               broker_listener_port(h->broker, i),
                               l->connections_max, !stopped};
-        return true;
+        return !l->dormant;
     }
     const struct added *a = &all->v[i];
     const struct listener_spec *s = &a->spec;

@@ -12,9 +12,6 @@ void api_sinks_delete(struct request *q);
 void api_sinks_pause(struct request *q);
 void api_sinks_resume(struct request *q);
 
-/* POST /bridges/resume: ends the pause of a restore. */
-void api_bridges_resume(struct request *q);
-
 /* Responds with the sink that the path names, as this node has it. */
 void sinks_reply_one(struct request *q);
 

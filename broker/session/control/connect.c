@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/step.h"
@@ -497,12 +498,23 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     if (reason != 0) {
         return connect_refuse(s, p->version, reason);
     }
+    bool is_state =
+        !p->has_will && !apart_now(s->host) && mount_of(s).len == 0 &&
+        bridge_is_state(p->will_topic, p->will_payload, session_client_id(s));
+    if (is_state) {
+        p->has_will = true;
+        p->will_retain &= s->retain_available;
+        p->will_properties = (struct properties){0};
+        topic = p->will_topic;
+    }
     enum session_decision will = judge_will(s, p, topic);
     if (will == SESSION_LATER) {
         s->connecting->will_asked = true;
         return wait_for_access(s, body);
     }
-    if (will == SESSION_DENY) {
+    if (will == SESSION_DENY && is_state) {
+        p->has_will = false;
+    } else if (will == SESSION_DENY) {
         audit_denied(s, AUDIT_PUBLISH_DENIED, p->will_topic);
         session_extra(s)->cause = "not authorized to publish to the will topic";
         return connect_refuse(s, p->version, REASON_NOT_AUTHORIZED);
@@ -570,7 +582,7 @@ static int answered(struct session *s, struct packet_connect *p,
 }
 
 /* Mosquitto's bridges tell of themselves on a topic below $SYS, and have a will
- * there. It is left out, as what they publish there is dropped. */
+ * there. It must never cost them the connection, so admit() adds it back. */
 static int decode(struct packet_connect *p, struct bytes body)
 {
     static const char state[] = "$SYS/broker/connection/+/state";

@@ -295,7 +295,8 @@ struct session {
     uint8_t qos_max;                    /* as announced */
     bool retain_available;
     bool quiet;       /* it wants no reason strings */
-    bool bridge;      /* of Mosquitto, by its protocol level */
+    bool bridge : 1;  /* of Mosquitto, by its protocol level */
+    bool own_bridge : 1; /* the local side of one of this node's bridges */
     bool expiry_none; /* CONNECT asked for no session beyond the connection */
     uint8_t decides;  /* bits by enum session_action: access decides; from
                          SESSION_HOOKS on by enum session_hook: plugins look */

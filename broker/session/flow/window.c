@@ -4,6 +4,7 @@
 #include "base/discard.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/message.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/containers/ledger.h"
@@ -38,6 +39,12 @@ void window_init(struct session *s, uint16_t receive_max)
     uint16_t max = l->inflight_adaptive && initial < WINDOW_ADAPTIVE_MAX
                        ? WINDOW_ADAPTIVE_MAX
                        : initial;
+    const struct session_access *a = &s->host->access;
+    s->own_bridge = a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener);
+    if (s->own_bridge) { /* it paces itself, and must see past blocked topics */
+        initial = BRIDGE_WINDOW;
+        max = BRIDGE_WINDOW;
+    }
     s->window_adapts = l->inflight_adaptive;
     s->client_receive_max = receive_max; /* [MQTT-3.3.4-9] */
     s->window = initial < receive_max ? initial : receive_max;

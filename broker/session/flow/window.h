@@ -55,7 +55,7 @@ INLINED bool window_has_common_room(const struct session *s)
     }
     uint32_t total = s->unacked + r->jobs_in_flight;
     return total < r->total_max && total + r->revoked < s->client_receive_max &&
-           (l->inflight_bytes_max == 0 ||
+           (l->inflight_bytes_max == 0 || s->own_bridge ||
             r->unacked_bytes < l->inflight_bytes_max);
 }
 /* A transient receiver gets a message of QoS >= 1, which is numbered here.

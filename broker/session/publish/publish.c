@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/discard.h"
+#include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/alias.h"
@@ -137,8 +138,9 @@ static bool may_be_published(struct publishing *w)
     if (mount_of(s).len > 0) {
         return mount_topic(s, &w->topic);
     }
-    if (w->topic.kind == TOPIC_RESERVED && s->host->limits.system_publish &&
-        topic_is_system(topic)) {
+    if (w->topic.kind == TOPIC_RESERVED && topic_is_system(topic) &&
+        (s->host->limits.system_publish ||
+         bridge_is_state(topic, w->packet.payload, session_client_id(s)))) {
         w->topic.kind = TOPIC_PLAIN;
     }
     return w->topic.kind != TOPIC_RESERVED;
@@ -160,14 +162,15 @@ static enum session_decision ask(const struct publishing *w)
 
 /* For the next message on the topic. What a mount point stands before is not
  * remembered: its packets do not have the topic that is routed. Nor is one
- * under $events, which becomes reserved when the feature level rises. */
+ * under $events, which becomes reserved when the feature level rises, or
+ * under $SYS, where the payload counts too. */
 static void remember(struct publishing *w, uint8_t bit, bool allowed)
 {
     struct publisher *pub = w->publisher;
     uint32_t generation = w->session->host->access_generation;
     struct bytes topic = w->packet.topic;
     if (w->topic.kind != TOPIC_PLAIN || mount_of(w->session).len > 0 ||
-        topic_is_brokers(topic)) {
+        topic_is_brokers(topic) || topic_is_system(topic)) {
         return;
     }
     if (!w->same_topic) {

@@ -80,6 +80,7 @@ static void sample_run(void *owner, struct job *j)
     uint64_t now_ms = s->walk.now_ms;
     backlog_status(m, &s->backlog);
     group_alarms_sample(&s->found, m, now_ms);
+    bridge_alarms_sample(&s->found, owner);
     sink_alarms_sample(&s->found, m, broker_sinks(j->http->broker));
     letter_alarms_sample(&s->found, &s->letters, m);
     stall_alarms_sample(&s->found, m, now_ms);

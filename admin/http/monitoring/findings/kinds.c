@@ -70,8 +70,8 @@ const struct alarm_kind_info alarm_kinds[ALARM_KINDS] = {
 
     [ALARM_SINK_FAILING] = {"sink_failing", SEVERITY_WARNING, .limit = 64},
     [ALARM_SINK_REJECTING] = {"sink_rejecting", SEVERITY_WARNING, .limit = 64},
-    [ALARM_BRIDGE_STALLED] = {"bridge_stalled", SEVERITY_WARNING, .limit = 1,
-                              .lasts_ms = MINUTE_MS / 2},
+    [ALARM_BRIDGE_STALLED] = {"bridge_stalled", SEVERITY_WARNING, .limit = 1},
+    [ALARM_BRIDGE_REMOVED] = {"bridge_removed", SEVERITY_WARNING, .limit = 32},
 
     [ALARM_DELAYED_FULL] = {"delayed_full", SEVERITY_CRITICAL, .limit = 1},
     [ALARM_DELAYED_HELD] = {"delayed_held", SEVERITY_WARNING, .limit = 1},

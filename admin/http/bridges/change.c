@@ -1,0 +1,134 @@
+/* DELETE /bridges/{name} and POST /bridges/resume. */
+#include "admin/http/bridges/bridges.h"
+#include "admin/http/core/records.h"
+#include "admin/http/core/refusal.h"
+#include "base/mem.h"
+#include "broker/mqtt/levels.h"
+#include "broker/replica/bridges.h"
+#include "plugins/api/bridge_node.h"
+
+#include <inttypes.h>
+
+struct deletion {
+    struct job job;
+    struct bytes name;
+    struct bytes topic; /* p is NULL for the whole bridge */
+    bool exists;
+    uint64_t session; /* 0: nothing of that name can be deleted */
+    uint64_t backlog;
+    struct buf local_id;
+};
+
+static void drop_deletion(struct job *j)
+{
+    buf_close(&((struct deletion *)j)->local_id);
+}
+
+static bool is_leftover(const struct bridge_view *v, struct bytes topic)
+{
+    for (struct reader r = reader_of(v->leftovers); reader_left(&r) > 0;) {
+        if (bytes_equal(reader_blob(&r), topic)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* After a change of local_clientid, two sessions have the same name. */
+static void consider(void *ctx, const struct bridge_view *v)
+{
+    struct deletion *d = ctx;
+    if (!bytes_equal(v->name, d->name) || d->session != 0) {
+        return;
+    }
+    d->exists = true;
+    if (d->topic.p != NULL ? is_leftover(v, d->topic) : v->status == NULL) {
+        d->session = v->session;
+        d->backlog = v->backlog.messages;
+        buf_add(&d->local_id, v->local_id.p, v->local_id.len);
+    }
+}
+
+static void find_bridge(void *owner, struct job *j)
+{
+    replica_bridges_each(owner, consider, j);
+}
+
+static void submit_deletion(struct request *q, const struct deletion *d)
+{
+    struct command c = {.type = COMMAND_KICK,
+                        .kick = {buf_bytes(&d->local_id), true}};
+    if (d->topic.p != NULL) {
+        c = (struct command){.type = COMMAND_BRIDGE,
+                             .bridge = {.action = COMMAND_BRIDGE_UNSUBSCRIBE,
+                                        .session = d->session,
+                                        .text = d->topic}};
+    } else {
+        q->deletes = true;
+        q->deleted = d->backlog;
+    }
+    if (job_may_submit(q->http, 1, d->topic.len + d->local_id.len)) {
+        job_submit(q, &c, 0, record_changed);
+    } else {
+        request_refuse_change(q);
+    }
+}
+
+static void decide(struct request *q, struct job *j)
+{
+    const struct deletion *d = (const struct deletion *)j;
+    if (!d->exists) {
+        request_error(q, 404, "NOT_FOUND", "bridge \"%s\" not found",
+                      BYTES_TEXT(d->name));
+    } else if (d->session == 0 && d->topic.p != NULL) {
+        request_error(
+            q, 409, "CONFLICT",
+            "\"%s\" is not one of the bridge's leftover_topics; remove "
+            "its topic line from the leader's configuration and reload",
+            BYTES_TEXT(d->topic));
+    } else if (d->session == 0) {
+        request_error(q, 409, "CONFLICT",
+                      "the leader's configuration still has bridge \"%s\"; "
+                      "remove it there and reload",
+                      BYTES_TEXT(d->name));
+    } else if (d->topic.p == NULL && d->backlog > 0 &&
+               !bytes_equal_str(query_get(&q->query, "discard"), "true")) {
+        request_error(q, 409, "CONFLICT",
+                      "bridge \"%s\" has not forwarded %" PRIu64
+                      " messages; restore its configuration to send them, or "
+                      "repeat the request with discard",
+                      BYTES_TEXT(d->name), d->backlog);
+    } else {
+        submit_deletion(q, d);
+    }
+}
+
+void api_bridges_delete(struct request *q)
+{
+    struct bytes topic = query_get(&q->query, "topic");
+    if (topic.p != NULL &&
+        !request_has_level(q, BRIDGE_LEVEL, "deleting a bridge's topic")) {
+        return;
+    }
+    struct deletion *d = mem_zalloc(1, sizeof *d);
+    d->name = request_parameter(q, 0);
+    d->topic = topic;
+    d->job.drop = drop_deletion;
+    job_cluster(q->http, q, &d->job, find_bridge, decide);
+}
+
+static void resume_if_paused(struct request *q, struct job *j)
+{
+    if (setting_only((const struct setting_rows *)j).len == 0) {
+        request_no_content(q);
+        return;
+    }
+    setting_set(q, bytes_str(BRIDGE_PAUSED_SETTING), bytes_str(""),
+                record_changed);
+}
+
+void api_bridges_resume(struct request *q)
+{
+    settings_read(q->http, q, bytes_str(""), bytes_str(BRIDGE_PAUSED_SETTING),
+                  resume_if_paused);
+}

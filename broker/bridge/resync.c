@@ -1,0 +1,219 @@
+/* Brings the retained messages of both brokers together after an outage.
+ *
+ * No backlog holds a value that changes at QoS 0. Instead, the cluster stores a
+ * position up to which the remote broker has all values, and the node finds the
+ * newer ones. They are sent after the backlog, which may have older values.
+ *
+ * Only then does the bridge subscribe again, which fetches the remote broker's
+ * values. Any earlier, those would replace the new local ones. */
+#include "base/mem.h"
+#include "broker/bridge/pair_private.h"
+
+/* A position is taken after the node's next poll, and confirmed by a ping once
+ * its messages have had the time to pass the bridge. */
+#define SAMPLE_MS 150U
+#define FLUSH_MS  500U
+#define PERIOD_MS 3000U
+/* After a shorter outage, a session that is present is used as it is. */
+#define BRIEF_OUTAGE_MS 1000U
+/* The answer to a SUBSCRIBE has ended after so long a pause. */
+#define REPEATS_MS 2000U
+
+static void forget_known(struct resync *r)
+{
+    size_t cursor = 0;
+    uint64_t key = 0;
+    void *digest = NULL;
+    while ((digest = u64map_next(&r->known, &cursor, &key)) != NULL) {
+        mem_free(digest);
+    }
+    u64map_close(&r->known);
+    r->known = (struct u64map){0};
+}
+
+void resync_on_remote_up(struct pair *p)
+{
+    struct resync *r = &p->resync;
+    bool is_present = p->peers[SIDE_REMOTE].terms.session_present;
+    pair_lock(p);
+    r->session_suffices = is_present && p->port.was_subscribed;
+    p->port.subscribed = false;
+    pair_unlock(p);
+    p->subscribers[SIDE_REMOTE].requested =
+        is_present && p->now_ms - r->subscribed_ms < BRIEF_OUTAGE_MS;
+}
+
+void resync_invalidate(struct pair *p)
+{
+    struct bridge_scan *scan = &p->port.scan;
+    p->resync.state = RESYNC_DUE;
+    forget_known(&p->resync);
+    pair_lock(p);
+    buf_close(&scan->changed);
+    buf_close(&scan->digests);
+    buf_close(&scan->topic);
+    *scan = (struct bridge_scan){0};
+    pair_unlock(p);
+}
+
+/* ---- the scan */
+
+static void begin_scan(struct pair *p)
+{
+    bool can_wait =
+        p->resync.session_suffices || p->subscribers[SIDE_REMOTE].requested;
+    pair_lock(p);
+    if (!can_wait ||
+        (!p->port.has_backlog && sender_is_drained(&p->senders[SIDE_REMOTE]))) {
+        p->port.scan.running = true;
+        p->resync.state = RESYNC_SCANNING;
+    }
+    pair_unlock(p);
+}
+
+static void add_known(struct resync *r, struct bytes digests)
+{
+    for (struct reader in = reader_of(digests); reader_left(&in) > 0;) {
+        uint64_t topic = reader_u64(&in);
+        uint64_t payload = reader_u64(&in);
+        mem_free(
+            u64map_put(&r->known, topic, mem_dup(&payload, sizeof payload)));
+    }
+}
+
+void resync_collect(struct pair *p)
+{
+    struct resync *r = &p->resync;
+    if (r->state != RESYNC_SCANNING) {
+        return;
+    }
+    pair_lock(p);
+    struct bridge_scan slice = p->port.scan;
+    p->port.scan.changed = (struct buf){0};
+    p->port.scan.digests = (struct buf){0};
+    p->port.scan.is_wanted = p->senders[SIDE_REMOTE].unsourced == 0 ||
+                             sender_is_drained(&p->senders[SIDE_REMOTE]);
+    pair_unlock(p);
+    struct reader in = reader_of(buf_bytes(&slice.changed));
+    struct message_parts parts;
+    while (reader_left(&in) > 0 && message_decode(&parts, &in) == 0) {
+        parts.expires_ms += parts.expires_ms != 0 ? p->now_ms : 0;
+        relay_resend(p, &parts);
+        r->is_dirty = true;
+    }
+    if (p->peers[SIDE_REMOTE].terms.session_present &&
+        !p->subscribers[SIDE_REMOTE].requested) {
+        add_known(r, buf_bytes(&slice.digests));
+    }
+    buf_close(&slice.changed);
+    buf_close(&slice.digests);
+    if (!slice.running) {
+        r->state = RESYNC_CURRENT;
+        r->due_ms = 0;
+    }
+}
+
+/* A live message looks the same. But only one for each topic is taken for a
+ * repeat, and the real repeat then arrives in its place. */
+bool resync_is_repeat(struct pair *p, const struct message *m)
+{
+    struct resync *r = &p->resync;
+    uint64_t *digest =
+        u64map_remove(&r->known, bridge_digest(message_topic(m)));
+    bool is_repeat = digest != NULL && p->subscribers[SIDE_REMOTE].requested &&
+                     *digest == bridge_digest(message_payload(m));
+    if (is_repeat) {
+        r->known_until_ms = p->now_ms + REPEATS_MS;
+    }
+    mem_free(digest);
+    return is_repeat;
+}
+
+/* ---- confirming a position */
+
+static void advance(struct pair *p, enum resync_state state, uint64_t delay_ms)
+{
+    p->resync.state = state;
+    p->resync.due_ms = p->now_ms + delay_ms;
+}
+
+static void step_position(struct pair *p)
+{
+    struct resync *r = &p->resync;
+    struct peer *remote = &p->peers[SIDE_REMOTE];
+    if (r->state == RESYNC_FLUSHING &&
+        (remote->out.len >= PEER_OUT_MAX / 2 ||
+         p->senders[SIDE_REMOTE].unsourced > 0)) {
+        advance(p, RESYNC_FLUSHING, FLUSH_MS);
+    }
+    if (p->now_ms < r->due_ms) {
+        return;
+    }
+    if (r->state == RESYNC_CURRENT && r->is_dirty) {
+        r->is_dirty = false;
+        advance(p, RESYNC_SAMPLING, SAMPLE_MS);
+    } else if (r->state == RESYNC_SAMPLING) {
+        pair_lock(p);
+        r->position = p->port.position;
+        pair_unlock(p);
+        advance(p, RESYNC_FLUSHING, FLUSH_MS);
+    } else if (r->state == RESYNC_FLUSHING) {
+        r->ping = remote->pings;
+        advance(p, RESYNC_PINGING, 0);
+    } else if (r->state == RESYNC_PINGING && remote->pongs <= r->ping) {
+        peer_ping(remote);
+    } else if (r->state == RESYNC_PINGING) {
+        pair_lock(p);
+        p->port.confirmed = r->position;
+        p->port.review_ms = 0;
+        pair_unlock(p);
+        advance(p, RESYNC_CURRENT, PERIOD_MS);
+    }
+}
+
+/* ---- the remote subscriptions */
+
+static void step_subscriptions(struct pair *p)
+{
+    struct resync *r = &p->resync;
+    struct subscriber *s = &p->subscribers[SIDE_REMOTE];
+    const struct sender *sender = &p->senders[SIDE_REMOTE];
+    if (!s->requested && r->state >= RESYNC_CURRENT &&
+        (sender->unsourced == 0 || sender_is_drained(sender))) {
+        subscriber_request(s);
+    }
+    if (!s->requested || s->pending > 0) {
+        r->known_until_ms = p->now_ms + REPEATS_MS;
+        return;
+    }
+    /* An outage may have begun long before it is noticed. */
+    r->subscribed_ms =
+        sender_is_retrying(sender) ? p->now_ms : p->peers[SIDE_REMOTE].heard_ms;
+    if (r->known.cap > 0 && p->now_ms >= r->known_until_ms) {
+        forget_known(r);
+    }
+    pair_lock(p);
+    if (!p->port.subscribed) {
+        p->port.subscribed = true;
+        p->port.review_ms = 0;
+    }
+    if (p->settings->unsubscribes && p->port.obsolete.len > 0 &&
+        p->port.unsubscribed.len == 0) {
+        subscriber_remove(s, buf_bytes(&p->port.obsolete));
+    }
+    pair_unlock(p);
+}
+
+void resync_step(struct pair *p)
+{
+    if (p->peers[SIDE_LOCAL].state != PEER_UP ||
+        p->peers[SIDE_REMOTE].state != PEER_UP) {
+        return;
+    }
+    if (p->resync.state == RESYNC_DUE) {
+        begin_scan(p);
+    }
+    resync_collect(p);
+    step_position(p);
+    step_subscriptions(p);
+}

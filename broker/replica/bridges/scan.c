@@ -1,0 +1,85 @@
+/* Finds the retained messages that a bridge needs after an outage. */
+#include "broker/replica/bridges/private.h"
+
+/* The limits of one slice, and of one step of it. */
+#define SLICE_LOOKS 8192U
+#define SLICE_BYTES (2U << 20)
+#define STEP_ITEMS  8U
+
+struct scanning {
+    struct bridge_port *port;
+    const struct bridge_rule *rule;
+    uint64_t session, mark, now_ms;
+};
+
+/* Is this the first rule that sends it, and does no backlog hold it? */
+static bool depends_on_scan(const struct scanning *s, const struct message *msg)
+{
+    const struct bridge_port *port = s->port;
+    for (size_t i = 0; i < port->rule_count; i++) {
+        const struct bridge_rule *rule = &port->rules[i];
+        bool is_queued = !port->clean && rule->qos > 0 && msg->qos > 0;
+        if (rule->out && (rule < s->rule || is_queued) &&
+            topic_matches(bytes_str(rule->local), message_topic(msg))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void visit(void *ctx, const struct retained_item *item)
+{
+    const struct scanning *s = ctx;
+    struct bridge_scan *scan = &s->port->scan;
+    const struct message *msg = item->body->message;
+    if (s->rule->in) {
+        buf_add_u64(&scan->digests, bridge_digest(message_topic(msg)));
+        buf_add_u64(&scan->digests, bridge_digest(message_payload(msg)));
+    }
+    if (s->rule->out && item->body->row.key > s->mark &&
+        msg->origin != s->session && depends_on_scan(s, msg)) {
+        struct message_parts parts = message_parts_of(msg);
+        parts.expires_ms -= parts.expires_ms != 0 ? s->now_ms : 0;
+        message_parts_encode(&scan->changed, &parts);
+    }
+}
+
+/* Returns the number of topics that it has looked at. */
+static size_t scan_rule(struct machine *m, struct scanning *s, size_t max)
+{
+    struct bridge_scan *scan = &s->port->scan;
+    /* A clean session gets all values when it subscribes. That is too late only
+     * if the remote broker's values come back. */
+    struct retained_cursor cursor = {.last = scan->topic,
+                                     .done = s->port->clean && !s->rule->in};
+    size_t looks = 1;
+    while (!cursor.done && looks < max && scan->changed.len < SLICE_BYTES) {
+        retained_scan(machine_retained(m), bytes_str(s->rule->local), &cursor,
+                      STEP_ITEMS, s->now_ms, visit, s);
+        looks += cursor.looked;
+    }
+    scan->topic = cursor.last;
+    if (cursor.done) {
+        buf_clear(&scan->topic);
+        scan->rule++;
+    }
+    return looks;
+}
+
+void bridges_scan(struct replica *r, struct bridge_port *port, uint64_t session,
+                  struct bytes filters)
+{
+    struct bridge_scan *scan = &port->scan;
+    size_t looks = 0;
+    while (scan->rule < port->rule_count && looks < SLICE_LOOKS &&
+           scan->changed.len < SLICE_BYTES) {
+        const struct bridge_rule *rule = &port->rules[scan->rule];
+        struct bridge_filter stored = {.text = bytes_str(rule->local)};
+        (void)bridge_filter_find(filters, &stored);
+        struct scanning s = {port, rule, session, stored.mark,
+                             replica_now_ms(r)};
+        looks += scan_rule(r->machine, &s, SLICE_LOOKS - looks);
+    }
+    scan->is_wanted = false;
+    scan->running = scan->rule < port->rule_count;
+}

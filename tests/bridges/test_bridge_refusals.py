@@ -1,0 +1,164 @@
+"""A remote broker refuses messages: none is lost, and none stops another topic."""
+import collections
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import tier
+from bridge_case import (LETTERS, LETTERS_ROUTE, V5, BridgeCase, numbers, publish_all, status,
+                         unique)
+from ctl import ctl
+from harness import wait_until
+from uplink import CLOSE, IGNORE, ScriptedBroker
+
+
+def refuse(prefix, reason):
+    return lambda message: reason if message.topic.startswith(prefix) else 0
+
+
+def accept(message):
+    return 0
+
+
+class RefusalTest(BridgeCase):
+    def connect(self, verdict, *lines, count=1):
+        self.remote = self.own(ScriptedBroker(verdict))
+        self.node = self.start_bridge(self.remote.port, "topic # out 1", *lines, count=count)
+        self.here = self.client(self.node.mqtt, version=5)
+
+    def send(self, topic, payloads):
+        messages = ((topic.format(i), payload) for i, payload in enumerate(payloads))
+        self.assertEqual(publish_all(self.here, messages), {0})
+
+    def await_payloads(self, topic, payloads, seconds=60):
+        self.await_equal(lambda: unique(self.remote.payloads(topic)), payloads, seconds)
+
+    def check_bystander(self, topic="good"):
+        self.send(topic, numbers(100))
+        self.await_payloads(topic, numbers(100))
+
+    def test_a_full_topic_waits_on_disk_in_order_through_a_failover(self):
+        self.connect(refuse("full", 0x97), V5, count=3)
+        self.send("full", numbers(10000))
+        self.check_bystander()
+        self.await_status(self.node, state="retrying", backlog=10000, blocked_topics=1)
+        survivor = self.node.cluster.followers()[0]
+        self.node.cluster.leader().kill()
+        self.await_status(survivor, state="retrying")
+        self.here = self.client(survivor.mqtt, version=5)
+        self.check_bystander("later")
+        self.remote.verdict = accept
+        self.send("full", numbers(12000)[10000:])
+        self.await_status(survivor, state="connected", backlog=0, dead_letters=0)
+        self.assertEqual(self.remote.payloads("full"), numbers(12000))
+
+    @tier.deep_only
+    def test_many_full_topics_stop_no_other(self):
+        self.connect(refuse("full", 0x97), V5)
+        self.send("full/{}", numbers(20000))
+        self.check_bystander()
+        self.node.terminate()
+        self.remote.verdict = accept
+        self.node.start()
+        self.node.wait_serving()
+        self.await_status(self.node, backlog=0, dead_letters=0)
+        self.assertEqual(sorted(self.remote.payloads("full")), sorted(numbers(20000)))
+
+    @tier.deep_only
+    def test_a_large_backlog_outlasts_a_broker_that_refuses_everything(self):
+        self.connect(refuse("", 0x87), V5)
+        self.send("big", numbers(500, 200000))
+        time.sleep(20)
+        self.await_status(self.node, backlog=500, dead_letters=0)
+        self.remote.verdict = accept
+        self.await_status(self.node, backlog=0, dead_letters=0)
+        self.assertEqual([int(p) for p in self.remote.payloads("big")], list(range(500)))
+
+    def test_topics_that_close_the_connection_stop_no_other(self):
+        self.connect(refuse("bad", CLOSE), "restart_timeout 30")
+        for i, payload in enumerate(numbers(300)):
+            publish_all(self.here, [(f"bad/{i % 100}", payload), ("good", payload)])
+        self.await_payloads("good", numbers(300), 25)
+        self.assertLess(len(self.remote.connects), 30)
+        self.remote.verdict = accept
+        self.await_status(self.node, backlog=0, dead_letters=0)
+        self.assertEqual(unique(self.remote.payloads("bad/42")), [b"42", b"142", b"242"])
+
+    @tier.deep_only
+    def test_a_full_group_at_a_hub_stops_no_other_topic(self):
+        for version in ("mqttv311", "mqttv50"):
+            hub = self.start("shared_group $queue/full max_messages=500")
+            node = self.start_bridge(hub.mqtt, "topic # out 1",
+                                     "bridge_protocol_version " + version)
+            there = self.client(hub.mqtt)
+            there.subscribe("good", 1)
+            publish_all(self.client(node.mqtt),
+                        [*(("full", p) for p in numbers(6000)), ("good", b"passes")])
+            self.assertEqual(there.message().payload, b"passes")
+            there.subscribe("$queue/full", 1)
+            missing = set(numbers(6000))
+            while missing:
+                missing.discard(there.message().payload)
+            self.await_status(node, backlog=0, dead_letters=0)
+
+    def test_a_replay_reaches_only_the_remote_broker(self):
+        self.connect(lambda m: 0x99 if m.payload == b"bad" else 0, V5)
+        self.send("t", [b"first", b"bad", b"last"])
+        self.await_status(self.node, backlog=0, dead_letters=1, dead_letter_list=LETTERS)
+        letter, = self.node.api(LETTERS_ROUTE)[1]["data"]
+        self.assertEqual((letter["topic"], letter["reason"]), ("t", "rejected"))
+        self.await_alarm(self.node, "dead_letters/" + LETTERS)
+        self.here.subscribe("t", 1)
+        self.remote.verdict = accept
+        ctl(self.node, "dead-letters", "replay", LETTERS, "--all")
+        self.await_payloads("t", [b"first", b"last", b"bad"])
+        self.assertIsNone(self.here.message(0.2))
+        self.assertEqual(self.node.api(LETTERS_ROUTE)[1]["data"], [])
+
+    @tier.deep_only
+    def test_oversized_messages_become_dead_letters_with_mqtt_3(self):
+        self.connect(lambda m: CLOSE if len(m.payload) > 1000 else 0)
+        self.send("t", numbers(20, 2000) + numbers(50))
+        self.await_payloads("t", numbers(50))
+        self.await_status(self.node, backlog=0, dead_letters=20)
+
+    @tier.deep_only
+    def test_a_broker_that_throttles_by_ignoring_messages_gets_them_all(self):
+        per_second = collections.Counter()
+
+        def throttle(message):
+            second = int(time.monotonic())
+            per_second[second] += 1
+            return IGNORE if per_second[second] > 100 else 0
+        self.connect(throttle)
+        self.send("t/{}", numbers(2000))
+        self.await_status(self.node, 90, backlog=0, dead_letters=0)
+        self.assertEqual(set(self.remote.payloads("t")), set(numbers(2000)))
+
+    def check_bound(self):
+        panel = self.client(self.node.mqtt, "panel", clean=False)
+        panel.subscribe("sensors", 1)
+        for payload in numbers(300, 100000):
+            self.assertEqual(self.here.publish("sensors", payload, 1).reason, 0)
+            self.assertEqual(panel.message().payload, payload)
+        wait_until(lambda: status(self.node)["missed"] > 0, 10, "it misses messages")
+        self.assertIn("local.site", self.await_alarm(self.node, "messages_dropped")["message"])
+
+    def test_a_disconnected_bridge_at_its_bound_refuses_no_publisher(self):
+        self.connect(accept, "max_queue_disk 8MiB", "max_queue_memory 4MiB")
+        self.remote.cut()
+        self.await_status(self.node, state="disconnected")
+        self.check_bound()
+        self.remote.heal()
+        kept = 300 - status(self.node)["missed"]
+        self.await_equal(lambda: len(self.remote.accepted), kept)
+
+    @tier.deep_only
+    def test_a_blocked_topic_at_its_bound_refuses_no_publisher(self):
+        self.connect(refuse("sensors", 0x97), V5, "max_queue_disk 24MiB")
+        self.check_bound()
+        self.check_bystander()
+
+
+if __name__ == "__main__":
+    unittest.main()
