@@ -179,18 +179,18 @@ class CommandTest(LifeCase):
 
 
 class AlarmTest(LifeCase):
-    def expect_alarm(self, group, severity, *texts):
+    def expect_alarm(self, group, severity, *texts, kind="queue_abandoned"):
         def find():
             return next((row for row in self.get("/alarms?merged=true")["data"]
-                         if row["name"] == "queue_abandoned/" + group
+                         if row["name"] == f"{kind}/{group}"
                          and row["severity"] == severity), None)
         alarm = wait_until(find, PATIENCE_S, f"a {severity} for {group}")
         for text in texts:
             self.assertIn(text, alarm["message"])
         return alarm
 
-    def follow(self, alarm):
-        for command in alarm["commands"]:
+    def follow(self, *alarms):
+        for command in (command for alarm in alarms for command in alarm["commands"]):
             ctl(self.node, *shlex.split(command)[1:])
         wait_until(lambda: not self.get("/alarms")["data"], PATIENCE_S, "all alarms end")
 
@@ -223,6 +223,28 @@ class AlarmTest(LifeCase):
         self.clock.advance(300)
         self.follow(self.expect_alarm("$queue/#", "warning", "--discard"))
         self.assertEqual(self.groups(), [NEW])
+
+    @tier.deep_only
+    def test_a_declaration_and_a_new_login_do_not_hide_a_changed_filter(self):
+        self.visit(OLD, username="first")
+        self.declare()
+        self.visit(OLD, username="second")
+        self.send(range(3))
+        worker = self.worker(NEW, username="second")
+        self.clock.advance(300)
+        self.follow(self.expect_alarm(OLD, "warning", "declared=false"))
+        self.expect_jobs(worker, range(3))
+
+    @tier.deep_only
+    def test_only_a_real_queue_is_revived_after_its_end(self):
+        self.visit("$queue/#", qos=0)
+        self.visit(OLD)
+        self.send(range(3))
+        self.clock.advance(7 * DAY)
+        self.follow(*(self.expect_alarm(group, "warning", kind="group_ended")
+                      for group in ("$queue/#", OLD)))
+        self.assertEqual(self.groups(), [OLD])
+        self.expect_jobs(self.worker(OLD), range(3))
 
     @tier.deep_only
     def test_an_offline_session_does_not_hide_a_changed_filter(self):

@@ -6,6 +6,7 @@
 #include "broker/mqtt/job_request.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/streams.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/sinks.h"
@@ -123,6 +124,7 @@ static uint8_t join(struct machine *m, struct session *s,
     filter_group_add(filter_make(m, t->filter), gm->group);
     if (!options.row.volatile_row) {
         note_consumers(m, gm->group, user_of(s, request));
+        handover_note_member(gm, user_of(s, request));
     }
     machine_recharge(m, s);
     if (list_empty(&gm->session_link)) {

@@ -12,6 +12,7 @@
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
@@ -385,12 +386,14 @@ static void keep_letter(struct machine *m, const struct group_entry *e,
                         const struct letter_cause *cause)
 {
     const struct session *s = session_by_id(m, cause->session);
+    bool only_observed = cause->reason == LETTER_NO_CONSUMER &&
+                         group_had_only_observers(e->group);
     const struct letter letter = {
         .reason = cause->reason,
         .deliveries = e->deliveries,
         .consumer =
             s != NULL ? session_text(s, SESSION_CLIENT_ID) : (struct bytes){0},
-        .error = cause->error,
+        .error = only_observed ? bytes_str(LETTER_ONLY_OBSERVED) : cause->error,
         .origin = {.node = e->node, .publisher = e->publisher},
         .body = e->body->row.key,
         .message = message_parts_of(e->body->message)};

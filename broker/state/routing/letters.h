@@ -31,6 +31,9 @@
 #define LETTERS_MISADDRESSED_BYTES      (UINT64_C(64) << 20)
 #define LETTERS_MISADDRESSED_DISK_SHARE 5u /* percent, if that is less */
 
+/* The error of LETTER_NO_CONSUMER after group_had_only_observers(). */
+#define LETTER_ONLY_OBSERVED "the queue had subscribers only at QoS 0"
+
 /* Is it one of the two lists that belong to no group? */
 static inline bool letters_are_groupless(struct bytes name)
 {

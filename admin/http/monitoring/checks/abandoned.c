@@ -3,6 +3,7 @@
 #include "admin/http/core/dates.h"
 #include "admin/http/core/request.h"
 #include "base/units.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/routing/successor.h"
@@ -27,12 +28,7 @@ static uint64_t idle_since_ms(const struct group *g)
 {
     uint64_t since_ms = group_oldest_ms(g);
     since_ms = g->left_ms > since_ms ? g->left_ms : since_ms;
-    LIST_FOREACH_LINK (it, &g->members) {
-        uint64_t left_ms =
-            container_of(it, const struct group_member, link)->changed_ms;
-        since_ms = left_ms > since_ms ? left_ms : since_ms;
-    }
-    return since_ms;
+    return g->disconnected_ms > since_ms ? g->disconnected_ms : since_ms;
 }
 
 static struct finding *add(struct findings *out, const struct queue *q,
@@ -94,31 +90,41 @@ static void advise_discarding(struct finding *f, const struct queue *q)
                    SHELL_WORD(q->name));
 }
 
+/* Steps that need an operator's judgement are not listed as commands. */
 static void advise_moving(struct finding *f, const struct queue *q)
 {
-    enum handover_refusal refusal = handover_check_move(q->group, q->other);
+    const struct group *g = q->group;
     finding_advise(f, "a rollback to the old queue would run the jobs that "
                       "both have received again");
-    if (refusal == HANDOVER_ALLOWED) {
-        finding_advise(
-            f, "if the new queue replaces it, hand over the older jobs with");
-        finding_command(f, "avocetctl groups move %s %s", SHELL_WORD(q->name),
-                        SHELL_WORD(q->other_name));
-    } else {
+    if (!handover_is_within_tenant(g, q->other)) {
+        finding_advise(f,
+                       "if the new queue replaces it, put the users \"%s\" and "
+                       "\"%s\" into one tenant with avocetctl tenants set, and "
+                       "run avocetctl groups move %s %s",
+                       BYTES_TEXT(holder_id_of(g->charge.creator).name),
+                       BYTES_TEXT(holder_id_of(q->other->charge.creator).name),
+                       SHELL_WORD(q->name), SHELL_WORD(q->other_name));
+    } else if (g->member_count > 0) {
         finding_advise(
             f,
-            "if the new queue replaces it, %s, and run avocetctl groups move "
-            "%s %s",
-            refusal == HANDOVER_HAS_MEMBERS
-                ? "end its offline sessions with avocetctl clients end"
-                : "put the users of both into one tenant with avocetctl "
-                  "tenants set",
+            "if the new queue replaces it, end its offline sessions with "
+            "avocetctl clients end, and run avocetctl groups move %s %s",
             SHELL_WORD(q->name), SHELL_WORD(q->other_name));
+    } else {
+        finding_advise(
+            f, "if the new queue replaces it, hand over the older jobs with");
+        if (g->policy.declared) {
+            finding_command(f, "avocetctl groups set %s declared=false",
+                            SHELL_WORD(q->name));
+            finding_advise(f, "and then");
+        }
+        finding_command(f, "avocetctl groups move %s %s", SHELL_WORD(q->name),
+                        SHELL_WORD(q->other_name));
     }
     finding_advise(
         f,
         "otherwise start its consumer, keep it with avocetctl groups set %s "
-        "declared=true, or end it with avocetctl groups delete %s",
+        "declared=true linger_s=0, or end it with avocetctl groups delete %s",
         SHELL_WORD(q->name), SHELL_WORD(q->name));
 }
 
@@ -144,11 +150,12 @@ static void report(struct findings *out, const struct queue *q, uint64_t now_ms,
     } else if (g->life.had_worker && q->other != NULL &&
                q->other->row.key > g->row.key) {
         advise_moving(add(out, q, SEVERITY_WARNING), q);
-    } else if (g->member_count == 0 &&
+    } else if (group_is_unattended(g) &&
                (ends_soon || q->has_stopped || has_notices)) {
         struct finding *f =
             add(out, q, ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE);
-        (g->life.had_worker ? advise_declaring : advise_discarding)(f, q);
+        (group_had_only_observers(g) ? advise_discarding : advise_declaring)(f,
+                                                                             q);
     }
 }
 
@@ -158,8 +165,9 @@ void abandoned_check(struct findings *out, const struct machine *m,
     const struct group_handover *move = &g->life.handover;
     uint64_t patience_ms =
         (silence_s != 0 ? silence_s : DEFAULT_SILENCE_S) * UINT64_C(1000);
-    bool is_idle = group_is_default_queue(g) && g->online == 0 &&
-                   group_waiting(g) > 0 &&
+    bool is_idle = g->durable && g->policy.queue &&
+                   share_is_default(&g->policy, SHARE_LINGER) &&
+                   g->online == 0 && group_waiting(g) > 0 &&
                    idle_since_ms(g) + patience_ms <= now_ms;
     if (!is_idle && move->retry_ms == 0) {
         return;
@@ -178,7 +186,7 @@ void abandoned_check(struct findings *out, const struct machine *m,
         .name = buf_bytes(&name),
         .other_name = buf_bytes(&other_name),
         .ends_ms = groups_linger_end_ms(g),
-        .has_stopped = g->life.missed_ms > g->left_ms &&
+        .has_stopped = !g->policy.declared && g->life.missed_ms > g->left_ms &&
                        g->life.missed_ms + MISSED_RECENTLY_MS > now_ms};
     if (is_idle || other != NULL) {
         report(out, &q, now_ms, silence_s != 0);

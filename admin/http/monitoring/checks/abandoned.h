@@ -1,4 +1,4 @@
-/* Checks for an undeclared queue that has jobs but no worker. Owner: the
+/* Checks for a queue that has jobs but no worker. Owner: the
  * cluster thread. */
 #ifndef ADMIN_HTTP_MONITORING_CHECKS_ABANDONED_H
 #define ADMIN_HTTP_MONITORING_CHECKS_ABANDONED_H

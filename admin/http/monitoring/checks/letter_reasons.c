@@ -46,6 +46,8 @@ static bool count_letter(void *ctx, const struct lane_item *item)
     struct letter letter;
     if (letter_decode(&letter, t->lane, item)) {
         t->pass.ended += letter.reason == LETTER_NO_CONSUMER;
+        t->pass.observed += letter.reason == LETTER_NO_CONSUMER &&
+                            bytes_equal_str(letter.error, LETTER_ONLY_OBSERVED);
         t->pass.unconfirmed += letter.reason == LETTER_UNCONFIRMED;
     }
     return true;
@@ -60,6 +62,7 @@ static void on_listed(void *ctx, int status, bool more, uint32_t next)
         t->unread = more;
         if (!more || t->pass.ended > t->counts.ended) {
             t->counts.ended = t->pass.ended;
+            t->counts.observed = t->pass.observed;
         }
         if (!more || t->pass.unconfirmed > t->counts.unconfirmed) {
             t->counts.unconfirmed = t->pass.unconfirmed;

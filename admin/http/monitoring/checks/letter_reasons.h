@@ -12,6 +12,7 @@
 
 struct letter_counts {
     uint32_t ended, unconfirmed;
+    uint32_t observed; /* of `ended`, with LETTER_ONLY_OBSERVED */
 };
 
 struct letter_tally {

@@ -16,19 +16,45 @@ void letter_alarms_advise(struct finding *f, struct bytes list,
                     SHELL_WORD(list));
 }
 
-static void report_ended(struct findings *out, struct bytes name,
-                         uint32_t count)
+static void advise_deleting(struct finding *f, struct bytes name)
 {
+    finding_advise(
+        f,
+        "it had subscribers only at QoS 0, so if they were just looking, run");
+    finding_command(f, "avocetctl dead-letters delete %s --all",
+                    SHELL_WORD(name));
+    finding_advise(f,
+                   "otherwise start a consumer, and run avocetctl dead-letters "
+                   "replay %s --all",
+                   SHELL_WORD(name));
+}
+
+static void report_ended(struct findings *out, struct machine *m,
+                         const struct lane *lane, struct letter_counts counts)
+{
+    struct bytes name = buf_bytes(&lane->name);
     struct finding *f =
         findings_add(out, ALARM_GROUP_ENDED, name,
                      "group \"%s\" ended with unfinished jobs (%" PRIu32
                      "), which are dead letters now",
-                     BYTES_TEXT(name), count);
+                     BYTES_TEXT(name), counts.ended);
+    if (counts.observed == lane->count) {
+        advise_deleting(f, name);
+        return;
+    }
+    const struct group *g = groups_named(machine_groups(m), name);
     const struct bytes sink = bytes_str("$share/" SINK_GROUP_PREFIX);
     bool of_sink = name.len > sink.len && memcmp(name.p, sink.p, sink.len) == 0;
-    finding_advise(f, "%s, then run",
-                   of_sink ? "create the sink again"
-                           : "start a consumer or declare the group");
+    if (g != NULL && (g->durable || g->member_count > 0)) {
+        finding_advise(f, "return them to the group with");
+    } else if (of_sink) {
+        finding_advise(f, "create the sink again, then run");
+    } else {
+        finding_advise(f, "start a consumer, or declare the group with");
+        finding_command(f, "avocetctl groups set %s declared=true",
+                        SHELL_WORD(name));
+        finding_advise(f, "then run");
+    }
     finding_command(f, "avocetctl dead-letters replay %s --all",
                     SHELL_WORD(name));
     finding_advise(f,
@@ -63,7 +89,7 @@ static void report_group(struct findings *out, struct machine *m,
                      BYTES_TEXT(name), lane->count);
     letter_alarms_advise(f, name, "correct the cause");
     if (counts.ended > 0) {
-        report_ended(out, name, counts.ended);
+        report_ended(out, m, lane, counts);
         finding_caused_by(f, ALARM_GROUP_ENDED, name);
     }
     if (counts.unconfirmed > 0) {

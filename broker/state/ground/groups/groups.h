@@ -269,6 +269,7 @@ struct group {
 
     struct group_life life;
     uint64_t created_index; /* of the log; 0 after a load */
+    uint64_t disconnected_ms; /* of a member, lately; of this node's life */
     uint8_t vacant_rank;    /* its first key among the vacant groups */
 
     struct group_stream stream;

@@ -1,5 +1,6 @@
 #include "broker/state/ground/groups/handover.h"
 
+#include "base/hash.h"
 #include "broker/mqtt/identity.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/internal.h"
@@ -39,6 +40,25 @@ static const struct holder *tenant_of(const struct group *g)
                                                   : g->charge.creator);
 }
 
+static uint64_t hash_of(struct holder_id login)
+{
+    return hash_stable(login.kind, login.name.p, login.name.len);
+}
+
+bool handover_is_within_tenant(const struct group *g,
+                               const struct group *successor)
+{
+    const struct holder *from = tenant_of(g);
+    const struct holder *to = tenant_of(successor);
+    if (from == NULL || to == NULL || from == to) {
+        return true;
+    }
+    /* A group stays its creator's, although its workers change their login. */
+    return g->policy.tenant.len == 0 && successor->policy.tenant.len == 0 &&
+           g->life.worker_login ==
+               hash_of(holder_id_of(successor->charge.creator));
+}
+
 enum handover_refusal handover_check_move(const struct group *g,
                                           const struct group *successor)
 {
@@ -58,10 +78,8 @@ enum handover_refusal handover_check_move(const struct group *g,
     if (!successor->durable) {
         return HANDOVER_TRANSIENT_SUCCESSOR;
     }
-    const struct holder *from = tenant_of(g);
-    const struct holder *to = tenant_of(successor);
-    return from != NULL && to != NULL && from != to ? HANDOVER_OTHER_TENANT
-                                                    : HANDOVER_ALLOWED;
+    return handover_is_within_tenant(g, successor) ? HANDOVER_ALLOWED
+                                                   : HANDOVER_OTHER_TENANT;
 }
 
 /* Groups and bodies take their numbers from one sequence. */
@@ -107,6 +125,15 @@ void handover_begin(struct group *g, const struct group *successor,
             .discards = discards};
     }
     gs->events.changed(gs->events.ctx, g, NULL, true);
+}
+
+void handover_note_member(const struct group_member *m, struct holder_id login)
+{
+    struct group *g = m->group;
+    if (g->groups->level >= QUEUE_LIFE_LEVEL && m->qos > 0) {
+        rows_touch(g->groups->rows, &g->row);
+        g->life.worker_login = hash_of(login);
+    }
 }
 
 void handover_note_missed(struct group *g)

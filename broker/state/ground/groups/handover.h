@@ -26,6 +26,9 @@ enum handover_refusal {
 enum handover_refusal handover_check_end(const struct group *g);
 enum handover_refusal handover_check_move(const struct group *g,
                                           const struct group *successor);
+/* Have both one tenant, or has the group's latest worker created the other? */
+bool handover_is_within_tenant(const struct group *g,
+                               const struct group *successor);
 
 enum handover_fate {
     HANDOVER_MOVES, /* it was accepted before the successor began */
@@ -40,6 +43,8 @@ enum handover_fate handover_fate_of(const struct group *successor, uint64_t id,
 /* Needs HANDOVER_ALLOWED. Call groups_settle() afterwards. */
 void handover_begin(struct group *g,
                     const struct group *successor /* or NULL */, bool discards);
+/* The member has joined through the log. */
+void handover_note_member(const struct group_member *m, struct holder_id login);
 /* The group has not stored a message that its filter matches. */
 void handover_note_missed(struct group *g);
 

@@ -10,7 +10,8 @@ enum {
 bool group_life_is_set(const struct group_life *life)
 {
     return life->had_worker || life->handover.active || life->resumed_ms != 0 ||
-           life->refuses_until_ms != 0 || life->missed_ms != 0;
+           life->refuses_until_ms != 0 || life->missed_ms != 0 ||
+           life->worker_login != 0;
 }
 
 void group_life_encode(struct buf *out, const struct group_life *life)
@@ -22,6 +23,7 @@ void group_life_encode(struct buf *out, const struct group_life *life)
     buf_add_uvarint(out, life->resumed_ms);
     buf_add_uvarint(out, life->refuses_until_ms);
     buf_add_uvarint(out, life->missed_ms);
+    buf_add_uvarint(out, life->worker_login);
     if (h->active) {
         buf_add_uvarint(out, h->successor);
         buf_add_uvarint(out, h->retry_ms);
@@ -36,6 +38,7 @@ void group_life_decode(struct reader *r, struct group_life *out)
     out->resumed_ms = reader_uvarint(r);
     out->refuses_until_ms = reader_uvarint(r);
     out->missed_ms = reader_uvarint(r);
+    out->worker_login = reader_uvarint(r);
     if ((flags & LIFE_HANDS_OVER) != 0) {
         out->handover.active = true;
         out->handover.discards = (flags & LIFE_DISCARDS) != 0;

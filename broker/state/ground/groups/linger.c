@@ -27,14 +27,20 @@ static uint32_t default_linger_s(const struct group *g)
 
 /* ---- stages */
 
-bool group_is_default_queue(const struct group *g)
+static bool is_default_queue(const struct group *g)
 {
     return g->durable && g->policy.queue && has_life_cycle(g);
 }
 
 bool group_is_unattended(const struct group *g)
 {
-    return g->member_count == 0 && group_is_default_queue(g);
+    return g->member_count == 0 && is_default_queue(g);
+}
+
+bool group_had_only_observers(const struct group *g)
+{
+    return g->policy.queue && has_life_cycle(g) && !g->life.had_worker &&
+           g->charge.creator != NULL;
 }
 
 bool group_keeps_refusing(const struct group *g, uint64_t now_ms)
@@ -247,7 +253,8 @@ void groups_linger_join(struct groups *gs, const struct group_member *m)
 
 void groups_linger_disconnect(struct groups *gs, struct group *g)
 {
-    if (g->online > 0 || !group_is_default_queue(g)) {
+    g->disconnected_ms = gs->now_ms;
+    if (g->online > 0 || !is_default_queue(g)) {
         return;
     }
     bool refuses = g->policy.overflow == SHARE_REJECT &&

@@ -23,10 +23,10 @@
 
 #define GROUP_FULL_GRACE_MS 600000U
 
-/* Is it an undeclared queue that passes these stages? */
-bool group_is_default_queue(const struct group *g);
-/* The same, and it has no members. */
+/* Is it an undeclared queue with the default wait, and without members? */
 bool group_is_unattended(const struct group *g);
+/* Is it a queue whose members have all subscribed at QoS 0? */
+bool group_had_only_observers(const struct group *g);
 /* These two tell the stage at a cluster time. */
 bool group_keeps_refusing(const struct group *g, uint64_t now_ms);
 bool group_is_dormant(const struct group *g, uint64_t now_ms);
