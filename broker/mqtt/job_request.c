@@ -175,17 +175,50 @@ const char *job_options_parse(struct job_options *out, struct bytes properties)
     return NULL;
 }
 
+const char *job_token_parse(struct bytes *out, struct bytes properties)
+{
+    struct reader r = reader_of(properties);
+    struct property p;
+    *out = (struct bytes){0};
+    while (next_user_property(&r, &p)) {
+        if (!typo_matches(p.value, "job-token") &&
+            !bytes_equal_str(p.value, "job-token")) {
+            continue;
+        }
+        if (!bytes_equal_str(p.value, "job-token")) {
+            return "the user property must be named exactly job-token";
+        }
+        if (out->len != 0 || p.pair.len < 16 || p.pair.len > 128) {
+            return "job-token must be one random string of 16 to 128 bytes";
+        }
+        *out = p.pair;
+    }
+    return NULL;
+}
+
+/* Above the bits of the concurrency. */
+#define OPTIONS_HAVE_CLAIM (UINT64_C(1) << 13)
+
 void job_options_encode(struct buf *out, struct job_options options)
 {
     assert(job_options_are_set(options));
-    buf_add_uvarint(out,
-                    (uint64_t)options.concurrency << 1 | options.properties);
+    buf_add_uvarint(out, (uint64_t)options.concurrency << 1 |
+                             options.properties |
+                             (options.claim != 0 ? OPTIONS_HAVE_CLAIM : 0));
+    if (options.claim != 0) {
+        buf_add_u64(out, options.claim);
+    }
 }
 
 struct job_options job_options_decode(struct reader *r)
 {
     uint64_t value = reader_uvarint(r);
-    r->failed |= value == 0 || value >> 1 > SHARE_PREFETCH_MAX;
-    return (struct job_options){.concurrency = (uint16_t)(value >> 1),
+    bool has_claim = (value & OPTIONS_HAVE_CLAIM) != 0;
+    uint64_t claim = has_claim ? reader_u64(r) : 0;
+    uint64_t concurrency = (value & ~OPTIONS_HAVE_CLAIM) >> 1;
+    r->failed |= value == 0 || concurrency > SHARE_PREFETCH_MAX ||
+                 (has_claim && claim == 0);
+    return (struct job_options){.claim = claim,
+                                .concurrency = (uint16_t)concurrency,
                                 .properties = (value & 1) != 0};
 }

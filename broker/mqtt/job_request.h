@@ -1,7 +1,7 @@
 /* The syntax of what a consumer asks of its group:
  *
  *   CONNECT            job-requests
- *   SUBSCRIBE          job-properties, job-concurrency
+ *   SUBSCRIBE          job-properties, job-concurrency, job-token
  *   $job/retry/JOB-ID  job-attempt, job-delay-ms; the payload is the error
  *   $job/fail/JOB-ID   job-attempt; the payload is the error
  *
@@ -39,6 +39,8 @@ struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
 
 /* Reads the properties of a SUBSCRIBE. Returns NULL, or a reason string. */
 const char *job_options_parse(struct job_options *out, struct bytes properties);
+/* The same for job-token. `out` is a view, and empty without that property. */
+const char *job_token_parse(struct bytes *out, struct bytes properties);
 /* For commands and rows. Only for options that are set. */
 void job_options_encode(struct buf *out, struct job_options options);
 /* Bad input fails the reader. */

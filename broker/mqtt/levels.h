@@ -128,5 +128,7 @@
 #define REFILL_ISOLATION_LEVEL 5U
 /* An ordered group with prefetch=1 assigns one job of a key at a time. */
 #define STRICT_PREFETCH_LEVEL 5U
+/* A worker with a token keeps its jobs across a reconnect. */
+#define JOB_CLAIMS_LEVEL 5U
 
 #endif

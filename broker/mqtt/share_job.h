@@ -51,12 +51,13 @@ struct share_job {
 
 /* What a member's SUBSCRIBE has asked for; see job_request.h. */
 struct job_options {
+    uint64_t claim;       /* a digest of its user and its job-token; 0: none */
     uint16_t concurrency; /* 0: not stated */
     bool properties;
 };
 static inline bool job_options_are_set(struct job_options options)
 {
-    return options.concurrency != 0 || options.properties;
+    return options.concurrency != 0 || options.properties || options.claim != 0;
 }
 
 /* Logged by number. */

@@ -32,6 +32,9 @@ static void check_list(struct bytes list)
     struct job_options options;
     check_request(bytes_str("$job/retry/1"), list);
     check_request(bytes_str("$job/fail/1"), list);
+    struct bytes token;
+    const char *error = job_token_parse(&token, list);
+    assert(error != NULL || token.len <= 128);
     if (job_options_parse(&options, list) != NULL ||
         !job_options_are_set(options)) {
         return;

@@ -3,11 +3,11 @@
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/control/futile.h"
+#include "broker/session/control/job_terms.h"
 #include "broker/session/control/stream.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
@@ -410,26 +410,8 @@ struct packet_terms {
     uint64_t offset;
     bool has_bad_offset;
     bool needs_stream; /* it has an offset, and only one filter */
-    struct job_options jobs;
-    const char *jobs_error; /* NULL: they are valid */
+    struct job_terms jobs;
 };
-
-/* Why this filter cannot have the packet's job options, or NULL. */
-static const char *jobs_refusal(const struct session *s,
-                                const struct packet_terms *terms,
-                                const struct topic_filter *parsed, uint8_t qos)
-{
-    if (terms->jobs_error != NULL || !job_options_are_set(terms->jobs)) {
-        return terms->jobs_error;
-    }
-    if (s->host->level < JOB_REQUEST_LEVEL) {
-        return "job-properties and job-concurrency require feature level 4";
-    }
-    return parsed->group.len > 0 && qos > 0
-               ? NULL
-               : "job-properties and job-concurrency require a $queue or "
-                 "$share subscription at QoS 1 or 2";
-}
 
 static void subscribe_one(struct session *s, struct exchange_subscribe *x,
                           const struct packet_filter *p,
@@ -447,7 +429,7 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
     }
     f->qos = p->qos < s->qos_max ? p->qos : s->qos_max;
     const char *refusal =
-        f->reason == 0 ? jobs_refusal(s, &terms, &parsed, f->qos) : NULL;
+        f->reason == 0 ? job_terms_refusal(s, &terms.jobs, &parsed, f->qos) : NULL;
     if (refusal != NULL) {
         f->reason = REASON_IMPLEMENTATION_SPECIFIC;
         x->refusal = refusal;
@@ -466,7 +448,7 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
     s->bound |= shared;
     f->qos = f->reason;
     f->subscription_id = terms.subscription_id;
-    f->jobs = terms.jobs;
+    f->jobs = terms.jobs.options;
     take_options(s, f, p, parsed.group.len > 0);
     if (shared || !is_raised(s, number, f)) {
         set(s, number, f, is_settled(s, number));
@@ -489,7 +471,7 @@ static int subscribe_all(struct session *s, const struct packet_subscribe *p,
     struct packet_terms terms = {.subscription_id =
                                      p->properties.subscription_id};
     terms.has_bad_offset = !stream_offset_of(&terms.offset, p->properties.raw);
-    terms.jobs_error = job_options_parse(&terms.jobs, p->properties.raw);
+    terms.jobs = job_terms_read(s, p->properties.raw);
     terms.needs_stream = terms.offset != STREAM_LATEST && p->count == 1;
     while (packet_subscribe_next(&r, s->version, &f)) {
         bool denied = decided && s->extra->decisions.data[x->count] == 0;

@@ -500,6 +500,14 @@ void machine_session_lost(struct machine *m, struct session *s)
     session_let_go(m, s);
 }
 
+/* Has the client finished, or was it disconnected to take its jobs away? */
+static bool gives_up_jobs(const struct command_closed *c)
+{
+    return c->discard_will || c->reason == REASON_ADMINISTRATIVE_ACTION ||
+           c->reason == REASON_QUOTA_EXCEEDED ||
+           c->reason == REASON_NOT_AUTHORIZED;
+}
+
 void machine_do_closed(struct machine *m, const struct command_closed *c,
                        struct machine_result *result)
 {
@@ -518,6 +526,7 @@ void machine_do_closed(struct machine *m, const struct command_closed *c,
         s->expiry_s = c->expiry_s;
     }
     s->excused = c->excused;
+    s->gives_up_jobs = gives_up_jobs(c);
     reports_apply_closed(m, s, c);
     if (s->durable != NULL) {
         queue_return(m, s, c->unsent_from);

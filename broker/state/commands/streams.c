@@ -50,8 +50,10 @@ static void end_subscriptions(struct machine *m, struct group *g)
             session_touch(m, s);
             s->lost_stream = true;
         }
-        s->membership_count -= !member->leaving;
-        machine_recharge(m, s);
+        if (s != NULL) { /* an absent member has none */
+            s->membership_count -= !member->leaving;
+            machine_recharge(m, s);
+        }
         groups_leave(m->groups, member);
     }
 }

@@ -6,6 +6,7 @@
 #include "broker/mqtt/job_request.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/streams.h"
+#include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/machine_internal.h"
@@ -89,6 +90,25 @@ static void note_consumers(struct machine *m, struct group *g,
     }
 }
 
+/* A worker often returns before its old connection is known to be lost. That one
+ * is closed: if it is in fact the newer one, the worker must subscribe again. */
+static void release_claimed(struct machine *m, const struct topic_filter *t,
+                            const struct group_member *claimant)
+{
+    struct group_member *gm =
+        groups_find_claim(groups_find(m->groups, t->group, t->filter),
+                          claimant->jobs.claim, claimant->session);
+    if (gm == NULL || gm->node == 0) {
+        return;
+    }
+    struct session *s = session_by_id(m, gm->session);
+    if (session_online(m, s) && machine_concern(m, s->node)) {
+        m->opt.events->close_connection(m->opt.ctx, s->node, s->conn,
+                                        s->row.key, REASON_SESSION_TAKEN_OVER);
+    }
+    session_release_member(m, s, gm);
+}
+
 static uint8_t join(struct machine *m, struct session *s,
                     const struct topic_filter *t,
                     const struct command_filter *c,
@@ -113,6 +133,11 @@ static uint8_t join(struct machine *m, struct session *s,
         options.jobs = c->jobs;
     }
     options.row.volatile_row = session_volatile(s) || m->volatile_apply;
+    if (machine_level(m) < JOB_CLAIMS_LEVEL || options.durable || c->qos != 1 ||
+        options.row.volatile_row) {
+        options.jobs.claim = 0;
+    }
+    release_claimed(m, t, &options);
     /* Both are taken always: which ids follow must not depend on groups of
      * volatile members, which a replay of the log does not see. */
     uint64_t group_id = machine_new_id(m);

@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/state/ground/ended.h"
+#include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/ground/store/lane_sweeps.h"
@@ -343,7 +344,8 @@ static int link_groups(struct machine *m)
     int status = 0;
     for (size_t i = 0; i < n && status == 0; i++) {
         struct session *s = session_by_id(m, members[i]->session);
-        status = s == NULL ? ERR_CORRUPT : 0;
+        bool is_absent = group_member_is_absent(members[i]);
+        status = (s == NULL) == is_absent ? 0 : ERR_CORRUPT;
         if (s != NULL) {
             list_push_back(&s->memberships, &members[i]->session_link);
             s->membership_count += !members[i]->leaving;

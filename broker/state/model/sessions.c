@@ -240,6 +240,8 @@ void session_detach(struct machine *m, struct session *s)
     session_unschedule(m, s);
     groups_connection_ends(m->groups, &s->memberships,
                            s->excused || !session_online(m, s));
+    bool may_claim = !s->gives_up_jobs;
+    s->gives_up_jobs = false;
     s->excused = false;
     s->announced = false;
     if (s->durable != NULL) {
@@ -254,16 +256,7 @@ void session_detach(struct machine *m, struct session *s)
     if (s->durable != NULL) {
         backlog_note_idle(m, s);
     }
-    LIST_FOREACH_SAFE (it, &s->memberships) {
-        struct group_member *gm =
-            container_of(it, struct group_member, session_link);
-        groups_member_offline(m->groups, gm);
-        if (gm->leaving) {
-            groups_leave(m->groups, gm);
-        } else {
-            m->opt.events->group_changed(m->opt.ctx, gm->group, gm, true);
-        }
-    }
+    memberships_disconnect(m, s, may_claim);
 }
 
 void session_schedule(struct machine *m, struct session *s)
@@ -363,17 +356,6 @@ static void session_free(struct machine *m, struct session *s)
     m->sessions.count--;
     mem_free(s->text);
     mem_free(s);
-}
-
-static void memberships_end(struct machine *m, struct session *s)
-{
-    while (!list_empty(&s->memberships)) {
-        groups_leave(m->groups,
-                     container_of(s->memberships.next, struct group_member,
-                                  session_link));
-    }
-    s->membership_count = 0;
-    machine_recharge(m, s);
 }
 
 bool session_sweep(struct machine *m, struct session *s, size_t max,

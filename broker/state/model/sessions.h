@@ -86,6 +86,7 @@ struct session {
     bool subscribes; /* a volatile one, whose SUBSCRIBE goes to the log */
     bool external_login; /* see struct command_open */
     bool excused; /* from CLOSED until session_detach(): see command_closed */
+    bool gives_up_jobs; /* likewise: no claim may keep them */
     bool announced; /* no sink missed this connection's connected event */
     bool lost_stream; /* one that it read was deleted while it was offline */
     uint32_t text_len[SESSION_TEXTS];
@@ -121,6 +122,13 @@ void session_attach(struct machine *m, struct session *s,
                     const struct machine_owner *owner);
 /* Members of groups go offline, then the session; its timer is not set. */
 void session_detach(struct machine *m, struct session *s);
+/* subs.c: the parts of session_detach() and session_sweep() for groups. */
+void memberships_disconnect(struct machine *m, struct session *s,
+                            bool may_claim);
+void memberships_end(struct machine *m, struct session *s);
+/* Its member stays in the group, and awaits a claim: see claims.h. */
+void session_release_member(struct machine *m, struct session *s,
+                            struct group_member *gm);
 /* Offline: puts it into timers as end_ms and will_due_ms want it. */
 void session_schedule(struct machine *m, struct session *s);
 /* Out of whichever wheel it is in. */

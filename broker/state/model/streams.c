@@ -385,7 +385,8 @@ static struct bytes owner_of(const struct machine *m, const struct group *g)
     }
     const struct group_member *member =
         container_of(g->members.next, const struct group_member, link);
-    return session_text(session_by_id(m, member->session), SESSION_CLIENT_ID);
+    const struct session *s = session_by_id(m, member->session);
+    return s != NULL ? session_text(s, SESSION_CLIENT_ID) : (struct bytes){0};
 }
 
 void stream_each_reader(const struct machine *m, struct bytes name,

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/ground/groups/claims.h"
 #include "broker/state/model/machine_internal.h"
 
 #include <assert.h>
@@ -402,4 +403,44 @@ int interest_load(struct machine *m, uint64_t id, struct bytes value)
     struct interest *i = interest_enter(m, f, node, incarnation);
     rows_adopt(m->rows, &i->row, ROW_INTEREST, id);
     return 0;
+}
+
+/* ---- shared subscriptions */
+
+void session_release_member(struct machine *m, struct session *s,
+                            struct group_member *gm)
+{
+    s->membership_count -= !gm->leaving;
+    groups_make_absent(m->groups, gm);
+    machine_recharge(m, s);
+}
+
+void memberships_disconnect(struct machine *m, struct session *s,
+                            bool may_claim)
+{
+    LIST_FOREACH_SAFE (it, &s->memberships) {
+        struct group_member *gm =
+            container_of(it, struct group_member, session_link);
+        if (may_claim && gm->jobs.claim != 0 && gm->assigned > 0) {
+            session_release_member(m, s, gm);
+            continue;
+        }
+        groups_member_offline(m->groups, gm);
+        if (gm->leaving) {
+            groups_leave(m->groups, gm);
+        } else {
+            m->opt.events->group_changed(m->opt.ctx, gm->group, gm, true);
+        }
+    }
+}
+
+void memberships_end(struct machine *m, struct session *s)
+{
+    while (!list_empty(&s->memberships)) {
+        groups_leave(m->groups,
+                     container_of(s->memberships.next, struct group_member,
+                                  session_link));
+    }
+    s->membership_count = 0;
+    machine_recharge(m, s);
 }

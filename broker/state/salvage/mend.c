@@ -144,8 +144,9 @@ static int mend_member(void *ctx, uint64_t key, struct bytes value)
 {
     struct reader r = reader_of(value);
     uint64_t group = reader_uvarint(&r);
+    uint64_t session = reader_uvarint(&r); /* its own id if it is absent */
     bool linked = mend_has(ctx, ROW_GROUP, group) &&
-                  mend_has(ctx, ROW_SESSION, reader_uvarint(&r));
+                  (session == key || mend_has(ctx, ROW_SESSION, session));
     return linked ? 0 : mend_remove(ctx, ROW_GROUP_MEMBER, key);
 }
 

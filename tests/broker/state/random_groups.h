@@ -67,4 +67,16 @@ static inline void random_end_group(const char *const groups[3])
     put(1, &c);
 }
 
+static struct job_options any_job_options(void)
+{
+    bool claims = w->f->at.level >= JOB_CLAIMS_LEVEL;
+    if (w->f->at.level < JOB_REQUEST_LEVEL || below(claims ? 2 : 4) != 0) {
+        return (struct job_options){0};
+    }
+    struct job_options jobs = {.concurrency = (uint16_t)below(4),
+                               .properties = true};
+    jobs.claim = claims ? below(3) : 0;
+    return jobs;
+}
+
 #endif

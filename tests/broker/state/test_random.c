@@ -126,10 +126,7 @@ static void do_subscribe(void)
         return;
     }
     struct buf list = {0};
-    struct job_options jobs = {0};
-    if (w->f->at.level >= 4 && below(4) == 0) {
-        jobs = (struct job_options){(uint16_t)below(4), true};
-    }
+    const struct job_options jobs = any_job_options();
     const struct command_filter filter = {
         .full = any_filter(),
         .jobs = jobs,

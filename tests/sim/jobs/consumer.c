@@ -15,6 +15,15 @@
 
 /* ---- connections */
 
+/* It asks for its jobs again after a reconnect, and repeats their work. */
+static bool claims(const struct jobs *j, const struct job_consumer *c)
+{
+    const struct jobs_scenario *s = &j->scenario;
+    return !c->persistent && c->kind != CONSUMER_BATCHING && s->qos == 1 &&
+           s->trouble >= TROUBLE_HANG_UPS && s->trouble != TROUBLE_UPGRADE &&
+           (c - j->consumers) % 2 == 0;
+}
+
 static void write_connect(const struct job_consumer *c, size_t index)
 {
     char id[16];
@@ -45,8 +54,9 @@ static void dial(struct jobs *j, struct job_consumer *c)
                         sizeof(struct mq_conn *));
     j->conns[j->conn_count++] = c->conn;
     c->conn->token = j->conn_count;
-    c->session =
-        c->persistent ? 1 + index : JOBS_CONSUMERS_MAX + c->conn->token;
+    c->session = c->persistent || claims(j, c)
+                     ? 1 + index
+                     : JOBS_CONSUMERS_MAX + c->conn->token;
     j->open =
         mem_grow(j->open, &j->open_cap, j->open_count + 1, sizeof *j->open);
     j->open[j->open_count++] = (struct open_conn){c->conn, c->session};
@@ -85,7 +95,14 @@ static void subscribe(const struct jobs *j, struct job_consumer *c)
     const struct packet_filter filter = {.filter = bytes_str(JOBS_GROUP),
                                          .qos = j->scenario.qos};
     struct buf properties = {0};
-    if (reports_failures(j, c) && c->kind == CONSUMER_POOLED) {
+    if (claims(j, c)) {
+        char token[32];
+        (void)snprintf(token, sizeof token, "%016" PRIu64, c->session);
+        property_put_pair(&properties, bytes_str("job-token"),
+                          bytes_str(token));
+    }
+    if (claims(j, c) ||
+        (reports_failures(j, c) && c->kind == CONSUMER_POOLED)) {
         property_put_pair(&properties, bytes_str("job-concurrency"),
                           bytes_str("6"));
     }

@@ -4,6 +4,7 @@
  * A timer is never later than the deadline it stands for, but may be earlier:
  * it is not moved for each message. What comes up early gets its real time, so
  * that the order in which things are done follows from the rows. */
+#include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/groups/internal.h"
 
 static uint64_t after_s(uint64_t ms, uint32_t s)
@@ -69,7 +70,8 @@ static uint64_t member_deadline(const struct groups *gs,
                                 const struct group_member *m)
 {
     uint64_t own = earliest(groups_leave_deadline(m), slow_start_due(m));
-    if (m->node != 0 && m->group->policy.ack_timeout_s == 0) {
+    if ((m->node != 0 && m->group->policy.ack_timeout_s == 0) ||
+        group_member_is_absent(m)) {
         return own;
     }
     uint64_t due = GROUP_NEVER;

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/state/ground/groups/by_name.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/groups/totals.h"
 
 #include <assert.h>
@@ -585,6 +586,16 @@ void groups_member_link(struct groups *gs, struct group *g,
     groups_member_serves_changed(m);
 }
 
+void groups_member_set_session(struct groups *gs, struct group_member *m,
+                               uint64_t session)
+{
+    const struct member_key key = {.session = session, .group = m->group};
+    list_remove(&m->session_link);
+    hashmap_remove(&gs->by_session, &m->node_of);
+    m->session = session;
+    hashmap_add(&gs->by_session, &m->node_of, member_hash(&key));
+}
+
 static void online_now(const struct groups *gs, struct group_member *m)
 {
     m->since = gs->index;
@@ -638,6 +649,7 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     }
     groups_linger_join(gs, m);
     gs->events.changed(gs->events.ctx, g, m, true);
+    groups_claim_jobs(gs, m);
     groups_serve(gs, g);
     return m;
 }
@@ -728,7 +740,8 @@ void groups_member_offline(struct groups *gs, struct group_member *m)
     groups_pace_reset(m);
     slow_start_reset(gs, m);
     groups_member_serves_changed(m);
-    if (m->durable && m->group->policy.grace_s != 0 && !crashes) {
+    if ((m->durable && m->group->policy.grace_s != 0 && !crashes) ||
+        group_member_is_absent(m)) {
         take_back_unqueued(gs, m);
     } else {
         take_back(gs, m, !m->durable);

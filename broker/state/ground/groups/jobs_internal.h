@@ -80,6 +80,11 @@ void groups_refusals_lapse(struct groups *gs, struct group *g);
 uint64_t groups_leave_deadline(const struct group_member *m);
 /* Ends the state of leaving, if the member is in it. Its row is touched. */
 void groups_leaving_end(struct groups *gs, struct group_member *m);
+/* The caller has touched the member's row. */
+void groups_leaving_begin(struct groups *gs, struct group_member *m);
+/* groups.c: takes it out of its session's list, and files it under this id. */
+void groups_member_set_session(struct groups *gs, struct group_member *m,
+                               uint64_t session);
 
 /* ---- returns.c */
 /* As groups_entry_take_back(), with an explicit cause. */

@@ -4,8 +4,18 @@
 #include "broker/state/ground/groups/internal.h"
 
 #include "base/planted.h"
+#include "broker/state/ground/groups/claims.h"
 
 #include <assert.h>
+
+void groups_leaving_begin(struct groups *gs, struct group_member *m)
+{
+    m->leaving = true;
+    m->unsubscribed_ms = gs->now_ms;
+    m->group->leaving++;
+    gs->leaving++;
+    groups_member_serves_changed(m);
+}
 
 void groups_unsubscribe(struct groups *gs, struct group_member *m)
 {
@@ -17,11 +27,7 @@ void groups_unsubscribe(struct groups *gs, struct group_member *m)
         return;
     }
     rows_touch(gs->rows, &m->row);
-    m->leaving = true;
-    m->unsubscribed_ms = gs->now_ms;
-    g->leaving++;
-    gs->leaving++;
-    groups_member_serves_changed(m);
+    groups_leaving_begin(gs, m);
     groups_recall(gs, m);
     groups_member_arm(gs, m);
     gs->events.changed(gs->events.ctx, g, m, false);
@@ -41,6 +47,9 @@ void groups_extend_leaving(struct groups *gs, struct group_member *m)
  * extend. */
 uint64_t groups_leave_deadline(const struct group_member *m)
 {
+    if (group_member_is_absent(m)) {
+        return groups_claim_deadline(m);
+    }
     return m->leaving && m->group->policy.ack_timeout_s == 0
                ? m->unsubscribed_ms + GROUP_LEAVE_MS
                : GROUP_NEVER;

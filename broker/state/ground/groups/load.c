@@ -422,6 +422,8 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
         subscription_id > UINT32_MAX || receive_max > UINT32_MAX ||
         groups_member(gs, id) != NULL ||
         groups_member_find(gs, g, o.session) != NULL ||
+        (o.jobs.claim != 0 &&
+         (o.durable || (o.session == id && (o.node != 0 || !o.leaving)))) ||
         (o.durable && !g->durable)) {
         return ERR_CORRUPT;
     }

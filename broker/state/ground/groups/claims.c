@@ -1,0 +1,88 @@
+#include "broker/state/ground/groups/claims.h"
+
+#include "broker/state/ground/groups/internal.h"
+
+#include <assert.h>
+
+static void each_job(const struct group_member *m,
+                     void (*fn)(struct group_entry *e))
+{
+    LIST_FOREACH_LINK (it, &m->entries) {
+        fn(container_of(it, struct group_entry, link));
+    }
+}
+
+void groups_make_absent(struct groups *gs, struct group_member *m)
+{
+    assert(m->jobs.claim != 0 && !m->durable);
+    rows_touch(gs->rows, &m->row);
+    if (!m->leaving) {
+        groups_leaving_begin(gs, m);
+        gs->events.changed(gs->events.ctx, m->group, m, false);
+    }
+    each_job(m, groups_suspects_ungive); /* they are counted by session */
+    groups_member_set_session(gs, m, m->row.key);
+    each_job(m, groups_suspects_give);
+    groups_member_offline(gs, m);
+}
+
+uint64_t groups_claim_deadline(const struct group_member *m)
+{
+    uint64_t wait_ms =
+        m->end == GROUP_END_EXCUSED ? GROUP_CLAIM_EXCUSED_MS : GROUP_CLAIM_MS;
+    uint64_t timeout_ms = m->group->policy.ack_timeout_s * UINT64_C(1000);
+    return m->changed_ms +
+           (timeout_ms != 0 && timeout_ms < wait_ms ? timeout_ms : wait_ms);
+}
+
+struct group_member *groups_find_claim(const struct group *g, uint64_t claim,
+                                       uint64_t session)
+{
+    if (g == NULL || claim == 0) {
+        return NULL;
+    }
+    LIST_FOREACH_LINK (it, &g->members) {
+        struct group_member *m = container_of(it, struct group_member, link);
+        if (m->jobs.claim == claim && m->session != session) {
+            return m;
+        }
+    }
+    return NULL;
+}
+
+static void move_job(struct groups *gs, struct group_entry *e,
+                     struct group_member *to)
+{
+    rows_touch(gs->rows, &e->row);
+    groups_entry_ungive(e);
+    groups_number(gs, e, to);
+    /* No recall takes a job that may be running. A failed node has not returned
+     * its reservations, which come last. */
+    if (to->jobs.concurrency == 0 || to->assigned < group_member_window(to)) {
+        to->resent_upto = to->last_number;
+    }
+    groups_entry_give(e, to);
+    if (e->key != NULL) {
+        groups_key_give(e);
+        groups_key_settle(e);
+    }
+    gs->events.assign(gs->events.ctx, e, to, true);
+}
+
+void groups_claim_jobs(struct groups *gs, struct group_member *to)
+{
+    struct group_member *from =
+        groups_find_claim(to->group, to->jobs.claim, to->session);
+    if (from == NULL || !group_member_is_absent(from)) {
+        return;
+    }
+    /* A member that has had jobs already has no place for earlier ones. */
+    bool is_new = to->last_number == 0 && to->assigned == 0;
+    LIST_FOREACH_SAFE (it, &from->entries) {
+        struct group_entry *e = container_of(it, struct group_entry, link);
+        if (is_new && e->handed == 1) {
+            move_job(gs, e, to);
+        }
+    }
+    groups_leave(gs, from);
+}

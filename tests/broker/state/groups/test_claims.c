@@ -1,0 +1,140 @@
+/* A worker keeps its jobs across a reconnect. */
+#include "broker/state/ground/groups/claims.h"
+#include "tests/broker/state/job_world.h"
+
+enum { TOKEN = 7, OTHER_TOKEN = 8 };
+
+static void setup(void)
+{
+    world_open();
+    f->at.level = JOB_CLAIMS_LEVEL;
+    set_policy("");
+}
+
+TestSuite(claims, .init = setup, .fini = world_close);
+
+static struct member *join_with(size_t i, uint64_t claim)
+{
+    struct member *m = open_member(i, false);
+    struct buf list = {0};
+    command_filter_put(&list, &(struct command_filter){
+                                  .full = bytes_str(GROUP),
+                                  .qos = 1,
+                                  .jobs = {.concurrency = 2, .claim = claim}});
+    (void)fixture_apply(
+        f, m->node,
+        &(struct command){.type = COMMAND_SUBSCRIBE,
+                          .subscribe = {.session = m->session,
+                                        .conn = m->conn,
+                                        .filters = buf_bytes(&list),
+                                        .count = 1}});
+    buf_close(&list);
+    collect();
+    reload();
+    return m;
+}
+
+Test(claims, only_sent_jobs_wait_and_only_for_their_token)
+{
+    struct member *a = join_with(0, TOKEN);
+    publish(3);
+    uint64_t id = a->held[0].job;
+    close_member(a, 2, false);
+    EXPECT_JOBS(join_with(2, OTHER_TOKEN), "3");
+    pass_ms(GROUP_CLAIM_MS - 1);
+    struct member *b = join_with(1, TOKEN);
+    EXPECT_JOBS(b, "1 2");
+    cr_assert(b->held[0].job == id && b->held[0].attempt == 1 &&
+              b->held[0].resent);
+    cr_assert_eq(the_group()->member_count, 2);
+    ack(b, 0);
+    cr_assert_eq(the_group()->entry_count, 2);
+}
+
+static void expect_return_after(uint64_t ms, bool excused)
+{
+    struct member *a = join_with(0, TOKEN);
+    publish(1);
+    struct member *b = join(1, 1, false);
+    close_member(a, 1, excused);
+    pass_ms(ms - 1);
+    EXPECT_JOBS(b, "");
+    pass_ms(1);
+    EXPECT_JOBS(b, "1");
+    cr_assert_eq(b->held[0].attempt, excused ? 1 : 2);
+    EXPECT_JOBS(join_with(0, TOKEN), "");
+}
+
+Test(claims, an_unclaimed_job_returns_and_uses_an_attempt)
+{
+    expect_return_after(GROUP_CLAIM_MS, false);
+}
+
+Test(claims, after_a_fault_of_the_node_it_waits_longer_and_uses_none)
+{
+    expect_return_after(GROUP_CLAIM_EXCUSED_MS, true);
+}
+
+Test(claims, it_waits_no_longer_than_the_time_out)
+{
+    set_policy("ack_timeout_s=2");
+    expect_return_after(2000, true);
+}
+
+static void expect_second_job_to_wait(const char *policy)
+{
+    set_policy(policy);
+    struct member *a = join_with(0, TOKEN);
+    publish(2);
+    struct member *b = join(1, 1, false);
+    crash(a);
+    EXPECT_JOBS(b, "");
+    EXPECT_JOBS(join_with(0, TOKEN), "1");
+    ack(a, 0);
+    cr_assert_eq(a->count + b->count, 1);
+}
+
+Test(claims, a_waiting_job_holds_its_key)
+{
+    expect_second_job_to_wait("ordered=true");
+}
+
+Test(claims, a_waiting_job_counts_towards_max_inflight)
+{
+    expect_second_job_to_wait("max_inflight=1");
+}
+
+Test(claims, a_claim_works_before_and_after_the_old_node_is_declared_down)
+{
+    (void)join_with(1, TOKEN);
+    publish(2);
+    EXPECT_JOBS(join_with(3, TOKEN), "1 2");
+    cr_assert_eq(the_group()->member_count, 1);
+    fixture_down(f, 2, 1);
+    (void)fixture_work(f);
+    pass_ms(GROUP_CLAIM_EXCUSED_MS - 1);
+    EXPECT_JOBS(join_with(0, TOKEN), "1 2");
+    cr_assert_eq(members[0].held[0].attempt, 1);
+}
+
+Test(claims, a_normal_disconnect_returns_the_jobs_at_once)
+{
+    struct member *a = join_with(0, TOKEN);
+    publish(1);
+    struct member *b = join(1, 1, false);
+    (void)CLOSE(f, .node = a->node, .conn = a->conn, .session = a->session,
+                .discard_will = true);
+    collect();
+    EXPECT_JOBS(b, "1");
+}
+
+Test(claims, a_late_acknowledgement_ends_the_wait)
+{
+    struct member *a = join_with(0, TOKEN);
+    publish(1);
+    const struct effect job = a->held[0];
+    crash(a);
+    put_answer(&job, COMMAND_ACK_DONE);
+    commit(a);
+    cr_assert_eq(the_group()->member_count + the_group()->entry_count, 0);
+}
