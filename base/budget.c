@@ -20,6 +20,11 @@
  * and the least amount that is worth it. */
 #define PURGE_PERCENT     95u
 #define PURGE_MIN_PERCENT 1u
+/* Freed memory can stay resident between live objects, where new ones reuse it.
+ * So a deletion may never reach BUDGET_RELAXED_PERCENT, and usage that stays
+ * below this percentage for so long ends the refusal too. */
+#define SETTLED_PERCENT 88u
+#define SETTLED_MS      10000u
 
 /* The fields of /proc/self/statm. */
 enum { SIZE, RESIDENT, SHARED, TEXT, LIB, DATA, FIELDS };
@@ -33,6 +38,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static int statm_fd = -1; /* stays open: descriptors may run out later */
 static uint64_t address_limit;
 static uint64_t next_stats_ms;
+static uint64_t settled_ms; /* when usage will have settled, unless it rises */
 
 static _Atomic uint64_t limit; /* 0: not set yet */
 static _Atomic uint64_t used;
@@ -155,8 +161,12 @@ static void sample_locked(void)
     uint64_t bytes = measure();
     uint64_t most = atomic_load(&limit);
     bool was = atomic_load(&tight);
-    bool is = bytes >= percent(most, was ? BUDGET_RELAXED_PERCENT
-                                         : BUDGET_TIGHT_PERCENT);
+    if (bytes >= percent(most, SETTLED_PERCENT)) {
+        settled_ms = coarse_ms() + SETTLED_MS;
+    }
+    bool holds = was && coarse_ms() < settled_ms;
+    bool is = bytes >= percent(most, holds ? BUDGET_RELAXED_PERCENT
+                                           : BUDGET_TIGHT_PERCENT);
     atomic_store(&used, bytes);
     atomic_store(&tight, is);
     atomic_store(&next_sample_ms, coarse_ms() + BUDGET_SAMPLE_MS);

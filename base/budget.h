@@ -31,7 +31,8 @@ uint64_t budget_limit(void);
 uint64_t budget_used(void);
 
 /* True from when usage reaches BUDGET_TIGHT_PERCENT of the limit until it falls
- * below BUDGET_RELAXED_PERCENT. Callers then refuse new stored work. */
+ * below BUDGET_RELAXED_PERCENT, or has settled a little below the former.
+ * Callers then refuse new stored work. */
 bool budget_is_tight(void);
 
 /* Called by thread_start() on each new thread. Under RLIMIT_DATA, it makes all

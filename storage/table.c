@@ -111,6 +111,13 @@ struct env *tables_env(struct tables *t)
     return t->env;
 }
 
+bool tables_db(const struct tables *t, uint8_t table, MDB_dbi *out)
+{
+    assert(table < TABLE_MAX);
+    *out = t->dbs[table];
+    return table < table_count(t->format);
+}
+
 static uint64_t db_bytes(MDB_txn *txn, MDB_dbi db)
 {
     MDB_stat s = {0};

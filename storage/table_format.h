@@ -26,6 +26,8 @@
 #define TABLE_NAME_SIZE 8u
 
 MDB_txn *tables_view_txn(struct tables_view *v);
+/* False if the format has no such table. */
+bool tables_db(const struct tables *t, uint8_t table, MDB_dbi *out);
 
 static inline void table_name(uint8_t table, char name[TABLE_NAME_SIZE])
 {

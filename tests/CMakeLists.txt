@@ -190,6 +190,8 @@ if(TARGET avocetd AND PYTHON3)
   # It copies much memory, and fails if a node stalls for most of a lease.
   set_tests_properties(system_large_messages PROPERTIES RUN_SERIAL TRUE)
 
+  set_tests_properties(system_full_remedies PROPERTIES TIMEOUT 1500)
+
   # Its members are equally fast only while they get the CPU in time.
   set_tests_properties(system_shares PROPERTIES RUN_SERIAL TRUE)
 

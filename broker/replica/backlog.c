@@ -26,6 +26,11 @@
 #define PAGES_BEHIND_MAX      (80u << 20)
 #define PAGES_MEMORY_DIVISOR  3u
 #define PAGES_LOAD_CHECKPOINT 40u
+/* A checkpoint writes a copy of each of those pages, also to delete a row, and
+ * LMDB reuses the original two checkpoints later. One that does not fit can
+ * never succeed, so the limit is at most this part of the free space. */
+#define PAGES_SPACE_DIVISOR 8u
+#define PAGES_SPACE_MIN     (256u << 10)
 /* Bytes of lane rows in memory, written or not. */
 #define CACHED_BEHIND (128u << 20)
 /* Bytes in write buffers beyond their limit. */
@@ -100,6 +105,15 @@ static void ask_measure(struct replica *r)
     }
 }
 
+static uint64_t page_space(const struct replica *r)
+{
+    if (r->disk.capacity == 0) {
+        return UINT64_MAX; /* not measured yet */
+    }
+    uint64_t bytes = r->disk.available / PAGES_SPACE_DIVISOR;
+    return bytes > PAGES_SPACE_MIN ? bytes : PAGES_SPACE_MIN;
+}
+
 /* In percent of the limit. */
 static uint64_t page_load(const struct replica *r)
 {
@@ -108,6 +122,7 @@ static uint64_t page_load(const struct replica *r)
     uint64_t max = status.memory_max / PAGES_MEMORY_DIVISOR;
     max = max > PAGES_BEHIND_MIN ? max : PAGES_BEHIND_MIN;
     max = max < PAGES_BEHIND_MAX ? max : PAGES_BEHIND_MAX;
+    max = max < page_space(r) ? max : page_space(r);
     return rows_dirty_page_bytes(machine_rows(r->machine)) * 100 / max;
 }
 
@@ -121,6 +136,7 @@ static bool pace_sweep(const struct replica *r, struct removals *removals)
                      disk->available / SWEEP_SPACE_DIVISOR / ROWS_PAGE_BYTES;
     removals_set_pace(removals, urgent,
                       cluster_streaming(r->cluster) ? 0 : pages);
+    removals_set_space(removals, page_space(r) / 2 / ROWS_PAGE_BYTES);
     return removals_awaits_checkpoint(removals);
 }
 
@@ -139,11 +155,23 @@ static bool pace_sweeps(struct replica *r)
     return waits;
 }
 
+/* Like a sweep, it pauses for a backup or a snapshot. It leaves the last free
+ * pages to the checkpoints. */
+static void pace_repack(const struct replica *r)
+{
+    bool runs = r->disk.low && r->disk.available / 4 >= PAGES_SPACE_MIN &&
+                cluster_applied(r->cluster) > 0 &&
+                !cluster_streaming(r->cluster);
+    checkpoint_set_repack(r->checkpoint,
+                          runs ? page_space(r) / ROWS_PAGE_BYTES : 0);
+}
+
 void replica_backlog_step(struct replica *r)
 {
     if (pace_sweeps(r) || page_load(r) >= PAGES_LOAD_CHECKPOINT) {
         checkpoint_ask(r->checkpoint);
     }
+    pace_repack(r);
     ask_measure(r);
     replica_history_step(r);
 }

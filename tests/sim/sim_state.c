@@ -282,6 +282,11 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
     return false;
 }
 
+/* The simulated store has no pages. */
+void checkpoint_set_repack(struct checkpoint *c, uint64_t pages)
+{
+}
+
 void checkpoint_ask(struct checkpoint *c)
 {
     if (c->node->hardware != NULL) {

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "storage/flags.h"
+#include "storage/repack.h"
 #include "storage/snapshot.h"
 
 #include <assert.h>
@@ -21,6 +22,9 @@
 #define ERROR_SIZE   512u
 /* How often a write that waits for space looks for checkpoint_retry(). */
 #define RETRY_POLL_MS 100u
+/* A lane loses its records in order, which frees whole pages. */
+#define REPACKED_TABLES                                                        \
+    (((UINT64_C(1) << ROW_TABLES) - 1) & ~(UINT64_C(1) << ROW_RECORD))
 
 /* Messages both ways. */
 enum job_type {
@@ -37,6 +41,8 @@ struct job {
     struct buf meta;
     uint32_t format;
     int result;
+    struct repack repack;
+    uint64_t repack_pages;
     /* JOB_LOAD */
     char *staging;
     struct env_options env;
@@ -77,6 +83,8 @@ struct checkpoint {
     uint64_t dirty;      /* bytes, when the last slice was encoded */
     struct buf position; /* of the frozen generation */
     uint32_t format;     /* likewise */
+    struct repack repack; /* as of the last write */
+    uint64_t repack_pages;
     struct writer writer;
 };
 
@@ -140,6 +148,19 @@ int checkpoint_meta(struct bytes meta, struct bytes *position)
 
 /* ---- the checkpoint thread: writing */
 
+static void stop_on_error(struct tables *tables, int rc)
+{
+    if (rc == ERR_CORRUPT) {
+        /* After a restart, the node then waits for a snapshot. */
+        const char *path = env_path(tables_env(tables));
+        (void)flag_store(path, FLAG_DAMAGED, true);
+        fatal(MODULE, "cannot write the state: %s is damaged", path);
+    }
+    if (rc != 0) {
+        fatal(MODULE, "cannot write the state: %s", error_text(rc));
+    }
+}
+
 /* 0 or ERR_NOSPACE; any other failure leaves no disk to go on with. */
 static int write_rows(struct rows *rows, struct tables *tables,
                       struct bytes meta, uint32_t format)
@@ -152,15 +173,7 @@ static int write_rows(struct rows *rows, struct tables *tables,
     if (rc == ERR_NOSPACE) {
         return rc;
     }
-    if (rc == ERR_CORRUPT) {
-        /* After a restart, the node then waits for a snapshot. */
-        const char *path = env_path(tables_env(tables));
-        (void)flag_store(path, FLAG_DAMAGED, true);
-        fatal(MODULE, "cannot write the state: %s is damaged", path);
-    }
-    if (rc != 0) {
-        fatal(MODULE, "cannot write the state: %s", error_text(rc));
-    }
+    stop_on_error(tables, rc);
     uint64_t bytes = 0;
     size_t row_count = n;
     for (size_t i = 0; i < n; i++) {
@@ -187,6 +200,20 @@ static void answer_write(struct writer *w, int result)
     inbox_post(w->answers, &job->item);
 }
 
+static void repack_after(struct job *job)
+{
+    size_t n = 0;
+    const struct table_write *writes = rows_frozen_writes(job->rows, &n);
+    for (size_t i = 0; i < n; i++) {
+        job->repack.pending |= (uint64_t)writes[i].remove << writes[i].table;
+    }
+    job->repack.pending &= REPACKED_TABLES;
+    if (job->repack_pages > 0) {
+        int rc = repack_step(&job->repack, job->tables, job->repack_pages);
+        stop_on_error(job->tables, rc == ERR_NOSPACE ? 0 : rc);
+    }
+}
+
 static void try_write(struct writer *w)
 {
     struct job *job = w->write;
@@ -198,6 +225,7 @@ static void try_write(struct writer *w)
             log_notice(MODULE,
                        "disk space is available again: checkpoint written");
         }
+        repack_after(job);
         answer_write(w, 0);
         return;
     }
@@ -339,6 +367,7 @@ static void on_written(struct checkpoint *c, const struct job *job)
     /* While loading the old machine's checkpoints are nobody's business. */
     if (c->phase == PHASE_WRITING && job->result == 0) {
         rows_frozen_done(job->rows);
+        c->repack = job->repack;
         c->phase = PHASE_IDLE;
         c->events.done(c->events.ctx, buf_bytes(&c->position));
     }
@@ -377,6 +406,7 @@ struct checkpoint *checkpoint_start(struct event_base *base, struct machine *m,
     c->machine = m;
     c->tables = t;
     c->events = *events;
+    c->repack.pending = REPACKED_TABLES;
     struct writer *w = &c->writer;
     w->answers = inbox_create(base, on_answer, c);
     w->jobs = inbox_create(NULL, on_job, w);
@@ -418,7 +448,8 @@ static bool is_due(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes)
         c->changed_ms = now_ms;
     }
     c->changed = dirty;
-    return c->asked || log_bytes >= CHECKPOINT_LOG_BYTES ||
+    return c->asked || (c->repack_pages > 0 && repack_has_work(&c->repack)) ||
+           log_bytes >= CHECKPOINT_LOG_BYTES ||
            rows_dirty_bytes(rows) >= CHECKPOINT_ROW_BYTES ||
            (dirty && now_ms - c->changed_ms >= CHECKPOINT_MS);
 }
@@ -453,6 +484,8 @@ static void send_write(struct checkpoint *c)
     job->rows = machine_rows(c->machine);
     job->tables = c->tables;
     job->format = c->format;
+    job->repack = c->repack;
+    job->repack_pages = c->repack_pages;
     meta_put(&job->meta, c);
     c->phase = PHASE_WRITING;
     inbox_post(c->writer.jobs, &job->item);
@@ -485,6 +518,11 @@ bool checkpoint_full(const struct checkpoint *c)
 void checkpoint_retry(struct checkpoint *c)
 {
     atomic_store_explicit(&c->writer.full, false, memory_order_relaxed);
+}
+
+void checkpoint_set_repack(struct checkpoint *c, uint64_t pages)
+{
+    c->repack_pages = pages;
 }
 
 void checkpoint_ask(struct checkpoint *c)

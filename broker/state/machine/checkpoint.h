@@ -54,6 +54,9 @@ bool checkpoint_full(const struct checkpoint *c);
 void checkpoint_retry(struct checkpoint *c);
 /* Cut one as soon as possible. */
 void checkpoint_ask(struct checkpoint *c);
+/* Unless `pages` is 0, checkpoints follow each other until the tables that have
+ * lost rows are repacked (storage/repack.h), so many pages at a time. */
+void checkpoint_set_repack(struct checkpoint *c, uint64_t pages);
 
 /* Install: closes the current environment once writes are over (one that waits
  * for space is given up), swaps the staging directory in (snapshot_swap), opens

@@ -119,6 +119,11 @@ static uint64_t dedup_limit(const struct machine *m)
     return max < DEDUP_KEYS_DEFAULT ? max : DEDUP_KEYS_DEFAULT;
 }
 
+uint64_t settings_disk_auto(const struct machine *m)
+{
+    return limit(m, "queue_disk_auto");
+}
+
 /* The ends of names get the same share, or what the leader grants them. */
 static uint64_t ended_limit(const struct machine *m)
 {

@@ -8,6 +8,7 @@
 #include "broker/state/history/history_json.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings.h"
+#include "broker/state/model/settings_private.h"
 #include "broker/state/model/sinks.h"
 
 #include <assert.h>
@@ -416,6 +417,11 @@ static uint64_t bytes_within_share(const struct machine *m,
                                    const struct stream_info *s)
 {
     uint64_t max = s->record.max_bytes;
+    /* No command deletes the history, and deletions add to it. So it must not
+     * fill the disk, even if queue_disk_max is far larger than that. */
+    if (s->built_in && settings_disk_auto(m) != 0) {
+        max = min_u64(max, settings_disk_auto(m) / DISK_DIVISOR);
+    }
     uint64_t pages = backlog_page_bytes(m, lane_disk_bytes(s->lane));
     if (m->limits.queue_disk_max == 0 || pages <= max) {
         return max;

@@ -25,7 +25,7 @@ struct removals {
     struct pairs loading;         /* id, 0 */
     uint64_t due_ms;              /* of the next sweep; 0: not set */
     bool sweeping, urgent;
-    uint64_t pace; /* pages in a generation */
+    uint64_t pace, space; /* pages in a generation */
     struct removals_sweep sweep;
     uint64_t end_key;    /* the sweep covers the journal below this key */
     uint64_t generation; /* that `added` and the sweep's pages count for */
@@ -55,6 +55,7 @@ struct removals *removals_create(struct rows *rs, enum row_table journal)
     r->first_key = 1;
     r->next_key = 1;
     r->pace = SWEEP_PAGES;
+    r->space = UINT64_MAX;
     list_init(&r->unwritten);
     rows_set_encoder(rs, r->table, encode_page, NULL);
     return r;
@@ -163,9 +164,15 @@ void removals_set_pace(struct removals *r, bool urgent, uint64_t pages)
     r->urgent = urgent;
 }
 
+void removals_set_space(struct removals *r, uint64_t pages)
+{
+    r->space = pages;
+}
+
 bool removals_is_urgent(const struct removals *r)
 {
-    return r->urgent;
+    return r->urgent &&
+           rows_dirty_page_bytes(r->rows) / ROWS_PAGE_BYTES < r->space;
 }
 
 static void begin_if_due(struct removals *r, const struct removals_owner *owner,
@@ -198,7 +205,8 @@ bool removals_step(struct removals *r, const struct removals_owner *owner,
     follow_generation(r);
     begin_if_due(r, owner, now_ms);
     bool behind = owner->gone > 2 * owner->live;
-    r->sweep.pages_max = r->pace + (behind ? r->added / 2 : 0);
+    uint64_t extra = behind ? r->added / 2 : 0;
+    r->sweep.pages_max = r->pace + (extra < r->space ? extra : r->space);
     if (!r->sweeping || r->sweep.pages >= r->sweep.pages_max) {
         return false;
     }

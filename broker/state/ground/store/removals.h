@@ -43,10 +43,14 @@ int removals_load(struct removals *r, uint64_t key, struct bytes value);
 bool removals_lists(const struct removals *r, uint64_t id);
 void removals_loaded(struct removals *r);
 
-/* If `urgent`, a sweep begins at once, and callers delete rows instead of
- * calling removals_add(). A sweep changes at most `pages` in a generation,
- * unless it is far behind; 0 pauses it. */
+/* If `urgent`, a sweep begins at once. A sweep changes at most `pages` in a
+ * generation, unless it is far behind; 0 pauses it. */
 void removals_set_pace(struct removals *r, bool urgent, uint64_t pages);
+/* The number of stored pages that a checkpoint has the space to copy. At first
+ * there is no limit. */
+void removals_set_space(struct removals *r, uint64_t pages);
+/* If true, the caller deletes a row instead of calling removals_add(): space is
+ * needed urgently, and the next checkpoint can still copy the row's page. */
 bool removals_is_urgent(const struct removals *r);
 
 /* Each id may be added once. */
