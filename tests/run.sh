@@ -19,7 +19,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 first_stages=(static unit process abuse chaos sim asan)
-deep_stages=("${first_stages[@]}" upgrade tsan planted coverage)
+deep_stages=("${first_stages[@]}" upgrade compatibility tsan planted coverage)
 
 usage() {
     echo "$1" >&2
@@ -328,10 +328,10 @@ echo "$tier tier, seed $seed; stages: ${stages[*]}"
 say "packages"
 deploy/dependencies.sh test
 
-if wanted static unit process abuse chaos sim upgrade; then build dev || true; fi
+if wanted static unit process abuse chaos sim upgrade compatibility; then build dev || true; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
 if wanted process; then step "build: release 0.4.0" tests/deploy/released.sh 0.4.0 || true; fi
-if [ "$tier" = deep ] && wanted process upgrade; then
+if [ "$tier" = deep ] && wanted process upgrade compatibility; then
     for release in 0.3.0 0.2.0; do
         step "build: release $release" tests/deploy/released.sh $release || true
     done
@@ -371,6 +371,11 @@ fi
 if wanted upgrade; then
     finish upgrade
     suite "upgrade from older releases" dev -L '^upgrade$'
+fi
+if wanted compatibility && is_built dev; then
+    for release in 0.4.0 0.3.0; do
+        step "process tests of release $release" tests/compatibility/run.py $release || true
+    done
 fi
 if wanted tsan; then
     finish tsan

@@ -1,0 +1,30 @@
+"""Runs a released test file as a program, without the few tests that reach outside their cluster.
+
+    launcher.py FILE [ARGUMENT...]
+
+The variable LEFT_OUT can name further tests as CLASS.TEST, separated by spaces."""
+import os
+import runpy
+import sys
+import unittest
+
+LEFT_OUT = {
+    # It runs every example in today's help. A newer one, such as "cluster install", can change
+    # this host.
+    "HelpTest.test_examples_are_accepted",
+    # Its node connects to a port that the test has not reserved.
+    "FileTest.test_cluster_lines_without_effect_are_told",
+    *os.environ.get("LEFT_OUT", "").split(),
+}
+
+
+def selected_tests(case):
+    return [name for name in unittest.TestLoader().getTestCaseNames(case)
+            if f"{case.__name__}.{name}" not in LEFT_OUT]
+
+
+if __name__ == "__main__":
+    unittest.defaultTestLoader.getTestCaseNames = selected_tests
+    del sys.argv[0]
+    sys.path[0] = os.path.dirname(sys.argv[0])
+    runpy.run_path(sys.argv[0], run_name="__main__")

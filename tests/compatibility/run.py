@@ -1,0 +1,180 @@
+#!/usr/bin/python3
+"""Runs a release's own process tests, from the Git history, against this build. See README.md."""
+import argparse
+import fnmatch
+import json
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import time
+
+import system_modules  # noqa: F401
+import tier
+from harness import AVOCETD
+from stored_state import RELEASES, ROOT
+
+DIFFERENCES = pathlib.Path(__file__).with_name("differences.txt")
+LAUNCHER = pathlib.Path(__file__).resolve().with_name("launcher.py")
+BUILD = pathlib.Path(AVOCETD).resolve().parents[1]
+# The suites that use the broker as programs and operators do, the most telling ones first.
+SUITES = ("jobs", "tenants", "api", "shop", "clients", "streams", "sinks", "system", "operations",
+          "interop", "logins", "plugins/postgresql", "conformance", "abuse")
+TIMEOUT_S = 1200
+NO_TESTS = 5  # the exit status of unittest from Python 3.12 on
+WHOLE_FILE = "(the whole file)"
+
+
+def read_differences(text, release):
+    """Returns {file: {case}} for the release."""
+    differences = {}
+    for number, line in enumerate(text.splitlines(), 1):
+        if not line or line.startswith("#"):
+            continue
+        fields = re.fullmatch(r"(\S+) (\S+\.py) (\w+\.\w+): \S.+", line)
+        if not fields or not set(fields[1].split(",")) <= set(RELEASES):
+            raise ValueError(f"line {number} is not 'RELEASE[,RELEASE] FILE CLASS.TEST: REASON'")
+        if release in fields[1].split(","):
+            differences.setdefault(fields[2], set()).add(fields[3])
+    return differences
+
+
+def failed_cases(status, output):
+    """The names CLASS.TEST in the output of unittest."""
+    if not re.search(r"^Ran \d+ tests? in", output, re.M):
+        return {WHOLE_FILE}
+    failed = set()
+    for name, place in re.findall(r"^=+\n(?:FAIL|ERROR): (\w+) \(([\w.]+)\)", output, re.M):
+        is_test = place.endswith("." + name)  # and not setUpClass, for example
+        failed.add(".".join(place.split(".")[-2:]) if is_test else WHOLE_FILE)
+    return failed if failed or status in (0, NO_TESTS) else {WHOLE_FILE}
+
+
+def complaints(failed, expected):
+    if WHOLE_FILE in failed:
+        return ["the file did not run to its end"]
+    return ([f"{case} fails" for case in sorted(failed - expected)] +
+            [f"{case} is in differences.txt, but did not fail"
+             for case in sorted(expected - failed)])
+
+
+class Checkout:
+    """A release's source tree, whose build/dev is this build."""
+
+    def __init__(self, release):
+        self.home = ROOT / "build/compatibility" / release
+        self.source = self.home / "source"
+        link = self.source / "build/dev"
+        if not link.is_symlink():
+            link.parent.mkdir(parents=True, exist_ok=True)
+            archive = subprocess.check_output(["git", "archive", RELEASES[release].commit],
+                                              cwd=ROOT)
+            subprocess.run(["tar", "-x", "-C", self.source], input=archive, check=True)
+        if not (link.parent / "released").is_symlink():  # for tests that build an older release
+            (ROOT / "build/released").mkdir(exist_ok=True)
+            (link.parent / "released").symlink_to(ROOT / "build/released")
+        if link.resolve() != BUILD:
+            link.unlink(missing_ok=True)
+            link.symlink_to(BUILD)
+
+    def files(self):
+        tests = self.source / "tests"
+        return [str(path.relative_to(tests)) for suite in SUITES
+                for path in sorted((tests / suite).glob("test_*.py"))]
+
+    def result_path(self, file):
+        return (self.home / "results" / file).with_suffix(".json")
+
+    def attempt(self, file, label, cases=(), without=()):
+        log = self.result_path(file).with_suffix(f".{label}.log")
+        env = dict(os.environ, AVOCETD=str(BUILD / "admin/avocetd"), AVOCET_BUILD=str(BUILD),
+                   WRONG_CLOCK=str(BUILD / "tests/libwrong_clock.so"),
+                   AVOCET_TEST_TIER="deep" if tier.DEEP or cases else "first",
+                   AVOCET_TEST_SEED="1", LEFT_OUT=" ".join(without))
+        with log.open("w") as out, subprocess.Popen(
+                [sys.executable, LAUNCHER, self.source / "tests" / file, "-v", *cases],
+                cwd=self.source, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
+                process_group=0) as test:
+            try:
+                test.wait(TIMEOUT_S)
+            except subprocess.TimeoutExpired:
+                return {WHOLE_FILE}
+            finally:
+                if test.poll() is None:
+                    os.killpg(test.pid, signal.SIGKILL)  # with its nodes
+        return failed_cases(test.returncode, log.read_text(errors="replace"))
+
+    def run(self, file, expected):
+        """A released test cannot be repaired, so an unexpected failure gets a second attempt.
+        A failing test can disturb others that share its cluster, so it runs alone."""
+        path = self.result_path(file)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.unlink(missing_ok=True)
+        began = time.monotonic()
+        first = self.attempt(file, "all", without=expected)
+        failed = set()
+        if WHOLE_FILE in first:
+            first = self.attempt(file, "again", without=expected)
+            failed = first & {WHOLE_FILE}
+        for case in sorted((first | expected) - failed):
+            failed |= self.attempt(file, case, [case])
+        path.write_text(json.dumps({"failed": sorted(failed), "flaky": sorted(first - failed),
+                                    "seconds": round(time.monotonic() - began),
+                                    "deep": tier.DEEP}))
+
+    def result(self, file):
+        """None if the file has not run, or if it has left out tests that are wanted now."""
+        path = self.result_path(file)
+        result = json.loads(path.read_text()) if path.exists() else None
+        return result if result and (result["deep"] or not tier.DEEP) else None
+
+
+def report(file, result, expected):
+    """Prints the result of one file, and returns whether it is as expected."""
+    if result is None:
+        print(f"not run  {file}")
+        return False
+    wrong = complaints(set(result["failed"]), expected)
+    print(f"{'FAILED' if wrong else 'ok':8} {file} ({result['seconds']} s)")
+    for line in wrong + [f"{case} passed only at the second attempt" for case in result["flaky"]]:
+        print(" " * 12 + line)
+    sys.stdout.flush()
+    return not wrong
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("release", choices=[name for name, r in RELEASES.items() if r.level >= 3])
+    parser.add_argument("patterns", nargs="*", default=["*"], metavar="PATTERN",
+                        help="only these files, such as 'jobs/*'")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--resume", action="store_true",
+                      help="skip the files whose stored result is as expected")
+    mode.add_argument("--report", action="store_true", help="only print the stored results")
+    args = parser.parse_intermixed_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+
+    checkout = Checkout(args.release)
+    differences = read_differences(DIFFERENCES.read_text(), args.release)
+    for pattern in [*args.patterns, *differences]:
+        if not fnmatch.filter(checkout.files(), pattern):
+            parser.error(f"release {args.release} has no test file '{pattern}'")
+    files = dict.fromkeys(file for pattern in args.patterns
+                          for file in fnmatch.filter(checkout.files(), pattern))
+    if not args.resume and not args.report:
+        for file in files:
+            checkout.result_path(file).unlink(missing_ok=True)
+    passed = 0
+    for file in files:
+        expected, stored = differences.get(file, set()), checkout.result(file)
+        if not args.report and (stored is None or complaints(set(stored["failed"]), expected)):
+            checkout.run(file, expected)
+        passed += report(file, checkout.result(file), expected)
+    print(f"{passed} of {len(files)} files are as expected; logs: {checkout.home}/results")
+    return 0 if passed == len(files) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
