@@ -426,7 +426,7 @@ class FileTest(unittest.TestCase):
         for text, lines in (("must follow a sink line", valid[1:]),
                             ("already defined", valid + valid), ("already set", valid + valid[-1:]),
                             ("sink orders (line 1): url", valid[:3]),
-                            ("sink_opt_ordered must be true", valid + ["sink_opt_ordered 1"])):
+                            ("sink_opt_ordered must be true", valid + ["sink_opt_ordered 2"])):
             with tempfile.NamedTemporaryFile("w", suffix=".conf") as file:
                 print(*lines, sep="\n", file=file, flush=True)
                 done = subprocess.run([AVOCETD, "--test-config", "--config", file.name],
