@@ -150,6 +150,12 @@ final class Driver {
       case "careless" -> job.completeAsync(Message.of(text, List.of())).isDone();
       case "enqueue" -> client.enqueue(text, List.of());
       case "abandoned" -> job.isAbandoned();
+      case "until_abandoned" -> {
+        while (!job.isAbandoned()) {
+          Thread.sleep(20);
+        }
+        yield true;
+      }
       case "context" -> CONTEXT.get();
       default -> call(name, argument, argument);
     };

@@ -1,6 +1,7 @@
 /* global Atomics, SharedArrayBuffer */
 // Lets library_case.py call the Node.js library. driver.py describes the protocol.
 const {AsyncLocalStorage} = require("async_hooks");
+const {once} = require("events");
 const fs = require("fs");
 const readline = require("readline");
 const {connect, createJob, PermanentError, RetryError} = require("../../clients/node");
@@ -23,6 +24,7 @@ const steps = {
   careless: (job, topic) => void job.complete(topic, []),
   enqueue: (job, topic) => client.enqueue(topic, []),
   abandoned: job => job.signal.aborted,
+  until_abandoned: ({signal}) => signal.aborted || once(signal, "abort").then(() => true),
   close: () => client.close(),
 };
 

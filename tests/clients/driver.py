@@ -74,6 +74,8 @@ def step(job, name, argument=None):
             return client.enqueue(argument, [])
         case "abandoned":
             return job.abandoned.is_set()
+        case "until_abandoned":
+            return asyncio.to_thread(job.abandoned.wait) if ASYNC else job.abandoned.wait()
         case "close":
             return client.close()
 

@@ -72,7 +72,7 @@ class Driver:
 
 
 class Proxy:
-    """In front of a node. While `muted`, it discards what the node sends.
+    """In front of a node. It discards the node's data while `muted`, and the client's if `deaf`.
 
     It holds all data for `delay_s`, and passes at most `bytes_per_s` in each direction."""
 
@@ -81,7 +81,7 @@ class Proxy:
         self.held = collections.defaultdict(collections.deque)  # by source: (due time, data)
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.mqtt = self.listener.getsockname()[1]
-        self.muted = self.cutting = self.stopping = False
+        self.muted = self.deaf = self.cutting = self.stopping = False
         self.peers = {}
         self.thread = threading.Thread(target=self.serve)
         self.thread.start()
@@ -101,7 +101,7 @@ class Proxy:
                     self.forward(source, held.popleft()[1])
             if self.cutting:
                 self.close_all()
-                self.muted = self.cutting = False
+                self.muted = self.deaf = self.cutting = False
         self.listener.close()
         self.close_all()
 
@@ -116,7 +116,7 @@ class Proxy:
         if not data:
             self.peers.pop(far := self.peers.pop(source)).close()
             far.close()
-        elif not self.muted or source.getsockname()[1] == self.mqtt:
+        elif not (self.deaf if source.getsockname()[1] == self.mqtt else self.muted):
             with contextlib.suppress(OSError):
                 self.peers[source].sendall(data)
 

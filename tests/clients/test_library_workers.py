@@ -1,8 +1,10 @@
 """The workers of the client libraries. driver.py explains the data of the jobs."""
 import time
 import unittest
+import unittest.mock
 
 from library_case import ASYNCIO, NODE, PYTHON, LibraryCase, wait_until
+import harness
 import mqtt
 import tier
 
@@ -17,6 +19,13 @@ class Workers:
 
     def enqueue(self, client, *attempts):
         client.call("enqueue", self.topic, attempts)
+
+    def members(self):
+        return {member["clientid"] for member in self.group()["members"]}
+
+    def kick(self):
+        client_id, = self.members()
+        self.assertEqual(self.node.api(f"/api/v5/clients/{client_id}", "DELETE")[0], 204)
 
     def errors(self, suffix="/dead_letters"):
         rows = self.group(suffix)["data"]
@@ -66,12 +75,64 @@ class Workers:
         self.assertEqual(len(client.seen(began=self.topic)), 3)
         self.wait_for_group(member_count=0, unfinished=5, depth=5)
 
-    def test_no_acknowledgement_or_second_handler_crosses_a_reconnect(self):
-        self.group(retry_min_s=0)
-        client = self.worker(proxy := self.proxy())
-        self.enqueue(client, [WAIT, ["abandoned"]], [["fail", "second attempt"]])
-        client.expect(began=self.topic)
+    def test_jobs_are_kept_across_a_reconnect_however_they_end(self):
+        self.group(max_deliveries=2, retry_min_s=0)
+        self.group(topic=(results := self.topic + "/results"), declared=True)
+        client = self.worker(proxy := self.proxy(), concurrency=3)
+        for step in ["abandoned"], ["complete", results], ["fail", "at last"]:
+            self.enqueue(client, [WAIT, step])
+        client.expect(3, began=self.topic)
+        first = self.members()
+        proxy.cut()  # while they run
+        wait_until(lambda: self.members() - first, "the worker is back")
+        proxy.deaf = True  # so their ends are lost
+        client.call("release")
+        client.expect(results=[unittest.mock.ANY, False])
         proxy.cut()
+        client.expect(results=[unittest.mock.ANY, True])
+        self.wait_for_group(unfinished=0, dead_letters_stored=1)
+        self.assertEqual(len(client.seen(began=self.topic)), 3)
+        self.assertEqual(self.errors(), ["PermanentError: at last"])
+        self.assertEqual(self.group(topic=results)["depth"], 1)
+
+    @tier.deep_only
+    def test_long_jobs_run_once_while_each_node_is_stopped_and_killed(self):
+        cluster = self.enterContext(harness.Cluster(3))
+        self.node = cluster.nodes[0]
+        client = self.worker(*cluster.nodes, concurrency=4)
+        for _ in range(4):
+            self.enqueue(client, [WAIT, ["abandoned"]])
+        client.expect(4, began=self.topic)
+        rival = self.worker(*cluster.nodes, concurrency=4)
+        for stop in lambda node: node.terminate(60), harness.Node.kill:
+            for node in cluster.nodes:
+                stop(node)
+                cluster.leader()
+                node.start()
+                node.wait_serving()
+                self.wait_for_group(member_count=2)
+        client.call("release")
+        client.expect(4, results=[unittest.mock.ANY, False])
+        self.wait_for_group(unfinished=0)
+        self.assertEqual([len(each.seen(began=self.topic)) for each in (client, rival)], [4, 0])
+
+    @tier.deep_only
+    def test_a_job_that_is_not_sent_again_is_abandoned(self):
+        client = self.worker()
+        self.enqueue(client, [["until_abandoned"]], [["fail", "second attempt"]])
+        client.expect(began=self.topic)
+        self.group(paused=True)
+        self.kick()
+        client.expect(ended=self.topic)
+        self.group(paused=False)
+        self.wait_for_group(dead_letters=1)
+
+    def test_no_acknowledgement_or_second_handler_crosses_a_kick(self):
+        self.group(retry_min_s=0)
+        client = self.worker()
+        self.enqueue(client, [WAIT, ["until_abandoned"]], [["fail", "second attempt"]])
+        client.expect(began=self.topic)
+        self.kick()
         wait_until(lambda: "'attempt': 2" in str(self.group("/inflight")), "it is sent again")
         client.call("release")
         ended = client.expect(ended=self.topic)

@@ -2,7 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import type { ConnectionOptions } from 'node:tls';
 import type { IClientOptions } from 'mqtt';
-import { type Answer, Code, Connection, type Message, refusal, sizeOf } from './connection';
+import {
+  type Answer, Code, Connection, lacksQuorum, type Message, refusal, sizeOf,
+} from './connection';
 import { NoGroupError, UnavailableError, UnknownOutcomeError } from './errors';
 import type { Handler, Hook } from './job';
 import { type Credentials, Link, type Settings } from './link';
@@ -264,7 +266,7 @@ export class Client {
         throw new NoGroupError(`no group stores ${topic}; start a worker, or declare the group`);
       }
       if (answer.code < Code.Failure || stateOf(answer)) return answer;
-      if (answer.code !== Code.Quota || !answer.reason.startsWith('this node has no quorum')) {
+      if (!lacksQuorum(answer)) {
         throw mayBeStored ? unknown(answer.reason) : refusal(topic, answer);
       }
       connection.drop(new Error(answer.reason));

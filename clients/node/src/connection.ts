@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import * as mqtt from 'mqtt';
@@ -25,6 +25,8 @@ export interface Received extends Message {
   packetId?: number;
   jobId?: string;
   attempt: number;
+  /** Job id, attempt, and a mark of the message: a restored cluster uses job ids again. */
+  identity: string;
 }
 
 export interface Answer {
@@ -36,11 +38,11 @@ export interface Answer {
 type AnswerProperties = Extract<mqtt.Packet, { cmd: 'puback' }>['properties'];
 
 const CONNECT_TIMEOUT_MS = 5000;
-const PING_INTERVAL_MS = 3000;
-const UNANSWERED_PINGS_MAX = 3;
+const PING_INTERVAL_MS = 2000;
+const UNANSWERED_PINGS_MAX = 4;
 /** A ping waits behind a large message on a slow link, so each 64 KiB allows one more. */
 const BYTES_PER_EXTRA_PING = 64 << 10;
-const EXTRA_PINGS_MAX = 4;
+const EXTRA_PINGS_MAX = 7;
 /** CONNACK codes that describe the state of a node, and not a fault of the client. */
 const TRY_ANOTHER_NODE = [0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f];
 const WITHHOLD_PUBACK = new Error('the job is acknowledged later');
@@ -56,6 +58,9 @@ function answerOf(code = 0, properties?: AnswerProperties): Answer {
 function receivedOf({ topic, payload, qos, messageId, properties }: mqtt.IPublishPacket): Received {
   const all = properties?.userProperties ?? {};
   const trusted = qos > 0 ? all : {};
+  const jobId = trusted['job-id']?.toString();
+  const attempt = Number(trusted['job-attempt'] ?? 1);
+  const mark = all['dedup-id']?.toString() ?? createHash('sha256').update(payload).digest('base64');
   return {
     topic,
     payload: payload as Buffer,
@@ -63,10 +68,14 @@ function receivedOf({ topic, payload, qos, messageId, properties }: mqtt.IPublis
       .filter((name) => !BROKER_PROPERTY.test(name))
       .map((name) => [name, [all[name]].flat().pop() ?? ''])),
     packetId: messageId,
-    jobId: trusted['job-id']?.toString(),
-    attempt: Number(trusted['job-attempt'] ?? 1),
+    jobId,
+    attempt,
+    identity: `${jobId}/${attempt}/${mark}`,
   };
 }
+
+export const lacksQuorum = ({ code, reason }: Answer) =>
+  code === Code.Quota && reason.startsWith('this node has no quorum');
 
 export const refusal = (what: string, answer: Answer) =>
   new RefusedError(`${what} was refused: ${answer.reason}`, answer.code);

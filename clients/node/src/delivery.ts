@@ -1,9 +1,12 @@
 import { inspect } from 'node:util';
-import { Code, type Received, refusal } from './connection';
-import { AvocetError, PermanentError, RetryError } from './errors';
+import { type Answer, Code, lacksQuorum, type Message, type Received, refusal } from './connection';
+import {
+  AvocetError, PermanentError, RetryError, UnavailableError, UnknownOutcomeError,
+} from './errors';
 import { BaseJob, type Result } from './job';
 import type { RemoteConnection } from './remote';
 import type { Codec } from './values';
+import { Waiters } from './waiting';
 
 const ERROR_LENGTH_MAX = 512;
 const CAUSES_MAX = 4;
@@ -20,16 +23,21 @@ function describe(error: unknown, causes = CAUSES_MAX): string {
   }
 }
 
-/** A job that the broker has sent, and its way back. */
+/** A job that the broker has sent. When its connection ends, it is either rebound or lost. */
 export class Delivery extends BaseJob {
-  // Only these two tie the job to a connection. They are read at each use.
-  readonly #connection: RemoteConnection;
-  readonly #packetId?: number;
+  readonly identity: string;
+  started = false;
+  lost = false;
+  #connection: RemoteConnection;
+  #packetId?: number;
+  #changed?: Waiters;
+  readonly #deadlines: NodeJS.Timeout[] = [];
   readonly #abandoned = new AbortController();
 
   constructor(connection: RemoteConnection, message: Received, codec: Codec) {
     const { topic, payload, properties, jobId, attempt } = message;
     super(topic, payload, properties, jobId, attempt, codec);
+    this.identity = message.identity;
     this.#connection = connection;
     this.#packetId = message.packetId;
   }
@@ -46,6 +54,37 @@ export class Delivery extends BaseJob {
     this.#abandoned.abort(reason);
   }
 
+  loseAfter(delayMs: number): void {
+    // After a blocked event loop, a copy that has arrived in time is read before the immediate.
+    const deadline = setTimeout(
+      () => setImmediate(() => this.#deadlines.includes(deadline) && this.lose()), delayMs);
+    this.#deadlines.push(deadline);
+  }
+
+  /** This is final: the handler may now return without having done the work. */
+  lose(): void {
+    this.lost = true;
+    this.#abandoned.abort(this.#connection.error);
+    this.#notify();
+  }
+
+  rebind(copy: Delivery): boolean {
+    if (this.lost || copy.identity !== this.identity) {
+      this.lose();
+      return false;
+    }
+    this.#connection = copy.#connection;
+    this.#packetId = copy.#packetId;
+    this.#notify();
+    return true;
+  }
+
+  /** Waits until the job has an open connection, or is lost. */
+  async isBound(): Promise<boolean> {
+    while (this.#connection.error && !this.lost) await (this.#changed ??= new Waiters()).wait();
+    return !this.lost;
+  }
+
   acknowledge(): void {
     if (this.#packetId) this.#connection.acknowledge(this.#packetId);
   }
@@ -54,7 +93,7 @@ export class Delivery extends BaseJob {
   async reject(error: unknown): Promise<void> {
     if (await this.end()?.then(() => true, () => false) || !this.id) return;
     const topic = `$job/${error instanceof PermanentError ? 'fail' : 'retry'}/${this.id}`;
-    const answer = await this.#connection.publish({
+    const answer = await this.#send({
       topic,
       payload: Buffer.from(describe(error).slice(0, ERROR_LENGTH_MAX)),
       properties: {
@@ -66,9 +105,31 @@ export class Delivery extends BaseJob {
   }
 
   protected async publish({ topic, properties }: Result, payload: Buffer): Promise<boolean> {
-    const answer = await this.#connection.publish(
+    const answer = await this.#send(
       { topic, payload, properties: { ...properties, ...this.id && { 'job-ack': this.id } } });
     if (answer.code > Code.Failure) throw refusal(topic, answer);
     return answer.code !== Code.Failure;
+  }
+
+  #notify(): void {
+    for (const deadline of this.#deadlines.splice(0)) clearTimeout(deadline);
+    this.#changed?.wakeAll();
+  }
+
+  async #send(message: Message): Promise<Answer> {
+    let mayBeStored = false;
+    while (await this.isBound()) {
+      const connection = this.#connection;
+      try {
+        const answer = await connection.publish(message);
+        if (!lacksQuorum(answer)) return answer;
+        connection.drop(new Error(answer.reason));
+      } catch (error) {
+        if (error instanceof UnknownOutcomeError) mayBeStored = true;
+        else if (!(error instanceof UnavailableError)) throw error;
+      }
+    }
+    const why = `the job's connection has ended: ${this.#connection.error?.message}`;
+    throw mayBeStored ? new UnknownOutcomeError(why) : new UnavailableError(why);
   }
 }

@@ -14,7 +14,7 @@ export interface Job<T = unknown> {
   readonly id?: string;
   /** Counts from 1. */
   readonly attempt: number;
-  /** Aborted at the time limit, or when the connection is lost. The job will run again. */
+  /** Aborted at the time limit, or if a reconnect loses the job. It will run again. */
   readonly signal: AbortSignal;
   /** The arguments of complete(), once the handler has called it. */
   readonly result?: Result;

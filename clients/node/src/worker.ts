@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextIteration } from 'node:timers/promises';
+import { Claims } from './claims';
 import { Code, type Received, refusal } from './connection';
 import { Delivery } from './delivery';
 import { AvocetError } from './errors';
@@ -53,6 +54,7 @@ export class Worker {
   /** Handlers of a lost connection keep their slots until they end. */
   readonly #slots: Semaphore;
   readonly #jobs = new Set<Delivery>();
+  readonly #claims = new Claims();
   readonly #idle = new Waiters();
   readonly #membership = new Semaphore(1);
   /** The connection that has subscribed. */
@@ -97,6 +99,7 @@ export class Worker {
   async close(): Promise<void> {
     this.#closing = true;
     this.#link.stop();
+    this.#claims.giveUp();
     // No job follows the UNSUBACK, nor the loss of the connection.
     await this.#updateMembership();
     while (this.#jobs.size > 0) await this.#idle.wait();
@@ -104,11 +107,17 @@ export class Worker {
   }
 
   async #prepare(connection: RemoteConnection): Promise<void> {
-    void connection.ended.then((error) => {
-      for (const job of this.#jobs) job.abandon(error);
-    });
+    void connection.ended.then(() => this.#detachAll());
     connection.onMessage = (message) => void this.#process(connection, message);
     await this.#joinOrLeave(connection);
+    this.#claims.subscribed();
+  }
+
+  #detachAll(): void {
+    for (const job of this.#jobs) {
+      if (!job.started || !job.id || this.#closing) job.lose();
+    }
+    this.#claims.disconnected([...this.#jobs].filter((job) => !job.lost));
   }
 
   get #wantsJobs(): boolean {
@@ -116,7 +125,11 @@ export class Worker {
   }
 
   async #joinOrLeave(connection: RemoteConnection): Promise<void> {
-    const properties = { 'job-properties': 'true', 'job-concurrency': String(this.#concurrency) };
+    const properties = {
+      'job-properties': 'true',
+      'job-concurrency': String(this.#concurrency),
+      'job-token': this.#claims.token,
+    };
     await this.#membership.acquire();
     try {
       while (this.#wantsJobs !== (this.#member === connection)) {
@@ -141,6 +154,7 @@ export class Worker {
   async #process(connection: RemoteConnection, message: Received): Promise<void> {
     const job = new Delivery(connection, message, this.settings.codec);
     if (message.packetId && !job.id) return connection.drop(new Error('a job has no id'));
+    if (this.#claims.recognize(job)) return;
     if (!job.id && this.#qos0Bytes > QOS0_BYTES_MAX) {
       return this.settings.report(
         new AvocetError(`dropped a QoS 0 message to ${job.topic}: too many wait; use QoS 1`));
@@ -156,7 +170,11 @@ export class Worker {
       await this.#run(job);
       job.acknowledge();
     } catch (error) {
-      job.connection.drop(error as Error); // which returns the job
+      if (!job.lost) { // only the end of the connection can return the job
+        job.connection.drop(error as Error);
+        await job.connection.ended;
+        this.#claims.giveUp();
+      }
     }
     this.#qos0Bytes -= qos0Bytes;
     this.#jobs.delete(job);
@@ -168,9 +186,11 @@ export class Worker {
       // After a handler that blocks, its acknowledgement, timers and signals come first.
       while (isLoopBusy()) await nextIteration();
       if (job.connection.error) return;
+      job.started = true;
       await this.#callHandler(job);
       // The handler may have ignored a failure of complete(). A PUBACK would then lose the result.
-      await job.end();
+      const completed = await job.end() !== undefined;
+      if (job.id && !completed && await job.isBound()) this.#claims.succeeded(job);
     } catch (cause) {
       this.settings.report(
         new AvocetError(`attempt ${job.attempt} of a job on ${job.topic} failed`, { cause }));

@@ -22,10 +22,10 @@ NO_MATCH, FAILURE, TOPIC_INVALID, TOO_LARGE, QUOTA = 0x10, 0x80, 0x90, 0x95, 0x9
 # CONNACK codes that describe the state of a node, and not a fault of the client.
 TRY_ANOTHER_NODE = {0x80, 0x83, 0x88, 0x89, 0x97, 0x9C, 0x9D, 0x9F}
 CONNECT_TIMEOUT_S = 5
-PING_INTERVAL_S = 3
-UNANSWERED_PINGS_MAX = 3
+PING_INTERVAL_S = 2
+UNANSWERED_PINGS_MAX = 4
 # A ping waits behind a large message on a slow link, so each 64 KiB allows one more.
-BYTES_PER_EXTRA_PING, EXTRA_PINGS_MAX = 64 << 10, 4
+BYTES_PER_EXTRA_PING, EXTRA_PINGS_MAX = 64 << 10, 7
 
 # With the id of the process that has opened each.
 _sockets: weakref.WeakKeyDictionary[socket.socket, int] = weakref.WeakKeyDictionary()
@@ -66,6 +66,9 @@ class Answer:
     code: int
     reason: str
     properties: dict[str, str]
+
+    def lacks_quorum(self) -> bool:
+        return self.code == QUOTA and self.reason.startswith("this node has no quorum")
 
     def refusal(self, what: str) -> RefusedError:
         return RefusedError(f"{what} was refused: {self.reason}", self.code)

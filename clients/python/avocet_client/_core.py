@@ -13,7 +13,7 @@ from concurrent.futures import Future
 from datetime import datetime
 from typing import Any, Literal, TypeVar, cast
 
-from ._connection import FAILURE, NO_MATCH, QUOTA, TOPIC_INVALID, Answer, Message
+from ._connection import FAILURE, NO_MATCH, TOPIC_INVALID, Answer, Message
 from ._handler import Handler
 from ._link import Link, Settings, caller_loop
 from ._threads import start_loop
@@ -236,6 +236,6 @@ class Core:
                 answer = await connection.publish(message)
             except (UnavailableError, UnknownOutcomeError):
                 continue
-            if answer.code != QUOTA or not answer.reason.startswith("this node has no quorum"):
+            if not answer.lacks_quorum():
                 return answer
             connection.drop(ConnectionError(answer.reason))

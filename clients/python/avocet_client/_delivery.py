@@ -3,14 +3,17 @@ import asyncio
 import contextlib
 from concurrent.futures import Future
 
-from ._connection import FAILURE, Connection, Message
+from ._connection import FAILURE, Answer, Connection, Message
 from ._job import Job, Result
 from ._link import Settings, log
 from ._values import BROKER_PROPERTY
-from .errors import AvocetError, PermanentError, RetryError
+from .errors import AvocetError, PermanentError, RetryError, UnavailableError, UnknownOutcomeError
 
 ERROR_LENGTH_MAX = 512
 CAUSES_MAX = 4
+
+# Job id, attempt, and a mark of the message: a restored cluster uses job ids again.
+Identity = tuple[str | None, int, str | int]
 
 
 def _describe(error: BaseException, causes: int = CAUSES_MAX) -> str:
@@ -26,7 +29,7 @@ def _describe(error: BaseException, causes: int = CAUSES_MAX) -> str:
 
 
 class Delivery(Job):
-    """Only `connection` and `packet_id` tie it to a connection. They are read at each use."""
+    """When its connection ends, it is either rebound to the next one, or lost."""
 
     def __init__(self, settings: Settings, connection: Connection, message: Message) -> None:
         trusted = message.properties if message.packet_id else {}
@@ -38,30 +41,36 @@ class Delivery(Job):
         self.connection = connection
         self.packet_id = message.packet_id
         self._loop = asyncio.get_running_loop()
+        self.identity: Identity = (
+            self.id, self.attempt, trusted.get("dedup-id") or hash(self.payload))
+        self.lost = False
+        self._deadlines: list[asyncio.TimerHandle] = []
+        self._changed = asyncio.Event()
+
+    def lose_after(self, delay_s: float) -> None:
+        self._deadlines.append(self._loop.call_later(delay_s, self.lose))
+
+    def lose(self) -> None:
+        """This is final: the handler may now return without having done the work."""
+        self.lost = True
+        self.abandoned.set()
+        self._notify()
+
+    def rebind(self, copy: "Delivery") -> bool:
+        if self.lost or copy.identity != self.identity:
+            self.lose()
+            return False
+        self.connection, self.packet_id = copy.connection, copy.packet_id
+        self._notify()
+        return True
 
     def expire(self) -> None:
         self._running = False
         self.abandoned.set()
 
-    async def finish(self, error: BaseException | None) -> None:
+    async def finish(self, error: BaseException | None) -> bool:
+        """Returns whether it has acknowledged a success. Raises if a failure was not reported."""
         self._running = False
-        await self._report(error)
-        if self.packet_id:
-            self.connection.acknowledge(self.packet_id)
-
-    def _publish(self, result: Result, payload: bytes) -> Future[bool]:
-        properties = result.properties | ({"job-ack": self.id} if self.id else {})
-        return asyncio.run_coroutine_threadsafe(
-            self._send_result(Message(result.topic, payload, properties)), self._loop)
-
-    async def _send_result(self, message: Message) -> bool:
-        answer = await self.connection.publish(message)
-        if answer.code > FAILURE:
-            raise answer.refusal(message.topic)
-        return answer.code != FAILURE
-
-    async def _report(self, error: BaseException | None) -> None:
-        """Returns a failed job to the broker. Raises if a PUBACK could still complete it."""
         completed = False
         if self._completion:
             try:
@@ -69,16 +78,55 @@ class Delivery(Job):
                 completed = True
             except Exception as failure:  # even if the handler has ignored it
                 error = failure if error is None else error
-        if error is None:
-            return
-        log.error("%r failed", self, exc_info=error)
-        if completed or not self.id:
-            return
+        if error is not None:
+            log.error("%r failed", self, exc_info=error)
+        if not self.id:
+            return False
+        if not completed:
+            await (self._is_bound() if error is None else self._reject(error))
+        self.connection.acknowledge(self.packet_id)
+        return error is None and not self.lost
+
+    def _notify(self) -> None:
+        while self._deadlines:
+            self._deadlines.pop().cancel()
+        self._changed.set()
+        self._changed.clear()
+
+    async def _is_bound(self) -> bool:
+        while self.connection.error and not self.lost:
+            await self._changed.wait()
+        return not self.lost
+
+    async def _send(self, message: Message) -> Answer:
+        while await self._is_bound():
+            connection = self.connection
+            with contextlib.suppress(UnavailableError, UnknownOutcomeError):
+                answer = await connection.publish(message)
+                if not answer.lacks_quorum():
+                    return answer
+                connection.drop(ConnectionError(answer.reason))
+        raise (UnknownOutcomeError if message.open_tries else UnavailableError)(
+            f"the job's connection has ended: {self.connection.error}")
+
+    def _publish(self, result: Result, payload: bytes) -> Future[bool]:
+        properties = result.properties | ({"job-ack": self.id} if self.id else {})
+        return asyncio.run_coroutine_threadsafe(
+            self._send_result(Message(result.topic, payload, properties)), self._loop)
+
+    async def _send_result(self, message: Message) -> bool:
+        answer = await self._send(message)
+        if answer.code > FAILURE:
+            raise answer.refusal(message.topic)
+        return answer.code != FAILURE
+
+    async def _reject(self, error: BaseException) -> None:
+        """Returns a failed job to the broker. Raises if a PUBACK could still complete it."""
         topic = f"$job/{'fail' if isinstance(error, PermanentError) else 'retry'}/{self.id}"
         payload = _describe(error)[:ERROR_LENGTH_MAX].encode(errors="replace")
         properties = {"job-attempt": str(self.attempt)}
         if isinstance(error, RetryError) and error.delay_ms is not None:
             properties["job-delay-ms"] = str(error.delay_ms)
-        answer = await self.connection.publish(Message(topic, payload, properties))
+        answer = await self._send(Message(topic, payload, properties))
         if answer.code >= FAILURE:
             raise answer.refusal(topic)

@@ -2,6 +2,7 @@
 import asyncio
 import functools
 
+from ._claims import Claims
 from ._connection import FAILURE, Connection, Message
 from ._delivery import Delivery
 from ._handler import Handler, Invocation, calling_job
@@ -34,6 +35,7 @@ class Worker:
         self._limit_ms = limit_ms
         self._handler_loop = handler_loop
         self._pool = Pool()
+        self._claims = Claims()
         # Handlers of a lost connection keep their slots until they end.
         self._slots = asyncio.Semaphore(concurrency)
         self._jobs: dict[Delivery, asyncio.Task[None]] = {}
@@ -52,6 +54,7 @@ class Worker:
     async def close(self) -> None:
         self._closing = True
         self.link.stop()
+        self._claims.give_up()
         # No job follows the UNSUBACK, nor the loss of the connection.
         await self._update_membership()
         while self._jobs:
@@ -61,15 +64,17 @@ class Worker:
 
     async def _prepare(self, connection: Connection) -> None:
         connection.on_message = functools.partial(self._accept, connection)
-        connection.on_end = self._abandon_all
+        connection.on_end = self._detach_all
         self._extend(connection)
         await self._join_or_leave(connection)
+        self._claims.subscribed()
 
     def _wants_jobs(self) -> bool:
         return not self._closing and self._overdue <= self._concurrency
 
     async def _join_or_leave(self, connection: Connection) -> None:
-        properties = {"job-properties": "true", "job-concurrency": str(self._concurrency)}
+        properties = {"job-properties": "true", "job-concurrency": str(self._concurrency),
+                      "job-token": self._claims.token}
         async with self._membership:
             while (join := self._wants_jobs()) != (self._member is connection):
                 for subscription in self._subscriptions:
@@ -99,16 +104,21 @@ class Worker:
         self.link.stop()
         connection.drop(AvocetError(why))
 
-    def _abandon_all(self) -> None:
+    def _detach_all(self) -> None:
         for job, task in self._jobs.items():
-            job.abandoned.set()
             if job in self._waiting:
                 task.cancel()
+            if job in self._waiting or self._closing or not job.id:
+                job.lose()
+        self._claims.disconnected(
+            [job for job, task in self._jobs.items() if not job.lost and not task.done()])
 
     def _accept(self, connection: Connection, message: Message) -> None:
         job = Delivery(self._settings, connection, message)
         if message.packet_id and not job.id:
             connection.drop(AvocetError("a job has no id"))
+            return
+        if self._claims.recognize(job):
             return
         if not job.id and self._qos0_bytes > QOS0_BYTES_MAX:
             log.error("dropped a QoS 0 message to %s: too many wait; use QoS 1", job.topic)
@@ -131,9 +141,12 @@ class Worker:
                 # Until the SUBACK is handled, close() would drop the connection under the job.
                 await self.link.connection()
                 self._waiting.remove(job)
-                await job.finish(await self._run(job))
+                if await job.finish(await self._run(job)):
+                    self._claims.succeeded(job)
         except Exception as error:
-            job.connection.drop(error)  # which returns the job
+            if not job.lost:  # only the end of the connection can return the job
+                job.connection.drop(error)
+                self._claims.give_up()
 
     async def _run(self, job: Delivery) -> BaseException | None:
         if self._in_time + self._overdue >= 2 * self._concurrency:  # it came before the UNSUBACK

@@ -29,11 +29,11 @@ import java.util.function.Supplier;
  */
 final class Connection {
   static final int CONNECT_TIMEOUT_S = 5;
-  private static final int PING_INTERVAL_MS = 3000;
-  private static final int UNANSWERED_PINGS_MAX = 3;
+  private static final int PING_INTERVAL_MS = 2000;
+  private static final int UNANSWERED_PINGS_MAX = 4;
   // A ping waits behind a large message on a slow link, so each 64 KiB allows one more.
   private static final int BYTES_PER_EXTRA_PING = 64 << 10;
-  private static final int EXTRA_PINGS_MAX = 4;
+  private static final int EXTRA_PINGS_MAX = 7;
   private static final int WINDOW_MAX = 1024;
   /** CONNACK codes that describe the state of a node, and not a fault of the client. */
   private static final Set<Integer> TRY_ANOTHER_NODE =
@@ -92,10 +92,6 @@ final class Connection {
 
   void onMessage(ObjIntConsumer<Packet> receiver) {
     this.receiver = receiver;
-  }
-
-  CompletableFuture<Answer> publish(Packet packet) {
-    return publish(packet, () -> {});
   }
 
   /** Cancelling the future withdraws a packet that still waits for the node's Receive Maximum. */

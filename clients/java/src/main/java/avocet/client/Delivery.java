@@ -3,24 +3,38 @@ package avocet.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
 import java.util.function.Function;
 
-/** A job that the broker has sent, and its way back. Owner: the network thread. */
+/**
+ * A job that the broker has sent. When its connection ends, it is either rebound to the next one,
+ * or lost. Owner: the network thread.
+ */
 final class Delivery {
   private static final System.Logger LOG = System.getLogger(Delivery.class.getPackageName());
   private static final int ERROR_LENGTH_MAX = 512;
   private static final int CAUSES_MAX = 4;
 
+  /** It has a mark of the message, because a restored cluster uses job ids again. */
+  record Identity(String jobId, int attempt, String mark) {}
+
   final Job job;
+  final Identity identity;
   /** What it counts towards the bound on QoS 0 messages. */
   final long qos0Bytes;
   private final Network network;
-  // Only these two tie the job to a connection. They are read at each use.
-  private final Connection connection;
-  private final int packetId;
+  private final List<Future<?>> deadlines = new ArrayList<>();
+  private CompletableFuture<Void> changed = new CompletableFuture<>();
+  private Connection connection;
+  private int packetId;
+  private boolean lost;
+  private int unansweredTries;
 
   Delivery(Network network, Connection connection, Packet packet, int packetId, Codec codec) {
     this.network = network;
@@ -31,31 +45,110 @@ final class Delivery {
     job = new Job(packet, trusted.get("job-id"),
         Integer.parseInt(trusted.getOrDefault("job-attempt", "1")), codec,
         result -> network.call(() -> publishResult(result)));
+    String mark = trusted.get("dedup-id");
+    identity = new Identity(job.id(), job.attempt(),
+        mark != null ? mark : Integer.toString(Arrays.hashCode(packet.payload())));
   }
 
-  /** Takes the handler's error, or null. The future never fails. */
-  CompletableFuture<Void> finish(Throwable error) {
+  void loseAfter(long delayMs) {
+    deadlines.add(network.after(delayMs, this::lose));
+  }
+
+  /** This is final: the handler may now return without having done the work. */
+  void lose() {
+    lost = true;
+    job.abandon();
+    signalChange();
+  }
+
+  boolean isLost() {
+    return lost;
+  }
+
+  boolean rebind(Delivery copy) {
+    if (lost || !copy.identity.equals(identity)) {
+      lose();
+      return false;
+    }
+    connection = copy.connection;
+    packetId = copy.packetId;
+    signalChange();
+    return true;
+  }
+
+  /**
+   * Takes the handler's error, or null. Completes with whether only the PUBACK carries a success.
+   * Fails if a failure was not reported.
+   */
+  CompletableFuture<Boolean> finish(Throwable error) {
     CompletableFuture<Boolean> completion = job.end();
-    // The handler may have ignored a failure of complete(). A PUBACK would then lose the result.
-    CompletableFuture<Void> reported = completion == null ? report(error, false) : completion
-        .handleAsync((first, failure) -> report(error == null ? failure : error, failure == null),
-            network)
-        .thenCompose(Function.identity());
-    return reported.handle((ignored, failure) -> {
-      if (failure != null) {
-        connection.drop(failure); // which returns the job
-      } else if (packetId != 0) {
-        connection.acknowledge(packetId);
-      }
-      return null;
+    boolean plainSuccess = error == null && completion == null;
+    CompletableFuture<Void> reported;
+    if (completion == null) {
+      reported = plainSuccess ? boundOrLost() : report(error, false);
+    } else { // the handler may have ignored its failure, and a PUBACK would then lose the result
+      reported = completion.handleAsync(
+          (first, failure) -> report(error == null ? failure : error, failure == null), network)
+          .thenCompose(Function.identity());
+    }
+    return reported.thenApply(ignored -> {
+      acknowledge();
+      return plainSuccess && !lost && packetId != 0;
     });
+  }
+
+  void acknowledge() {
+    if (packetId != 0) {
+      connection.acknowledge(packetId);
+    }
+  }
+
+  void dropConnection(Throwable reason) {
+    connection.drop(reason);
+  }
+
+  private void signalChange() {
+    deadlines.forEach(deadline -> deadline.cancel(false));
+    deadlines.clear();
+    changed.complete(null);
+    changed = new CompletableFuture<>();
+  }
+
+  private CompletableFuture<Void> boundOrLost() {
+    return lost || !connection.ended().isDone()
+        ? Futures.done() : changed.thenComposeAsync(ignored -> boundOrLost(), network);
+  }
+
+  private CompletableFuture<Answer> send(Packet packet) {
+    return boundOrLost().thenCompose(ignored -> {
+      if (lost) {
+        String why = "the job's connection has ended: " + connection.ended().join().getMessage();
+        throw unansweredTries > 0
+            ? new UnknownOutcomeException(why, null) : new UnavailableException(why);
+      }
+      return connection.publish(packet, () -> unansweredTries++)
+          .handle((answer, error) -> acceptOrRepeat(packet, answer, error))
+          .thenCompose(Function.identity());
+    });
+  }
+
+  private CompletableFuture<Answer> acceptOrRepeat(Packet packet, Answer answer, Throwable error) {
+    if (answer == null) {
+      return connection.ended().isDone() ? send(packet) : CompletableFuture.failedFuture(error);
+    }
+    unansweredTries--;
+    if (!answer.lacksQuorum()) {
+      return CompletableFuture.completedFuture(answer);
+    }
+    connection.drop(new AvocetException(answer.reason()));
+    return send(packet);
   }
 
   private CompletableFuture<Boolean> publishResult(Packet result) {
     if (job.id() != null) {
       result.properties().put("job-ack", job.id());
     }
-    return connection.publish(result).thenApply(answer -> {
+    return send(result).thenApply(answer -> {
       if (answer.code() > Answer.FAILURE) {
         throw answer.refusal(result.topic());
       }
@@ -81,7 +174,7 @@ final class Delivery {
       properties.put("job-delay-ms", Long.toString(retry.delay().toMillis()));
     }
     byte[] payload = text.substring(0, Math.min(text.length(), ERROR_LENGTH_MAX)).getBytes(UTF_8);
-    return connection.publish(new Packet(topic, payload, properties))
+    return send(new Packet(topic, payload, properties))
         .thenAccept(answer -> answer.requireSuccess(topic));
   }
 

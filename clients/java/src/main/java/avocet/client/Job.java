@@ -80,7 +80,7 @@ public final class Job {
     return attempt;
   }
 
-  /** Returns true after the time limit or the loss of the connection. The job will run again. */
+  /** Returns true after the time limit or if a reconnect loses the job. It will run again. */
   public boolean isAbandoned() {
     return abandoned;
   }

@@ -34,6 +34,7 @@ final class Worker {
   private final Handler handler;
   private final Link link;
   private final ThreadPoolExecutor threads;
+  private final Claims claims = new Claims();
   private final Queue<Delivery> waiting = new ArrayDeque<>();
   /** The jobs that have a slot. Those of a lost connection keep it until they end. */
   private final Set<Delivery> active = new HashSet<>();
@@ -51,6 +52,7 @@ final class Worker {
     this.handler = handler;
     codec = settings.codec();
     link = new Link(settings, network, this::prepare, () -> {
+      claims.subscribed();
       updateMembership();
       dispatch();
     });
@@ -67,6 +69,7 @@ final class Worker {
     if (closed == null) {
       closed = new CompletableFuture<>();
       link.stop();
+      claims.giveUp();
       // No job follows the UNSUBACK, nor the loss of the connection.
       Futures.forward(updateMembership()
           .thenCompose(ignored -> drain())
@@ -84,7 +87,7 @@ final class Worker {
 
   private CompletableFuture<Void> prepare(Connection connection) {
     connection.onMessage((packet, packetId) -> accept(connection, packet, packetId));
-    connection.ended().thenRun(this::abandonAll);
+    connection.ended().thenRun(this::detachAll);
     network.repeatUntil(connection.ended(), EXTEND_INTERVAL_MS, () -> {
       if (!isIdle()) {
         connection.extendJobs();
@@ -112,8 +115,8 @@ final class Worker {
       return Futures.done();
     }
     member = join ? connection : null;
-    var properties =
-        Map.of("job-properties", "true", "job-concurrency", Integer.toString(options.concurrency));
+    var properties = Map.of("job-properties", "true", "job-token", claims.token(),
+        "job-concurrency", Integer.toString(options.concurrency));
     var requests = new ArrayList<CompletableFuture<?>>();
     for (String filter : options.subscriptions()) {
       requests.add(join
@@ -123,8 +126,11 @@ final class Worker {
     return Futures.all(requests);
   }
 
-  private void abandonAll() {
-    active.forEach(delivery -> delivery.job.abandon());
+  private void detachAll() {
+    claims.disconnected(active);
+    if (closed != null) {
+      claims.giveUp();
+    }
     waiting.forEach(delivery -> qos0Bytes -= delivery.qos0Bytes);
     waiting.clear();
     dispatch();
@@ -137,7 +143,7 @@ final class Worker {
     } else if (packetId == 0 && qos0Bytes > QOS0_BYTES_MAX) {
       LOG.log(Level.ERROR,
           "dropped a QoS 0 message to " + packet.topic() + ": too many wait; use QoS 1");
-    } else {
+    } else if (!claims.recognize(delivery)) {
       qos0Bytes += delivery.qos0Bytes;
       waiting.add(delivery);
       dispatch();
@@ -154,15 +160,24 @@ final class Worker {
     while (link.current() != null && active.size() < options.concurrency && !waiting.isEmpty()) {
       Delivery delivery = waiting.remove();
       active.add(delivery);
-      run(delivery.job).thenCompose(delivery::finish).thenRun(() -> {
-        active.remove(delivery);
-        qos0Bytes -= delivery.qos0Bytes;
-        dispatch();
-      });
+      run(delivery.job).thenCompose(delivery::finish)
+          .whenComplete((succeeded, error) -> release(delivery, succeeded, error));
     }
     if (drained != null && isIdle()) {
       drained.complete(null);
     }
+  }
+
+  private void release(Delivery delivery, Boolean succeeded, Throwable error) {
+    active.remove(delivery);
+    qos0Bytes -= delivery.qos0Bytes;
+    if (error == null && succeeded) {
+      claims.succeeded(delivery);
+    } else if (error != null && !delivery.isLost()) {
+      delivery.dropConnection(error); // only that can return the job
+      claims.giveUp();
+    }
+    dispatch();
   }
 
   /** Completes with the job's error or null, when the handler ends or at its time limit. */
