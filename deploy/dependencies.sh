@@ -6,6 +6,7 @@
 #   deploy/dependencies.sh test      that, and what tests/run.sh needs (client
 #                                    libraries, Mosquitto for comparison)
 #   deploy/dependencies.sh all       that, and what the benchmark charts need
+#   deploy/dependencies.sh stacks    what tests/stacks needs in addition to "test"
 #
 # Debian 13 has libraft 0.22. On Debian 12 it comes from bookworm-backports, which
 # this script enables with a copy of the system's own source entry.
@@ -179,9 +180,10 @@ test)
     install_missing "${build_packages[@]}" "${test_packages[@]}"
     install_stopped "${test_services[@]}"
     ;;
+stacks) install_missing maven python3-dev ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" apache2-utils
     install_stopped "${test_services[@]}" redis-server
     ;;
-*) die "usage: $0 build|package|test|all" ;;
+*) die "usage: $0 build|package|test|stacks|all" ;;
 esac

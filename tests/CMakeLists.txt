@@ -208,6 +208,20 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
 
+  # These download from Maven, PyPI or Go's module proxy. tests/run.sh says when they run.
+  process_tests(stacks names)
+  foreach(name ${names})
+    add_test(NAME stacks_${name}
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/stacks/test_${name}.py -v)
+    set_tests_properties(stacks_${name} PROPERTIES TIMEOUT 1800 LABELS registries
+      PROCESSORS 2 COST 200 RESOURCE_LOCK registries
+      ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+    if(NOT name STREQUAL java_library)
+      deep_only(stacks_${name})
+    endif()
+  endforeach()
+  set_tests_properties(system_library_workers system_library_programs PROPERTIES TIMEOUT 900)
+
   # Hostile clients: tests/abuse/README.md.
   process_tests(abuse names)
   foreach(name ${names})

@@ -10,6 +10,9 @@
 #   AVOCET_TEST_TIER   "first" or "deep"; set by this script
 #   AVOCET_TEST_SEED   selects the samples and random seeds; set it to repeat a run
 #
+# The first tier runs the tests that download from Maven, PyPI or Go's module proxy only
+# with AVOCET_TEST_REGISTRIES=1. The deep tier always runs them.
+#
 # Process tests mostly wait. Work that only needs CPU time (other builds, linters,
 # the simulator) therefore runs beside them at idle priority, and its output is
 # printed when it is needed or at the end.
@@ -56,6 +59,8 @@ for stage in "$@"; do
     wanted "$stage" || usage "the $tier tier has no stage '$stage'"
 done
 [ $# -eq 0 ] || stages=("$@")
+
+uses_registries() { [ "$tier" = deep ] || [ "${AVOCET_TEST_REGISTRIES:-}" = 1 ]; }
 
 has_git() { [ -e .git ] && git rev-parse --verify --quiet HEAD >/dev/null 2>&1; }
 
@@ -160,6 +165,7 @@ tests_with() { tests_in "$2" -L "^$1\$"; }
 left_out() {
     local label names
     tests_with deep "$1"
+    uses_registries || tests_with registries "$1"
     for label in $(ctest --test-dir "$1" --print-labels | grep -o 'rotate_.*'); do
         mapfile -t names < <(tests_with "$label" "$1")
         unset "names[seed % ${#names[@]}]"
@@ -327,6 +333,7 @@ coverage() {
 echo "$tier tier, seed $seed; stages: ${stages[*]}"
 say "packages"
 deploy/dependencies.sh test
+if uses_registries; then deploy/dependencies.sh stacks; fi
 
 if wanted static unit process abuse chaos sim upgrade compatibility; then build dev || true; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
