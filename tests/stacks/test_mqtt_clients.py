@@ -1,0 +1,166 @@
+"""Other projects' clients as the shop's workers: clean sessions, random ids and no policy."""
+import functools
+import os
+import re
+import subprocess
+import sys
+import unittest
+
+import system_modules  # noqa: F401
+import harness
+import jvm
+import mqtt
+import pypi
+import shops
+import tier
+from shop_case import PATIENCE_S, ShopCase, call
+from test_shop import Scenarios
+
+HERE = jvm.ROOT / "tests/stacks"
+QUEUE, SHARE = "$queue/orders/+/+", "$share/shop/orders/+/+"
+
+
+@functools.cache
+def class_path():
+    folder = HERE / "mqtt_clients"
+    return jvm.compiled("mqtt_workers", jvm.dependencies(folder / "pom.xml"),
+                        *folder.glob("*.java"))
+
+
+def java(main_class):
+    return ["java", *jvm.SHORT_LIVED, "-cp", class_path(), main_class]
+
+
+class ForeignShop(shops.PahoShop):
+    def __init__(self, cluster, command, version, qos, subscription):
+        super().__init__(cluster)
+        self.command, self.version = command, version
+        self.qos, self.subscription = qos, subscription
+
+    def spawn(self):
+        return subprocess.Popen(
+            [*self.command, str(self.node().mqtt), str(self.version), str(self.qos),
+             self.subscription, self.ledger],
+            cwd=self.cluster.dir, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+@tier.deep_only
+class Foreign(Scenarios):
+    version, qos, subscription = 5, 1, QUEUE
+    # These depend little on the library, and each would start three more JVMs.
+    test_a_worker_is_killed = test_all_workers_are_redeployed = None
+    test_an_undisturbed_shop_raises_no_alarm = None
+    test_the_outbox_and_the_payment_provider_repeat_after_ten_minutes = None
+
+    def command(self):
+        return java(self.main_class)
+
+    def kind(self, cluster):
+        return ForeignShop(cluster, self.command(), self.version, self.qos, self.subscription)
+
+    def test_the_leader_is_killed(self):
+        super().test_the_leader_is_killed()
+        self.shop.wait_for_workers()
+
+
+class Paho3Test(Foreign, ShopCase):
+    main_class = "Paho3Worker"
+
+
+class Paho3Qos2Test(Paho3Test):
+    qos = 2
+
+
+class Paho5Test(Foreign, ShopCase):
+    main_class = "Paho5Worker"
+
+
+class Paho5Qos2Test(Paho5Test):
+    qos = 2
+
+    def test_one_job_always_throws(self):
+        """The manual warns of this: the library completes the job, despite manual mode."""
+        self.shop.order("broken", 1)
+        self.place()
+        self.pay()
+        self.assert_one_outcome_each()
+        self.wait_until(lambda: self.shop.group()["unfinished"] == 0, "all are acknowledged")
+        self.assertEqual(self.dead_letters(), [])
+
+
+class HivemqTest(Foreign, ShopCase):
+    main_class = "HivemqWorker"
+
+
+class Spring5Test(Foreign, ShopCase):
+    main_class, subscription = "SpringWorker", SHARE
+
+
+class Spring3Test(Spring5Test):
+    version = 4
+
+
+class PahoForPythonTest(Foreign, ShopCase):
+    def command(self):
+        return [pypi.program("python"), shops.WORKER]
+
+
+class DaprTest(Foreign, ShopCase):
+    subscription = SHARE
+
+    def command(self):
+        if int(re.search(r"go1\.(\d+)", jvm.run("go", "version"))[1]) < 21:
+            self.skipTest("Dapr needs Go 1.21 or later, which can fetch a newer toolchain")
+        program = jvm.ROOT / "build/dapr/worker"
+        with jvm.outdated(program.parent, *(HERE / "dapr").iterdir()) as stale:
+            if stale:
+                jvm.run("go", "build", "-buildvcs=false", "-o", program, cwd=HERE / "dapr",
+                        env={**os.environ, "CGO_ENABLED": "0"})
+        return [program]
+
+
+@tier.deep_only
+class PahoStageTest(unittest.TestCase):
+    def test_a_backlog_and_then_a_first_node_that_is_cut_off(self):
+        def enqueue(count):
+            sender = mqtt.Client(node.mqtt)
+            for number in range(count):
+                sender.publish("jobs", str(number), qos=1)
+
+        def wait_for(name, unfinished):
+            harness.wait_until(
+                lambda: call(node, "GET", path + name)["unfinished"] == unfinished, PATIENCE_S,
+                f"{unfinished} {name}")
+
+        command, path = java("PahoStage"), "shared_groups/%24queue%2F"
+        cluster = self.enterContext(harness.Cluster(3, relayed=True))
+        first, node = cluster.followers()
+        for name in "jobs", "results":
+            call(node, "PUT", path + name, {"declared": True})
+        enqueue(300)
+        stage = self.enterContext(subprocess.Popen(
+            [*command, *(f"tcp://127.0.0.1:{each.mqtt}" for each in (first, node))]))
+        self.addCleanup(stage.kill)
+        wait_for("results", 300)
+        wait_for("jobs", 0)
+        cluster.network.isolate(first.number)
+        enqueue(20)
+        wait_for("results", 320)
+
+
+@tier.deep_only
+class ManualTest(unittest.TestCase):
+    def test_paho_for_java_shows_a_refused_payment_in_its_token(self):
+        node, = self.enterContext(harness.Cluster(1)).nodes
+        mqtt.Client(node.mqtt).publish("$delayed/1h;id=order-1/orders/1/close", "1", qos=1)
+        self.assertEqual(jvm.run(*java("PahoPayment"), str(node.mqtt)).split(),
+                         ["[16]", "[131]", "timeout-state=settled"])
+
+    def test_the_example_consumers_for_paho_and_hivemq(self):
+        jvm.run(sys.executable, jvm.ROOT / "tests/interop/test_examples.py", "ConsumerTest",
+                "-k", "paho", "-k", "hivemq",
+                env={**os.environ, "PAHO_JAVA": class_path(), "HIVEMQ_JAVA": class_path()})
+
+
+if __name__ == "__main__":
+    unittest.main()
