@@ -21,6 +21,8 @@ class LimitTest(ApiCase):
         self.call(202, "POST", "/publish", {**JOB, "topic": "a", "retain": True})
         answer = self.call(503, "POST", "/publish", {**JOB, "topic": "b", "retain": True}).body
         self.assertEqual((*refusal(answer), answer["routed"]), (True, QUOTA_EXCEEDED, True))
+        due = {**TIMEOUT, "delay_s": 0, "retain": True}
+        self.assertTrue(self.call(503, "PUT", "/mqtt/delayed/names/due", due).body["routed"])
 
     def test_a_timeout_at_the_limit(self):
         self.call(200, "PUT", "/mqtt/delayed/names/first", TIMEOUT)

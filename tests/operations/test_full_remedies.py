@@ -62,10 +62,13 @@ class Remedies:
         try:
             wait_until(lambda: self.send(probes, True) == len(probes), 40, "publishing resumes")
         except AssertionError as error:
-            metrics = self.node.api("/api/v5/prometheus/stats")[1]
-            error.add_note("".join(re.findall(r"(?m)^avocet_(?:disk|memory).*\n", metrics)))
-            error.add_note(self.node.tail())
+            error.add_note(self.diagnosis())
             raise
+
+    def diagnosis(self):
+        metrics = self.node.api("/api/v5/prometheus/stats")[1]
+        return "".join(re.findall(r"(?m)^avocet_(?:disk|memory|backlog).*\n", metrics) +
+                       [node.tail() for node in self.node.cluster.nodes])
 
     def remedy(self, *words):
         ctl(self.node, *words)
@@ -121,7 +124,10 @@ class Remedies:
         count = self.fill_queue()
         consumer = self.connect("consumer")
         consumer.subscribe(QUEUE, 1)
-        self.assertEqual(len({consumer.message().topic for _ in range(count)}), count)
+        topics = set()
+        while len(topics) < count and (job := consumer.message()):
+            topics.add(job.topic)
+        self.assertEqual(len(topics), count, self.diagnosis())
         self.assert_recovers()
 
     @deep_only

@@ -11,6 +11,11 @@ void refusal_mark(json_t *answer)
     json_object_set_new(answer, "refused", json_true());
 }
 
+void refusal_mark_routed(json_t *answer)
+{
+    json_object_set_new(answer, "routed", json_true());
+}
+
 json_t *refusal_json(uint8_t reason, const char *message)
 {
     assert(reason >= REASON_UNSPECIFIED);

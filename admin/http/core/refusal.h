@@ -9,6 +9,8 @@
 
 /* Adds "refused" to an answer that has its "reason_code" already. */
 void refusal_mark(json_t *answer);
+/* Adds "routed": receivers may have got the refused message all the same. */
+void refusal_mark_routed(json_t *answer);
 /* A new error object. `reason` is an MQTT reason code: REASON_QUOTA_EXCEEDED at
  * a limit on stored data, REASON_SERVER_BUSY at a limit on requests, and else
  * REASON_SERVER_UNAVAILABLE. */

@@ -222,11 +222,26 @@ static bool parse_repetition(struct request *q, struct api_message *m)
     return true;
 }
 
+static void refuse_routed(struct request *q, const struct submit *s)
+{
+    char *text =
+        mem_printf("the message was refused: %s; it was due at once, so "
+                   "subscribers may have received it",
+                   s->cause != NULL ? s->cause : reason_text(s->reason));
+    json_t *answer = refusal_json(s->reason, text);
+    mem_free(text);
+    refusal_mark_routed(answer);
+    request_reply(q, 503, answer);
+}
+
 static void scheduled(struct request *q, struct job *j)
 {
     const struct submit *s = (const struct submit *)j;
     if (s->status != 0 || s->ignored) {
         request_unconfirmed(q);
+    } else if (s->routed && s->reason >= REASON_UNSPECIFIED &&
+               s->refusal == STEP_OK) {
+        refuse_routed(q, s);
     } else if (s->cause != NULL) {
         request_refuse(q, REASON_QUOTA_EXCEEDED, "the message was refused: %s",
                        s->cause);

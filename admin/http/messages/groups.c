@@ -5,6 +5,7 @@
 #include "admin/http/core/definition.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/refusal.h"
+#include "admin/http/core/routes_barrier.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/group_walk.h"
@@ -439,6 +440,10 @@ static void changed(struct request *q, struct job *j)
                       "stream or of a private reader, or the cluster has the "
                       "maximum number of stream readers",
                       PARAMETER_TEXT(q, 0));
+    } else if (q->method == HTTP_PUT) {
+        /* It may have declared the group, whose first job can follow at once.
+         */
+        routes_barrier_wait(q, api_groups_get);
     } else if (q->method != HTTP_DELETE) {
         api_groups_get(q);
     } else if (s->ignored) {

@@ -448,7 +448,7 @@ static void published(struct request *q, struct job *j)
     } else if (http == 503) {
         refusal_mark(answer);
         if (s->routed) {
-            json_object_set_new(answer, "routed", json_true());
+            refusal_mark_routed(answer);
         }
     }
     if (s->cause != NULL) {
