@@ -253,6 +253,13 @@ if(TARGET avocetd AND PYTHON3)
   add_library(shifted_clock MODULE month/shifted_clock.c)
   target_compile_definitions(shifted_clock PRIVATE _GNU_SOURCE)
   target_link_libraries(shifted_clock PRIVATE ${CMAKE_DL_LIBS})
+  deep_only(system_access_durations system_message_durations)
+  set_tests_properties(system_month system_access_durations system_message_durations
+    PROPERTIES TIMEOUT 2400 COST 100)
+
+  add_test(NAME compatibility_verdicts COMMAND ${PYTHON3}
+    ${CMAKE_CURRENT_SOURCE_DIR}/compatibility/test_verdicts.py)
+  set_tests_properties(compatibility_verdicts PROPERTIES TIMEOUT 60 LABELS unit)
 
   # A disk that fails, or takes long.
   add_library(faulty_disk MODULE chaos/faulty_disk.c)
@@ -450,6 +457,7 @@ if(SANITIZE MATCHES "thread")
       system_clean_sessions system_connections system_detours system_gate system_keys
       system_large_lists system_letter_replay system_side_lanes
       PROPERTIES RUN_SERIAL TRUE)
+    set_tests_properties(system_month PROPERTIES TIMEOUT 3600)
     # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
     set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
     set_property(TEST sinks_broker sinks_identity sinks_presence_events APPEND PROPERTY

@@ -3,7 +3,6 @@ import time
 import unittest
 
 import system_modules  # noqa: F401
-import tier
 from deployment import Deployment
 from harness import wait_until
 from on_call import REACTION_S
@@ -16,7 +15,6 @@ MARGIN_S = 20
 EFFECT_S = 20
 
 
-@tier.deep_only
 class DurationCase(unittest.TestCase):
     def start(self, *options, deployment=None):
         self.cluster = self.enterContext(deployment or Deployment(options=options))
