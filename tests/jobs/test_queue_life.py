@@ -215,6 +215,21 @@ class AlarmTest(LifeCase):
         self.expect_jobs(worker, range(20))
         self.assertEqual(self.groups(), [NEW])
 
+    def test_no_command_drops_the_jobs_of_a_second_service(self):
+        billing = self.worker(OLD)
+        mail = self.worker(NEW)
+        self.clock.advance(2 * HOUR)
+        billing.disconnect()
+        self.wait_for(online=0)
+        self.send(range(3))
+        self.expect_jobs(mail, range(3))
+        self.clock.advance(300)
+        alarm = self.expect_alarm(OLD, "warning", "groups move")
+        for command in alarm["commands"]:
+            ctl(self.node, *shlex.split(command)[1:])
+        self.expect_jobs(self.worker(OLD), range(3))
+        self.assertIn("another service", alarm["message"])
+
     def test_one_command_ends_a_look_at_everything(self):
         self.visit("$queue/#", qos=0)
         worker = self.worker(NEW)

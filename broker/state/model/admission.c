@@ -384,7 +384,9 @@ bool admission_is_nearly_full(const struct machine *m, const struct group *g)
     q.dormant = false;
     return (p->max_messages != 0 && count + more > p->max_messages) ||
            (p->max_bytes != 0 && bytes + more_bytes > p->max_bytes) ||
-           route(m, &q, more_bytes, false) == BACKLOG_DROP;
+           route(m, &q, more_bytes, false) == BACKLOG_DROP ||
+           (needs_lane(m, &q) &&
+            is_full_at(m, g, MARK_FULL - MARK_FULL / NEARLY_FULL_DIVISOR));
 }
 
 static bool refuses_at_builtin_bound(const struct machine *m,
@@ -428,8 +430,8 @@ struct placement admission_place_group(const struct machine *m,
         (stage == BACKLOG_ADMITTED && is_served_queue(m, g));
     enum backlog_route to = route(m, &q, message_size(msg), accepted);
     bool rejects = g->policy.overflow == SHARE_REJECT;
-    if (to == BACKLOG_DROP || (group_is_vacant(g) && rejects && !accepted &&
-                               groups_drops_newest(g, msg))) {
+    if (to == BACKLOG_DROP || (group_skips_at_limits(g) && rejects &&
+                               !accepted && groups_drops_newest(g, msg))) {
         return (struct placement){.to = BACKLOG_DROP};
     }
     return (struct placement){

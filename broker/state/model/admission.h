@@ -102,8 +102,8 @@ enum backlog_fit {
 };
 enum backlog_fit admission_fit(const struct machine *m, const struct group *g,
                                size_t size);
-/* Would the group soon skip messages, if it could not refuse them? A queue that
- * is at its bound has a little room after each finished job. */
+/* Would the group soon refuse messages, or skip them if it could not? A queue
+ * that is at its bound has a little room after each finished job. */
 bool admission_is_nearly_full(const struct machine *m, const struct group *g);
 /* Is there disk space to which this group may move blocked jobs? */
 bool admission_may_shelve(const struct machine *m, const struct group *g);

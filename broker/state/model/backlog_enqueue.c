@@ -12,6 +12,7 @@ static void count_drop(struct machine *m, struct group *g,
     g->counts.dropped[GROUP_DROP_FULL]++;
     machine_group_dropped(m, g, counter, 1);
     history_note_drop(m, g, body, GROUP_DROP_FULL);
+    handover_note_missed(g);
 }
 
 static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,
@@ -63,9 +64,6 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            enum backlog_admission admission)
 {
     enum backlog_outcome outcome = enqueue_group(m, g, body, origin, admission);
-    if (outcome != BACKLOG_QUEUED) {
-        handover_note_missed(g);
-    }
     g->counts.received += outcome == BACKLOG_QUEUED;
     /* A hint for the leader, so that the jobs need not pass the main lane. */
     if (group_is_fair(g) && g->lane == NULL && m->crowded_group == 0 &&

@@ -14,6 +14,8 @@
 #define DEFAULT_SILENCE_S 300U
 /* A queue has stopped growing if it has missed a job this recently. */
 #define MISSED_RECENTLY_MS 60000U
+/* Old and new workers run side by side for at most this long in a deploy. */
+#define DEPLOY_OVERLAP_MS UNITS_HOUR_MS
 
 struct queue {
     const struct group *group;
@@ -90,13 +92,32 @@ static void advise_discarding(struct finding *f, const struct queue *q)
                    SHELL_WORD(q->name));
 }
 
+/* Did the queue keep working long after the other one began? A visitor renews
+ * the time of the last departure, so the oldest job must be that late too. */
+static bool has_worked_beside_other(const struct queue *q)
+{
+    const struct group *g = q->group;
+    const struct group_entry *first = ordered_at(&g->waiting, ordered_first());
+    uint64_t deployed_ms = q->other->life.first_worker_ms + DEPLOY_OVERLAP_MS;
+    uint64_t left_ms = g->left_ms != 0 ? g->left_ms : g->disconnected_ms;
+    return (first == NULL || first->body->row.key > q->other->row.key) &&
+           group_oldest_ms(g) > deployed_ms &&
+           (left_ms == 0 || left_ms > deployed_ms);
+}
+
 /* Steps that need an operator's judgement are not listed as commands. */
 static void advise_moving(struct finding *f, const struct queue *q)
 {
     const struct group *g = q->group;
     finding_advise(f, "a rollback to the old queue would run the jobs that "
-                      "both have received again");
-    if (!handover_is_within_tenant(g, q->other)) {
+                      "both have received again, and a move drops them");
+    if (has_worked_beside_other(q)) {
+        finding_advise(f,
+                       "both were in use together, so the new queue may belong "
+                       "to another service; only if its workers do the same "
+                       "work, run avocetctl groups move %s %s",
+                       SHELL_WORD(q->name), SHELL_WORD(q->other_name));
+    } else if (!handover_is_within_tenant(g, q->other)) {
         finding_advise(f,
                        "if the new queue replaces it, put the users \"%s\" and "
                        "\"%s\" into one tenant with avocetctl tenants set, and "

@@ -445,11 +445,11 @@ static bool is_over(const struct group *g)
 
 bool groups_reject(struct group *g, const struct message *msg)
 {
-    bool rejects =
-        g->durable && g->policy.overflow == SHARE_REJECT &&
-        (!group_is_vacant(g) || group_keeps_refusing(g, g->groups->now_ms)) &&
-        exceeds(&g->policy, group_waiting(g) + 1,
-                group_waiting_bytes(g) + message_size(msg));
+    bool rejects = g->durable && g->policy.overflow == SHARE_REJECT &&
+                   (!group_skips_at_limits(g) ||
+                    group_keeps_refusing(g, g->groups->now_ms)) &&
+                   exceeds(&g->policy, group_waiting(g) + 1,
+                           group_waiting_bytes(g) + message_size(msg));
     g->counts.dropped[GROUP_DROP_FULL] += rejects;
     return rejects;
 }
@@ -503,6 +503,7 @@ static int keep_limits(struct groups *gs, struct group *g, uint64_t entry_id)
     }
     if (waits) {
         drop_waiting(gs, e, GROUP_DROP_FULL);
+        handover_note_missed(g);
     }
     return waits && p->overflow == SHARE_REJECT ? ERR_FULL : 0;
 }

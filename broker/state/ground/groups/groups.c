@@ -746,7 +746,7 @@ void groups_member_offline(struct groups *gs, struct group_member *m)
     } else {
         take_back(gs, m, !m->durable);
     }
-    groups_linger_disconnect(gs, m->group);
+    groups_linger_disconnect(gs, m);
     groups_member_arm(gs, m);
     groups_serve(gs, m->group);
 }

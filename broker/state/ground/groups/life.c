@@ -20,6 +20,7 @@ void group_life_encode(struct buf *out, const struct group_life *life)
     buf_add_u8(out, (uint8_t)((life->had_worker ? LIFE_HAD_WORKER : 0U) |
                               (h->active ? LIFE_HANDS_OVER : 0U) |
                               (h->discards ? LIFE_DISCARDS : 0U)));
+    buf_add_uvarint(out, life->first_worker_ms);
     buf_add_uvarint(out, life->resumed_ms);
     buf_add_uvarint(out, life->refuses_until_ms);
     buf_add_uvarint(out, life->missed_ms);
@@ -35,6 +36,7 @@ void group_life_decode(struct reader *r, struct group_life *out)
     unsigned flags = reader_u8(r);
     r->failed |= flags > LIFE_MASK;
     *out = (struct group_life){.had_worker = (flags & LIFE_HAD_WORKER) != 0};
+    out->first_worker_ms = reader_uvarint(r);
     out->resumed_ms = reader_uvarint(r);
     out->refuses_until_ms = reader_uvarint(r);
     out->missed_ms = reader_uvarint(r);

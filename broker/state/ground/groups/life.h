@@ -15,6 +15,7 @@ struct group_handover {
 };
 
 struct group_life {
+    uint64_t first_worker_ms;  /* 0 also if that was before the upgrade */
     uint64_t resumed_ms;       /* a pause ended while it had no member */
     uint64_t refuses_until_ms; /* it was full when its last consumer left */
     uint64_t missed_ms;        /* it may lack messages up to this time */

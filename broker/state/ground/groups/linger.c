@@ -48,6 +48,11 @@ bool group_keeps_refusing(const struct group *g, uint64_t now_ms)
     return now_ms < g->life.refuses_until_ms && has_life_cycle(g);
 }
 
+bool group_skips_at_limits(const struct group *g)
+{
+    return group_is_vacant(g) || group_is_unattended(g);
+}
+
 bool group_is_dormant(const struct group *g, uint64_t now_ms)
 {
     return group_is_unattended(g) &&
@@ -211,11 +216,12 @@ void groups_linger_evict_reader(struct groups *gs, const struct holder *tenant)
 
 /* ---- one group */
 
-static void note_worker(struct groups *gs, struct group *g)
+static void note_worker(struct groups *gs, struct group *g, uint64_t since_ms)
 {
     if (!g->life.had_worker) {
         rows_touch(gs->rows, &g->row);
         g->life.had_worker = true;
+        g->life.first_worker_ms = since_ms;
         groups_linger_review(gs, g);
     }
 }
@@ -237,7 +243,7 @@ void groups_linger_upgrade(struct groups *gs)
     struct group *g = NULL;
     while ((g = groups_next(gs, &cursor)) != NULL) {
         if (may_have_had_worker(g)) {
-            note_worker(gs, g);
+            note_worker(gs, g, 0);
         }
     }
 }
@@ -247,14 +253,16 @@ void groups_linger_join(struct groups *gs, const struct group_member *m)
     set_left(gs, m->group, 0);
     handover_cancel(m->group);
     if (gs->level >= QUEUE_LIFE_LEVEL && m->qos > 0) {
-        note_worker(gs, m->group);
+        note_worker(gs, m->group, gs->now_ms);
     }
 }
 
-void groups_linger_disconnect(struct groups *gs, struct group *g)
+/* A look at a queue that has overflowed must not make it block its topics. */
+static void review_refusal(struct groups *gs, const struct group_member *m)
 {
-    g->disconnected_ms = gs->now_ms;
-    if (g->online > 0 || !is_default_queue(g)) {
+    struct group *g = m->group;
+    bool is_look = m->qos == 0 && g->life.missed_ms != 0;
+    if (g->online > 0 || !is_default_queue(g) || is_look) {
         return;
     }
     bool refuses = g->policy.overflow == SHARE_REJECT &&
@@ -262,6 +270,12 @@ void groups_linger_disconnect(struct groups *gs, struct group *g)
                    gs->events.is_full(gs->events.ctx, g);
     rows_touch(gs->rows, &g->row);
     g->life.refuses_until_ms = refuses ? gs->now_ms + GROUP_FULL_GRACE_MS : 0;
+}
+
+void groups_linger_disconnect(struct groups *gs, const struct group_member *m)
+{
+    m->group->disconnected_ms = gs->now_ms;
+    review_refusal(gs, m);
 }
 
 void groups_linger_resume(struct groups *gs, struct group *g)
@@ -276,7 +290,10 @@ void groups_linger_leave(struct groups *gs, const struct group_member *m)
 {
     struct group *g = m->group;
     if (m->online) {
-        groups_linger_disconnect(gs, g);
+        groups_linger_disconnect(gs, m);
+    } else if (g->member_count == 0 &&
+               (g->policy.max_messages != 0 || g->policy.max_bytes != 0)) {
+        review_refusal(gs, m); /* these limits refuse for offline members too */
     }
     bool by_default =
         lingers_by_default(g) && !g->policy.declared && !g->row.volatile_row;

@@ -27,6 +27,9 @@
 bool group_is_unattended(const struct group *g);
 /* Is it a queue whose members have all subscribed at QoS 0? */
 bool group_had_only_observers(const struct group *g);
+/* Does it miss the messages beyond max_messages and max_bytes that its policy
+ * would refuse? group_keeps_refusing() takes precedence. */
+bool group_skips_at_limits(const struct group *g);
 /* These two tell the stage at a cluster time. */
 bool group_keeps_refusing(const struct group *g, uint64_t now_ms);
 bool group_is_dormant(const struct group *g, uint64_t now_ms);
@@ -36,7 +39,7 @@ void groups_linger_upgrade(struct groups *gs);
 /* The member has joined, or has new options. */
 void groups_linger_join(struct groups *gs, const struct group_member *m);
 /* A member has gone offline, and its jobs have returned. */
-void groups_linger_disconnect(struct groups *gs, struct group *g);
+void groups_linger_disconnect(struct groups *gs, const struct group_member *m);
 /* The group's pause is about to end. */
 void groups_linger_resume(struct groups *gs, struct group *g);
 /* The member has been taken out of its group. May free other groups, but only

@@ -176,6 +176,62 @@ Test(queue_life, a_queue_that_fills_later_refuses_no_publisher)
     cr_assert_eq(group_waiting(find(OLD)), 10);
 }
 
+Test(queue_life, a_queue_at_its_share_of_the_disk_keeps_refusing)
+{
+    set("queue_head_max", "2");
+    set("queue_disk_max", "50000");
+    set("tenant_share", "80");
+    visit(OLD); /* a second receiver */
+    consumers[0].answer = hang;
+    work_on(0, "$queue/u", 1, 0);
+    while (publish_job(0, "u", 1, 0).reason == 0) {
+    }
+    cr_assert_lt(fixture_backlog(f).disk_bytes, 50000 * 85 / 100);
+    leave(0);
+    cr_assert_eq(publish_job(0, "u", 1, 0).reason, REASON_QUOTA_EXCEEDED);
+}
+
+Test(queue_life, a_queue_that_fills_before_its_session_ends_keeps_refusing)
+{
+    set_policy("declared=true");
+    set(OLD_POLICY, "max_messages=5");
+    work_on(0, OLD, 1, 30);
+    leave(0);
+    publish_jobs(1, 5, 1);
+    cr_assert_eq(publish_job(0, "t/a", 1, 0).reason, REASON_QUOTA_EXCEEDED);
+    skip_seconds(31);
+    cr_assert_eq(find(OLD)->member_count, 0);
+    cr_assert_eq(publish_job(0, "t/a", 1, 0).reason, REASON_QUOTA_EXCEEDED);
+    skip_seconds(GROUP_FULL_GRACE_MS / 1000);
+    publish_jobs(0, 0, 1);
+}
+
+Test(queue_life, a_look_at_an_overflowing_queue_blocks_no_topic)
+{
+    set_policy("declared=true");
+    set("backlog_bytes_max", "10000");
+    work_on(0, "$queue/#", 0, 0);
+    leave(0);
+    publish_jobs(1, 1000, 1);
+    cr_assert_gt(find("$queue/#")->counts.dropped[GROUP_DROP_FULL], 0);
+    work_on(0, "$queue/#", 0, 0);
+    leave(0);
+    publish_jobs(1001, 1010, 1);
+}
+
+Test(queue_life, a_backlog_that_outlasts_the_week_blocks_no_topic)
+{
+    set_policy("declared=true");
+    set(OLD_POLICY, "max_messages=5");
+    work_on(0, OLD, 1, 30);
+    leave(0);
+    skip_seconds(31);
+    publish_jobs(1, 10, 1);
+    skip_seconds(WEEK);
+    publish_jobs(11, 20, 1);
+    cr_assert_eq(group_waiting(find(OLD)), 5);
+}
+
 Test(queue_life, a_dormant_queue_displaces_no_dead_letter)
 {
     set("queue_head_max", "2");
@@ -318,6 +374,47 @@ Test(queue_life, a_job_that_the_successor_lacks_is_not_dropped_as_a_copy)
     cr_assert_eq(end_group(OLD, "$queue/t/a", false), HANDOVER_ALLOWED);
     (void)read_letters(OLD);
     cr_assert(jobs[2].letters == 1 && jobs[3].letters == 1);
+}
+
+static void expect_dropped_jobs_to_be_kept(void)
+{
+    set(NEW_POLICY, "max_messages=5 overflow=drop_newest");
+    visit(OLD);
+    visit(NEW);
+    publish_jobs(1, 6, 1);
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    pass_seconds(1);
+    (void)read_letters(OLD);
+    cr_assert_eq(jobs[6].letters, 1);
+}
+
+Test(queue_life, a_job_that_a_full_head_has_dropped_is_no_copy)
+{
+    expect_dropped_jobs_to_be_kept();
+}
+
+Test(queue_life, a_job_that_a_full_lane_has_dropped_is_no_copy)
+{
+    set("queue_head_max", "2");
+    expect_dropped_jobs_to_be_kept();
+}
+
+Test(queue_life, a_paused_and_limited_queue_moves_from_disk)
+{
+    set("queue_head_max", "16");
+    set(OLD_POLICY, "paused=true fair=true max_inflight_per_key=1");
+    visit(OLD);
+    publish_jobs(1, 500, 1);
+    pass_seconds(2);
+    set(NEW_POLICY, "ordered=true");
+    visit(NEW);
+    publish_jobs(501, 600, 1);
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    skip_seconds(2);
+    cr_assert_null(find(OLD));
+    work_on(0, NEW, 1, 0);
+    skip_seconds(2);
+    expect_acknowledged(1, 600);
 }
 
 Test(queue_life, replayed_dead_letters_move)
