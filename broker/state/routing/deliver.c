@@ -254,6 +254,11 @@ static void route_group(struct routing *r, struct group *g,
                          !groups_drops_newest(g, r->msg));
         enum backlog_admission admission =
             promised ? BACKLOG_PROMISED : r->admission;
+        /* Other receivers may have the message, so it is too late to refuse. */
+        if (admission == BACKLOG_NEW &&
+            machine_level(m) >= ADMITTED_JOB_LEVEL) {
+            admission = BACKLOG_ADMITTED;
+        }
         enum backlog_outcome outcome =
             backlog_enqueue_group(m, g, routing_body(r), origin, admission);
         r->matched |= outcome == BACKLOG_QUEUED;

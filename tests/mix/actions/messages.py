@@ -44,7 +44,9 @@ def record(world, message, outcome):
     if message.fate is not Fate.OPEN:  # the request was a repeat
         return
     # At a limit on retained messages, 0x97 means that the message was only routed.
-    if outcome.reason is None or (message.retain and outcome.reason == QUOTA_EXCEEDED):
+    if message.retain and outcome.reason == QUOTA_EXCEEDED:
+        outcome.reason = None
+    if outcome.reason is None:
         return
     message.decide(Fate.ACCEPTED if outcome.accepted else Fate.VOID)
     world.log(f"{message} {message.fate.value}")
