@@ -135,6 +135,14 @@ class Subscription(Receiver):
             self.latest[flow] = message.number
 
 
+class Bridge(Subscription):
+    qos = 1
+    remote = None  # the other broker's AdminApi
+
+    def may_drop(self):
+        return "max_queue_disk" in self.model.limits  # which deletes dead letters
+
+
 class Group(Receiver):
     def __init__(self, *arguments):
         super().__init__(*arguments)

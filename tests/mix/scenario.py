@@ -2,9 +2,9 @@
 import base64
 
 import ending
-from actions import ACTIONS, destinations, groups, messages, nodes, settings, timeouts
+from actions import ACTIONS, bridges, destinations, groups, messages, nodes, settings, timeouts
 from clients import Consumer
-from model import DEAD, Group, Latecomer, Sink, Stream, Subscription
+from model import DEAD, Bridge, Group, Latecomer, Sink, Stream, Subscription
 from world import AREAS, UNSERVED
 
 PAUSE_S = 0.01  # after each action
@@ -24,6 +24,8 @@ def begin(world):
     Latecomer(world.model, "latecomer", UNSERVED, True)
     destinations.add_stream(world)
     destinations.set_sink(world)
+    if world.chance(0.5) and "/bridges" in world.paths:
+        bridges.add_bridge(world)
     for _ in range(5):
         groups.add_group(world)
 
@@ -58,6 +60,8 @@ def end_trouble(world):
     settings.allow_guest(world)
     world.api.call("DELETE " + settings.TENANT, "guests", allow=(404,))
     world.service.statuses.clear()
+    for bridge in world.receivers(Bridge):
+        bridges.accept_all(bridge)
     for stream in world.receivers(Stream):
         if not stream.exists:
             destinations.create_stream(world, stream)
@@ -95,18 +99,26 @@ def make_room(world):
     for stream in world.receivers(Stream):
         world.api.call("PUT " + destinations.STREAM, stream.name,
                        body={"limits": {"max_shard_message_bytes": "16MiB"}})
+    for bridge in world.receivers(Bridge):
+        bridges.connect(world, bridge, 100000)
     add_reliable_consumer(world, *world.receivers(Latecomer), UNSERVED + "/#")
     for area in (*AREAS, DEAD):
         add_reliable_consumer(world, Subscription(world.model, area, area, True), area + "/#")
     connect_all(world)
 
 
+def read_stream(api, name, receiver):
+    for row in api.rows(destinations.STREAM + "/messages", name, limit=10000):
+        if payload := base64.b64decode(row["payload"]):
+            receiver.completed.add(receiver.receive(row["topic"], payload))
+
+
 def missing_after_replay(world):
     ending.replay(world.api)
     for stream in world.receivers(Stream):
-        for row in world.api.rows(destinations.STREAM + "/messages", stream.name):
-            if payload := base64.b64decode(row["payload"]):
-                stream.completed.add(stream.receive(row["topic"], payload))
+        read_stream(world.api, stream.name, stream)
+    for bridge in world.receivers(Bridge):
+        read_stream(bridge.remote, bridges.NAME, bridge)
     world.model.review()
     return world.model.missing()
 
@@ -134,6 +146,8 @@ def finish(world):
     api.sleep = world.sleep
     for client in list(world.connections.values()):
         client.close()
+    for bridge in world.receivers(Bridge):
+        bridges.remove(world, bridge, discard=True)
     ending.delete_receivers(api)
     ending.check_counters(api)
     ending.check_quiet(api)

@@ -22,7 +22,6 @@ EXCUSED_ROUTES = {
     "it accepts a setup call of EMQX, and affects no session or message": [
         "POST /authentication", "PUT /authentication/{id}", "POST /authorization/sources",
         "PUT " + settings.SOURCE],
-    "it needs a second broker; see tests/bridges": ["DELETE /bridges/{name}"],
     "it would deny every client, so that nothing is promised": ["DELETE " + settings.RULES],
 }
 EXCUSED_OPTIONS = {

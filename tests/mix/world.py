@@ -1,4 +1,5 @@
 """The state of one run, which all actions share."""
+import contextlib
 import itertools
 import json
 import queue
@@ -43,6 +44,9 @@ class World:
         self.model = Model()
         self.api = AdminApi(cluster.nodes, self.sleep, self.log)
         self.service = SinkService(seed)
+        self.resources = contextlib.ExitStack()
+        self.resources.callback(self.service.server.stop)
+        self.base_options = list(cluster.options)
         self.serials = itertools.count(1)
         self.connections = {}  # clients by socket
         self.consumers = []
@@ -58,7 +62,7 @@ class World:
     def close(self):
         for client in list(self.connections.values()):
             client.close()
-        self.service.server.stop()
+        self.resources.close()
 
     def log(self, line):
         now = time.time()

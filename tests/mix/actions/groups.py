@@ -191,7 +191,7 @@ def delete_letters(world):
     if not (name := world.pick(letters(world.api))):
         return
     route = "DELETE " + letters_route(name)
-    group = next((g for g in world.receivers(Group, Sink) if g.name == name), None)
+    group = next((g for g in world.model.receivers if g.name == name), None)
     if group and not group.protected and world.chance(0.5):
         world.api.call(route, name, allow=(404, 409))
         world.sleep(0)
