@@ -2,7 +2,8 @@
 import base64
 
 import ending
-from actions import ACTIONS, bridges, destinations, groups, messages, nodes, settings, timeouts
+from actions import (ACTIONS, bridges, consumers, destinations, groups, messages, nodes, settings,
+                     timeouts)
 from clients import Consumer
 from model import DEAD, Bridge, Group, Latecomer, Sink, Stream, Subscription
 from world import AREAS, UNSERVED
@@ -26,8 +27,11 @@ def begin(world):
     destinations.set_sink(world)
     if world.chance(0.5) and "/bridges" in world.paths:
         bridges.add_bridge(world)
-    for _ in range(5):
+    for _ in range(3):
         groups.add_group(world)
+    for area in AREAS:
+        groups.add_declared_group(world, area)
+    consumers.add_subscriber(world)
 
 
 def play(world):

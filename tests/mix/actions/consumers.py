@@ -41,6 +41,8 @@ def join(world, group):
     properties = world.pick(({}, {"job-properties": "true"}, {"job-properties": "true"},
                              {"job-concurrency": 2}))
     qos = world.pick((1, 1, 2) if group.protected else (0, 1, 1, 2))
+    if qos == 1 and not consumer.persistent and world.chance(0.7):
+        properties = {**properties, "job-token": f"the token of client {consumer.name}"}
     consumer.join(group, group.name, qos, properties if qos else {})
     consumer.resume()
 

@@ -75,6 +75,13 @@ def add_group(world):
     consumers.join(world, group)
 
 
+def add_declared_group(world, area):
+    """It is owed the area's messages under any limit."""
+    group = Group(world.model, f"$share/{world.new_name('g')}/{area}/#", area, True)
+    set_policy(world, group, {**draw_policy(world, group), "declared": True})
+    consumers.join(world, group)
+
+
 @action(12, "PUT " + GROUP, "DELETE " + GROUP)
 def change_policy(world):
     if group := draw_group(world):
