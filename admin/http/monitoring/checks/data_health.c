@@ -116,8 +116,9 @@ static void check_log(struct http *h, struct findings *out)
         s->data_faults[s->id] == CLUSTER_DATA_INTACT) {
         char scratch[32];
         const char *name = node_name(h, s->id, scratch);
-        struct finding *f = findings_add(out, ALARM_DATA_FAULT, bytes_str(name),
-                                         "node %s: %s", name, log_cause(fault));
+        struct finding *f =
+            findings_add(out, ALARM_DATA_FAULT, bytes_of(name, strlen(name)),
+                         "node %s: %s", name, log_cause(fault));
         finding_advise(f, "%s", log_advice(s, fault));
     }
 }
