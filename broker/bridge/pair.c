@@ -77,10 +77,15 @@ static void on_up(struct peer *peer)
     if (side == SIDE_REMOTE) {
         on_remote_up(p);
     }
-    if (p->settings->local_clean ? p->peers[SIDE_LOCAL].state == PEER_UP &&
-                                       p->peers[SIDE_REMOTE].state == PEER_UP
-                                 : side == SIDE_LOCAL) {
-        subscriber_request(&p->subscribers[SIDE_LOCAL]);
+    struct subscriber *local = &p->subscribers[SIDE_LOCAL];
+    if (local->requested || p->peers[SIDE_LOCAL].state != PEER_UP) {
+        return;
+    }
+    if (!p->settings->local_clean) {
+        subscriber_request(local, RETAINED_OF_NEW_FILTERS);
+    } else if (p->peers[SIDE_REMOTE].state == PEER_UP) {
+        subscriber_request(local, RETAINED_OF_ONE_WAY_RULES);
+        p->resync.owes_two_way = true;
     }
 }
 
@@ -300,8 +305,7 @@ static bool is_ready(const struct pair *p, enum side side)
 {
     const struct subscriber *s = &p->subscribers[side];
     return p->peers[side].state == PEER_UP &&
-           ((s->requested && s->pending == 0) ||
-            (side == SIDE_REMOTE && p->resync.session_suffices));
+           (s->is_ready || (side == SIDE_REMOTE && p->resync.session_suffices));
 }
 
 /* A paused bridge keeps its local side, so that messages wait in its session. */

@@ -77,6 +77,9 @@ struct resync {
     bool session_suffices;  /* it has them without a SUBSCRIBE */
     struct u64map known;    /* digests of local values, by that of the topic */
     uint64_t known_until_ms;
+    bool
+        owes_two_way; /* a clean session has not sent those rules' values yet */
+    uint64_t answered_ms; /* by SUBACK */
 };
 
 struct pair {

@@ -171,8 +171,8 @@ static void forward_qos0(struct pair *p, struct transfer *t)
     bool is_hindered = !is_up || is_blocked || qos0_waits(p) ||
                        p->peers[SIDE_REMOTE].out.len >= OUTPUT_BYTES_MAX;
     /* The next scan finds the topic's last value. */
-    bool is_stored =
-        m->retain && !is_up && m->payload_len > 0 && t->local_topic[0] != '$';
+    bool is_stored = m->retain && !is_up && m->payload_len > 0 &&
+                     t->local_topic[0] != '$' && !p->settings->local_clean;
     if (m->retain && is_hindered && !is_stored) {
         queue_retained(p, t);
     } else if (is_stored || closes ||

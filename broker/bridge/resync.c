@@ -5,7 +5,10 @@
  * newer ones. They are sent after the backlog, which may have older values.
  *
  * Only then does the bridge subscribe again, which fetches the remote broker's
- * values. Any earlier, those would replace the new local ones. */
+ * values. Any earlier, those would replace the new local ones.
+ *
+ * A clean local session also sends its unchanged values. Those of two-way rules
+ * come last, when the remote broker's newer ones have replaced them. */
 #include "base/mem.h"
 #include "broker/bridge/pair_private.h"
 
@@ -18,6 +21,7 @@
 #define BRIEF_OUTAGE_MS 1000U
 /* The answer to a SUBSCRIBE has ended after so long a pause. */
 #define REPEATS_MS 2000U
+#define REPEATS_MAX_MS 60000U /* if live traffic leaves no pause */
 
 static void forget_known(struct resync *r)
 {
@@ -122,7 +126,8 @@ bool resync_is_repeat(struct pair *p, const struct message *m)
         u64map_remove(&r->known, bridge_digest(message_topic(m)));
     bool is_repeat = digest != NULL && p->subscribers[SIDE_REMOTE].requested &&
                      *digest == bridge_digest(message_payload(m));
-    if (is_repeat) {
+    if (is_repeat ||
+        (r->owes_two_way && p->now_ms - r->answered_ms < REPEATS_MAX_MS)) {
         r->known_until_ms = p->now_ms + REPEATS_MS;
     }
     mem_free(digest);
@@ -180,10 +185,11 @@ static void step_subscriptions(struct pair *p)
     const struct sender *sender = &p->senders[SIDE_REMOTE];
     if (!s->requested && r->state >= RESYNC_CURRENT &&
         (sender->unsourced == 0 || sender_is_drained(sender))) {
-        subscriber_request(s);
+        subscriber_request(s, RETAINED_ALL);
     }
     if (!s->requested || s->pending > 0) {
         r->known_until_ms = p->now_ms + REPEATS_MS;
+        r->answered_ms = p->now_ms;
         return;
     }
     /* An outage may have begun long before it is noticed. */
@@ -191,6 +197,11 @@ static void step_subscriptions(struct pair *p)
         sender_is_retrying(sender) ? p->now_ms : p->peers[SIDE_REMOTE].heard_ms;
     if (r->known.cap > 0 && p->now_ms >= r->known_until_ms) {
         forget_known(r);
+    }
+    if (r->owes_two_way && p->now_ms >= r->known_until_ms) {
+        r->owes_two_way = false;
+        subscriber_request(&p->subscribers[SIDE_LOCAL],
+                           RETAINED_OF_TWO_WAY_RULES);
     }
     pair_lock(p);
     if (!p->port.subscribed) {
@@ -206,7 +217,7 @@ static void step_subscriptions(struct pair *p)
 
 void resync_step(struct pair *p)
 {
-    if (p->peers[SIDE_LOCAL].state != PEER_UP ||
+    if (!p->subscribers[SIDE_LOCAL].is_ready ||
         p->peers[SIDE_REMOTE].state != PEER_UP) {
         return;
     }

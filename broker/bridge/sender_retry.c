@@ -12,6 +12,7 @@ static const struct schedule {
 } answered = {100, 5000, 20, 3}, closing = {1000, 30000, 2000, 10};
 
 #define RETRIES_MAX 256U /* in flight, while they succeed */
+#define TURNS_MAX   64U  /* more blocked topics retry several at a time */
 #define SCAN_MS     50U
 /* A topic that has been blocked for so long tries a later message too. */
 #define PROBE_AFTER_MS 10000U
@@ -142,7 +143,8 @@ static void back_off(struct sender *s, struct sender_topic *topic,
         now_ms + clamp(now_ms - topic->since_ms, sched->min_ms, sched->max_ms);
     sender_set_state(s, topic, TOPIC_BLOCKED); /* the others come first */
     if (was_retry) {
-        s->retries_max = 1;
+        s->retries_max =
+            (unsigned)clamp(s->blocked_topics / TURNS_MAX, 1, RETRIES_MAX);
         s->retry_ms = now_ms + clamp((now_ms - topic->retry_ms) * sched->share,
                                      sched->pause_ms, sched->max_ms);
     }

@@ -25,17 +25,29 @@ static uint16_t next_id(struct subscriber *s)
     return s->last_id;
 }
 
-static struct packet_filter filter_of(const struct topic_rule *rule,
-                                      enum side side)
+static uint8_t retain_handling_of(const struct topic_rule *rule,
+                                  enum retained_wish wish)
 {
+    enum { SEND, SEND_IF_NEW, DO_NOT_SEND };
+    bool is_two_way = rule->from[SIDE_LOCAL] && rule->from[SIDE_REMOTE];
+    if (wish == RETAINED_ALL || wish == RETAINED_OF_NEW_FILTERS) {
+        return wish == RETAINED_ALL ? SEND : SEND_IF_NEW;
+    }
+    return is_two_way == (wish == RETAINED_OF_TWO_WAY_RULES) ? SEND
+                                                             : DO_NOT_SEND;
+}
+
+static struct packet_filter filter_of(const struct subscriber *s,
+                                      const struct topic_rule *rule)
+{
+    enum side side = s->peer->side;
     bool is_shared = rule->filter[side] != rule->subscription[side];
-    /* Only the remote broker's retained messages show what has changed there.
-     */
     return (struct packet_filter){.filter = bytes_str(rule->subscription[side]),
                                   .qos = rule->qos,
                                   .no_local = !is_shared, /* [MQTT-3.8.3-4] */
                                   .retain_as_published = true,
-                                  .retain_handling = side == SIDE_LOCAL};
+                                  .retain_handling =
+                                      retain_handling_of(rule, s->wish)};
 }
 
 /* A filter that the CONNACK rules out would end the connection. */
@@ -73,7 +85,7 @@ static size_t send_packet(struct subscriber *s, size_t at, bool only_refused)
             state->refusal = refusal;
             continue;
         }
-        filters[count] = filter_of(rule, p->side);
+        filters[count] = filter_of(s, rule);
         size += filters[count].filter.len + FILTER_OVERHEAD;
         if (size > p->terms.packet_max) {
             break;
@@ -97,14 +109,16 @@ static void request(struct subscriber *s, bool only_refused)
     }
 }
 
-void subscriber_request(struct subscriber *s)
+void subscriber_request(struct subscriber *s, enum retained_wish wish)
 {
+    s->wish = wish;
     s->requested = true;
     request(s, false);
 }
 
 void subscriber_step(struct subscriber *s)
 {
+    s->is_ready |= s->requested && s->pending == 0;
     if (s->requested && s->peer->now_ms >= s->retry_ms) {
         request(s, true);
     }
@@ -159,6 +173,7 @@ void subscriber_on_down(struct subscriber *s)
         s->states[i].id = 0;
     }
     s->requested = false;
+    s->is_ready = false;
     s->pending = 0;
     s->removal_id = 0;
 }

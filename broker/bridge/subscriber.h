@@ -5,8 +5,17 @@
 
 #include "broker/bridge/peer.h"
 
+/* Which retained messages a SUBSCRIBE asks for. */
+enum retained_wish {
+    RETAINED_ALL,
+    RETAINED_OF_NEW_FILTERS,
+    RETAINED_OF_ONE_WAY_RULES,
+    RETAINED_OF_TWO_WAY_RULES,
+};
+
 struct subscriber {
     bool requested; /* on this connection */
+    bool is_ready;  /* the first request on it has been answered */
     size_t pending; /* filters without an answer */
 
     /* Private. */
@@ -16,6 +25,7 @@ struct subscriber {
         uint16_t id;     /* of the unanswered SUBSCRIBE, or 0 */
         uint8_t refusal; /* a reason code, or 0 */
     } * states;          /* by rule */
+    enum retained_wish wish;
     uint16_t last_id;
     uint64_t retry_ms;
     uint16_t removal_id; /* of the unanswered UNSUBSCRIBE, or 0 */
@@ -26,7 +36,7 @@ struct subscriber {
 void subscriber_init(struct subscriber *s, struct peer *peer,
                      const struct topics *topics);
 /* Subscribes to all filters that are carried from the peer's side. */
-void subscriber_request(struct subscriber *s);
+void subscriber_request(struct subscriber *s, enum retained_wish wish);
 /* Requests the refused filters again when that is due. */
 void subscriber_step(struct subscriber *s);
 /* Unsubscribes, unless another removal is pending. */

@@ -96,6 +96,7 @@ struct bridge_port {
 
     /* The node's own. */
     uint64_t record_ticket, blocks_seen;
+    uint64_t last_session; /* a clean one is new after each outage */
     unsigned return_pace;
 };
 

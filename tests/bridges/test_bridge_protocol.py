@@ -112,6 +112,22 @@ class HubTest(BridgeCase):
         node.kill()
         self.await_equal(lambda: retained(hub.mqtt, topic % "+"), {topic % "site": b"0"})
 
+    @tier.deep_only
+    def test_a_clean_session_restores_values_without_replacing_newer_ones(self):
+        hub = self.start()
+        link = self.own(Link(hub.mqtt))
+        node = self.start_bridge(link.port, "topic # both 1", "cleansession true")
+        there = self.client(hub.mqtt)
+        publish_all(there, [("here", "old"), ("there", "old"), ("lost", "old")], retain=True)
+        self.await_equal(lambda: len(retained(node.mqtt)), 3)
+        link.cut()
+        self.await_status(node, connected=False)
+        publish_all(there, [("there", "new"), ("lost", "")], retain=True)
+        self.client(node.mqtt).publish("here", "new", 1, retain=True)
+        link.heal()
+        values = {"here": b"new", "there": b"new", "lost": b"old"}
+        self.await_equal(lambda: (retained(hub.mqtt), retained(node.mqtt)), (values, values))
+
     def check_retained(self, version):
         hub = self.start()
         link = self.own(Link(hub.mqtt))

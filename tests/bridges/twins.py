@@ -9,7 +9,7 @@ def mosquitto(*lines):
     broker = Mosquitto()
     broker.stop()
     with open(broker.config, "a") as file:
-        file.write("\n".join(["max_queued_messages 0", *lines, ""]))
+        file.write("\n".join(["max_queued_messages 0", "set_tcp_nodelay true", *lines, ""]))
     broker.start()
     return broker
 

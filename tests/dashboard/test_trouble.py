@@ -10,8 +10,11 @@ import unittest
 
 from selenium.common.exceptions import StaleElementReferenceException
 
+import system_modules  # noqa: F401
+from bridge_case import bridge, reload
 from browser import Browser, Keys
 from factory import PASSWORD, PATIENCE, Cluster, mqtt, wait_until
+from uplink import ScriptedBroker
 from webserver import WebServer
 
 SECONDS = 90
@@ -112,6 +115,19 @@ class TroubleTest(unittest.TestCase):
         self.wait("td a", "mailer-7")
         self.wait(".chart svg", "Backlog: Unfinished messages 100")
         self.keep("group")
+
+    def test_a_disconnected_bridge_is_found(self):
+        cluster, remote = self.node.cluster, ScriptedBroker()
+        self.addCleanup(remote.close)
+        remote.cut()
+        self.addCleanup(reload, cluster.leader(), cluster.options)
+        reload(cluster.leader(), cluster.options + bridge(remote.port, "topic unused out 1"))
+        self.click("nav a[href='#/bridges']")
+        self.wait("td .badge", "Disconnected")
+        self.wait("td[data-label='Last error']", "cannot connect")
+        self.keep("bridge")
+        self.click("td a[href^='#/letters']")
+        self.wait(".empty")
 
     def test_the_failing_sink_is_found(self):
         self.click(".attention a[href='#/sinks']", "warehouse")

@@ -36,8 +36,10 @@ static void visit(void *ctx, const struct retained_item *item)
         buf_add_u64(&scan->digests, bridge_digest(message_topic(msg)));
         buf_add_u64(&scan->digests, bridge_digest(message_payload(msg)));
     }
-    if (s->rule->out && item->body->row.key > s->mark &&
-        msg->origin != s->session && depends_on_scan(s, msg)) {
+    bool is_remote = msg->origin != 0 && (msg->origin == s->session ||
+                                          msg->origin == s->port->last_session);
+    if (s->rule->out && item->body->row.key > s->mark && !is_remote &&
+        depends_on_scan(s, msg)) {
         struct message_parts parts = message_parts_of(msg);
         parts.expires_ms -= parts.expires_ms != 0 ? s->now_ms : 0;
         message_parts_encode(&scan->changed, &parts);
@@ -48,8 +50,7 @@ static void visit(void *ctx, const struct retained_item *item)
 static size_t scan_rule(struct machine *m, struct scanning *s, size_t max)
 {
     struct bridge_scan *scan = &s->port->scan;
-    /* A clean session gets all values when it subscribes. That is too late only
-     * if the remote broker's values come back. */
+    /* A clean session sends all values of a one-way rule anyway. */
     struct retained_cursor cursor = {.last = scan->topic,
                                      .done = s->port->clean && !s->rule->in};
     size_t looks = 1;

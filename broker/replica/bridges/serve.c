@@ -245,6 +245,7 @@ void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
     review_record(b, port, buf_bytes(&local->filters), &record);
     serve_request(b, &port->request, &session);
     if (port->status.connected) {
+        port->last_session = port->subscribed ? session.id : port->last_session;
         return_held(b->replica, port, session.id);
     }
 }

@@ -1,5 +1,6 @@
 #include "admin/http/monitoring/checks/letters.h"
 
+#include "broker/state/model/bridges.h"
 #include "broker/state/model/sinks.h"
 
 #include <inttypes.h>
@@ -83,10 +84,11 @@ static void report_group(struct findings *out, struct machine *m,
                          const struct lane *lane, struct letter_counts counts)
 {
     struct bytes name = buf_bytes(&lane->name);
-    struct finding *f =
-        findings_add(out, ALARM_DEAD_LETTERS, name,
-                     "group \"%s\" has dead letters (kept: %" PRIu32 ")",
-                     BYTES_TEXT(name), lane->count);
+    struct finding *f = findings_add(
+        out, ALARM_DEAD_LETTERS, name,
+        "%s \"%s\" has dead letters (kept: %" PRIu32 ")",
+        bridge_owns_letters(m, name) ? "the bridge's list" : "group",
+        BYTES_TEXT(name), lane->count);
     letter_alarms_advise(f, name, "correct the cause");
     if (counts.ended > 0) {
         report_ended(out, m, lane, counts);
