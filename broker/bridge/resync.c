@@ -20,7 +20,7 @@
 /* After a shorter outage, a session that is present is used as it is. */
 #define BRIEF_OUTAGE_MS 1000U
 /* The answer to a SUBSCRIBE has ended after so long a pause. */
-#define REPEATS_MS 2000U
+#define REPEATS_MS     2000U
 #define REPEATS_MAX_MS 60000U /* if live traffic leaves no pause */
 
 static void forget_known(struct resync *r)

@@ -4,8 +4,15 @@
 
 #include <assert.h>
 
-/* The window grows by one with each acknowledgement. */
+/* The window grows by one with each acknowledgement up to WINDOW_USUAL. It
+ * grows faster and further only while the round trip limits the rate: all that
+ * is in flight can be duplicated, or pass a refused message. */
 #define WINDOW_INITIAL 100U
+#define WINDOW_USUAL   1000U
+#define WINDOW_STEP    20U
+#define DISTANT_MS     10U
+_Static_assert(SENDER_WINDOW_MAX < PEER_PUBLISH_IDS / 2,
+               "half the packet ids may belong to lost messages");
 /* More in front of a slow link would only delay acknowledgements and pings. */
 #define OUTPUT_BYTES (256U << 10)
 /* After so long without its acknowledgement, a ping finds out whether the
@@ -41,6 +48,7 @@ void sender_init(struct sender *s, struct peer *peer,
                          .ctx = ctx,
                          .window = WINDOW_INITIAL,
                          .retries_max = 1,
+                         .round_trip_ms = UINT32_MAX,
                          .ack_timeout_ms = ACK_TIMEOUT_MIN_MS};
     list_init(&s->ready);
     list_init(&s->flight);
@@ -272,6 +280,7 @@ bool sender_send(struct sender *s, struct transfer *t)
     list_remove(&t->link);
     list_push_back(&s->flight, &t->link);
     t->in_flight = true;
+    t->sent_ms = p->now_ms;
     t->ping = p->pings;
     t->topic->in_flight++;
     s->in_flight++;
@@ -313,6 +322,22 @@ void sender_add(struct sender *s, struct transfer *t)
 
 /* ---- answers */
 
+static void adapt_window(struct sender *s, uint64_t delay_ms)
+{
+    s->round_trip_ms =
+        delay_ms < s->round_trip_ms ? delay_ms : s->round_trip_ms;
+    bool is_prompt = delay_ms <= 2 * s->round_trip_ms;
+    if (is_prompt && s->round_trip_ms >= DISTANT_MS &&
+        s->window >= WINDOW_INITIAL && !list_empty(&s->ready)) {
+        s->window +=
+            s->window + WINDOW_STEP <= SENDER_WINDOW_MAX ? WINDOW_STEP : 0;
+    } else if (s->window <= WINDOW_USUAL) {
+        s->window += s->window < WINDOW_USUAL;
+    } else if (!is_prompt) {
+        s->window -= s->accepted % 4 == 0; /* by a quarter in each round trip */
+    }
+}
+
 static void accept_transfer(struct sender *s, struct transfer *t)
 {
     uint64_t now_ms = s->peer->now_ms;
@@ -322,14 +347,16 @@ static void accept_transfer(struct sender *s, struct transfer *t)
             twice_ms > ACK_TIMEOUT_MIN_MS ? twice_ms : ACK_TIMEOUT_MIN_MS;
     }
     bool was_retry = leave_flight(s, t);
-    s->window += s->window < SENDER_WINDOW_MAX;
+    adapt_window(s, now_ms - t->sent_ms);
     throttle_note_ack(&s->throttle, now_ms);
     if (!t->is_letter) { /* a stored letter says nothing about other topics */
         s->accepted++;
         s->accepted_ms = now_ms;
     }
     for (struct list *it = t->in_topic.prev;
-         t->message->retain && it != &t->topic->transfers; it = it->prev) {
+         t->message->retain && it != &t->topic->transfers &&
+         !transfer_at(it)->superseded;
+         it = it->prev) {
         transfer_at(it)->superseded = true;
     }
     retry_note_accepted(s, t, was_retry);
@@ -415,6 +442,7 @@ bool sender_step(struct sender *s)
 void sender_on_down(struct sender *s, const char *why)
 {
     bool is_alone = why != NULL && s->in_flight == 1;
+    s->round_trip_ms = UINT32_MAX;
     if (why != NULL && s->in_flight > 0) {
         s->window = 1;
     }

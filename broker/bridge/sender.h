@@ -28,7 +28,7 @@
 #include "broker/mqtt/message.h"
 
 /* In flight. The rest of the local session's window is for blocked topics. */
-#define SENDER_WINDOW_MAX (BRIDGE_WINDOW / 2)
+#define SENDER_WINDOW_MAX 16000U
 /* It is full beyond these. The count exceeds any broker's window. */
 #define SENDER_COUNT_MAX 70000U
 #define SENDER_BYTES_MAX (64U << 20)
@@ -51,6 +51,7 @@ struct transfer {
     /* Private. */
     struct sender_topic *topic;
     struct list in_topic;
+    uint64_t sent_ms;
     uint64_t ping; /* peer.pings when it was sent */
     uint16_t id;   /* it keeps its packet id until the broker answers */
     bool in_flight;
@@ -112,6 +113,7 @@ struct sender {
     uint64_t front_ms; /* since when the first in flight has been the first */
     uint64_t read_ms;  /* since when the broker is known to have read it */
     uint64_t ack_timeout_ms;
+    uint64_t round_trip_ms; /* the lowest on this connection */
     struct throttle throttle;
     struct pattern closers;
 };

@@ -3,7 +3,7 @@
 #include "broker/mqtt/id_set.h"
 
 /* The local session's window has 16 MiB. */
-#define CROWDED_COUNT (BRIDGE_WINDOW / 2)
+#define CROWDED_COUNT (BRIDGE_WINDOW - SENDER_WINDOW_MAX)
 #define CROWDED_BYTES (8U << 20)
 
 /* What may still stay in memory: the first messages of some topics. */

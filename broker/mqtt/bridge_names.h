@@ -7,7 +7,7 @@
 /* The user of the bridges' local sessions. */
 #define BRIDGE_USERNAME "bridge"
 /* Unacknowledged messages of such a session. */
-#define BRIDGE_WINDOW 4096U
+#define BRIDGE_WINDOW 18000U
 
 #define BRIDGE_STATE_PREFIX "$SYS/broker/connection/"
 #define BRIDGE_STATE_SUFFIX "/state"

@@ -15,31 +15,58 @@ import mqtt
 from bridge_case import bridge, numbers, publish_all
 from harness import wait_until
 from twins import Avocet, mosquitto
-from uplink import Link, ScriptedBroker
+from uplink import Link, Server
+
+SIZE = 100  # of a payload, in bytes
+
+
+class Receiver(Server):
+    """Answers each read with one write, so that the link limits the rate. It speaks MQTT 3.1.1, and
+    its packets are shorter than 128 bytes."""
+    REPLIES = {mqtt.CONNECT: b"\x20\2\0\0", mqtt.PINGREQ: b"\xd0\0"}
+
+    def __init__(self):
+        self.payloads, self.progress = [], []  # the latter: (time, messages so far)
+        super().__init__()
+
+    def serve(self, sock):
+        data = b""
+        while more := sock.recv(1 << 16):
+            data, at, replies = data + more, 0, []
+            while at + 2 <= len(data) and (end := at + 2 + data[at + 1]) <= len(data):
+                if data[at] >> 4 == mqtt.PUBLISH:
+                    replies.append(b"\x40\2" + data[end - SIZE - 2:end - SIZE])
+                    self.payloads.append(data[end - SIZE:end])
+                else:
+                    replies.append(self.REPLIES.get(data[at] >> 4, b""))
+                at = end
+            data = data[at:]
+            if self.payloads:
+                self.progress.append((time.monotonic(), len(self.payloads)))
+            sock.sendall(b"".join(replies))
 
 
 def measure(start_site, topics, args):
     """Messages per second, from the first arrival until the last one or the time limit."""
-    arrivals = []
     with contextlib.ExitStack() as stack:
         def own(thing):
             return stack.enter_context(contextlib.closing(thing))
-        remote = own(ScriptedBroker(lambda message: arrivals.append(time.monotonic()) or 0))
+        remote = own(Receiver())
         link = own(Link(remote.port, args.round_trip_ms / 1000))
-        site = own(start_site(*bridge(link.port, "topic t/# out 1")))
-        wait_until(lambda: remote.connects, 30, "the bridge connects")
-        time.sleep(1)
+        site = own(start_site(*bridge(link.port, "topic t/# out 1", "notifications false")))
+        wait_until(lambda: remote.sockets, 30, "the bridge connects")
+        time.sleep(1 + args.round_trip_ms / 500)
         link.cut()
-        payloads = numbers(args.messages, args.size)
+        payloads = numbers(args.messages, SIZE)
         publish_all(own(mqtt.Client(site.port, timeout=60)),
                     ((f"t/{i % topics}", payload) for i, payload in enumerate(payloads)))
         link.heal()
-        wait_until(lambda: arrivals, 60, "the first message")
-        while len(arrivals) < args.messages and time.monotonic() < arrivals[0] + args.seconds:
+        start = wait_until(lambda: remote.progress, 60, "the first message")[0][0]
+        while remote.progress[-1][1] < args.messages and time.monotonic() < start + args.seconds:
             time.sleep(0.1)
-        received = remote.payloads("t/")
-        assert received == payloads[:len(received)], "messages are missing or out of order"
-        return len(received) / (arrivals[len(received) - 1] - arrivals[0])
+        end, count = remote.progress[-1]
+        assert remote.payloads[:count] == payloads[:count], "messages are missing or out of order"
+        return count / (end - start)
 
 
 def main():
@@ -47,13 +74,10 @@ def main():
     parser.add_argument("--before", metavar="AVOCETD", help="the earlier build")
     parser.add_argument("--round-trip-ms", type=float, default=100)
     parser.add_argument("--messages", type=int, default=40000)
-    parser.add_argument("--size", type=int, default=100, help="of a payload, in bytes")
     parser.add_argument("--seconds", type=float, default=10, help="the limit of one measurement")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
-    sites = {"Avocet": functools.partial(Avocet, program=brokers.AVOCETD), "Mosquitto": mosquitto,
-             "Mosquitto, 1,000 in flight": functools.partial(mosquitto,
-                                                             "max_inflight_messages 1000")}
+    sites = {"Avocet": functools.partial(Avocet, program=brokers.AVOCETD), "Mosquitto": mosquitto}
     if args.before:
         sites["Avocet before"] = functools.partial(Avocet, program=args.before)
     print(f"{'site':28} {'topics':>6} {'messages/s':>10} {'Avocet is':>10}")

@@ -39,18 +39,18 @@ class RefusalTest(BridgeCase):
 
     def test_a_full_topic_waits_on_disk_in_order_through_a_failover(self):
         self.connect(refuse("full", 0x97), V5, count=3)
-        self.send("full", numbers(10000))
+        self.send("full", numbers(20000))
         self.check_bystander()
-        self.await_status(self.node, state="retrying", backlog=10000, blocked_topics=1)
+        self.await_status(self.node, state="retrying", backlog=20000, blocked_topics=1)
         survivor = self.node.cluster.followers()[0]
         self.node.cluster.leader().kill()
         self.await_status(survivor, state="retrying")
         self.here = self.client(survivor.mqtt, version=5)
         self.check_bystander("later")
         self.remote.verdict = accept
-        self.send("full", numbers(12000)[10000:])
+        self.send("full", numbers(22000)[20000:])
         self.await_status(survivor, state="connected", backlog=0, dead_letters=0)
-        self.assertEqual(self.remote.payloads("full"), numbers(12000))
+        self.assertEqual(self.remote.payloads("full"), numbers(22000))
 
     @tier.deep_only
     def test_many_full_topics_stop_no_other(self):
@@ -87,16 +87,16 @@ class RefusalTest(BridgeCase):
     @tier.deep_only
     def test_a_full_group_at_a_hub_stops_no_other_topic(self):
         for version in ("mqttv311", "mqttv50"):
-            hub = self.start("shared_group $queue/full max_messages=500")
+            hub = self.start("shared_group $queue/full max_messages=1500")
             node = self.start_bridge(hub.mqtt, "topic # out 1",
                                      "bridge_protocol_version " + version)
             there = self.client(hub.mqtt)
             there.subscribe("good", 1)
             publish_all(self.client(node.mqtt),
-                        [*(("full", p) for p in numbers(6000)), ("good", b"passes")])
+                        [*(("full", p) for p in numbers(20000)), ("good", b"passes")])
             self.assertEqual(there.message().payload, b"passes")
             there.subscribe("$queue/full", 1)
-            missing = set(numbers(6000))
+            missing = set(numbers(20000))
             while missing:
                 missing.discard(there.message().payload)
             self.await_status(node, backlog=0, dead_letters=0)

@@ -278,6 +278,13 @@ Test(sender, the_receive_maximum_holds_when_the_source_reconnects)
     cr_assert_eq(arrivals, 15);
 }
 
+Test(sender, a_distant_broker_gets_a_backlog_in_few_round_trips)
+{
+    add("t", MESSAGES);
+    run(UINT64_C(3) * TICK_MS);
+    expect_in_order(1, MESSAGES);
+}
+
 Test(sender, a_crowd_leaves_from_the_end_of_its_topic)
 {
     struct buf ids = {0};
@@ -298,14 +305,14 @@ Test(sender, a_crowd_leaves_from_the_end_of_its_topic)
 Test(sender, without_a_disk_a_crowd_is_given_up_but_not_at_once)
 {
     sender.has_disk = false;
-    add("bad", BRIDGE_WINDOW);
+    add("bad", 3000);
     run(25000);
     sender_shed(&sender, true);
     run(10000);
     sender_shed(&sender, false);
     cr_assert_eq(ends[TRANSFER_GIVEN_UP], 0);
     sender_shed(&sender, true);
-    cr_assert_eq(ends[TRANSFER_GIVEN_UP], BRIDGE_WINDOW - 1);
+    cr_assert_eq(ends[TRANSFER_GIVEN_UP], 2999);
 }
 
 static unsigned fail_at_random(const struct packet_publish *m, unsigned number)
