@@ -205,6 +205,15 @@ static void note_fired(struct machine *m, const struct delayed_view *v,
                                                .shown_id = shown});
 }
 
+/* Finds the message that `p` replaces if routing accepts `p`. */
+static bool find_replaced(const struct machine *m,
+                          const struct command_publish *p,
+                          struct delayed_view *old)
+{
+    return machine_level(m) >= ADMITTED_JOB_LEVEL && p->delayed_id.len > 0 &&
+           machine_find_delayed(m, p, old);
+}
+
 struct bytes machine_fire_at_once(struct machine *m,
                                   const struct command_publish *p, uint64_t id,
                                   uint8_t *tag)
@@ -212,12 +221,23 @@ struct bytes machine_fire_at_once(struct machine *m,
     struct delayed_view v = view_of(m, p);
     v.id = id;
     v.due_ms = due_of(m, p);
+    struct delayed_view old;
+    if (find_replaced(m, p, &old)) {
+        struct delayed_view successor = v;
+        inherit(&successor, &old, p);
+        note_scheduled(m, &successor, old.id);
+    }
     note_fired(m, &v, id, (struct message_id){0});
     return history_tag(m, tag, &v);
 }
 
 void machine_fired_at_once(struct machine *m, const struct command_publish *p)
 {
+    struct delayed_view old;
+    if (find_replaced(m, p, &old)) {
+        timeout_name_record_end(m, &old, TIMEOUT_CANCELLED);
+        delayed_remove(m->delayed, old.id);
+    }
     const struct delayed_view v = view_of(m, p);
     timeout_name_record_end(m, &v, TIMEOUT_FIRED);
 }
@@ -300,6 +320,9 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         result->reason = REASON_QUOTA_EXCEEDED;
         return true;
+    }
+    if (!later && machine_level(m) >= ADMITTED_JOB_LEVEL) {
+        return false; /* machine_fired_at_once() removes the old message */
     }
     if (old.id != 0) {
         if (!later) { /* this stays if routing refuses the new message */

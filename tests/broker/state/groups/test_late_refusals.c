@@ -47,6 +47,31 @@ Test(late_refusals, a_qos0_timeout_that_is_due_at_once_passes_the_limit)
     cr_assert_eq(group_waiting(the_group()), 1);
 }
 
+Test(late_refusals, a_refused_replacement_leaves_the_timeout_pending)
+{
+    block_key_at(ADMITTED_JOB_LEVEL);
+    set_policy("declared=true max_bytes=1 paused=true");
+    struct command timeout = {.type = COMMAND_PUBLISH,
+                              .publish = {.delayed = true,
+                                          .delay = 60000,
+                                          .delayed_id = bytes_str("order"),
+                                          .expiry_s = UINT32_MAX}};
+    timeout.publish.message = (struct message_parts){
+        .topic = bytes_str("t/a"), .payload = bytes_str("2"), .qos = 1};
+    cr_assert_eq(fixture_apply(f, 1, &timeout).reason, REASON_SUCCESS);
+    timeout.publish.delay = 0;
+    struct machine_counts counts;
+    cr_assert_eq(fixture_apply(f, 1, &timeout).reason, REASON_QUOTA_EXCEEDED);
+    machine_counts(f->m[0], &counts);
+    cr_assert_eq(counts.delayed, 1);
+
+    set_policy("declared=true paused=true");
+    cr_assert_eq(fixture_apply(f, 1, &timeout).reason, REASON_SUCCESS);
+    machine_counts(f->m[0], &counts);
+    cr_assert_eq(counts.delayed, 0);
+    cr_assert_eq(group_waiting(the_group()), 1);
+}
+
 Test(late_refusals, an_older_level_routes_and_rejects_the_job)
 {
     ONLY_BELOW(ADMITTED_JOB_LEVEL);
