@@ -189,9 +189,12 @@ class AlarmTest(LifeCase):
             self.assertIn(text, alarm["message"])
         return alarm
 
-    def follow(self, *alarms):
+    def run_commands(self, *alarms):
         for command in (command for alarm in alarms for command in alarm["commands"]):
             ctl(self.node, *shlex.split(command)[1:])
+
+    def follow(self, *alarms):
+        self.run_commands(*alarms)
         wait_until(lambda: not self.get("/alarms")["data"], PATIENCE_S, "all alarms end")
 
     def test_the_notice_becomes_a_warning_on_the_last_day(self):
@@ -203,6 +206,96 @@ class AlarmTest(LifeCase):
         self.follow(self.expect_alarm(OLD, "warning"))
         self.clock.advance(2 * DAY)
         self.expect_jobs(self.worker(OLD), range(3))
+
+    def test_an_empty_queue_gets_every_alarm_before_it_loses_a_job(self):
+        self.visit(OLD)
+        self.clock.advance(8 * DAY)
+        self.send(range(3))
+        self.clock.advance(300)
+        self.expect_alarm(OLD, "notice")
+        self.clock.advance(6 * DAY)
+        self.expect_alarm(OLD, "warning")
+        self.clock.advance(DAY)
+        self.follow(self.expect_alarm(OLD, "warning", "expire at 20", kind="group_ended"))
+        self.expect_jobs(self.worker(OLD), range(3))
+
+    def test_an_observer_takes_no_outcome_from_an_ended_queue(self):
+        self.visit(OLD)
+        shop = self.connect(keepalive=0)
+        for number, days in enumerate((1, 10, 30)):
+            shop.publish(f"$delayed/{days * DAY};id=o{number}/jobs/mail", str(number), 1)
+        self.clock.advance(DAY)
+        self.wait_for(depth=1)
+        self.clock.advance(7 * DAY)
+        self.expect_alarm(OLD, "warning", kind="group_ended")
+        observer = self.worker("jobs/#", qos=0)
+        self.clock.advance(2 * DAY)
+        self.expect_jobs(observer, [1])
+        self.assertEqual(step(shop, self.topic, "3", delayed_cancel="o2", dedup_id="p").reason, 0)
+        self.expect_jobs(observer, [3])
+        self.clock.advance(300)
+        self.expect_alarm(OLD, "notice")
+        self.visit(OLD)
+        self.send([4])
+        worker = self.worker(OLD)
+        self.assertEqual({int(worker.message().payload) for _ in range(3)}, {1, 3, 4})
+
+    def test_a_changed_filter_is_repaired_after_the_end(self):
+        self.visit(OLD)
+        self.send(range(3))
+        worker = self.worker(NEW)
+        self.send(range(3, 7))
+        self.expect_jobs(worker, range(3, 7))
+        self.clock.advance(7 * DAY)
+        self.run_commands(self.expect_alarm(OLD, "warning", kind="group_ended"))
+        self.expect_jobs(worker, range(3))
+        wait_until(lambda: "probably copies" in str(self.get("/alarms")), PATIENCE_S, "new advice")
+        ctl(self.node, "dead-letters", "delete", OLD, "--reason", "no_consumer")
+        self.follow()
+
+    @tier.deep_only
+    def test_the_letters_of_a_deleted_group_can_be_replayed(self):
+        self.call(200, "PUT", self.path, {"declared": False, "max_age_s": 60,
+                                          "on_max_age": "dead_letter"})
+        self.visit(OLD)
+        self.send(range(1))
+        self.clock.advance(60)
+        self.wait_for(dead_letters_stored=1)
+        ctl(self.node, "groups", "unset", OLD)
+        self.end("delete", OLD)
+        wait_until(lambda: "declared=true" in str(self.get("/alarms")), PATIENCE_S, "new advice")
+        self.follow(self.expect_alarm(OLD, "warning", kind="dead_letters"))
+        self.expect_jobs(self.worker(OLD), range(1))
+
+    def test_a_declared_queue_that_never_had_a_worker_is_reported(self):
+        self.declare()
+        self.send(range(3))
+        worker = self.worker(NEW)
+        self.clock.advance(300)
+        self.follow(self.expect_alarm(OLD, "warning"))
+        self.expect_jobs(worker, range(3))
+
+    @tier.deep_only
+    def test_a_paused_queue_beside_an_older_one_is_reported(self):
+        worker = self.worker(NEW)
+        self.declare()
+        ctl(self.node, "groups", "pause", OLD)
+        self.send(range(3))
+        self.expect_jobs(worker, range(3))
+        self.clock.advance(300)
+        self.expect_alarm(OLD, "notice", "is paused", "groups resume", "older queue")
+
+    def test_a_look_at_qos_1_is_named_and_leaves_copies(self):
+        self.visit(OLD)
+        look = self.worker(NEW, name="laptop", username="kim")
+        self.send(range(3))
+        self.expect_jobs(look, range(3))
+        self.clock.advance(300)
+        self.expect_alarm(OLD, "warning", 'client "laptop" of user "kim"', "drops every job")
+        look.disconnect()
+        self.send(range(3))
+        self.clock.advance(300)
+        self.assertEqual(self.expect_alarm(NEW, "notice", "copies", "--discard")["commands"], [])
 
     def test_one_command_repairs_a_changed_filter(self):
         self.visit(OLD)

@@ -2,6 +2,7 @@
 #include "base/counter.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/incidents.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
@@ -63,6 +64,7 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            const struct group_origin *origin,
                                            enum backlog_admission admission)
 {
+    groups_linger_note_job(g);
     enum backlog_outcome outcome = enqueue_group(m, g, body, origin, admission);
     g->counts.received += outcome == BACKLOG_QUEUED;
     /* A hint for the leader, so that the jobs need not pass the main lane. */

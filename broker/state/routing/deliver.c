@@ -7,6 +7,7 @@
 #include "base/report/mistake.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_rate.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/stream_readers.h"
@@ -247,6 +248,9 @@ static void route_group(struct routing *r, struct group *g,
                   (is_accepted(r) && g->member_count > g->leaving);
     if (!queues && group_is_vacant(g)) {
         return; /* for ordinary messages, the group has ended */
+    }
+    if (r->awaited && queues) {
+        groups_linger_note_awaited(g);
     }
     if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
         bool promised = g->row.key == r->promised ||

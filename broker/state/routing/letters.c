@@ -351,13 +351,18 @@ uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane)
     return by_policy > by_space ? by_policy : by_space;
 }
 
+uint64_t letters_max_age_ms(const struct machine *m, const struct lane *lane)
+{
+    return policy_of(m, lane).dead_letter_max_age_s * UINT64_C(1000);
+}
+
 uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
                            uint64_t now_ms)
 {
     if (lane->kind != LANE_NAMED) {
         return now_ms;
     }
-    uint64_t age_ms = policy_of(m, lane).dead_letter_max_age_s * UINT64_C(1000);
+    uint64_t age_ms = letters_max_age_ms(m, lane);
     return age_ms != 0 && age_ms < now_ms ? now_ms - age_ms : 0;
 }
 

@@ -4,6 +4,7 @@
 #include "admin/http/core/request.h"
 #include "base/units.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/routing/successor.h"
@@ -18,8 +19,9 @@
 #define DEPLOY_OVERLAP_MS UNITS_HOUR_MS
 
 struct queue {
+    const struct machine *machine;
     const struct group *group;
-    const struct group *other; /* it gets the same messages; may be NULL */
+    const struct group *other; /* its filter overlaps; may be NULL */
     struct bytes name, other_name;
     uint64_t ends_ms; /* 0: never */
     bool has_stopped;
@@ -33,11 +35,44 @@ static uint64_t idle_since_ms(const struct group *g)
     return g->disconnected_ms > since_ms ? g->disconnected_ms : since_ms;
 }
 
+static bool has_newer_other(const struct queue *q)
+{
+    return q->other != NULL && q->other->row.key > q->group->row.key;
+}
+
+/* The name tells a new worker from a colleague who is only looking. */
+static void describe_other(struct buf *out, const struct queue *q)
+{
+    buf_printf(out, "; the %s queue \"%s\" has an overlapping filter",
+               has_newer_other(q) ? "newer" : "older",
+               BYTES_TEXT(q->other_name));
+    LIST_FOREACH_LINK (it, &q->other->members) {
+        const struct group_member *member =
+            container_of(it, const struct group_member, link);
+        struct machine_session s;
+        if (!member->online ||
+            !machine_session_by_id(q->machine, member->session, &s)) {
+            continue;
+        }
+        buf_printf(out, " and consumers (%zu), such as client \"%s\" ",
+                   q->other->online, BYTES_TEXT(s.client_id));
+        if (s.username.len > 0) {
+            buf_printf(out, "of user \"%s\"", BYTES_TEXT(s.username));
+        } else {
+            buf_add_str(out, "without a user name");
+        }
+        return;
+    }
+}
+
 static struct finding *add(struct findings *out, const struct queue *q,
                            enum severity severity)
 {
     struct buf facts = {0};
     char date[UNITS_TEXT_SIZE];
+    if (q->group->policy.paused) {
+        buf_add_str(&facts, ", is paused");
+    }
     if (q->has_stopped) {
         buf_add_str(&facts, ", has stopped growing and misses new jobs");
     }
@@ -46,8 +81,7 @@ static struct finding *add(struct findings *out, const struct queue *q,
                    units_format_time(date_of_deadline(q->ends_ms), date));
     }
     if (q->other != NULL) {
-        buf_printf(&facts, "; \"%s\" has consumers and gets the same messages",
-                   BYTES_TEXT(q->other_name));
+        describe_other(&facts, q);
     }
     buf_add_u8(&facts, 0);
     struct finding *f = findings_add_as(
@@ -56,6 +90,12 @@ static struct finding *add(struct findings *out, const struct queue *q,
         "queue \"%s\" has jobs (%" PRIu64 ") but no consumer%s",
         BYTES_TEXT(q->name), group_depth(q->group), (const char *)facts.data);
     buf_close(&facts);
+    if (q->group->policy.paused) {
+        finding_advise(
+            f,
+            "its consumers get no job until you run avocetctl groups resume %s",
+            SHELL_WORD(q->name));
+    }
     return f;
 }
 
@@ -68,7 +108,8 @@ static void advise_declaring(struct finding *f, const struct queue *q)
                     SHELL_WORD(q->name));
     if (q->other != NULL) {
         finding_advise(f,
-                       "if a rollback has left it behind, instead run "
+                       "if a rollback or a look has left it behind, its jobs "
+                       "are copies, so instead run "
                        "avocetctl groups move %s %s",
                        SHELL_WORD(q->name), SHELL_WORD(q->other_name));
     } else {
@@ -77,6 +118,40 @@ static void advise_declaring(struct finding *f, const struct queue *q)
             "if it is no longer used, instead run avocetctl groups delete %s",
             SHELL_WORD(q->name));
     }
+}
+
+static void advise_keeping(struct finding *f, const struct queue *q)
+{
+    if (q->group->policy.declared) {
+        finding_advise(f, "otherwise start its consumer");
+    } else {
+        finding_advise(f,
+                       "otherwise start its consumer, or keep the queue for "
+                       "ever with avocetctl groups set %s declared=true",
+                       SHELL_WORD(q->name));
+    }
+    finding_advise(
+        f, "a declared queue with linger_s=0 does not raise this alarm");
+}
+
+/* Had it members only briefly, beside an older queue? */
+static bool may_hold_copies(const struct queue *q)
+{
+    const struct group *g = q->group;
+    return q->other != NULL && g->left_ms != 0 &&
+           g->left_ms < g->life.first_worker_ms + DEPLOY_OVERLAP_MS;
+}
+
+static void advise_on_copies(struct finding *f, const struct queue *q)
+{
+    finding_advise(f,
+                   "if someone subscribed only to look, its jobs are copies "
+                   "that a consumer would run again, so run avocetctl groups "
+                   "delete %s --discard; if a rollback has left it behind, run "
+                   "avocetctl groups move %s %s",
+                   SHELL_WORD(q->name), SHELL_WORD(q->name),
+                   SHELL_WORD(q->other_name));
+    advise_keeping(f, q);
 }
 
 static void advise_discarding(struct finding *f, const struct queue *q)
@@ -109,8 +184,11 @@ static bool has_worked_beside_other(const struct queue *q)
 static void advise_moving(struct finding *f, const struct queue *q)
 {
     const struct group *g = q->group;
-    finding_advise(f, "a rollback to the old queue would run the jobs that "
-                      "both have received again, and a move drops them");
+    finding_advise(
+        f,
+        "first check that this client is a worker and not just looking: a move "
+        "drops every job that both queues have received (--dry-run counts them "
+        "as copies), and a rollback without a move would run those again");
     if (has_worked_beside_other(q)) {
         finding_advise(f,
                        "both were in use together, so the new queue may belong "
@@ -143,10 +221,9 @@ static void advise_moving(struct finding *f, const struct queue *q)
                         SHELL_WORD(q->other_name));
     }
     finding_advise(
-        f,
-        "otherwise start its consumer, keep it with avocetctl groups set %s "
-        "declared=true linger_s=0, or end it with avocetctl groups delete %s",
-        SHELL_WORD(q->name), SHELL_WORD(q->name));
+        f, "if its jobs are not needed, end it with avocetctl groups delete %s",
+        SHELL_WORD(q->name));
+    advise_keeping(f, q);
 }
 
 /* ---- cases */
@@ -168,15 +245,30 @@ static void report(struct findings *out, const struct queue *q, uint64_t now_ms,
     bool ends_soon = q->ends_ms != 0 && q->ends_ms <= now_ms + WARNING_LEAD_MS;
     if (g->life.handover.active) {
         report_waiting_move(out, q);
-    } else if (g->life.had_worker && q->other != NULL &&
-               q->other->row.key > g->row.key) {
+    } else if ((g->life.had_worker || g->policy.declared) &&
+               has_newer_other(q)) {
         advise_moving(add(out, q, SEVERITY_WARNING), q);
     } else if (group_is_unattended(g) &&
                (ends_soon || q->has_stopped || has_notices)) {
         struct finding *f =
             add(out, q, ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE);
-        (group_had_only_observers(g) ? advise_discarding : advise_declaring)(f,
-                                                                             q);
+        if (group_had_only_observers(g)) {
+            advise_discarding(f, q);
+        } else if (may_hold_copies(q)) {
+            advise_on_copies(f, q);
+        } else {
+            advise_declaring(f, q);
+        }
+    } else if (g->policy.declared && has_notices && q->other != NULL &&
+               q->other->online > 0) {
+        struct finding *f = add(out, q, SEVERITY_NOTICE);
+        finding_advise(f,
+                       "if that queue does the same work, run avocetctl groups "
+                       "unset %s and avocetctl groups move %s %s, which drops "
+                       "every job that both have received",
+                       SHELL_WORD(q->name), SHELL_WORD(q->name),
+                       SHELL_WORD(q->other_name));
+        advise_keeping(f, q);
     }
 }
 
@@ -186,7 +278,7 @@ void abandoned_check(struct findings *out, const struct machine *m,
     const struct group_handover *move = &g->life.handover;
     uint64_t patience_ms =
         (silence_s != 0 ? silence_s : DEFAULT_SILENCE_S) * UINT64_C(1000);
-    bool is_idle = g->durable && g->policy.queue &&
+    bool is_idle = (g->durable || group_is_unattended(g)) && g->policy.queue &&
                    share_is_default(&g->policy, SHARE_LINGER) &&
                    g->online == 0 && group_waiting(g) > 0 &&
                    idle_since_ms(g) + patience_ms <= now_ms;
@@ -202,6 +294,7 @@ void abandoned_check(struct findings *out, const struct machine *m,
         groups_full(&other_name, other);
     }
     const struct queue q = {
+        .machine = m,
         .group = g,
         .other = other,
         .name = buf_bytes(&name),

@@ -1,17 +1,25 @@
 #include "admin/http/monitoring/checks/letters.h"
 
+#include "admin/http/core/dates.h"
+#include "base/units.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/routing/successor.h"
 
 #include <inttypes.h>
 
 #define AT_RISK_PERCENT 50U /* of max_queue_disk */
 
-void letter_alarms_advise(struct finding *f, struct bytes list,
-                          const char *repair)
+static void advise_listing(struct finding *f, struct bytes list)
 {
     finding_advise(f, "see why with");
     finding_command(f, "avocetctl dead-letters list %s", SHELL_WORD(list));
+}
+
+void letter_alarms_advise(struct finding *f, struct bytes list,
+                          const char *repair)
+{
+    advise_listing(f, list);
     finding_advise(f, "%s, and then run", repair);
     finding_command(f, "avocetctl dead-letters replay %s --all",
                     SHELL_WORD(list));
@@ -30,25 +38,24 @@ static void advise_deleting(struct finding *f, struct bytes name)
                    SHELL_WORD(name));
 }
 
-static void report_ended(struct findings *out, struct machine *m,
-                         const struct lane *lane, struct letter_counts counts)
+static bool accepts_replay(const struct group *g)
 {
-    struct bytes name = buf_bytes(&lane->name);
-    struct finding *f =
-        findings_add(out, ALARM_GROUP_ENDED, name,
-                     "group \"%s\" ended with unfinished jobs (%" PRIu32
-                     "), which are dead letters now",
-                     BYTES_TEXT(name), counts.ended);
-    if (counts.observed == lane->count) {
-        advise_deleting(f, name);
-        return;
-    }
-    const struct group *g = groups_named(machine_groups(m), name);
+    return g != NULL && (g->durable || g->member_count > 0);
+}
+
+static bool is_of_sink(struct bytes list)
+{
     const struct bytes sink = bytes_str("$share/" SINK_GROUP_PREFIX);
-    bool of_sink = name.len > sink.len && memcmp(name.p, sink.p, sink.len) == 0;
-    if (g != NULL && (g->durable || g->member_count > 0)) {
+    return list.len > sink.len && memcmp(list.p, sink.p, sink.len) == 0;
+}
+
+static void advise_replaying(struct finding *f, struct machine *m,
+                             struct bytes name)
+{
+    if (accepts_replay(groups_named(machine_groups(m), name)) ||
+        bridge_owns_letters(m, name)) {
         finding_advise(f, "return them to the group with");
-    } else if (of_sink) {
+    } else if (is_of_sink(name)) {
         finding_advise(f, "create the sink again, then run");
     } else {
         finding_advise(f, "start a consumer, or declare the group with");
@@ -58,10 +65,121 @@ static void report_ended(struct findings *out, struct machine *m,
     }
     finding_command(f, "avocetctl dead-letters replay %s --all",
                     SHELL_WORD(name));
+}
+
+/* A group that is declared anew has no tenant, so the move cannot check this.
+ */
+static bool is_foreign(const struct lane *lane, const struct group *g)
+{
+    const struct holder *owner = holder_tenant(lane->meter.current.holder);
+    const struct holder *other = holder_tenant(
+        g->policy.tenant.len > 0 ? g->charge.holder : g->charge.creator);
+    return owner != NULL && other != NULL && owner != other &&
+           holder_id_of(owner).kind != HOLDER_GROUP;
+}
+
+/* A queue of the same tenant that may have replaced the list's, or NULL. */
+static const struct group *find_successor(struct machine *m,
+                                          const struct lane *lane,
+                                          const struct ended_jobs *jobs)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    const struct group *g = groups_named(machine_groups(m), name);
+    if ((g != NULL && g->member_count > 0) || is_of_sink(name) ||
+        jobs->first_body == 0 || machine_level(m) < QUEUE_LIFE_LEVEL) {
+        return NULL;
+    }
+    const struct group *other =
+        successor_of_ended(m, name, bytes_str(jobs->first_topic));
+    if (other == NULL) {
+        other = successor_of_ended(m, name, bytes_str(jobs->last_topic));
+    }
+    return other != NULL && is_foreign(lane, other) ? NULL : other;
+}
+
+static void advise_moving(struct finding *f, struct bytes name,
+                          struct bytes other)
+{
     finding_advise(f,
-                   "if another queue has run these jobs, instead run avocetctl "
-                   "dead-letters delete %s --all",
-                   SHELL_WORD(name));
+                   "if \"%s\" replaces it, hand over only the jobs that are "
+                   "older than that queue, starting with",
+                   BYTES_TEXT(other));
+    finding_command(f, "avocetctl groups set %s declared=true",
+                    SHELL_WORD(name));
+    finding_advise(f, "then");
+    finding_command(f, "avocetctl dead-letters replay %s --all",
+                    SHELL_WORD(name));
+    finding_advise(f, "then");
+    finding_command(f, "avocetctl groups unset %s", SHELL_WORD(name));
+    finding_advise(f, "then");
+    finding_command(f, "avocetctl groups move %s %s", SHELL_WORD(name),
+                    SHELL_WORD(other));
+    finding_advise(
+        f, "the other jobs remain dead letters; if that queue does other work, "
+           "instead start this group's consumer and only replay");
+}
+
+/* Only an operator knows whether the other queue does the same work. */
+static void advise_on_copies(struct finding *f, struct bytes name,
+                             struct bytes other)
+{
+    finding_advise(f,
+                   "\"%s\" is older than these jobs, so those that match its "
+                   "filter are probably copies; check them with",
+                   BYTES_TEXT(other));
+    finding_command(f, "avocetctl dead-letters list %s", SHELL_WORD(name));
+    finding_advise(
+        f,
+        "if that queue does their work, run avocetctl dead-letters delete %s "
+        "--reason no_consumer; otherwise start this group's consumer, and run "
+        "avocetctl dead-letters replay %s --all",
+        SHELL_WORD(name), SHELL_WORD(name));
+}
+
+static void advise_on_ended(struct finding *f, struct machine *m,
+                            const struct lane *lane,
+                            const struct letter_counts *counts)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    if (counts->observed == lane->count) {
+        advise_deleting(f, name);
+        return;
+    }
+    const struct group *other = find_successor(m, lane, &counts->jobs);
+    if (other == NULL) {
+        advise_replaying(f, m, name);
+        finding_advise(
+            f, "if another queue replaces it, start no consumer, and after the "
+               "replay use avocetctl groups unset and avocetctl groups move");
+        return;
+    }
+    struct buf other_name = {0};
+    groups_full(&other_name, other);
+    if (counts->jobs.first_body < other->row.key) {
+        advise_moving(f, name, buf_bytes(&other_name));
+    } else {
+        advise_on_copies(f, name, buf_bytes(&other_name));
+    }
+    buf_close(&other_name);
+}
+
+static void report_ended(struct findings *out, struct machine *m,
+                         const struct lane *lane,
+                         const struct letter_counts *counts)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    uint64_t age_ms = letters_max_age_ms(m, lane);
+    char date[UNITS_TEXT_SIZE];
+    struct finding *f = findings_add(
+        out, ALARM_GROUP_ENDED, name,
+        "group \"%s\" ended with unfinished jobs (%" PRIu32
+        "), which are dead letters now%s%s",
+        BYTES_TEXT(name), counts->ended,
+        age_ms != 0 ? " and begin to expire at " : "",
+        age_ms != 0 ? units_format_time(
+                          date_of_deadline(counts->jobs.dead_ms + age_ms), date)
+                    : "");
+    advise_on_ended(f, m, lane, counts);
 }
 
 static void report_unconfirmed(struct findings *out, struct bytes name,
@@ -89,10 +207,14 @@ static void report_group(struct findings *out, struct machine *m,
         "%s \"%s\" has dead letters (kept: %" PRIu32 ")",
         bridge_owns_letters(m, name) ? "the bridge's list" : "group",
         BYTES_TEXT(name), lane->count);
-    letter_alarms_advise(f, name, "correct the cause");
     if (counts.ended > 0) {
-        report_ended(out, m, lane, counts);
+        advise_on_ended(f, m, lane, &counts);
+        report_ended(out, m, lane, &counts);
         finding_caused_by(f, ALARM_GROUP_ENDED, name);
+    } else {
+        advise_listing(f, name);
+        finding_advise(f, "correct the cause");
+        advise_replaying(f, m, name);
     }
     if (counts.unconfirmed > 0) {
         report_unconfirmed(out, name, counts.unconfirmed);
@@ -114,7 +236,8 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
     if (bytes_equal_str(name, LETTERS_UNMATCHED)) {
         struct finding *f =
             findings_add(out, ALARM_DEAD_LETTERS, name,
-                         "time-outs or results of steps reached no subscriber "
+                         "time-outs, or messages that settled a time-out or "
+                         "completed a job, reached no subscriber "
                          "(kept: %" PRIu32 ")",
                          lane->count);
         letter_alarms_advise(f, name, "start their consumer");

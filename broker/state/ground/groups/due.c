@@ -292,7 +292,7 @@ static size_t group_due(struct groups *gs, struct group *g, size_t max)
     size_t n = g->gate.release_ms != 0 ? groups_retry_slice(gs, g, max) : 0;
     groups_gate_wake(gs, g);
     if (groups_linger_due(g) <= gs->now_ms) {
-        groups_linger_end(gs, g);
+        groups_linger_expire(gs, g);
     }
     if (lapse_due(g) <= gs->now_ms) {
         groups_refusals_lapse(gs, g);

@@ -299,8 +299,7 @@ void groups_group_review(struct groups *gs, struct group *g)
         g->lane != NULL || g->sides != NULL || g->policy.declared) {
         return;
     }
-    if (g->left_ms != 0) {
-        groups_linger_drained(gs, g);
+    if (groups_linger_drained(gs, g)) {
         return;
     }
     gs->events.changed(gs->events.ctx, g, NULL, false);

@@ -4,20 +4,22 @@ enum {
     LIFE_HAD_WORKER = 1U << 0,
     LIFE_HANDS_OVER = 1U << 1,
     LIFE_DISCARDS = 1U << 2,
-    LIFE_MASK = (1U << 3) - 1,
+    LIFE_HAD_AWAITED = 1U << 3,
+    LIFE_MASK = (1U << 4) - 1,
 };
 
 bool group_life_is_set(const struct group_life *life)
 {
     return life->had_worker || life->handover.active || life->resumed_ms != 0 ||
            life->refuses_until_ms != 0 || life->missed_ms != 0 ||
-           life->worker_login != 0;
+           life->worker_login != 0 || life->had_awaited;
 }
 
 void group_life_encode(struct buf *out, const struct group_life *life)
 {
     const struct group_handover *h = &life->handover;
     buf_add_u8(out, (uint8_t)((life->had_worker ? LIFE_HAD_WORKER : 0U) |
+                              (life->had_awaited ? LIFE_HAD_AWAITED : 0U) |
                               (h->active ? LIFE_HANDS_OVER : 0U) |
                               (h->discards ? LIFE_DISCARDS : 0U)));
     buf_add_uvarint(out, life->first_worker_ms);
@@ -36,6 +38,7 @@ void group_life_decode(struct reader *r, struct group_life *out)
     unsigned flags = reader_u8(r);
     r->failed |= flags > LIFE_MASK;
     *out = (struct group_life){.had_worker = (flags & LIFE_HAD_WORKER) != 0};
+    out->had_awaited = (flags & LIFE_HAD_AWAITED) != 0;
     out->first_worker_ms = reader_uvarint(r);
     out->resumed_ms = reader_uvarint(r);
     out->refuses_until_ms = reader_uvarint(r);

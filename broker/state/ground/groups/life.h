@@ -16,12 +16,13 @@ struct group_handover {
 
 struct group_life {
     uint64_t first_worker_ms;  /* 0 also if that was before the upgrade */
-    uint64_t resumed_ms;       /* a pause ended while it had no member */
+    uint64_t resumed_ms;       /* its wait for a member started anew */
     uint64_t refuses_until_ms; /* it was full when its last consumer left */
     uint64_t missed_ms;        /* it may lack messages up to this time */
     uint64_t worker_login;     /* a hash of its latest worker's login */
     struct group_handover handover;
-    bool had_worker; /* a member at QoS 1 or 2 */
+    bool had_worker;  /* a member at QoS 1 or 2 */
+    bool had_awaited; /* a time-out, or the result of a step */
 };
 
 /* The group's row has these values only while one of them is set. */

@@ -29,7 +29,20 @@ static uint32_t default_linger_s(const struct group *g)
 
 static bool is_default_queue(const struct group *g)
 {
-    return g->durable && g->policy.queue && has_life_cycle(g);
+    return (g->durable || group_is_vacant(g)) && g->policy.queue &&
+           has_life_cycle(g);
+}
+
+/* A reader is left out, because its stream has the messages. */
+static bool is_work_queue(const struct group *g)
+{
+    return g->policy.queue && g->life.had_worker && has_life_cycle(g) &&
+           !g->stream.reads;
+}
+
+static bool waits_for_job(const struct group *g)
+{
+    return group_is_vacant(g) && is_work_queue(g) && group_unfinished(g) == 0;
 }
 
 bool group_is_unattended(const struct group *g)
@@ -166,10 +179,33 @@ static struct group *least_needed(struct groups *gs)
     return least;
 }
 
+static bool outlasts_linger(const struct group *g)
+{
+    bool by_policy = !lingers_by_default(g) && g->policy.linger_s != 0;
+    return g->durable && g->keeps_backlog && !by_policy;
+}
+
+static void end_wait(struct groups *gs, struct group *g)
+{
+    assert(g->left_ms != 0 && g->member_count == 0);
+    set_left(gs, g, 0);
+    g->durable = outlasts_linger(g);
+    gs->events.changed(gs->events.ctx, g, NULL, true);
+}
+
+static void set_had_awaited(struct group *g, bool had_awaited)
+{
+    if (g->life.had_awaited != had_awaited) {
+        rows_touch(g->groups->rows, &g->row);
+        g->life.had_awaited = had_awaited;
+    }
+}
+
 void groups_linger_end_vacant(struct groups *gs, struct group *g)
 {
     assert(group_is_vacant(g));
-    groups_linger_end(gs, g);
+    set_had_awaited(g, false);
+    end_wait(gs, g);
     groups_serve(gs, g);
     groups_group_review(gs, g);
 }
@@ -180,10 +216,15 @@ static void evict(struct groups *gs, struct group *g)
     groups_linger_end_vacant(gs, g);
 }
 
+static bool has_room(const struct groups *gs)
+{
+    return gs->vacant.count < GROUP_VACANT_MAX &&
+           gs->vacant_bytes < GROUP_VACANT_NAME_BYTES;
+}
+
 static void make_room(struct groups *gs)
 {
-    while (gs->vacant.count >= GROUP_VACANT_MAX ||
-           gs->vacant_bytes >= GROUP_VACANT_NAME_BYTES) {
+    while (!has_room(gs)) {
         evict(gs, least_needed(gs));
     }
 }
@@ -278,11 +319,31 @@ void groups_linger_disconnect(struct groups *gs, const struct group_member *m)
     review_refusal(gs, m);
 }
 
+static void restart_wait(struct groups *gs, struct group *g)
+{
+    rows_touch(gs->rows, &g->row);
+    g->life.resumed_ms = gs->now_ms;
+}
+
 void groups_linger_resume(struct groups *gs, struct group *g)
 {
     if (g->left_ms != 0 && has_life_cycle(g)) {
-        rows_touch(gs->rows, &g->row);
-        g->life.resumed_ms = gs->now_ms;
+        restart_wait(gs, g);
+    }
+}
+
+void groups_linger_note_job(struct group *g)
+{
+    if (waits_for_job(g)) {
+        restart_wait(g->groups, g);
+        groups_group_arm(g->groups, g);
+    }
+}
+
+void groups_linger_note_awaited(struct group *g)
+{
+    if (is_work_queue(g)) {
+        set_had_awaited(g, true);
     }
 }
 
@@ -316,6 +377,7 @@ void groups_linger_leave(struct groups *gs, const struct group_member *m)
 
 void groups_linger_cancel(struct groups *gs, struct group *g)
 {
+    set_had_awaited(g, false);
     set_left(gs, g, 0);
 }
 
@@ -330,9 +392,25 @@ void groups_linger_review(struct groups *gs, struct group *g)
     review_vacancy(gs, g);
 }
 
-/* For ordinary messages, a $share group ends here as the standard demands. */
-void groups_linger_drained(struct groups *gs, struct group *g)
+/* Returns whether an ended queue remains for time-outs and results of steps. */
+static bool remain_transient(struct groups *gs, struct group *g)
 {
+    if (g->durable || !g->life.had_awaited || !is_work_queue(g) ||
+        !has_room(gs)) {
+        return false;
+    }
+    set_left(gs, g, gs->now_ms);
+    groups_group_arm(gs, g);
+    gs->events.changed(gs->events.ctx, g, NULL, true);
+    return true;
+}
+
+/* For ordinary messages, a $share group ends here as the standard demands. */
+bool groups_linger_drained(struct groups *gs, struct group *g)
+{
+    if (g->left_ms == 0) {
+        return remain_transient(gs, g);
+    }
     if (g->vacant_rank == RANK_BACKLOG) {
         review_vacancy(gs, g);
     }
@@ -342,6 +420,7 @@ void groups_linger_drained(struct groups *gs, struct group *g)
         g->keeps_backlog = false;
         gs->events.changed(gs->events.ctx, g, NULL, true);
     }
+    return true;
 }
 
 uint64_t groups_linger_due(const struct group *g)
@@ -358,23 +437,18 @@ uint64_t groups_linger_due(const struct group *g)
     return from_ms + default_linger_s(g) * UINT64_C(1000);
 }
 
-static bool outlasts_linger(const struct group *g)
-{
-    bool by_policy = !lingers_by_default(g) && g->policy.linger_s != 0;
-    return g->durable && g->keeps_backlog && !by_policy;
-}
-
 uint64_t groups_linger_end_ms(const struct group *g)
 {
     uint64_t due_ms = groups_linger_due(g);
     bool stays = outlasts_linger(g) && !g->stream.reads && group_waiting(g) > 0;
-    return due_ms == GROUP_NEVER || stays ? 0 : due_ms;
+    return due_ms == GROUP_NEVER || stays || waits_for_job(g) ? 0 : due_ms;
 }
 
-void groups_linger_end(struct groups *gs, struct group *g)
+void groups_linger_expire(struct groups *gs, struct group *g)
 {
-    assert(g->left_ms != 0 && g->member_count == 0);
-    set_left(gs, g, 0);
-    g->durable = outlasts_linger(g);
-    gs->events.changed(gs->events.ctx, g, NULL, true);
+    if (waits_for_job(g)) {
+        restart_wait(gs, g);
+    } else {
+        end_wait(gs, g);
+    }
 }

@@ -8,6 +8,11 @@
  *   1 hour      it stores like an offline session
  *   1 week      it is dormant: it stores only while the disk has ample room
  *
+ * The week counts only while jobs wait, so alarms precede and follow every end.
+ * A queue that has had time-outs or results of steps then remains as a
+ * transient group, which stores only those: a plain subscriber that happens to
+ * match would otherwise take the only copy.
+ *
  * It ends after the hour if it never had a member at QoS 1 or 2. A paused group
  * does not end, and its wait starts anew when it is resumed.
  * Owner: the machine's thread. */
@@ -45,20 +50,24 @@ void groups_linger_resume(struct groups *gs, struct group *g);
 /* The member has been taken out of its group. May free other groups, but only
  * vacant ones. */
 void groups_linger_leave(struct groups *gs, const struct group_member *m);
+/* A job is about to be added to the group. */
+void groups_linger_note_job(struct group *g);
+/* That job is a time-out, or the result of a step. */
+void groups_linger_note_awaited(struct group *g);
 /* The group is deleted. */
 void groups_linger_cancel(struct groups *gs, struct group *g);
 /* The group has been loaded, or its policy has changed. */
 void groups_linger_review(struct groups *gs, struct group *g);
-/* The group has neither members nor messages. */
-void groups_linger_drained(struct groups *gs, struct group *g);
-/* Cluster time at which to call groups_linger_end(); UINT64_MAX: never. */
+/* The group has neither members nor messages. Returns whether it stays. */
+bool groups_linger_drained(struct groups *gs, struct group *g);
+/* Cluster time at which to call groups_linger_expire(); UINT64_MAX: never. */
 uint64_t groups_linger_due(const struct group *g);
 /* The same for operators: 0 if the group will not end, because it has no such
- * time or keeps the backlog of a persistent session. */
+ * time, waits for a job, or keeps the backlog of a persistent session. */
 uint64_t groups_linger_end_ms(const struct group *g);
-/* The group takes no more messages. The caller serves it, which turns its
- * backlog into dead letters. */
-void groups_linger_end(struct groups *gs, struct group *g);
+/* Unless it waits for a job, the group takes no more messages. The caller
+ * serves it, which turns its backlog into dead letters. */
+void groups_linger_expire(struct groups *gs, struct group *g);
 /* Ends a vacant group before its time. May free it. */
 void groups_linger_end_vacant(struct groups *gs, struct group *g);
 /* Ends the least needed vacant group that reads a stream, if there is one, so

@@ -89,11 +89,25 @@ Test(queue_life, only_a_queue_with_a_worker_waits_a_week)
     cr_assert(find(GROUP) == NULL && find("$queue/#") == NULL);
     cr_assert_eq(find(OLD)->policy.linger_s, WEEK);
     publish_jobs(1, 3, 1);
-    skip_seconds(WEEK - HOUR - 1);
+    skip_seconds(WEEK - 1);
     cr_assert_eq(group_waiting(find(OLD)), 3);
     skip_seconds(1);
     cr_assert_null(find(OLD));
     cr_assert_eq(read_letters(OLD), 3);
+}
+
+Test(queue_life, an_empty_queue_waits_for_its_first_job)
+{
+    visit(OLD);
+    skip_seconds(3 * WEEK);
+    cr_assert_eq(groups_linger_end_ms(find(OLD)), 0);
+    skip_seconds(WEEK - 1);
+    publish_jobs(1, 1, 1);
+    skip_seconds(WEEK - 1);
+    publish_jobs(2, 2, 1);
+    skip_seconds(1);
+    cr_assert_null(find(OLD));
+    cr_assert_eq(read_letters(OLD), 2);
 }
 
 Test(queue_life, a_pause_stops_the_wait_and_a_resume_restarts_it)
@@ -308,6 +322,25 @@ Test(queue_life, deleting_leaves_dead_letters_unless_they_are_discarded)
     cr_assert_eq(groups_count(machine_groups(f->m[0])), 0);
     cr_assert_eq(read_letters(OLD), 3000);
     cr_assert_eq(read_letters(NEW), 0);
+}
+
+Test(queue_life, an_ended_queue_stores_timeouts_until_it_is_deleted)
+{
+    strand_jobs(3000);
+    for (unsigned job = 3001; job <= 3002; job++) {
+        (void)publish_job(job, "t/a", 1, 500);
+        pass_seconds(1);
+        skip_seconds(WEEK);
+        pass_seconds(1);
+        cr_assert_eq(read_letters(OLD), job == 3001 ? job : 1);
+        cr_assert_eq(publish_job(0, "t/a", 1, 0).reason,
+                     REASON_NO_MATCHING_SUBSCRIBERS);
+        skip_seconds(1);
+        (void)request_letters(OLD, false, 0);
+        pass_seconds(1);
+    }
+    cr_assert_eq(end_group(OLD, "", false), HANDOVER_ALLOWED);
+    cr_assert_null(find(OLD));
 }
 
 Test(queue_life, a_move_runs_each_job_once)
