@@ -173,7 +173,10 @@ export class Client {
     }));
   }
 
-  /** Cancels a pending time-out and publishes a job in one step, or returns why it cannot. */
+  /**
+   * Cancels a pending time-out and publishes a job in one step, or returns why it cannot. A repeat
+   * is recognised for seven days; a later one can settle a name that was set again with `reuse`.
+   */
   async settle(
     name: string, topic: string, data: unknown,
     options: MessageOptions & ({ dedupId: string } | { key: string }),

@@ -140,7 +140,8 @@ class Core:
                key: str | None = None) -> Call[Outcome | TimeoutState]:
         """Cancels a pending time-out and publishes a job in one step, or returns why it cannot.
 
-        `dedup_id` is required, and identifies the payment.
+        `dedup_id` is required, and identifies the payment. A repeat is recognised for seven days;
+        a later one can settle a name that was set again with `reuse`.
         """
         if not (dedup_id := check_dedup_id(dedup_id, key)):
             raise TypeError("settle() needs dedup_id, the payment's idempotency key")

@@ -53,7 +53,8 @@ public final class AvocetClient implements AutoCloseable {
 
   /**
    * Cancels a pending time-out and publishes a job in one step, or returns why it cannot. The
-   * message needs a deduplication id, which identifies the payment.
+   * message needs a deduplication id, which identifies the payment. A repeat is recognised for
+   * seven days; a later one can settle a name that was set again with reuse.
    */
   public Settlement settle(String name, Message message) {
     return async.await(Call.settle(name, message, async.codec()));
