@@ -78,6 +78,10 @@ class Paho5Test(Foreign, ShopCase):
 class Paho5Qos2Test(Paho5Test):
     qos = 2
 
+    @unittest.skip("it loses jobs that wait for the handler; see docs/reference/compatibility.md")
+    def test_the_leader_is_killed(self):
+        super().test_the_leader_is_killed()
+
     def test_one_job_always_throws(self):
         """The manual warns of this: the library completes the job, despite manual mode."""
         self.shop.order("broken", 1)

@@ -3,6 +3,7 @@ import org.springframework.context.annotation.AnnotationConfigApplicationContext
 import org.springframework.integration.StaticMessageHeaderAccessor;
 import org.springframework.integration.config.EnableIntegration;
 import org.springframework.integration.dsl.IntegrationFlow;
+import org.springframework.integration.mqtt.core.DefaultMqttPahoClientFactory;
 import org.springframework.integration.mqtt.inbound.MqttPahoMessageDrivenChannelAdapter;
 import org.springframework.integration.mqtt.inbound.Mqttv5PahoMessageDrivenChannelAdapter;
 import org.springframework.integration.mqtt.support.MqttHeaders;
@@ -14,9 +15,11 @@ final class SpringWorker {
   public static void main(String[] args) {
     String url = "tcp://127.0.0.1:" + args[0];
     String id = UUID.randomUUID().toString();
+    var factory = new DefaultMqttPahoClientFactory();
+    factory.getConnectionOptions().setAutomaticReconnect(true); // an exception disconnects 3.1.1
     var adapter = args[1].equals("5")
         ? new Mqttv5PahoMessageDrivenChannelAdapter(url, id, args[3])
-        : new MqttPahoMessageDrivenChannelAdapter(url, id, args[3]);
+        : new MqttPahoMessageDrivenChannelAdapter(url, id, factory, args[3]);
     adapter.setManualAcks(true); // or Paho for MQTT 5.0 acknowledges a job that has failed
     var ledger = new Ledger(args[4]);
     var context = new AnnotationConfigApplicationContext();
