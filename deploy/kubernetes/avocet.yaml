@@ -42,7 +42,7 @@ data:
   # The numbers of voters and of pods.
   size: "3 3\n"
   # These tell the next upgrade's hook whether pods will restart, and whether that is safe.
-  revision: "2115208476cea43acd43339759f0e8e9c5d65d6e0a9e05f66afc542da64661f4"
+  revision: "a05e1dd818c7fc4a90f3fb4b20310922f9633bb63084c16d852a1b2fc6e1c7b2"
   guarded: "true"
   # The pods whose broker is stopped, one on each line.
   maintenance: ""
