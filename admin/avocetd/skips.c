@@ -72,7 +72,7 @@ static void put_publish(json_t *o, const struct command_publish *p)
     json_object_set_new(o, "payload_base64", json_base64(p->message.payload));
 }
 
-/* Who has sent it, as far as the command tells. */
+/* The sender, as far as the command names it. */
 static void put_source(json_t *o, const struct machine *m,
                        const struct command *c)
 {

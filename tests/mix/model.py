@@ -252,7 +252,7 @@ class Model:
     def identify(self, payload):
         number = payload.partition(b":")[0]
         assert number.isdigit() and 0 < int(number) <= len(self.messages), \
-            f"M3: nobody published {payload[:80]}"
+            f"M3: no client published {payload[:80]}"
         message = self.messages[int(number) - 1]
         assert payload.decode() == message.payload, f"M3: the payload of {message} has changed"
         return message
