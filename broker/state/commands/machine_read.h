@@ -40,7 +40,7 @@ struct machine_session {
     bool durable, online;
     bool is_bridge;    /* the local session of one of this cluster's bridges */
     bool lacks_remote; /* that bridge is not connected to its remote broker */
-    bool unlogged; /* its OPEN is not in the log: a cluster of one */
+    bool unlogged;     /* its OPEN is not in the log: a cluster of one */
     uint8_t version;
     bool clean_start;
     uint16_t keep_alive, port;
