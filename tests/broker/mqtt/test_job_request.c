@@ -91,3 +91,25 @@ Test(job_request, options_are_checked_and_survive_encoding)
     o = job_options_decode(&r);
     cr_assert(reader_done(&r) && o.concurrency == 1024 && !o.properties);
 }
+
+Test(job_request, a_token_has_its_exact_name_and_at_least_16_bytes)
+{
+    const char *text = "0123456789abcdef";
+    struct bytes token;
+    cr_assert_null(job_token_parse(&token, list_of("other", text)));
+    cr_assert_eq(token.len, 0);
+    cr_assert_null(job_token_parse(&token, list_of("job-token", text)));
+    cr_assert(bytes_equal_str(token, text));
+    cr_assert_not_null(job_token_parse(&token, list_of("job-token", text + 1)));
+    cr_assert_not_null(job_token_parse(&token, list_of("job_token", text)));
+}
+
+Test(job_request, a_claim_is_encoded_with_the_other_options)
+{
+    job_options_encode(&list,
+                       (struct job_options){.claim = 7, .concurrency = 1024});
+    struct reader r = reader_of(buf_bytes(&list));
+    const struct job_options options = job_options_decode(&r);
+    cr_assert(reader_done(&r));
+    cr_assert(options.claim == 7 && options.concurrency == 1024);
+}
