@@ -272,6 +272,7 @@ static struct majority find_majority(struct health *h,
         enough |= bit_if(!r->memory_low, id);
     }
     h->healthy = fast & disk & enough;
+    h->omissible = is_majority(disk, voters) ? h->serving : 0;
     return (struct majority){.fast = is_majority(fast, voters),
                              .fast_with_disk = is_majority(fast & disk, voters),
                              .memory_ample = is_majority(ample, voters),
@@ -451,7 +452,7 @@ void health_summarize(const struct health *h, struct resource_summary *s,
                       uint64_t live)
 {
     uint64_t counted = live & ~(h->omitted | h->dropped);
-    resource_summarize(s, reports, voters, counted);
+    resource_summarize(s, reports, voters, counted, h->omissible);
     s->behind |= h->late & counted;
     s->busy = (s->busy | (h->verdict.lagging & counted)) & ~h->unpaced;
     s->memory_low |= h->memory_binds & live & ~h->dropped;

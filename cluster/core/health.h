@@ -93,6 +93,7 @@ struct health {
     uint64_t reporting; /* nodes with a recent report */
     uint64_t serving;   /* those of them that serve and are not omitted */
     uint64_t healthy;   /* those of them that are not strained at all */
+    uint64_t omissible; /* those of them that a full disk would get omitted */
     uint64_t due;       /* nodes to drop now; see health_drop() */
 
     uint64_t omitted, dropped;

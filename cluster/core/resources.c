@@ -68,7 +68,7 @@ static uint64_t smaller(uint64_t a, uint64_t b)
 
 void resource_summarize(struct resource_summary *s,
                         const struct resource_report *reports, uint64_t voters,
-                        uint64_t live)
+                        uint64_t live, uint64_t omissible)
 {
     struct resource_summary now = {0};
     bool complete = true;
@@ -97,6 +97,7 @@ void resource_summarize(struct resource_summary *s,
     uint64_t stuck = now.behind & now.disk_low;
     int healthy = __builtin_popcountll(voters & live & ~now.disk_low);
     if (healthy > __builtin_popcountll(voters) / 2) {
+        stuck &= ~omissible;
         now.disk_low = stuck;
     }
     now.behind &= ~stuck;

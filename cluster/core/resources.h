@@ -47,9 +47,11 @@ void resource_summary_decode(struct resource_summary *s, struct reader *in);
  * Memory: one live node that is low refuses work everywhere, because every node
  * holds the same state.
  * Disk: a minority of the voters may run out and drop out. Work is refused when
- * the others are no majority, or when a low node cannot keep up. */
+ * the others are no majority. A low node that cannot keep up may never catch
+ * up, so publishers wait for it only if it is `omissible`, which bounds the
+ * wait. Otherwise work is refused. */
 void resource_summarize(struct resource_summary *s,
                         const struct resource_report *reports, uint64_t voters,
-                        uint64_t live);
+                        uint64_t live, uint64_t omissible);
 
 #endif

@@ -218,9 +218,10 @@ Test(health, a_low_disk_counts_only_when_it_holds_the_others_back)
     cr_assert_eq(ever_omitted | summary.disk_low, 0);
     resources[2].behind = true;
     run(1000);
-    cr_assert_eq(summary.disk_low, BIT(2));
+    cr_assert_eq(summary.behind, BIT(2));
+    cr_assert_eq(summary.disk_low, 0, "publishers wait, and are not refused");
     run(1100);
-    cr_assert_eq(summary.disk_low, 0);
+    cr_assert_eq(summary.disk_low | summary.behind, 0);
     cr_assert_eq(health.nodes[2].cause, CLUSTER_CAUSE_DISK_FULL);
 }
 

@@ -68,10 +68,26 @@ Test(resources, low_disks_refuse_when_the_rest_is_no_majority)
     assert_everywhere(0, CLUSTER_NODE_BIT(1) | CLUSTER_NODE_BIT(2), 0);
 }
 
-Test(resources, publishers_do_not_wait_for_a_node_without_space)
+Test(resources, publishers_wait_briefly_for_a_node_without_space)
 {
-    report(3, (struct resource_report){.disk_low = true, .behind = true});
-    assert_everywhere(0, CLUSTER_NODE_BIT(3), 0);
+    uint64_t full = follower_id();
+    report(full, (struct resource_report){.disk_low = true, .behind = true});
+    assert_everywhere(CLUSTER_NODE_BIT(full), 0, 0);
+    run(2300);
+    const struct resource_summary *s = core_resources(nodes[leader_id()].core);
+    cr_assert_eq(s->behind | s->disk_low, 0);
+}
+
+Test(resources, publishers_do_not_wait_for_a_full_node_that_is_never_omitted)
+{
+    const struct resource_report reports[CLUSTER_NODES_MAX + 1] = {
+        [3] = {.disk_low = true, .behind = true}};
+    uint64_t all =
+        CLUSTER_NODE_BIT(1) | CLUSTER_NODE_BIT(2) | CLUSTER_NODE_BIT(3);
+    struct resource_summary s = {0};
+    resource_summarize(&s, reports, all, all, 0);
+    cr_assert_eq(s.disk_low, CLUSTER_NODE_BIT(3));
+    cr_assert_eq(s.behind, 0);
 }
 
 Test(resources, a_node_that_is_down_exerts_no_pressure_but_keeps_its_capacity)
