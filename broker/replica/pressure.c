@@ -10,6 +10,7 @@
 #include "broker/state/timeouts/repeats.h"
 
 #define REMOTE_RESERVE_BYTES (8U << 20)
+#define PEAK_RESERVE_DIVISOR 64U /* of the memory limit */
 
 static bool clears_retained(const struct replica *r,
                             const struct command_publish *publish)
@@ -26,7 +27,8 @@ static bool cancels_timeout(const struct command_publish *publish)
 
 /* A step that cancels a time-out may use half of the disk reserve, and memory
  * up to the limit. What is left of another node's reserve is unknown here, so
- * such steps then get a fixed allowance. */
+ * such steps then get a fixed allowance. They also get a small one beyond the
+ * memory limit, which a checkpoint's buffers can reach for a moment. */
 static bool draws_on_reserve(struct replica *r,
                              const struct command_publish *publish)
 {
@@ -36,14 +38,16 @@ static bool draws_on_reserve(struct replica *r,
     struct cluster_status status;
     cluster_status(r->cluster, &status);
     size_t size = message_parts_size(&publish->message);
-    if (status.disk.available < status.disk.reserve / 2 + size ||
-        budget_used() + size > budget_limit()) {
+    if (status.disk.available < status.disk.reserve / 2 + size) {
         return false;
     }
-    if (status.full ? status.disk.low : budget_is_tight()) {
+    uint64_t allowance = REMOTE_RESERVE_BYTES;
+    if (budget_used() + size > budget_limit()) {
+        allowance = budget_limit() / PEAK_RESERVE_DIVISOR;
+    } else if (status.full ? status.disk.low : budget_is_tight()) {
         return true;
     }
-    if (r->reserve_bytes + size > REMOTE_RESERVE_BYTES) {
+    if (r->reserve_bytes + size > allowance) {
         return false;
     }
     r->reserve_bytes += size;
