@@ -166,6 +166,8 @@ class WorkerTest(unittest.TestCase):
                 return (group["inflight"] > (order[-1] == b"high")
                         and group["inflight"] + group["depth"] == unfinished)
             wait_until(has_reservation, 10, "the next urgent job is at the worker's node")
+            # This PUBACK follows the reservation to the thread that serves the connection.
+            client.publish("rank/barrier", b"x", 1, retain=True)
             client.ack(mqtt.PUBACK, job.id)
         self.assertEqual(order, ([b"high"] * 4 + [b"low"]) * 2)
 
