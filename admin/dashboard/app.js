@@ -145,7 +145,7 @@ function makeMenu() {
   };
   const frame =
     h("aside", {class: "side"},
-      h("div", {class: "brand"}, h("img", {src: "/logo.svg", alt: "", width: 28, height: 28}), "Avocet",
+      h("div", {class: "brand"}, h("img", {src: "logo.svg", alt: "", width: 28, height: 28}), "Avocet",
         opener),
       nav,
       h("footer", {},

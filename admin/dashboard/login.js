@@ -30,9 +30,10 @@ export function loginPage(why, enter) {
     send.disabled = false;
   }
 
+  api.originProblem().then((problem) => problem && show(said, problem));
   return h(
     "main", {class: "login"},
-    h("form", {onsubmit: submit}, h("img", {src: "/logo.svg", alt: "", width: 56, height: 56}),
+    h("form", {onsubmit: submit}, h("img", {src: "logo.svg", alt: "", width: 56, height: 56}),
       h("h1", {}, "Avocet"), h("p", {class: "quiet"}, t("login.about")), field(t("login.name"), name),
       field(t("login.password"), password), said, send),
     choice(t("language"), Object.entries(languages), language, chooseLanguage));

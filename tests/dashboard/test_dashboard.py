@@ -174,7 +174,7 @@ class DashboardTest(unittest.TestCase):
 
     def test_a_wrong_password_and_an_old_login_are_told(self):
         b = self.browser
-        b.run("sessionStorage.setItem('avocet.token',"
+        b.run("localStorage.setItem('avocet.token',"
               "JSON.stringify({token: 'old', role: 'administrator'}))")
         b.driver.refresh()
         self.wait("[role=alert]", "has expired")

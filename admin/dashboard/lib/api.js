@@ -1,7 +1,12 @@
-// The node's HTTP API. A token from POST /login is kept for this tab.
+// The cluster's HTTP API. All tabs of the browser share the token from POST /login.
 
-const KEY = "avocet.token";
+/** The dashboard's URL, with a reverse proxy's path prefix and a trailing slash. */
+export const base = new URL("..", import.meta.url);
+
+const KEY = `avocet.token${base.pathname.slice(0, -1)}`;
 const TIMEOUT_MS = 8000;
+const PATH_HEADER_MAX = 4096;
+const ATTEMPTS = 4;
 
 export class ApiError extends Error {
   constructor(status, code, message) {
@@ -11,45 +16,65 @@ export class ApiError extends Error {
   }
 }
 
-const session = JSON.parse(sessionStorage.getItem(KEY) ?? "null") ?? {};
+const stored = () => JSON.parse(localStorage.getItem(KEY) ?? "null") ?? {};
+
+/** The response of POST /login, and `user`. */
+let session = stored();
 
 export const loggedIn = () => session.token !== undefined;
 export const userName = () => session.user;
 /** Only administrators see what changes things. */
 export const mayChange = () => session.role === "administrator";
 
-function keep(token, role, user) {
-  Object.assign(session, {token, role, user});
-  if (token === undefined) sessionStorage.removeItem(KEY);
-  else sessionStorage.setItem(KEY, JSON.stringify(session));
+function keep(login) {
+  session = login;
+  if (loggedIn() && !login.must_change_password) localStorage.setItem(KEY, JSON.stringify(login));
+  else localStorage.removeItem(KEY);
 }
 
 let ended;
 /** `then` hears when the login has ended: "expired", or "" after logOut(). */
 export const whenEnded = (then) => ended = then;
 function end(why) {
-  keep(undefined);
+  keep({});
   ended(why);
 }
+
+// Another tab has logged in or out.
+addEventListener("storage", ({key}) => {
+  if (key !== KEY) return;
+  const before = session;
+  session = stored();
+  if (!loggedIn()) ended("");
+  else if (session.user !== before.user || session.role !== before.role) location.reload();
+});
 
 let warned;
 /** `then` gets the warnings of each change that has succeeded. */
 export const whenWarned = (then) => warned = then;
 
-async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_MS) {
+function request(method, path, body, signal) {
   const headers = {Authorization: `Bearer ${session.token ?? ""}`};
   if (body !== undefined) headers["Content-Type"] = "application/json";
+  // Some proxies decode %2F, so the node gets a copy of the path.
+  const exact = `/api/v5${path.split("?")[0]}`;
+  if (exact.includes("%2F") && exact.length <= PATH_HEADER_MAX) headers["Avocet-Path"] = exact;
+  return fetch(`${base}api/v5${path}`, {
+    method,
+    headers,
+    body: body === undefined ? undefined : JSON.stringify(body),
+    credentials: "omit",  // or the browser itself would ask for a password
+    signal,
+  });
+}
+
+async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_MS) {
   try {
-    const answer = await fetch(`/api/v5${path}`, {
-      method,
-      headers,
-      body: body === undefined ? undefined : JSON.stringify(body),
-      credentials: "omit",  // or the browser itself would ask for a password
-      signal: AbortSignal.timeout(timeoutMs),
-    });
+    const answer = await request(method, path, body, AbortSignal.timeout(timeoutMs));
     const text = await answer.text();
     const warning = answer.headers.get("Avocet-Warning");
-    if (warning !== null && answer.ok && method !== "GET") warned?.(warning);
+    // Deferred, because a login replaces the whole page.
+    if (warning !== null && answer.ok && method !== "GET") setTimeout(() => warned?.(warning));
     return {
       status: answer.status,
       ok: answer.ok,
@@ -60,10 +85,14 @@ async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_
   }
 }
 
-async function call(method, path, body, parse, timeoutMs) {
+async function call(method, path, body, parse, timeoutMs, attempt = 1) {
+  const {token} = session;
   const {status, ok, json} = await send(method, path, body, parse, timeoutMs);
   if (ok) return json;
-  if (status === 401 && path !== "/login" && loggedIn()) end("expired");
+  // This node could not check the token. A load balancer sends the next attempt to another one.
+  if (json?.token_unverified && attempt < ATTEMPTS)
+    return call(method, path, body, parse, timeoutMs, attempt + 1);
+  if (status === 401 && path !== "/login" && loggedIn() && token === session.token) end("expired");
   throw new ApiError(status, json?.code ?? "", json?.message ?? String(status));
 }
 
@@ -92,21 +121,24 @@ export const remove = (where, body) => call("DELETE", where, body);
 
 /** Downloads a binary response of any duration; fails if it breaks off. */
 export async function postForBlob(where) {
-  const answer = await fetch(`/api/v5${where}`, {
-    method: "POST",
-    headers: {Authorization: `Bearer ${session.token ?? ""}`},
-    credentials: "omit",
-  });
+  const answer = await request("POST", where);
   if (answer.ok) return answer.blob();
   if (answer.status === 401) end("expired");
   const {code, message} = await answer.json();
   throw new ApiError(answer.status, code, message);
 }
 
+/** Why the node refuses requests from this page's address; undefined if it accepts them. */
+export async function originProblem() {
+  // Browsers send the Origin header with a POST. Without credentials, this one has no effect.
+  const answer = await send("POST", "/logout").catch(() => undefined);
+  return answer?.status === 403 ? answer.json?.message : undefined;
+}
+
 /** False when another password has to be set first. */
 export async function logIn(username, password) {
   const answer = await call("POST", "/login", {username, password});
-  keep(answer.token, answer.role, username);
+  keep({...answer, user: username});
   return !answer.must_change_password;
 }
 

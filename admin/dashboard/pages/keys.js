@@ -15,7 +15,7 @@ const showSecret = (key) => dialog({
   body: [
     h("p", {}, t("keys.once")),
     facts([[t("keys.key"), code(key.api_key)], [t("keys.secret"), code(key.api_secret)]]),
-    h("pre", {class: "block"}, `curl -u '${key.api_key}:${key.api_secret}' ${location.origin}/api/v5/nodes`)
+    h("pre", {class: "block"}, `curl -u '${key.api_key}:${key.api_secret}' ${api.base}api/v5/nodes`)
   ],
   wide: true,
 });
@@ -108,7 +108,7 @@ export default {
     const refresh = async () => rows.update(await keysWithTenants());
     page.aside(button(t("keys.new"), () => newDialog(refresh), {kind: "primary", icon: "plus"}));
     page.root.append(
-      h("p", {class: "lead"}, t("keys.lead"), " ", h("a", {href: "/api-docs"}, t("keys.docs"))),
+      h("p", {class: "lead"}, t("keys.lead"), " ", h("a", {href: "api-docs"}, t("keys.docs"))),
       h("section", {class: "panel"}, rows.element));
     page.every(10, refresh);
   },
