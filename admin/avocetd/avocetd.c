@@ -78,6 +78,10 @@ static void usage(FILE *out)
         "      --identify      show which node the data belongs to, as JSON\n"
         "      --yes           do not ask for confirmation\n"
         "\n"
+        "For 'avocetctl cluster' (the node may be running):\n"
+        "      --describe      show the node's id, directory and hosts\n"
+        "      --prepare       write new data beside the present data\n"
+        "\n"
         "Signals:\n"
         "  SIGTERM, SIGINT     shut down gracefully\n"
         "  SIGHUP              reload the configuration, reopen the log file\n"
@@ -103,6 +107,8 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"skip", required_argument, NULL, 'k'},
         {"compact", no_argument, NULL, 'p'},
         {"identify", no_argument, NULL, 'd'},
+        {"describe", no_argument, NULL, 'D'},
+        {"prepare", optional_argument, NULL, 'R'},
         {"yes", no_argument, NULL, 'y'},
         {"version", no_argument, NULL, 'v'},
         {"help", no_argument, NULL, 'h'},
@@ -154,6 +160,15 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         case 'd':
             out->offline.task = OFFLINE_IDENTIFY;
             break;
+        case 'D':
+            out->offline.task = OFFLINE_DESCRIBE;
+            break;
+        case 'R':
+            if (!daemon_parse_prepare(&out->offline, optarg)) {
+                fprintf(stderr, "avocetd: invalid --prepare '%s'\n", optarg);
+                return 2;
+            }
+            break;
         case 'y':
             out->offline.yes = true;
             break;
@@ -187,6 +202,10 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
                   ? "avocetd: --paused requires --restore\n"
                   : "avocetd: --frozen requires --restore or --salvage\n",
               stderr);
+        return 2;
+    }
+    if (out->offline.prepare && out->offline.task != OFFLINE_RESTORE) {
+        fputs("avocetd: --prepare requires a value or --restore\n", stderr);
         return 2;
     }
     if (out->offline.inspect && out->offline.task != OFFLINE_RECOVER) {
@@ -599,6 +618,8 @@ int main(int argc, char **argv)
     }
     if (status == 0 && args.test) {
         status = test(&cfg, args.config);
+    } else if (status == 0 && !daemon_complete_replacement(&cfg)) {
+        status = 1;
     } else if (status == 0 && args.offline.task != OFFLINE_NONE) {
         status = daemon_offline(&cfg, &args.offline);
     } else if (status == 0) {

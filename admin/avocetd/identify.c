@@ -1,6 +1,7 @@
 #include "admin/avocetd/identify.h"
 
 #include "base/error.h"
+#include "broker/config/config.h"
 #include "broker/state/ground/store/rows.h"
 #include "broker/state/model/settings.h"
 #include "cluster/offline/identify.h"
@@ -58,6 +59,19 @@ static int find_user_data(void *ctx, struct tables *state)
     return *used ? 0 : rc;
 }
 
+/* Consumes `answer`. */
+static int print_answer(json_t *answer, char *error)
+{
+    if (answer == NULL) {
+        (void)snprintf(error, 256, "persistence_location is not valid UTF-8");
+        return ERR_INVALID;
+    }
+    (void)json_dumpf(answer, stdout, 0);
+    (void)putchar('\n');
+    json_decref(answer);
+    return 0;
+}
+
 int daemon_identify(const struct offline_options *opt, char *error)
 {
     struct offline_identity found;
@@ -69,16 +83,32 @@ int daemon_identify(const struct offline_options *opt, char *error)
     if (rc != 0) {
         return rc;
     }
-    json_t *answer =
+    return print_answer(
         json_pack("{s:s,s:I,s:b,s:b}", "directory", opt->data_dir, "node_id",
                   (json_int_t)found.id, "clustered", found.clustered, "used",
-                  used || found.log_ahead);
-    if (answer == NULL) {
-        (void)snprintf(error, 256, "persistence_location is not valid UTF-8");
-        return ERR_INVALID;
+                  used || found.log_ahead),
+        error);
+}
+
+/* Of "HOST:PORT" or "[HOST]:PORT". */
+static json_t *host_json(const char *address)
+{
+    bool bracketed = address[0] == '[';
+    const char *host = address + bracketed;
+    return json_stringn(host, strcspn(host, bracketed ? "]" : ":"));
+}
+
+int daemon_describe(const struct config *cfg, char *error)
+{
+    json_t *hosts = json_object();
+    for (size_t i = 0; i < cfg->member_count; i++) {
+        char id[16];
+        (void)snprintf(id, sizeof id, "%u", (unsigned)cfg->members[i].id);
+        json_object_set_new(hosts, id, host_json(cfg->members[i].address));
     }
-    (void)json_dumpf(answer, stdout, 0);
-    (void)putchar('\n');
-    json_decref(answer);
-    return 0;
+    return print_answer(json_pack("{s:s,s:I,s:b,s:o}", "directory",
+                                  cfg->data_dir, "node_id",
+                                  (json_int_t)cfg->node_id, "api",
+                                  cfg->admin_listener != NULL, "hosts", hosts),
+                        error);
 }

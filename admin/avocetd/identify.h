@@ -9,4 +9,8 @@
  * a message in `error` (256 bytes). */
 int daemon_identify(const struct offline_options *opt, char *error);
 
+/* --describe: prints what avocetctl needs of the configuration, as JSON. */
+struct config;
+int daemon_describe(const struct config *cfg, char *error);
+
 #endif

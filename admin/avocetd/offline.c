@@ -4,6 +4,7 @@
 #include "admin/avocetd/restore_review.h"
 #include "admin/avocetd/salvage.h"
 #include "admin/avocetd/user.h"
+#include "admin/json/text.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
@@ -12,6 +13,7 @@
 #include "broker/state/machine/checkpoint.h"
 #include "broker/state/model/id_skip.h"
 #include "cluster/offline/offline.h"
+#include "cluster/offline/replace.h"
 #include "cluster/options.h"
 #include "storage/compact.h"
 #include "storage/dir.h"
@@ -19,9 +21,12 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #define PIECE_BYTES (1u << 20)
+/* Left for a running node: twice its disk reserve. */
+#define SPARE_BYTES (UINT64_C(512) << 20)
 
 static struct offline_options options_of(const struct config *cfg)
 {
@@ -147,15 +152,41 @@ static int recover(const struct config *cfg, const struct offline_order *order,
     return rc;
 }
 
+struct backup_source {
+    FILE *in;
+    const char *spared; /* a directory whose disk must not fill up, or NULL */
+};
+
+static bool is_disk_low(const char *directory)
+{
+    struct statvfs fs;
+    return statvfs(directory, &fs) == 0 && fs.f_bavail < fs.f_blocks / 4 &&
+           (uint64_t)fs.f_bavail * fs.f_frsize < SPARE_BYTES;
+}
+
 static int next_piece(void *ctx, struct buf *out)
 {
-    FILE *in = ctx;
+    const struct backup_source *source = ctx;
+    FILE *in = source->in;
+    if (source->spared != NULL && is_disk_low(source->spared)) {
+        return ERR_NOSPACE;
+    }
     size_t n = fread(buf_reserve(out, PIECE_BYTES), 1, PIECE_BYTES, in);
     out->len += n;
     if (n == PIECE_BYTES) {
         return 1;
     }
     return ferror(in) ? ERR_IO : 0;
+}
+
+/* Redirects `opt` to *directory, which the caller frees. */
+static int begin_preparing(struct offline_options *opt, char **directory,
+                           char *error)
+{
+    int rc = daemon_become_owner(opt->data_dir);
+    rc = rc != 0 ? rc : replace_begin(opt->data_dir, directory, error);
+    opt->data_dir = *directory;
+    return rc;
 }
 
 static int restore(const struct config *cfg, const struct offline_order *order,
@@ -170,15 +201,22 @@ static int restore(const struct config *cfg, const struct offline_order *order,
         return ERR_IO;
     }
     struct restore_review review = {.freeze = order->frozen,
+                                    .replaces = order->prepare,
                                     .outbound.pause = order->paused};
     opt.review = restore_review_state;
     opt.review_ctx = &review;
-    int rc = offline_restore(&opt, next_piece, in, error);
+    char *prepared = NULL;
+    int rc = order->prepare ? begin_preparing(&opt, &prepared, error) : 0;
+    struct backup_source source = {.in = in, .spared = prepared};
+    rc = rc != 0 ? rc : offline_restore(&opt, next_piece, &source, error);
+    mem_free(prepared);
     if (!piped) {
         (void)fclose(in); /* read only */
     }
     if (rc == 0) {
-        puts("the backup was restored; start this node to begin a new cluster");
+        puts(order->prepare ? "the backup is complete and usable"
+                            : "the backup was restored; start this node to "
+                              "begin a new cluster");
         restore_review_advise(&review, cfg);
     }
     outbound_close(&review.outbound);
@@ -219,6 +257,60 @@ static int identify(const struct config *cfg, const struct offline_order *order,
     return daemon_identify(&opt, error);
 }
 
+static int describe(const struct config *cfg, const struct offline_order *order,
+                    char *error)
+{
+    return daemon_describe(cfg, error);
+}
+
+static int prepare_empty(const struct config *cfg,
+                         const struct offline_order *order, char *error)
+{
+    struct offline_options opt = options_of(cfg);
+    char *prepared = NULL;
+    int rc = begin_preparing(&opt, &prepared, error);
+    rc = rc != 0 ? rc : replace_write_empty(&opt, order->origin, error);
+    mem_free(prepared);
+    return rc;
+}
+
+static int prepare_cancel(const struct config *cfg,
+                          const struct offline_order *order, char *error)
+{
+    int rc = daemon_become_owner(cfg->data_dir);
+    if (rc == 0) {
+        replace_cancel(cfg->data_dir);
+    }
+    return rc;
+}
+
+bool daemon_parse_prepare(struct offline_order *order, const char *value)
+{
+    uint64_t origin = 0;
+    if (value == NULL) {
+        order->prepare = true;
+    } else if (strcmp(value, "cancel") == 0) {
+        order->task = OFFLINE_PREPARE_CANCEL;
+    } else if (text_number(bytes_str(value), &origin) && origin != 0 &&
+               origin <= UINT32_MAX) {
+        order->task = OFFLINE_PREPARE_EMPTY;
+        order->origin = (uint32_t)origin;
+    } else {
+        return false;
+    }
+    return true;
+}
+
+bool daemon_complete_replacement(const struct config *cfg)
+{
+    char error[256] = "";
+    if (replace_complete(cfg->data_dir, error) != 0) {
+        fprintf(stderr, "avocetd: %s\n", error);
+        return false;
+    }
+    return true;
+}
+
 int daemon_offline(const struct config *cfg, const struct offline_order *order)
 {
     static int (*const tasks[])(const struct config *,
@@ -229,6 +321,9 @@ int daemon_offline(const struct config *cfg, const struct offline_order *order)
         [OFFLINE_COMPACT] = compact,
         [OFFLINE_SALVAGE] = salvage,
         [OFFLINE_IDENTIFY] = identify,
+        [OFFLINE_DESCRIBE] = describe,
+        [OFFLINE_PREPARE_EMPTY] = prepare_empty,
+        [OFFLINE_PREPARE_CANCEL] = prepare_cancel,
     };
     char error[256] = "";
     hash_init();

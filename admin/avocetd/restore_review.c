@@ -1,6 +1,7 @@
 #include "admin/avocetd/restore_review.h"
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/units.h"
 #include "broker/state/ground/store/rows.h"
 #include "broker/state/model/clock.h"
@@ -38,8 +39,8 @@ static void print_forecast(const struct forecast *f, uint64_t wall_ms)
     }
 }
 
-/* A state that does not load is still restored, so that it can be salvaged. */
-static void report(struct restore_review *review, struct tables_view *view)
+/* False if the state does not load. */
+static bool report(struct restore_review *review, struct tables_view *view)
 {
     char error[256] = "its log position is damaged";
     struct reader meta = reader_of(tables_view_meta(view));
@@ -50,13 +51,14 @@ static void report(struct restore_review *review, struct tables_view *view)
         forecast_make(&f, view, at.stamp_ms, wall_ms, error) != 0) {
         (void)fprintf(
             stderr, "avocetd: warning: cannot examine the backup: %s\n", error);
-        return;
+        return false;
     }
     print_forecast(&f, wall_ms);
     review->freeze |= f.frozen;
     review->overdue =
         !f.needs_confirmation &&
         f.delayed_due + f.sessions + f.groups + f.expired + f.trimmed > 0;
+    return true;
 }
 
 int restore_review_freeze(void *unused, struct tables *state)
@@ -79,8 +81,12 @@ int restore_review_state(void *ctx, struct tables *state)
     if (rc != 0) {
         return rc;
     }
-    report(review, view);
+    bool loads = report(review, view);
     tables_view_close(view);
+    /* An empty directory still gets the state, so that it can be salvaged. */
+    if (!loads && review->replaces) {
+        return ERR_CORRUPT;
+    }
     rc = review->freeze ? restore_review_freeze(NULL, state) : 0;
     return rc != 0 ? rc : outbound_review(&review->outbound, state);
 }
@@ -91,9 +97,18 @@ void restore_review_advise(const struct restore_review *review,
     if (review->freeze) {
         puts(RESTORE_FROZEN_TEXT);
     } else if (review->overdue) {
-        puts("what is overdue fires or expires as soon as this node starts; to "
-             "reconcile first, empty its data directory and restore with "
-             "--frozen");
+        printf("what is overdue fires or expires as soon as this node starts; "
+               "to reconcile first, %srestore with --frozen, which also holds "
+               "deliveries and refuses new messages until 'avocetctl cluster "
+               "unfreeze'\n",
+               review->replaces ? "" : "empty its data directory and ");
     }
-    outbound_report(&review->outbound, cfg, review->freeze);
+    if (outbound_report(&review->outbound, cfg, review->freeze) &&
+        !review->outbound.pause && !review->freeze) {
+        (void)fprintf(stderr,
+                      "If this is only a copy, do not start it: %srestore with "
+                      "--paused, which pauses the backup's sinks and all "
+                      "bridges until you resume them.\n",
+                      review->replaces ? "" : "empty its data directory, and ");
+    }
 }

@@ -6,8 +6,9 @@
 #include "admin/avocetd/outbound.h"
 
 struct restore_review {
-    bool freeze;  /* also set if the backup is of a frozen cluster */
-    bool overdue; /* something fires or expires when the node starts */
+    bool freeze;   /* also set if the backup is of a frozen cluster */
+    bool overdue;  /* something fires or expires when the node starts */
+    bool replaces; /* the backup is to replace the data of a working node */
     struct outbound outbound;
 };
 

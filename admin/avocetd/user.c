@@ -127,3 +127,17 @@ int daemon_return_stores(const char *data_dir, const char *dir)
     (void)close(fd); /* read only */
     return given ? 0 : ERR_DENIED;
 }
+
+int daemon_become_owner(const char *dir)
+{
+    struct stat st;
+    if (geteuid() != 0 || stat(dir, &st) != 0 || st.st_uid == 0) {
+        return 0;
+    }
+    const struct passwd *pw = getpwuid(st.st_uid);
+    if (pw == NULL) {
+        fprintf(stderr, "avocetd: the owner of %s is not a known user\n", dir);
+        return ERR_DENIED;
+    }
+    return daemon_switch_user(pw);
+}

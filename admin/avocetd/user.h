@@ -18,4 +18,7 @@ int daemon_switch_user(const struct passwd *pw);
  * user. 0, or ERR_DENIED after a message on stderr. */
 int daemon_return_stores(const char *data_dir, const char *dir);
 
+/* If root runs it, switches to the owner of `dir`, if that exists. */
+int daemon_become_owner(const char *dir);
+
 #endif

@@ -42,6 +42,8 @@ _avocetctl()
         "audit "*) next="--page --limit" ;;
         "cluster init "*) next="--name" ;;
         "cluster install "*) next="--timeout --force" ;;
+        "cluster restore "*) next="--timeout --yes --paused --frozen" ;;
+        "cluster rejoin "*) next="--timeout --yes" ;;
         "cluster join "*) next="--once --timeout" ;;
         "cluster move "*) next="--once --timeout" ;;
         "cluster leave "*) next="--once --timeout" ;;
@@ -108,7 +110,7 @@ _avocetctl()
         case "${typed[*]}" in
         "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys tenants passwd certs definitions backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
-        cluster) next="status init install join move leave promote demote transfer confirm-time unfreeze recover" ;;
+        cluster) next="status init install restore rejoin join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;
         config) next="get set reset" ;;
         listeners) next="list add remove stop start" ;;
@@ -131,7 +133,7 @@ _avocetctl()
         tenants) next="list set show purge delete" ;;
         definitions) next="export diff apply" ;;
         import) next="emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db" ;;
-        "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
+        "cluster restore" | "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
         "certs" | "salvage") _filedir -d ;;
         esac
     fi

@@ -5,7 +5,7 @@ _avocetctl_argument() {
     local typed="${words[1,CURRENT-1]}"
     case $typed in
     traces) _values 'subcommand' list start show stop remove ;;
-    cluster) _values 'subcommand' status init install join move leave promote demote transfer confirm-time unfreeze recover ;;
+    cluster) _values 'subcommand' status init install restore rejoin join move leave promote demote transfer confirm-time unfreeze recover ;;
     evacuation) _values 'subcommand' start status stop ;;
     config) _values 'subcommand' get set reset ;;
     listeners) _values 'subcommand' list add remove stop start ;;
@@ -28,7 +28,7 @@ _avocetctl_argument() {
     tenants) _values 'subcommand' list set show purge delete ;;
     definitions) _values 'subcommand' export diff apply ;;
     import) _values 'subcommand' emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db ;;
-    "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
+    "cluster restore" | "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
     "certs" | "salvage") _files -/ ;;
     *) _message 'argument' ;;
     esac
@@ -91,7 +91,7 @@ _avocetctl() {
             traces\:"list, start, show, stop, remove"
             bench\:"Measure throughput and latency with one client pair"
             call\:"Send any request to the HTTP API"
-            cluster\:"status, init, install, join, move, leave, promote, demote, transfer, confirm-time, unfreeze, recover"
+            cluster\:"status, init, install, restore, rejoin, join, move, leave, promote, demote, transfer, confirm-time, unfreeze, recover"
             evacuation\:"start, status, stop"
             config\:"get, set, reset"
             listeners\:"list, add, remove, stop, start"

@@ -1,23 +1,16 @@
 """From the Debian package to a secure cluster, with `avocetctl cluster init` and `cluster install`
 on hosts that have their own network, file system and systemd (hosts.py)."""
 import concurrent.futures
-import json
-import os
-import pathlib
 import re
-import subprocess
-import tempfile
 import unittest
 
 import system_modules  # noqa: F401
 import chart
 import hosts
 import tier
-from chart_release import PROGRAMS, wait_until
+from chart_release import wait_until
+from package_case import LOGIN, MAIN_PID, PackageCase
 
-BUILD = pathlib.Path(os.environ.get("AVOCET_BUILD", chart.ROOT / "build/dev"))
-LOGIN = '-V 5 -p 8883 --cafile /etc/avocet/api-ca.crt -u app -P "$(cat /etc/avocet/mqtt-password)"'
-MAIN_PID = "systemctl show avocet --property MainPID --value"
 BALANCER = """
 listen mqtt
     bind 127.0.0.1:8884
@@ -43,43 +36,7 @@ done"""
 
 
 @tier.deep_only
-@unittest.skipUnless(hosts.AVAILABLE, "needs root and systemd-nspawn")
-class InstallTest(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        with tempfile.TemporaryDirectory() as made:
-            subprocess.run(["cpack", "--config", BUILD / "CPackConfig.cmake", "-B", made, "-D",
-                            "CPACK_DEBIAN_COMPRESSION_TYPE=gzip"], cwd=made, check=True,
-                           stdout=subprocess.DEVNULL, timeout=300)
-            cls.package = next(pathlib.Path(made).glob("*.deb")).read_bytes()
-
-    def setUp(self):
-        self.network = self.enterContext(hosts.Network())
-        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-
-    def boot(self, name):
-        host = self.network.boot(name)
-        host.run("cat >/tmp/avocet.deb; dpkg --no-triggers --force-confmiss -i /tmp/avocet.deb\n"
-                 "timeout 90 sh -c 'until avocetctl status; do sleep 0.2; done'", self.package)
-        return host
-
-    def init(self, *words):
-        subprocess.run([PROGRAMS / "avocetctl", "cluster", "init", *words], cwd=self.dir,
-                       check=True, capture_output=True, timeout=60)
-
-    def install(self, host, options="", bundle=None, status=0):
-        path = self.dir / f"{bundle or host.name + '.test'}.bundle"
-        output = host.run(f"avocetctl cluster install - {options}", path.read_bytes(), status)
-        print(f"{host.name}# avocetctl cluster install {path.name} {options}\n{output}", flush=True)
-        return output
-
-    def assert_voters(self, host, *names):
-        def voters():
-            members = json.loads(host.run("avocetctl --json cluster status"))["members"]
-            return {m["id"]: m["address"] for m in members if m["voter"] and m["live"]}
-        wanted = {n: f"{name}:7880" for n, name in enumerate(names, 1)}
-        wait_until(lambda: voters() == wanted, f"the voters are {wanted}")
-
+class InstallTest(PackageCase):
     def assert_is_secure(self, host, other):
         self.assertEqual(host.run(f"ps -o user= -p $({MAIN_PID})"), "avocet\n")
         self.assertEqual(host.run("grep -rl 'PRIVATE KEY' /etc/avocet"),

@@ -101,7 +101,9 @@ class BackupTest(unittest.TestCase):
         copy, restore = commands("backup.md", "Keep a copy off site")
         self.shell("avocetctl backup --keep 7 backups; restic init\n" + copy)
         shutil.rmtree(self.dir)
-        self.restore(restore)
+        # tests/deploy/test_restore.py pipes a backup into the command for installed hosts.
+        self.restore(restore.replace("avocetctl cluster", "-u avocet avocetctl")
+                     .replace(" --yes", ""))
 
     @tier.deep_only
     def test_a_replica_outlives_all_voters(self):

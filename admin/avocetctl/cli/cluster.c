@@ -52,6 +52,38 @@ const struct ctl_command commands_cluster[] = {
         .examples = "sudo avocetctl cluster install 10.0.0.1.bundle",
     },
     {
+        .name = "cluster restore",
+        .arguments = "FILE",
+        .options =
+            OPTION(YES) | OPTION(FROZEN) | OPTION(PAUSED) | OPTION(TIMEOUT),
+        .raw = true,
+        .run = deploy_restore,
+        .summary = "Replace the cluster's data with a backup",
+        .details =
+            "Run it as root on one host, and then 'cluster rejoin' on each of "
+            "the others. FILE may be - for standard input.\n"
+            "Checks the configuration and unpacks the backup while the node "
+            "still runs, and reports what would fire or expire. After a "
+            "confirmation, it restarts the node as a new cluster with that "
+            "data. The previous data moves to replaced-N in the data "
+            "directory. A repeat returns to the backup again.",
+        .examples = "sudo avocetctl cluster restore --frozen avocet.backup",
+    },
+    {
+        .name = "cluster rejoin",
+        .arguments = "HOST",
+        .options = OPTION(YES) | OPTION(TIMEOUT),
+        .run = deploy_rejoin,
+        .summary = "Join the cluster that was restored on another host",
+        .details =
+            "Needs root. Checks that HOST has a quorum, and that its data fits "
+            "on this disk. After a confirmation, it moves this node's data to "
+            "replaced-N in the data directory, restarts the node, and waits "
+            "until it has copied the data of HOST.\n"
+            "Changes nothing if the node already runs in that cluster.",
+        .examples = "sudo avocetctl cluster rejoin 10.0.0.1",
+    },
+    {
         .name = "cluster join",
         .arguments = "ID HOST:PORT",
         .options = OPTION(ONCE) | OPTION(TIMEOUT),

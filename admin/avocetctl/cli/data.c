@@ -73,7 +73,8 @@ const struct ctl_command commands_data[] = {
         .summary = "Start a new cluster from a backup",
         .details = "Restores into the stopped node on this host, whose data "
                    "directory must be empty. If FILE is '-', the backup is "
-                   "read from standard input.\n"
+                   "read from standard input. To replace the data of an "
+                   "installed node, use 'cluster restore'.\n"
                    "Reports the backup's age, and what would fire or expire. "
                    "Use --frozen to cancel outdated time-outs first.\n"
                    "When the node starts, its sinks and bridges call the same "

@@ -18,7 +18,17 @@
 #define LOGINS "/authentication/password_based%3Abuilt_in_database/users"
 #define RULES  "/authorization/sources/built_in_database/rules/users/"
 
+#define COPYING_LINE "this node is copying the cluster's data\n"
+
 enum progress { BLOCKED, COPYING, AWAITING_HOSTS, SERVING };
+
+struct wait {
+    enum progress (*observe)(const struct wait *wait, struct buf *report);
+    const struct api *api;
+    unsigned id;
+    const struct bundle *bundle; /* for await_node() */
+    const char *source;          /* for await_serving() */
+};
 
 /* Returns the HTTP status, or 0. Consumes `body`. Reports a failure in `report`
  * and stores the response in *out; both may be NULL. */
@@ -96,16 +106,39 @@ static enum progress observe_joining(const struct bundle *bundle,
         progress = AWAITING_HOSTS;
     } else if (json_is_true(json_object_get(cluster, "lease")) &&
                json_is_true(json_object_get(self, "linked"))) {
-        buf_add_str(report, "this node is copying the cluster's data\n");
+        buf_add_str(report, COPYING_LINE);
         progress = COPYING;
     }
     json_decref(cluster);
     return progress;
 }
 
-static enum progress observe(const struct bundle *bundle, const struct api *api,
-                             struct buf *report)
+static enum progress observe_replaced(const struct wait *wait,
+                                      struct buf *report)
 {
+    if (wait->source != NULL) {
+        json_t *cluster = survey_host(wait->source, wait->api, NULL);
+        const json_t *self = survey_member(cluster, wait->id);
+        bool active = bytes_equal_str(json_get_bytes(self, "state"), "active");
+        bool linked = json_is_true(json_object_get(self, "linked"));
+        json_decref(cluster);
+        if (!active) {
+            buf_add_str(report, linked ? COPYING_LINE : "");
+            return linked ? COPYING : BLOCKED;
+        }
+    }
+    int status = call(wait->api, "GET", "/status", NULL, NULL, NULL);
+    if (status == 0) { /* again, for the reason */
+        status = call(wait->api, "GET", "/status", NULL, NULL, report);
+    }
+    return status == 200 ? SERVING : BLOCKED;
+}
+
+static enum progress observe_installed(const struct wait *wait,
+                                       struct buf *report)
+{
+    const struct bundle *bundle = wait->bundle;
+    const struct api *api = wait->api;
     struct survey peers = survey_peers(bundle, report);
     json_t *cluster = NULL;
     int status = call(api, "GET", "/cluster", NULL, &cluster, report);
@@ -134,18 +167,17 @@ static void print_news(struct buf *report, json_t *printed)
     }
 }
 
-static enum progress poll_node(const struct bundle *bundle,
-                               const struct api *api, uint64_t timeout_ms)
+static enum progress poll_node(const struct wait *wait, uint64_t timeout_ms)
 {
     uint64_t start_ms = clock_mono_ms();
     uint64_t limit_ms = timeout_ms != 0 ? timeout_ms : PATIENCE_MS;
     json_t *printed = json_object();
     for (;;) {
         struct buf report = {0};
-        enum progress progress = observe(bundle, api, &report);
+        enum progress progress = wait->observe(wait, &report);
         uint64_t waited_ms = clock_mono_ms() - start_ms;
         if (progress == BLOCKED && waited_ms >= QUIET_MS) {
-            report_alarms(api, &report);
+            report_alarms(wait->api, &report);
         }
         print_news(&report, printed);
         buf_close(&report);
@@ -199,7 +231,9 @@ int await_node(const struct bundle *bundle, uint64_t timeout_ms)
                             .cafile = LAYOUT_PUBLIC_CA,
                             .user = "admin",
                             .password = password};
-    enum progress progress = poll_node(bundle, &api, timeout_ms);
+    const struct wait wait = {
+        .observe = observe_installed, .api = &api, .bundle = bundle};
+    enum progress progress = poll_node(&wait, timeout_ms);
     int rc = DONE;
     if (progress == SERVING) {
         print_usage(bundle, &api);
@@ -217,4 +251,17 @@ int await_node(const struct bundle *bundle, uint64_t timeout_ms)
     }
     mem_free(password);
     return rc;
+}
+
+int await_serving(const struct api *api, unsigned id, const char *source,
+                  uint64_t timeout_ms)
+{
+    const struct wait wait = {
+        .observe = observe_replaced, .api = api, .id = id, .source = source};
+    if (poll_node(&wait, timeout_ms) == SERVING) {
+        return DONE;
+    }
+    return control_error("node %u does not serve clients yet; 'journalctl -u "
+                         "avocet' shows why",
+                         id);
 }

@@ -1,8 +1,9 @@
-/* The last step of `avocetctl cluster install`. */
+/* The last step of the commands that start the local node. */
 #ifndef ADMIN_AVOCETCTL_DEPLOY_AWAIT_H
 #define ADMIN_AVOCETCTL_DEPLOY_AWAIT_H
 
 #include "admin/avocetctl/deploy/bundle.h"
+#include "admin/avocetctl/http.h"
 
 #include <stdint.h>
 
@@ -13,5 +14,10 @@
  * copies data. It then also succeeds if a new cluster lacks only hosts that are
  * not installed yet, so that one shell can install them in turn. */
 int await_node(const struct bundle *bundle, uint64_t timeout_ms);
+
+/* Only waits until node `id` serves at `api`, with the same limits. `source` is
+ * the host whose cluster it joins, or NULL. Returns an exit code. */
+int await_serving(const struct api *api, unsigned id, const char *source,
+                  uint64_t timeout_ms);
 
 #endif

@@ -74,7 +74,8 @@ static int check_host(const struct bundle *bundle)
 static int check_id_is_free(struct install *in)
 {
     const struct bundle *bundle = &in->bundle;
-    const struct api api = {.cafile = PENDING_CA,
+    const struct api api = {.url = LAYOUT_URL,
+                            .cafile = PENDING_CA,
                             .user = "admin",
                             .password = bundle->admin_password};
     if (system_write(PENDING_CA, bundle->ca, 0644, SYSTEM_OWN_GROUP) != DONE) {

@@ -90,30 +90,59 @@ struct survey survey_peers(const struct bundle *bundle, struct buf *report)
     return found;
 }
 
+static json_t *get_cluster(const struct api *api, char *error)
+{
+    struct api_reply reply = {0};
+    if (api_call(api, "GET", "/cluster", NULL, &reply, error) == 0) {
+        (void)snprintf(error, API_ERROR_SIZE, "its API answers HTTP %d%s",
+                       reply.status,
+                       reply.status == 401 ? " to this host's password" : "");
+    }
+    json_t *cluster = reply.status == 200 ? json_incref(reply.body) : NULL;
+    api_reply_close(&reply);
+    return cluster;
+}
+
+json_t *survey_host(const char *host, const struct api *api, char *error)
+{
+    char ignored[API_ERROR_SIZE];
+    struct node_address own = {0};
+    error = error != NULL ? error : ignored;
+    if (host == NULL || !api_address(api->url, &own)) {
+        return get_cluster(api, error);
+    }
+    int reason = try_host(host, own.port);
+    if (reason != 0) {
+        (void)snprintf(error, API_ERROR_SIZE, "port %s: %s", own.port,
+                       reason == UNRESOLVED ? "the name does not resolve"
+                                            : strerror(reason));
+        return NULL;
+    }
+    char *address = host_address(host, own.port);
+    char *url = mem_printf("%s://%s", own.tls ? "https" : "http", address);
+    struct api peer = *api;
+    peer.url = url;
+    json_t *cluster = get_cluster(&peer, error);
+    mem_free(url);
+    mem_free(address);
+    return cluster;
+}
+
 json_t *survey_cluster(const struct bundle *bundle, const struct api *api)
 {
     json_t *best = NULL;
     for (unsigned id = 1; id <= CERTS_NODES_MAX; id++) {
         const char *host = bundle->hosts.by_id[id];
         if (host == NULL || id == bundle->id ||
-            json_is_true(json_object_get(best, "lease")) ||
-            try_host(host, BUNDLE_API_PORT) != 0) {
+            json_is_true(json_object_get(best, "lease"))) {
             continue;
         }
-        char error[API_ERROR_SIZE];
-        char *address = host_address(host, BUNDLE_API_PORT);
-        char *url = mem_printf("https://%s", address);
-        struct api peer = *api;
-        struct api_reply reply = {0};
-        peer.url = url;
-        if (api_call(&peer, "GET", "/cluster", NULL, &reply, error) == 0 &&
-            survey_member(reply.body, id) != NULL) {
+        json_t *cluster = survey_host(host, api, NULL);
+        if (survey_member(cluster, id) != NULL) {
             json_decref(best);
-            best = json_incref(reply.body);
+            best = json_incref(cluster);
         }
-        api_reply_close(&reply);
-        mem_free(url);
-        mem_free(address);
+        json_decref(cluster);
     }
     return best;
 }

@@ -20,6 +20,10 @@ struct survey {
 /* Appends a line to `report` for each such host. */
 struct survey survey_peers(const struct bundle *bundle, struct buf *report);
 
+/* GET /cluster of `host`, with the scheme, port, CA and credentials of `api`;
+ * or of `api` itself if `host` is NULL. The caller releases the result. NULL
+ * with a message in `error` (API_ERROR_SIZE, or NULL) if it fails. */
+json_t *survey_host(const char *host, const struct api *api, char *error);
 /* GET /cluster of another host that is a member of a cluster, preferably one
  * with a quorum. NULL if no such host answers. Uses the CA and the credentials
  * of `api`. The caller releases the result. */

@@ -72,6 +72,8 @@ void api_cluster_get(struct request *q)
         s->identity == 0
             ? json_null()
             : json_sprintf("%016llx", (unsigned long long)s->identity));
+    set(o, "origin", json_uint(s->origin));
+    set(o, "state_bytes", json_uint(s->holdings.state_bytes));
     set(o, "description", json_string(""));
     set(o, "nodes", nodes);
     set(o, "self", json_bytes(bytes_str(cfg->node_name)));

@@ -1,0 +1,102 @@
+"""`avocetctl cluster restore` and `cluster rejoin`, run from the manual by a user with sudo."""
+import concurrent.futures
+import pathlib
+import subprocess
+import unittest
+
+import system_modules  # noqa: F401
+import tier
+from chart_release import PROGRAMS
+from ctl import ctl
+from harness import Cluster
+from package_case import MAIN_PID, PackageCase, as_user, manual
+
+RESTORE, REJOIN = manual("operations/backup.md", "Restore")
+BACK_UP = "sudo avocetctl backup BACKUP_FILE"
+DATA = "/var/lib/avocet"
+
+
+class InterruptionTest(unittest.TestCase):
+    def test_a_node_starts_with_the_old_data_or_the_new_after_each_rename(self):
+        renames = [("prepared", "replacing"), ("log", "replacing/log"),
+                   ("state", "replacing/state"), ("replacing/new/log", "log"),
+                   ("replacing/new/state", "state")]
+        node = self.enterContext(Cluster(1)).nodes[0]
+        data, backup = pathlib.Path(node.dir, "data"), f"{node.dir}/backup"
+        ctl(node, "publish", "--retain", "--qos", "1", "earlier", "x")
+        ctl(node, "backup", backup)
+        for done in range(len(renames) + 1):
+            subprocess.run([PROGRAMS / "avocetd", "-c", node.config, "--prepare", "--restore",
+                            backup], check=True, stdout=subprocess.DEVNULL, timeout=60)
+            ctl(node, "publish", "--retain", "--qos", "1", "later", "x")
+            node.kill()
+            for source, target in renames[:done]:
+                (data / source).rename(data / target)
+            node.start()
+            node.wait_serving(60)
+            topics = ctl(node, "retained", "list").stdout
+            self.assertIn("earlier", topics)
+            self.assertEqual("later" in topics, done == 0)
+            for store in ("log", "state"):
+                self.assertEqual(len(list(data.glob(f"replaced-*/{store}/data.mdb"))), done)
+
+
+@tier.deep_only
+class RestoreTest(PackageCase):
+    def test_five_hosts_twice_while_the_old_majority_runs(self):
+        a, b, *others = nodes = self.deploy("abcde")
+        self.store(a, "saved")
+        as_user(a, BACK_UP)
+        self.store(a, "newer")
+        as_user(a, RESTORE + " --yes")
+        as_user(a, "sudo avocetctl cluster rejoin b.test --yes")  # undoes it
+        self.assertEqual(self.stored(a), "newer")
+
+        for _ in range(2):
+            self.assertIn("On e.test, run: " + REJOIN, as_user(a, RESTORE + " --yes"))
+            self.assertIn(REJOIN, as_user(b, RESTORE + " --yes", status=1))
+            self.assertIn("on the other hosts", as_user(a, REJOIN + " --yes", status=1))
+            as_user(b, REJOIN + " --yes")
+            self.assertEqual(self.stored(others[0]), "newer")
+            others[-1].run("systemctl stop avocet")
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                list(pool.map(lambda host: as_user(host, REJOIN + " --yes"), others))
+            self.assert_voters(a, *(f"{name}.test" for name in "abcde"))
+            pid = b.run(MAIN_PID)
+            self.assertRegex(as_user(b, REJOIN + " --yes"), "(?s)already belongs.*unfreeze")
+            self.assertEqual(b.run(MAIN_PID), pid)
+            as_user(b, "sudo avocetctl cluster unfreeze; sudo systemctl restart avocet")
+            self.assertEqual([self.stored(host) for host in nodes], ["saved"] * 5)
+            self.store(b, "newer")
+        self.assertEqual(b.run(f"cd {DATA}; echo repl*; find log state repl* ! -user avocet"),
+                         "replaced-1 replaced-2\n")
+
+    def test_a_refusal_stops_nothing(self):
+        a, = self.deploy("a")
+        self.store(a, "saved")
+        as_user(a, BACK_UP + "; sudo head -c -9 BACKUP_FILE >short; echo no backup at all >text")
+        self.store(a, "newer")
+        before = a.run(f"{MAIN_PID}; echo {DATA}/*rep*")
+        for fault, repair, command, reason in (
+                (":", ":", "avocetctl cluster restore --yes BACKUP_FILE", "with sudo"),
+                (":", ":", RESTORE, "(?s)moved aside.*add --yes"),
+                (":", ":", "sudo avocetctl cluster restore --yes missing", "cannot be read"),
+                (":", ":", "sudo avocetctl cluster restore --yes short", "truncated"),
+                (":", ":", "sudo avocetctl cluster restore --yes text", "cannot be used"),
+                ("chmod g-r /etc/avocet/tls/node.key", "chmod g+r /etc/avocet/tls/node.key",
+                 RESTORE + " --yes", "node.key"),
+                (f"mount --bind {DATA}/log {DATA}/log", f"umount {DATA}/log",
+                 RESTORE + " --yes", "mount point")):
+            a.run(fault)
+            self.assertRegex(as_user(a, command, status=1), reason)
+            a.run(repair)
+            self.assertEqual(a.run(f"{MAIN_PID}; echo {DATA}/*rep*"), before)
+        self.assertEqual(self.stored(a), "newer")
+
+        a.run(f"systemctl stop avocet; echo damaged >{DATA}/state/data.mdb")
+        as_user(a, "sudo cat BACKUP_FILE | sudo avocetctl cluster restore --yes -")
+        self.assertEqual(self.stored(a), "saved")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
