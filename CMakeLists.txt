@@ -1,6 +1,11 @@
 cmake_minimum_required(VERSION 3.25)
 project(avocet VERSION 0.5.0 LANGUAGES C DESCRIPTION "A clustered MQTT broker")
 
+if(NOT CMAKE_SIZEOF_VOID_P EQUAL 8)
+  message(FATAL_ERROR "Avocet needs a 64-bit system, such as x86-64 or arm64, because it maps "
+    "its whole store into memory. This compiler builds 32-bit programs.")
+endif()
+
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
@@ -20,6 +25,9 @@ option(TESTS "Build the tests" ON)
 include(GNUInstallDirs)
 include(CTest)
 find_package(PkgConfig REQUIRED)
+# libraft comes first: where it is wrong, installing the other libraries is of no use.
+pkg_check_modules(RAFT IMPORTED_TARGET raft)
+include(cmake/library_checks.cmake)
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
 pkg_check_modules(EVENT REQUIRED IMPORTED_TARGET libevent libevent_pthreads)
@@ -40,9 +48,6 @@ if(NOT SANITIZE)
       "'deploy/dependencies.sh build', or install libjemalloc-dev.")
   endif()
 endif()
-
-pkg_check_modules(RAFT IMPORTED_TARGET raft)
-include(cmake/library_checks.cmake)
 
 # ---- one place for flags: programs and their libraries link `options`, what is
 # loaded by them `flags`

@@ -3,27 +3,28 @@ include(CheckCSourceRuns)
 include(CMakePushCheckState)
 
 # libraft 0.15, Debian 12's own, commits entries of older terms by counting
-# replicas (figure 8 of the Raft paper).
-if(NOT RAFT_FOUND OR RAFT_VERSION VERSION_LESS 0.22 OR
+# replicas (figure 8 of the Raft paper). 0.22.0, Ubuntu 24.04's, has another ABI.
+if(NOT RAFT_FOUND OR RAFT_VERSION VERSION_LESS 0.22.1 OR
    NOT RAFT_VERSION VERSION_LESS 0.23)
   message(FATAL_ERROR
-    "libraft 0.22 is required, found '${RAFT_VERSION}'. Older versions can "
-    "lose committed entries, and newer ones change memory ownership. Run "
-    "'deploy/dependencies.sh build', or install libraft-dev from Debian 13 or "
-    "from Debian 12's bookworm-backports.")
+    "libraft 0.22.1 is required, found '${RAFT_VERSION}'. On Debian 12 or 13, run "
+    "'deploy/dependencies.sh build'. On any other system, 'deploy/archive.sh' "
+    "builds a portable archive that includes all libraries.")
 endif()
 
 if(NOT CMAKE_CROSSCOMPILING OR CMAKE_CROSSCOMPILING_EMULATOR)
   cmake_push_check_state(RESET)
   set(CMAKE_REQUIRED_LIBRARIES PkgConfig::RAFT)
-  file(READ ${CMAKE_CURRENT_LIST_DIR}/raft_ownership.c source)
-  check_c_source_runs("${source}" RAFT_BORROWS_ENTRIES)
+  set(CMAKE_REQUIRED_INCLUDES ${PROJECT_SOURCE_DIR})
+  check_c_source_runs([[
+    #include "cluster/raft/library_check.c"
+    int main(void) { return libraft_mismatch() != NULL; }]] RAFT_BORROWS_ENTRIES)
   cmake_pop_check_state()
   if(NOT RAFT_BORROWS_ENTRIES)
     unset(RAFT_BORROWS_ENTRIES CACHE) # check again after the next install
     message(FATAL_ERROR
       "The libraft in ${RAFT_LIBDIR} reports version ${RAFT_VERSION}, but does "
-      "not have that release's memory ownership rules; it is probably a "
-      "development version. Install the release 0.22.1.")
+      "not behave like that release; it is probably a development version. "
+      "Install the release 0.22.1, or run 'deploy/archive.sh'.")
   endif()
 endif()

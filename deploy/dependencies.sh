@@ -7,15 +7,19 @@
 #                                    libraries, Mosquitto for comparison)
 #   deploy/dependencies.sh all       that, and what the benchmark charts need
 #   deploy/dependencies.sh stacks    what tests/stacks needs in addition to "test"
+#   deploy/dependencies.sh archive   what tests/archive needs in addition to "test"
 #
-# Debian 13 has libraft 0.22. On Debian 12 it comes from bookworm-backports, which
+# "list-libraries" prints the packages of the libraries but libraft, and installs nothing.
+#
+# Debian 13 has libraft 0.22.1. On Debian 12 it comes from bookworm-backports, which
 # this script enables with a copy of the system's own source entry.
 set -euo pipefail
 
-build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
+libraries=(libc6-dev libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
     libcurl4-openssl-dev libjose-dev libpcre2-dev libcrypt-dev
-    libpq-dev librdkafka-dev
+    libpq-dev librdkafka-dev)
+build_packages=(cmake make gcc pkg-config "${libraries[@]}"
     openssl mosquitto-clients curl ca-certificates tzdata python3)
 package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
@@ -30,8 +34,10 @@ test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-
 command -v npm >/dev/null || test_packages+=(npm)
 test_services=(mosquitto haproxy prometheus postgresql pgbouncer influxdb)
 
+codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+
 # Debian 13 has no ClickHouse, and keeps time zone names such as US/Eastern in another package.
-if grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
+if [ "$codename" = bookworm ]; then
     test_services+=(clickhouse-server)
 else
     build_packages+=(tzdata-legacy)
@@ -54,12 +60,8 @@ as_root() {
 
 installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
-raft_is_good() {
-    local version
-    version=$(dpkg-query -W -f='${Version}' libraft-dev 2>/dev/null) || return 1
-    dpkg --compare-versions "$version" ge 0.22 &&
-        dpkg --compare-versions "$version" lt 0.23
-}
+is_good_version() { dpkg --compare-versions "$1" ge 0.22.1 && dpkg --compare-versions "$1" lt 0.23; }
+raft_is_good() { is_good_version "$(dpkg-query -W -f='${Version}' libraft-dev 2>/dev/null)"; }
 
 # Prints a deb822 entry for the suite $1-backports, made from the entry that
 # this system uses for $1 itself.
@@ -103,14 +105,13 @@ backports_entry() {
 }
 
 enable_backports() {
-    local codename entry
-    codename=$(. /etc/os-release && printf '%s' "$VERSION_CODENAME")
+    local entry
     if apt-cache policy | grep -q "n=$codename-backports"; then
         return
     fi
     entry=$(backports_entry "$codename")
-    [ -n "$entry" ] || die "no apt source for '$codename' found; add $codename-backports, which has libraft 0.22, to apt's sources"
-    say "enabling $codename-backports (for libraft 0.22)"
+    [ -n "$entry" ] || die "no apt source for '$codename' found; add $codename-backports, which has libraft 0.22.1, to apt's sources"
+    say "enabling $codename-backports (for libraft 0.22.1)"
     if printf '%s\n' "$entry" | grep -q '^Types:'; then
         printf '%s\n' "$entry" | sed '/^# one-line/,$d' |
             as_root tee /etc/apt/sources.list.d/avocet-backports.sources >/dev/null
@@ -121,26 +122,41 @@ enable_backports() {
     as_root apt-get -qq update
 }
 
-install_raft() {
-    local codename candidate
-    raft_is_good && return
-    candidate=$(apt-cache policy libraft-dev | awk '/Candidate:/ { print $2 }')
-    if [ -n "$candidate" ] && dpkg --compare-versions "$candidate" ge 0.22; then
-        as_root env DEBIAN_FRONTEND=noninteractive \
-            apt-get -qq install -y --no-install-recommends libraft-dev >/dev/null
-    else
-        codename=$(. /etc/os-release && printf '%s' "${VERSION_CODENAME:-}")
-        [ "$codename" = bookworm ] ||
-            die "libraft 0.22 is required, but this system offers '${candidate:-none}'; use Debian 12 or 13"
-        enable_backports
-        as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y \
-            --no-install-recommends -t "$codename-backports" libraft-dev >/dev/null
+refuse() {
+    die "$1. Run 'deploy/archive.sh' instead. It builds a portable archive for this system, which has all libraries and the quickstart; see docs/guides/archive.md. The tests need Debian 12 or 13."
+}
+
+offered_raft() { LC_ALL=C apt-cache policy libraft-dev | awk '/Candidate: [0-9]/ { print $2 }'; }
+
+# Stops before anything is installed. Other distributions pass if they offer the right libraft.
+check_system() {
+    local offered
+    [ "$(getconf LONG_BIT)" = 64 ] ||
+        die "Avocet needs a 64-bit system, such as x86-64 or arm64; this one has 32 bits"
+    command -v apt-get >/dev/null || refuse "this system does not use Debian's packages"
+    if [[ $codename == @(bookworm|trixie) ]] || raft_is_good; then
+        return
     fi
-    raft_is_good || die "libraft 0.22 could not be installed: see 'apt-cache policy libraft-dev'"
+    offered=$(offered_raft)
+    is_good_version "$offered" ||
+        refuse "libraft 0.22.1 is required, but this system offers ${offered:-none}"
+}
+
+install_raft() {
+    local from=()
+    raft_is_good && return
+    if [ "$codename" = bookworm ] && ! is_good_version "$(offered_raft)"; then
+        enable_backports
+        from=(-t "$codename-backports")
+    fi
+    as_root env DEBIAN_FRONTEND=noninteractive \
+        apt-get -qq install -y --no-install-recommends "${from[@]}" libraft-dev >/dev/null
+    raft_is_good || refuse "libraft 0.22.1 could not be installed: see 'apt-cache policy libraft-dev'"
 }
 
 install_missing() {
     local missing=() wanted=() p
+    check_system
     for p in "$@"; do
         installed "$p" || missing+=("$p")
     done
@@ -180,10 +196,12 @@ test)
     install_missing "${build_packages[@]}" "${test_packages[@]}"
     install_stopped "${test_services[@]}"
     ;;
+list-libraries) printf '%s\n' "${libraries[@]}" ;;
+archive) install_missing qemu-user-static patchelf ;;
 stacks) install_missing maven python3-dev ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" apache2-utils
     install_stopped "${test_services[@]}" redis-server
     ;;
-*) die "usage: $0 build|package|test|stacks|all" ;;
+*) die "usage: $0 build|package|test|stacks|archive|all" ;;
 esac

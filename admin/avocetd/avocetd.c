@@ -1,5 +1,6 @@
 /* avocetd: reads the configuration, starts the broker and the administration
  * server, waits for signals. */
+#include "admin/avocetd/libraries.h"
 #include "admin/avocetd/notify.h"
 #include "admin/avocetd/offline.h"
 #include "admin/avocetd/password.h"
@@ -13,6 +14,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/os/descriptors.h"
+#include "base/tls/ca_store.h"
 #include "broker/broker.h"
 #include "broker/certificates.h"
 #include "broker/log_topic.h"
@@ -604,11 +606,15 @@ int main(int argc, char **argv)
     struct skips skips = {0};
     struct arguments args = {.offline.skips = &skips};
     int status = parse_arguments(argc, argv, &args);
+    if (status < 0 && !libraries_check()) {
+        status = STATUS_CONFIG; /* a restart does not help */
+    }
     if (status >= 0) {
         skips_close(&skips);
         return status;
     }
     explain_bus_errors();
+    ca_store_locate();
     struct config cfg;
     config_init(&cfg);
     char *text = NULL;

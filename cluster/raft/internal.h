@@ -9,8 +9,8 @@
 #include "cluster/raft/wire.h"
 
 /* 0.22 frees and hands over as this file expects; later versions do not. */
-_Static_assert(RAFT_VERSION_NUMBER >= 2200 && RAFT_VERSION_NUMBER < 2300,
-               "libraft 0.22 is needed");
+_Static_assert(RAFT_VERSION_NUMBER >= 2201 && RAFT_VERSION_NUMBER < 2300,
+               "libraft 0.22.1 is needed");
 _Static_assert((int)CONSENSUS_COMMAND == (int)RAFT_COMMAND &&
                    (int)CONSENSUS_BARRIER == (int)RAFT_BARRIER &&
                    (int)CONSENSUS_CHANGE == (int)RAFT_CHANGE,

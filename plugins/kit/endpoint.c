@@ -102,6 +102,12 @@ void endpoint_apply(const struct endpoint_options *o, void *curl)
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
         /* It would also ignore a change of the file for 24 hours. */
         curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L);
+    } else {
+        /* libcurl does not read this variable: see base/tls/ca_store.h. */
+        const char *bundle = getenv("SSL_CERT_FILE");
+        if (bundle != NULL && access(bundle, R_OK) == 0) {
+            curl_easy_setopt(curl, CURLOPT_CAINFO, bundle);
+        }
     }
     if (o->certfile != NULL) {
         curl_easy_setopt(curl, CURLOPT_SSLCERT, o->certfile);

@@ -141,7 +141,7 @@ class PackageTest(Files):
                             re.M).group(1)
         self.assertIn("libraft0 (<< 0.23) | libraft0-is-in-bookworm-backports",
                       depends)
-        self.assertRegex(depends, r"libraft0 \(>= 0\.22")
+        self.assertRegex(depends, r"libraft0 \(>= 0\.22\.1\)")
         self.assertIn("libc6", depends)
 
     def test_it_only_suggests_the_libraries_of_sinks(self):

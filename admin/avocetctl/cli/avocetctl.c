@@ -2,6 +2,7 @@
 #include "admin/avocetctl/cli/commands.h"
 #include "admin/avocetctl/cli/help.h"
 #include "admin/avocetctl/deploy/deploy.h"
+#include "base/tls/ca_store.h"
 
 #include <errno.h>
 #include <locale.h>
@@ -59,6 +60,7 @@ int main(int argc, char **argv)
     char password[PASSWORD_SIZE] = {0};
     /* MQTT strings are UTF-8, and tables need the width of their characters. */
     (void)setlocale(LC_CTYPE, "C.UTF-8");
+    ca_store_locate();
     int status = run(argc, argv, password);
     explicit_bzero(password, sizeof password);
     if ((fflush(stdout) != 0 || ferror(stdout)) && status == DONE) {

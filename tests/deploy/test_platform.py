@@ -1,0 +1,97 @@
+"""A system that cannot build or run Avocet is refused by name, before anything is installed."""
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+BUILD = pathlib.Path(os.environ.get("AVOCET_BUILD", ROOT / "build/dev"))
+
+# Wrappers that give the real libraft the one trait by which another version is recognized.
+WRAPPERS = {
+    "version 0.22.0 or older": """
+int raft_init(struct raft *r, struct raft_io *io, struct raft_fsm *fsm, raft_id id, const char *a)
+{
+    int rc = ((typeof(raft_init) *)dlsym(RTLD_NEXT, "raft_init"))(r, io, fsm, id, a);
+    r->snapshot._threshold = 1024;
+    return rc;
+}""",
+    "a version after 0.22.1": """
+int raft_step(struct raft *r, struct raft_event *event, struct raft_update *update)
+{
+    static struct raft_entry copy;
+    int rc = ((typeof(raft_step) *)dlsym(RTLD_NEXT, "raft_step"))(r, event, update);
+    update->entries.batch = &copy;
+    return rc;
+}""",
+}
+
+
+class PlatformTest(unittest.TestCase):
+    def setUp(self):
+        self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def refusal(self, *words, status=1, **env):
+        done = subprocess.run(words, env=os.environ | env, capture_output=True, text=True,
+                              timeout=120)
+        self.assertEqual(done.returncode, status, done.stderr)
+        return " ".join(done.stderr.split())
+
+    def refusal_of_dependencies(self, scripts):
+        """Runs dependencies.sh with these commands, and with none that installs anything."""
+        for name, script in {"getconf": "echo 64", "sed": "echo noble", **scripts}.items():
+            (self.dir / name).write_text("#!/bin/sh\n" + script)
+            (self.dir / name).chmod(0o755)
+        for name in ("bash", "awk", "dpkg"):
+            (self.dir / name).symlink_to(shutil.which(name))
+        return self.refusal(ROOT / "deploy/dependencies.sh", "build", PATH=str(self.dir))
+
+    def test_the_scripts_refuse_the_libraft_of_ubuntu(self):
+        self.assertRegex(self.refusal_of_dependencies({
+            "apt-get": "exit 9", "dpkg-query": "echo 0.22.0-1",
+            "apt-cache": "echo '  Candidate: 0.22.0-1'"}),
+            "libraft 0.22.1 is required.* offers 0.22.0-1.*deploy/archive.sh")
+
+    def test_the_scripts_name_the_archive_without_apt(self):
+        self.assertIn("deploy/archive.sh", self.refusal_of_dependencies({}))
+
+    def test_the_scripts_refuse_32_bits(self):
+        self.assertIn("needs a 64-bit system", self.refusal_of_dependencies({"getconf": "echo 32"}))
+
+    def test_cmake_refuses_the_libraft_of_ubuntu(self):
+        (self.dir / "raft.pc").write_text("Name: raft\nDescription: raft\nVersion: 0.22.0\n")
+        self.assertRegex(
+            self.refusal("cmake", "-S", ROOT, "-B", self.dir, PKG_CONFIG_PATH=str(self.dir)),
+            "libraft 0.22.1 is required, found '0.22.0'.*deploy/archive.sh")
+
+    @unittest.skipUnless(os.uname().machine == "x86_64", "needs the compiler option -m32")
+    def test_cmake_refuses_32_bits(self):
+        self.assertIn("needs a 64-bit system", self.refusal(
+            "cmake", "-S", ROOT, "-B", self.dir, "-DCMAKE_TRY_COMPILE_TARGET_TYPE=STATIC_LIBRARY",
+            CFLAGS="-m32"))
+
+    def test_the_daemon_refuses_another_libraft(self):
+        wrapper = str(self.dir / "wrapper.so")
+        for description, source in WRAPPERS.items():
+            subprocess.run(["cc", "-shared", "-fPIC", "-D_GNU_SOURCE", "-include", "dlfcn.h",
+                            "-include", "raft.h", "-o", wrapper, "-xc", "-"], input=source,
+                           text=True, check=True, timeout=120)
+            self.assertRegex(
+                self.refusal(BUILD / "admin/avocetd", "--test-config", status=3,
+                             LD_PRELOAD=wrapper, ASAN_OPTIONS="detect_leaks=0"),
+                rf"libraft 0.22.1 is required, but /\S+ is {description}.*portable archive")
+
+    @unittest.skipUnless(os.confstr("CS_GNU_LIBC_VERSION") == "glibc 2.36",
+                         "the archive is built with the headers of Debian 12")
+    def test_the_programs_use_only_the_glibc_of_the_archive(self):
+        files = [BUILD / "admin/avocetd", BUILD / "admin/avocetctl", *BUILD.glob("lib/avocet/*.so")]
+        symbols = subprocess.check_output(["nm", "-Du", *files], text=True, timeout=120)
+        self.assertIn("@GLIBC_2.34", symbols)
+        self.assertEqual(re.findall(r"\w+@GLIBC_2\.3[56]", symbols), [])
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
