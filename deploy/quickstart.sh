@@ -12,6 +12,8 @@
 #   deploy/quickstart.sh stop       stop the nodes that this script started
 #   deploy/quickstart.sh cafile     print the path of the CA certificate
 #
+# In the portable archive, it installs and builds nothing.
+#
 # Ports of nodes 1 to 3: MQTT 1883-1885, TLS 8883-8885, WebSocket 8083-8085 (path
 # /mqtt), HTTP 18083-18085, cluster 17881-17883.
 #
@@ -24,6 +26,10 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "$0")/.." && pwd)
+if [ -e "$root/VERSIONS" ]; then # the portable archive, which also has the MQTT clients
+    : "${AVOCET_QUICKSTART_BIN:=$root/bin}"
+    PATH=$root/bin:$PATH
+fi
 home=${AVOCET_QUICKSTART_DIR:-$root/build/quickstart}
 bin=$(realpath -m "${AVOCET_QUICKSTART_BIN:-$root/build/release/admin}")
 daemon=$bin/avocetd
@@ -65,7 +71,7 @@ kill_and_wait() {
 
 port_open() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
-healthy() { curl -fsS -o /dev/null --max-time 2 "http://127.0.0.1:$(http_port "$1")/status" 2>/dev/null; }
+healthy() { timeout 5 env -i "$bin/avocetctl" --url "http://127.0.0.1:$(http_port "$1")" status &>/dev/null; }
 
 # ---- files
 secret() { head -c 24 /dev/urandom | od -An -tx1 | tr -d ' \n'; }
@@ -142,6 +148,8 @@ prepare() {
 build() {
     if [ -n "${AVOCET_QUICKSTART_BIN:-}" ]; then
         [ -x "$daemon" ] || die "AVOCET_QUICKSTART_BIN: $daemon is not an executable file"
+        "$daemon" --version >/dev/null ||
+            die "$daemon does not run on this system ($(uname -m), $(getconf GNU_LIBC_VERSION 2>&1)). The portable archive needs its own architecture and glibc 2.34 or later"
         return
     fi
     "$root/deploy/dependencies.sh" build
@@ -388,7 +396,11 @@ demo() {
 
     say ""
     say "4. Sinks: a backend without an MQTT client is called when its time-out fires."
-    demo_sink "$tmp/service"
+    if command -v python3 >/dev/null && command -v curl >/dev/null; then
+        demo_sink "$tmp/service"
+    else
+        say "   Skipped, because this step needs python3 and curl. Install them, and run '$0 demo'."
+    fi
 
     say ""
     say "Next steps (docs/start/getting-started.md):"

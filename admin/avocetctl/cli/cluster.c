@@ -33,12 +33,12 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "cluster install",
-        .arguments = "BUNDLE",
+        .arguments = "[BUNDLE]",
         .options = OPTION(FORCE) | OPTION(TIMEOUT),
         .raw = true,
         .run = deploy_install,
         .summary = "Make this host a node, from its bundle",
-        .details = "Needs root and the Debian package. Writes the files in "
+        .details = "Needs root. Writes the files in "
                    "/etc/avocet, starts the service and creates the first MQTT "
                    "user. BUNDLE may be - for standard input. A repeat updates "
                    "the certificate and the list of nodes without a restart.\n"
@@ -48,7 +48,12 @@ const struct ctl_command commands_cluster[] = {
                    "that are not installed yet.\n"
                    "It refuses a host with files or data of another cluster or "
                    "node. --force replaces those files and moves that data "
-                   "aside. No data is deleted.",
+                   "aside. No data is deleted.\n"
+                   "From the portable archive, it also installs the programs "
+                   "in /opt/avocet, the user and the units, and restarts a "
+                   "node that runs another version. Without BUNDLE it does "
+                   "only that, and waits up to 10 minutes; --force then only "
+                   "allows an older version.",
         .examples = "sudo avocetctl cluster install 10.0.0.1.bundle",
     },
     {

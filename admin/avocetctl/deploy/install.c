@@ -2,6 +2,7 @@
  * host as it was. */
 #include "admin/avocetctl/deploy/deploy.h"
 
+#include "admin/avocetctl/deploy/archive.h"
 #include "admin/avocetctl/deploy/await.h"
 #include "admin/avocetctl/deploy/layout.h"
 #include "admin/avocetctl/deploy/survey.h"
@@ -283,10 +284,14 @@ static int install(struct install *in, uint64_t timeout_ms)
                              "with sudo",
                              LAYOUT_DIR);
     }
+    if (archive_stage() != DONE) {
+        return FAILED;
+    }
     int rc = layout_init(&in->layout, &in->bundle);
     if (rc == DONE) {
         rc = in->layout.installed ? configure(&in->layout) : become_node(in);
     }
+    rc = rc != DONE ? rc : archive_activate();
     rc = rc != DONE ? rc : start(in);
     layout_close(&in->layout);
     return rc != DONE ? rc : await_node(&in->bundle, timeout_ms);
@@ -294,7 +299,6 @@ static int install(struct install *in, uint64_t timeout_ms)
 
 int deploy_install(const struct control *c)
 {
-    const char *path = c->words[0];
     char error[UNITS_ERROR_SIZE] = "it must be above 0";
     uint64_t timeout_ms = 0;
     if (c->url_given) {
@@ -306,6 +310,10 @@ int deploy_install(const struct control *c)
                                timeout_ms == 0)) {
         return control_usage("invalid --timeout: %s", error);
     }
+    if (c->count == 0) {
+        return archive_install(c->force, timeout_ms);
+    }
+    const char *path = c->words[0];
     char *text = NULL;
     if (system_read(path, &text) != DONE) {
         return FAILED;

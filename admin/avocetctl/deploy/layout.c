@@ -170,7 +170,8 @@ static int check_package(struct layout *layout)
     int rc = DONE;
     if (group == NULL || config == NULL) {
         rc = control_error("the group avocet or %s is missing; install the "
-                           "Debian package first",
+                           "Debian package first, or run the avocetctl of "
+                           "the portable archive",
                            OFFLINE_CONFIG_DEFAULT);
     } else if (!has_line(config, "include_dir " CONF_D)) {
         rc = control_error("add the line 'include_dir %s' at the end of %s",

@@ -1,0 +1,61 @@
+#include "admin/avocetctl/deploy/archive.h"
+
+#include "admin/avocetctl/call.h"
+#include "admin/avocetctl/deploy/system.h"
+#include "base/mem.h"
+
+#include <inttypes.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* NULL outside an archive. The caller frees it. */
+static char *find_script(void)
+{
+    char self[PATH_MAX];
+    if (realpath("/proc/self/exe", self) == NULL) {
+        return NULL;
+    }
+    char *path = mem_printf("%s/../libexec/avocet/install.sh", dirname(self));
+    if (access(path, F_OK) != 0) {
+        mem_free(path);
+        return NULL;
+    }
+    return path;
+}
+
+static int run_step(const char *step)
+{
+    char *script = find_script();
+    const char *argv[] = {script, step, NULL};
+    bool succeeded = script == NULL || system_run(argv, NULL);
+    mem_free(script);
+    return succeeded ? DONE : FAILED;
+}
+
+int archive_install(bool allow_downgrade, uint64_t timeout_ms)
+{
+    char *script = find_script();
+    if (script == NULL) {
+        return control_usage("BUNDLE is missing; only the avocetctl of the "
+                             "portable archive installs without one");
+    }
+    char *timeout_s = mem_printf("%" PRIu64, (timeout_ms + 999) / 1000);
+    const char *argv[] = {script, "install", timeout_s,
+                          allow_downgrade ? "downgrade" : NULL, NULL};
+    bool succeeded = system_run(argv, NULL);
+    mem_free(timeout_s);
+    mem_free(script);
+    return succeeded ? DONE : FAILED;
+}
+
+int archive_stage(void)
+{
+    return run_step("stage");
+}
+
+int archive_activate(void)
+{
+    return run_step("activate");
+}

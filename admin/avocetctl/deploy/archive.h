@@ -1,0 +1,22 @@
+/* The part of `avocetctl cluster install` that replaces the Debian package when
+ * the program runs from the portable archive. The archive's own script,
+ * deploy/archive/install.sh, changes the host. Each function returns an exit
+ * code, and has printed its error. */
+#ifndef ADMIN_AVOCETCTL_DEPLOY_ARCHIVE_H
+#define ADMIN_AVOCETCTL_DEPLOY_ARCHIVE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The command without a bundle: installs or upgrades the programs, and waits
+ * until the node serves. A `timeout_ms` of 0 selects the default. */
+int archive_install(bool allow_downgrade, uint64_t timeout_ms);
+
+/* The two steps around the installation of a bundle. Outside an archive, they
+ * do nothing. The first gives a new host the user, the units and the first
+ * configuration, and leaves an existing node alone. The second switches to
+ * this version, and restarts a node that runs another one. */
+int archive_stage(void);
+int archive_activate(void);
+
+#endif

@@ -1,0 +1,103 @@
+#!/usr/bin/env bash
+# Builds the portable archive, build/archive/avocet-VERSION-linux-ARCHITECTURE.tar.gz.
+#
+#   deploy/archive.sh                 for the architecture of this machine
+#   deploy/archive.sh x86_64 arm64    for those named; a foreign one is cross-compiled
+#
+# The build runs in a Debian 12 root of its own, and needs root or sudo. It installs only
+# debootstrap and Debian's keyring on this machine. A repeated run gets Debian's updates, and
+# reuses all that is still current.
+#
+# Environment:
+#   AVOCET_ARCHIVE_DIR     where the archives and the roots go. Default: build/archive
+#   AVOCET_DEBIAN_MIRROR   a server with /debian and /debian-security. Default: Debian's own
+#   http_proxy             a proxy for that server
+set -euo pipefail
+
+steps=$(cd "$(dirname "$0")/archive" && pwd)
+home=$(realpath -m "${AVOCET_ARCHIVE_DIR:-$steps/../../build/archive}")
+mirror=${AVOCET_DEBIAN_MIRROR:-http://deb.debian.org}
+keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+PATH=$PATH:/usr/sbin:/sbin
+
+say() { printf 'archive: %s\n' "$*"; }
+die() { say "$*" >&2; exit 1; }
+
+debian_architecture() {
+    case $1 in
+    x86_64 | x86-64 | amd64) echo amd64 ;;
+    arm64 | aarch64) echo arm64 ;;
+    *) die "'$1' is not a supported architecture; usage: $0 [x86_64] [arm64]" ;;
+    esac
+}
+
+# step TITLE COMMAND...: runs the command with its output in the log.
+step() {
+    say "$1"
+    "${@:2}" >>"$log" 2>&1 </dev/null && return
+    tail -n 20 "$log" >&2
+    die "$1 failed; see $log. Repeat this command to continue."
+}
+
+install_debootstrap() {
+    command -v debootstrap >/dev/null && [ -r "$keyring" ] && return
+    command -v apt-get >/dev/null ||
+        die "install debootstrap and $keyring (in EPEL and Fedora: debootstrap, debian-keyring), or build the archive on Debian or Ubuntu"
+    step "updating the package lists" apt-get update
+    step "installing debootstrap" env DEBIAN_FRONTEND=noninteractive \
+        apt-get install -y --no-install-recommends debootstrap debian-archive-keyring
+}
+
+# A root gets its name only when it is complete. Mounts exist only in a private namespace, so an
+# interruption leaves none behind.
+create_root() {
+    local partial=$home/partial
+    rm -rf --one-file-system "$partial"
+    if [ ! -d "$home/debian" ]; then
+        install_debootstrap
+        step "installing Debian 12 in $home/debian" unshare --mount debootstrap --arch="$native" \
+            --variant=minbase --keyring="$keyring" --include=ca-certificates bookworm "$partial" \
+            "$mirror/debian"
+        mv "$partial" "$home/debian"
+    fi
+    cp -a "$home/debian" "$partial"
+    mv "$partial" "$1"
+}
+
+build() {
+    local target=$1 root=$home/root-$1 file
+    local inside=("$steps/enter.sh" "$root" env -C /src/deploy/archive)
+    [ -d "$root" ] || create_root "$root"
+    step "$target: installing Debian's packages" "${inside[@]}" ./packages.sh "$target" "$mirror"
+    step "$target: rebuilding libraries" "${inside[@]}" ./libraries.sh "$target"
+    step "$target: compiling Avocet" "${inside[@]}" ./compile.sh "$target"
+    step "$target: packing" "${inside[@]}" ./pack.sh "$target"
+    for file in "$root"/out/*.tar.gz; do
+        chown --reference="$home" "$file" "$file.sha256"
+        mv "$file" "$file.sha256" "$home"
+        say "wrote $home/${file##*/}"
+    done
+}
+
+native=$(debian_architecture "$(uname -m)")
+targets=()
+for name in "${@:-$native}"; do
+    targets+=("$(debian_architecture "$name")")
+done
+
+mkdir -p "$home"
+if [ "$(id -u)" -ne 0 ]; then
+    command -v sudo >/dev/null || die "the build needs chroot; run this command as root"
+    export AVOCET_ARCHIVE_DIR=$home
+    exec sudo --preserve-env=AVOCET_ARCHIVE_DIR,AVOCET_DEBIAN_MIRROR,http_proxy,https_proxy \
+        "$steps.sh" "$@"
+fi
+
+umask 022
+log=$home/build.log
+exec 9>>"$log"
+flock --nonblock 9 || die "another build is running in $home"
+: >"$log"
+for target in "${targets[@]}"; do
+    build "$target"
+done

@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# packages.sh ARCHITECTURE MIRROR: installs or updates the compiler and the libraries in the root.
+set -euo pipefail
+target=$1
+mirror=$2
+
+for type in deb deb-src; do
+    echo "$type $mirror/debian bookworm main"
+    echo "$type $mirror/debian bookworm-updates main"
+    echo "$type $mirror/debian bookworm-backports main"
+    echo "$type $mirror/debian-security bookworm-security main"
+done >/etc/apt/sources.list
+
+packages=(autoconf automake ca-certificates cmake dpkg-dev libtool make ninja-build patchelf
+    "pkgconf:$target" "mosquitto-clients:$target"
+    "libraft-dev:$target/bookworm-backports" "libraft0:$target/bookworm-backports")
+for library in $(../dependencies.sh list-libraries); do
+    packages+=("$library:$target")
+done
+if [ "$target" != "$(dpkg --print-architecture)" ]; then
+    dpkg --add-architecture "$target"
+    packages+=("crossbuild-essential-$target")
+fi
+
+apt=(apt-get --yes --no-install-recommends -o Acquire::Retries=3 -o Acquire::Languages=none
+    -o Dpkg::Options::=--force-unsafe-io)
+"${apt[@]}" update --error-on=any
+dpkg --configure --pending || "${apt[@]}" install --fix-broken # after an interruption
+"${apt[@]}" dist-upgrade
+"${apt[@]}" install gcc "${packages[@]}"
+"${apt[@]}" clean
