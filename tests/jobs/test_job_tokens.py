@@ -4,9 +4,12 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
+from consumers import publish_all
+from ctl import ctl
 from harness import Cluster
 
 TOKEN = "0123456789abcdef"
+CLAIMS_MAX = 10
 serial = itertools.count()
 
 
@@ -68,6 +71,19 @@ class JobTokenTest(unittest.TestCase):
             other = worker(c.nodes[0], TOKEN[::-1])
             c.nodes[0].api("/api/v5/clients/" + first.name, "DELETE")
             self.assertEqual(other.message(3).payload, b"long")
+
+    def test_a_job_that_breaks_every_connection_becomes_a_dead_letter(self):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            ctl(node, "groups", "set", "$queue/jobs", "declared=true", "ordered=true",
+                "max_deliveries=2")
+            publish_all(node.mqtt, "shop", "jobs", [b"poison", b"next"])
+            received = []
+            while b"next" not in received and len(received) < 50:
+                client = worker(node)
+                received.append(client.message(30, ack=False).payload)
+                client.close()
+            self.assertEqual(received, [b"poison"] * 2 * (1 + CLAIMS_MAX) + [b"next"])
 
     def test_a_token_that_cannot_work_is_refused(self):
         with Cluster(1) as c:

@@ -91,15 +91,16 @@ static void note_consumers(struct machine *m, struct group *g,
 }
 
 /* A worker often returns before its old connection is known to be lost. That one
- * is closed: if it is in fact the newer one, the worker must subscribe again. */
-static void release_claimed(struct machine *m, const struct topic_filter *t,
+ * is closed: if it is in fact the newer one, the worker must subscribe again.
+ * Returns the absent member that has this claim, or NULL. */
+static struct group_member *release_claimed(struct machine *m, const struct topic_filter *t,
                             const struct group_member *claimant)
 {
     struct group_member *gm =
         groups_find_claim(groups_find(m->groups, t->group, t->filter),
                           claimant->jobs.claim, claimant->session);
     if (gm == NULL || gm->node == 0) {
-        return;
+        return gm != NULL && group_member_is_absent(gm) ? gm : NULL;
     }
     struct session *s = session_by_id(m, gm->session);
     if (session_online(m, s) && machine_concern(m, s->node)) {
@@ -107,6 +108,7 @@ static void release_claimed(struct machine *m, const struct topic_filter *t,
                                         s->row.key, REASON_SESSION_TAKEN_OVER);
     }
     session_release_member(m, s, gm);
+    return gm;
 }
 
 static uint8_t join(struct machine *m, struct session *s,
@@ -137,7 +139,7 @@ static uint8_t join(struct machine *m, struct session *s,
         options.row.volatile_row) {
         options.jobs.claim = 0;
     }
-    release_claimed(m, t, &options);
+    struct group_member *absent = release_claimed(m, t, &options);
     /* Both are taken always: which ids follow must not depend on groups of
      * volatile members, which a replay of the log does not see. */
     uint64_t group_id = machine_new_id(m);
@@ -145,7 +147,7 @@ static uint8_t join(struct machine *m, struct session *s,
     scatter_packet_ids(m, s, id);
     s->membership_count += membership(m, s, t) == NULL;
     struct group_member *gm =
-        groups_join(m->groups, group_id, id, t->group, t->filter, &options);
+        groups_join(m->groups, group_id, id, t->group, t->filter, &options, absent);
     filter_group_add(filter_make(m, t->filter), gm->group);
     if (!options.row.volatile_row) {
         note_consumers(m, gm->group, user_of(s, request));

@@ -69,19 +69,32 @@ static void move_job(struct groups *gs, struct group_entry *e,
     gs->events.assign(gs->events.ctx, e, to, true);
 }
 
-void groups_claim_jobs(struct groups *gs, struct group_member *to)
+/* Of its oldest job, including the claim that is being made. Jobs keep their
+ * order in a claim, so the count is of the job with the number 1. */
+static unsigned count_claims(const struct group_member *m)
 {
-    struct group_member *from =
-        groups_find_claim(to->group, to->jobs.claim, to->session);
-    if (from == NULL || !group_member_is_absent(from)) {
-        return;
+    if (list_empty(&m->entries)) {
+        return 0;
     }
+    const struct group_entry *oldest =
+        container_of(m->entries.next, struct group_entry, link);
+    return (oldest->number == 1 ? m->claims : 0U) +
+           (m->end != GROUP_END_EXCUSED);
+}
+
+void groups_claim_jobs(struct groups *gs, struct group_member *from,
+                       struct group_member *to)
+{
+    assert(group_member_is_absent(from) && from->jobs.claim == to->jobs.claim);
+    unsigned claims = count_claims(from);
     /* A member that has had jobs already has no place for earlier ones. */
-    bool is_new = to->last_number == 0 && to->assigned == 0;
+    bool keeps =
+        to->last_number == 0 && to->assigned == 0 && claims <= GROUP_CLAIMS_MAX;
     LIST_FOREACH_SAFE (it, &from->entries) {
         struct group_entry *e = container_of(it, struct group_entry, link);
-        if (is_new && e->handed == 1) {
+        if (keeps && e->handed == 1) {
             move_job(gs, e, to);
+            to->claims = (uint8_t)claims;
         }
     }
     groups_leave(gs, from);

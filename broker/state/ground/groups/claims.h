@@ -18,6 +18,9 @@
 /* The same if the node is to blame. A worker needs time to notice a silent one.
  */
 #define GROUP_CLAIM_EXCUSED_MS 15000U
+/* How often one job is claimed after a lost connection. The job may be what
+ * breaks the connection, so it must use an attempt in the end. */
+#define GROUP_CLAIMS_MAX 10U
 
 /* Its own id stands in for its session's, which a restart may give to another.
  */
@@ -35,8 +38,8 @@ uint64_t groups_claim_deadline(const struct group_member *m);
  * members, unless `claim` is 0. `g` may be NULL. */
 struct group_member *groups_find_claim(const struct group *g, uint64_t claim,
                                        uint64_t session);
-/* Gives `to` the jobs of the absent member with its claim, and frees that one.
- */
-void groups_claim_jobs(struct groups *gs, struct group_member *to);
+/* Gives `to` the jobs of the absent member `from`, and frees that one. */
+void groups_claim_jobs(struct groups *gs, struct group_member *from,
+                       struct group_member *to);
 
 #endif

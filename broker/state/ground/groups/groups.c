@@ -555,6 +555,7 @@ void groups_member_set(struct group_member *m, const struct group_member *o)
     m->receive_max = o->receive_max;
     m->identity = o->identity;
     m->jobs = o->jobs;
+    m->claims = m->jobs.claim != 0 ? m->claims : 0; /* as in its row */
 }
 
 void groups_member_link(struct groups *gs, struct group *g,
@@ -616,7 +617,8 @@ static struct group_member *member_new(struct groups *gs, struct group *g,
 struct group_member *groups_join(struct groups *gs, uint64_t group_id,
                                  uint64_t id, struct bytes name,
                                  struct bytes filter,
-                                 const struct group_member *options)
+                                 const struct group_member *options,
+                                 struct group_member *absent)
 {
     bool stored = !options->row.volatile_row;
     struct group_name key = {.name = name, .filter = filter};
@@ -648,7 +650,9 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     }
     groups_linger_join(gs, m);
     gs->events.changed(gs->events.ctx, g, m, true);
-    groups_claim_jobs(gs, m);
+    if (absent != NULL) {
+        groups_claim_jobs(gs, absent, m);
+    }
     groups_serve(gs, g);
     return m;
 }

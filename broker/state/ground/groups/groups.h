@@ -145,6 +145,7 @@ struct group_member {
     uint32_t returns;            /* its epoch, less 1 */
     uint32_t refusal_generation; /* in which it has refused a job last */
     uint8_t end;                 /* enum group_end */
+    uint8_t claims;              /* of its first job; see GROUP_CLAIMS_MAX */
     bool has_reserved;           /* it was assigned a job in this epoch */
     bool recalled;               /* its worker owes a RETURN */
     bool leaving;                /* it has unsubscribed, and still holds jobs */
@@ -510,11 +511,12 @@ void groups_undeclare(struct groups *gs, struct group *g);
  * conn, durable, qos, retain_as_published, subscription_id, receive_max,
  * identity and row.volatile_row are read: a volatile member's row is not
  * stored, nor is a group's that never had another. A group keeps its id when it
- * comes to be stored. */
+ * comes to be stored. `absent` is the member whose jobs it claims, or NULL. */
 struct group_member *groups_join(struct groups *gs, uint64_t group_id,
                                  uint64_t id, struct bytes name,
                                  struct bytes filter,
-                                 const struct group_member *options);
+                                 const struct group_member *options,
+                                 struct group_member *absent);
 /* Leaves: assigned QoS 1 entries (and QoS 2 not begun) go to the others, in
  * order, at the head. Frees the member, and the group if it has nothing left.
  */

@@ -98,6 +98,9 @@ static void member_put_level_3(const struct group_member *m, struct buf *out)
     if (job_options_are_set(m->jobs)) {
         job_options_encode(out, m->jobs);
     }
+    if (m->jobs.claim != 0) {
+        buf_add_u8(out, m->claims);
+    }
 }
 
 static uint32_t read_u32(struct reader *r)
@@ -129,6 +132,7 @@ static void member_take_level_3(struct reader *r, struct group_member *m)
     if ((flags & JOBS_HAS_OPTIONS) != 0) {
         m->jobs = job_options_decode(r);
     }
+    m->claims = m->jobs.claim != 0 ? reader_u8(r) : 0;
 }
 
 static uint32_t entry_generation(const struct group_entry *e)

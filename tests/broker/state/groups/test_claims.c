@@ -117,6 +117,30 @@ Test(claims, a_claim_works_before_and_after_the_old_node_is_declared_down)
     cr_assert_eq(members[0].held[0].attempt, 1);
 }
 
+static void reconnect(struct member *m, unsigned times, bool excused)
+{
+    for (; times > 0; times--) {
+        close_member(m, m->count, excused);
+        (void)join_with(0, TOKEN);
+    }
+}
+
+Test(claims, each_job_survives_a_limited_number_of_losses)
+{
+    struct member *a = join_with(0, TOKEN);
+    publish(1);
+    reconnect(a, GROUP_CLAIMS_MAX, false);
+    publish(1);
+    ack(a, 0);
+    reconnect(a, GROUP_CLAIMS_MAX, false);
+    reconnect(a, 2, true);
+    EXPECT_JOBS(a, "2");
+    cr_assert_eq(a->held[0].attempt, 1);
+    reconnect(a, 1, false);
+    EXPECT_JOBS(a, "2");
+    cr_assert_eq(a->held[0].attempt, 2);
+}
+
 Test(claims, a_normal_disconnect_returns_the_jobs_at_once)
 {
     struct member *a = join_with(0, TOKEN);

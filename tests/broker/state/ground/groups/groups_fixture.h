@@ -160,7 +160,7 @@ static inline struct group_member *join(struct fixture *f, uint64_t session,
                                    .identity = identity(session)};
     f->next_id += 2;
     return groups_join(f->groups, f->next_id - 1, f->next_id, bytes_str("g"),
-                       bytes_str("jobs/#"), &options);
+                       bytes_str("jobs/#"), &options, NULL);
 }
 
 static inline struct group *the_group(const struct fixture *f)

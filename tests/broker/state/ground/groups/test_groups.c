@@ -250,7 +250,7 @@ static void grant(struct fixture *f, const struct group_member *m, uint8_t qos)
     struct group_member options = *m;
     options.qos = qos;
     (void)groups_join(f->groups, 0, 0, bytes_str("g"), bytes_str("jobs/#"),
-                      &options);
+                      &options, NULL);
 }
 
 Test(groups, a_member_that_had_it_at_qos_1_leaves_it_to_others)
@@ -362,7 +362,7 @@ Test(groups, a_volatile_member_is_not_stored_and_its_group_follows)
     struct group_member options = {.session = 1, .node = 1, .receive_max = 9};
     options.row.volatile_row = true;
     (void)groups_join(f->groups, 1, 2, bytes_str("g"), bytes_str("jobs/#"),
-                      &options);
+                      &options, NULL);
     cr_assert_eq(rows_dirty_count(f->rows), 0);
     f->next_id = 10;
     (void)join(f, 2, true, 10);
@@ -382,7 +382,7 @@ Test(groups, what_a_volatile_member_had_waits_again_after_a_restart)
                                    .receive_max = 9,
                                    .row.volatile_row = true};
     (void)groups_join(f->groups, 100, 101, bytes_str("g"), bytes_str("jobs/#"),
-                      &options);
+                      &options, NULL);
     f->next_id = 200;
     uint64_t least = enqueue(f, 1);
     uint64_t exactly = enqueue(f, 2);
@@ -403,7 +403,7 @@ Test(groups, a_stored_group_that_only_volatile_members_had_is_swept)
     struct group_member *stored = join(f, 1, true, 10);
     struct group_member options = {.session = 2, .row.volatile_row = true};
     (void)groups_join(f->groups, 100, 101, bytes_str("g"), bytes_str("jobs/#"),
-                      &options);
+                      &options, NULL);
     groups_leave(f->groups, stored);
     struct image *im = image_take(f);
     cr_assert_eq(im->n, 1);
