@@ -126,6 +126,8 @@
 #define LONE_LOGIN_LEVEL 5U
 /* No record stops a refill, and a dead letter at QoS 0 can be replayed. */
 #define REFILL_ISOLATION_LEVEL 5U
+/* A group or member that stays due holds up no other in EXPIRE. */
+#define TIMER_ISOLATION_LEVEL 5U
 /* No group refuses a message after its routing has begun. */
 #define ADMITTED_JOB_LEVEL 5U
 /* An ordered group with prefetch=1 assigns one job of a key at a time. */

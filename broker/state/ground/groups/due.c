@@ -326,7 +326,44 @@ uint64_t groups_next_due(struct groups *gs)
     return members < groups ? members : groups;
 }
 
-static size_t expire_members(struct groups *gs, size_t max)
+/* If a bug keeps a deadline from moving on, its timer comes up again at once,
+ * and the command would never end. Such a timer waits for the next command. */
+#define TURNS_MAX 16U
+
+struct turns {
+    uint64_t id, due; /* of the latest turn */
+    unsigned count;   /* of those in a row */
+    struct buf stuck; /* ids of members and groups */
+};
+
+static bool take_turn(const struct groups *gs, struct turns *t, uint64_t id,
+                      uint64_t due)
+{
+    t->count = t->id == id && t->due == due ? t->count + 1 : 1;
+    t->id = id;
+    t->due = due;
+    if (t->count > TURNS_MAX && gs->level >= TIMER_ISOLATION_LEVEL) {
+        buf_add_u64(&t->stuck, id);
+        return false;
+    }
+    return true;
+}
+
+static void arm_stuck(struct groups *gs, struct bytes ids)
+{
+    for (struct reader r = reader_of(ids); reader_left(&r) > 0;) {
+        uint64_t id = reader_u64(&r);
+        struct group_member *m = groups_member(gs, id);
+        struct group *g = groups_get(gs, id);
+        if (m != NULL) {
+            groups_member_arm(gs, m);
+        } else if (g != NULL) {
+            groups_group_arm(gs, g);
+        }
+    }
+}
+
+static size_t expire_members(struct groups *gs, struct turns *turns, size_t max)
 {
     size_t done = 0;
     while (done < max) {
@@ -337,16 +374,16 @@ static size_t expire_members(struct groups *gs, size_t max)
         struct group_member *m = container_of(item, struct group_member, timer);
         uint64_t early = item->due;
         m->timed = false;
-        if (member_deadline(gs, m) == early) {
-            done += member_due(gs, m);
-        } else {
+        if (member_deadline(gs, m) != early) {
             groups_member_arm(gs, m);
+        } else if (take_turn(gs, turns, m->row.key, early)) {
+            done += member_due(gs, m);
         }
     }
     return done;
 }
 
-static size_t expire_groups(struct groups *gs, size_t max)
+static size_t expire_groups(struct groups *gs, struct turns *turns, size_t max)
 {
     size_t done = 0;
     while (done < max) {
@@ -357,10 +394,10 @@ static size_t expire_groups(struct groups *gs, size_t max)
         struct group *g = container_of(item, struct group, timer);
         uint64_t early = item->due;
         g->timed = false;
-        if (group_deadline(g) == early) {
-            done += group_due(gs, g, max - done);
-        } else {
+        if (group_deadline(g) != early) {
             groups_group_arm(gs, g);
+        } else if (take_turn(gs, turns, g->row.key, early)) {
+            done += group_due(gs, g, max - done);
         }
     }
     return done;
@@ -368,6 +405,10 @@ static size_t expire_groups(struct groups *gs, size_t max)
 
 size_t groups_expire(struct groups *gs, size_t max)
 {
-    size_t done = expire_members(gs, max);
-    return done + expire_groups(gs, max - (done < max ? done : max));
+    struct turns turns = {0};
+    size_t done = expire_members(gs, &turns, max);
+    done += expire_groups(gs, &turns, max - (done < max ? done : max));
+    arm_stuck(gs, buf_bytes(&turns.stuck));
+    buf_close(&turns.stuck);
+    return done;
 }
