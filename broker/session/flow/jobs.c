@@ -80,7 +80,7 @@ INLINED void keep_place_for_rate(const struct job_list *l)
 INLINED enum job_publishing publishing_of(const struct consumer *c)
 {
     const struct session *s = c->session;
-    if (s->publisher == NULL || s->publisher->messages == c->published) {
+    if (s->publisher->messages == c->published) {
         return JOB_PUBLISHED_NOTHING;
     }
     return s->sent_packets == c->answered || acks_open(s) > 0 ||
@@ -110,6 +110,20 @@ INLINED void adapt_window(struct consumer *c, const struct held_job *job)
     }
     job_window_acked(&c->window, now_ms, job->packet_id, consumer_in_flight(c),
                      in_order);
+}
+
+/* Does it hang in a job, waiting for a PUBACK behind jobs that it does not
+ * read? Until its first job publishes, it looks like a consumer that waits for
+ * a batch, so the silence rule may have sent too many. */
+static bool handler_is_blocked(const struct consumer *c)
+{
+    const struct session *s = c->session;
+    bool may_not_read = consumer_in_flight(c) > JOB_WINDOW_UNREAD &&
+                        !c->window.reads_ahead && !c->unordered;
+    bool has_published_once =
+        s->publisher != NULL && s->publisher->messages == c->published + 1;
+    return may_not_read && has_published_once &&
+           s->host->now_ms >= c->progress_ms + JOB_DEADLOCK_MS;
 }
 
 /* ---- sending */
@@ -671,12 +685,7 @@ uint64_t jobs_close(struct session *s)
         return 0;
     }
     assert(s->state == SESSION_CLOSING);
-    /* Until its first job publishes, it looks like a consumer that waits for a
-     * batch, so the silence rule may have sent too many. */
-    if (consumer_in_flight(c) > JOB_WINDOW_UNREAD && !c->window.reads_ahead &&
-        !c->unordered && s->publisher != NULL &&
-        s->publisher->messages == c->published + 1 &&
-        s->host->now_ms >= c->progress_ms + JOB_DEADLOCK_MS) {
+    if (handler_is_blocked(c)) {
         mistake_note(MISTAKE_BLOCKED_HANDLER, session_client_id(s));
     }
     uint64_t lost = give_up_sent(c);
