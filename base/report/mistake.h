@@ -19,6 +19,7 @@ enum mistake_kind {
     MISTAKE_QOS2_LOOP,           /* a client id */
     MISTAKE_HANGING_MESSAGE,     /* a sink */
     MISTAKE_BLOCKED_HANDLER,     /* a client id */
+    MISTAKE_EMPTY_CLIENT_ID,     /* the client's address */
     MISTAKE_KINDS
 };
 

@@ -4,9 +4,11 @@ import unittest
 
 import mqtt
 from harness import Cluster, wait_until
+from test_resources import alarms
 from test_slow_nodes import HANG, Load, faulty_cluster, set_disk
 
 JOBS = 20
+UNNAMED = "usage_mistake/empty_client_id"
 
 
 def connect(nodes, client_id, version):
@@ -72,6 +74,11 @@ class RedirectTest(unittest.TestCase):
             time.sleep(1)  # every worker thread has noticed
             self.assert_jobs_run(c.nodes)
             self.assert_local_service(first, panel)
+            self.assertNotIn(UNNAMED, alarms(first))
+            with self.assertRaises((mqtt.Closed, AssertionError)):
+                connect([first], "", 4).publish("jobs/4", b"unnamed", 1)
+            self.assert_local_service(first, panel, "")
+            wait_until(lambda: UNNAMED in alarms(first), 30, "the alarm")
             c.network.heal()
             first.wait_serving()
             self.assert_local_service(first, panel, "shop-5")

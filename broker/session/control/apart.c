@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/log.h"
+#include "base/report/mistake.h"
 #include "broker/limits/redirects.h"
 #include "broker/session/control/connect.h"
 #include "broker/session/core/hold.h"
@@ -68,6 +69,10 @@ static void note_redirect(const struct session *s)
         (s->extra == NULL || s->extra->will == NULL)) {
         redirects_add(s->host->redirects, session_client_id(s),
                       s->host->now_ms);
+        /* Its next CONNECT cannot be told from that of a client at QoS 0. */
+        if (s->unnamed_guest) {
+            mistake_note(MISTAKE_EMPTY_CLIENT_ID, bytes_str(s->address));
+        }
     }
 }
 

@@ -529,6 +529,8 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     if (s->stayed && !apart_takes(s, p->clean_start, p->has_will)) {
         return connect_refuse(s, p->version, apart_reason(s));
     }
+    s->unnamed_guest = s->stayed && s->connecting->id_assigned &&
+                       !session_policy(s)->username_as_client_id;
     s->state = SESSION_OPENING;
     s->connecting->deadline_ms =
         s->host->now_ms + s->host->limits.connect_timeout_ms;

@@ -39,6 +39,11 @@ static const struct {
          "while jobs wait, as Paho for Java does",
          .remedy =
              "give its group prefetch=8, or publish on a second connection"},
+    [MISTAKE_EMPTY_CLIENT_ID] =
+        {"empty_client_id", "a client at",
+         "has no client id, so this node could not send it on while it had no "
+         "quorum; its library may never try the next server",
+         .remedy = "give the client an id that it keeps when it reconnects"},
     [MISTAKE_QOS0_UNLIMITED] = {"qos0_unlimited", "group",
                                 "got QoS 0 messages, to which a pause, "
                                 "rate_messages and max_inflight do not apply",
