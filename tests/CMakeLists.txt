@@ -235,7 +235,8 @@ if(TARGET avocetd AND PYTHON3)
   if(NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
     add_executable(planted_avocetd operations/planted_apply.c $<TARGET_OBJECTS:avocetd>)
     target_link_libraries(planted_avocetd PRIVATE admin_http broker)
-    foreach(name machine_do_publish machine_do_fire machine_do_sink lane_job_decode)
+    foreach(name machine_do_publish machine_do_fire machine_do_sink lane_job_decode
+        machine_route deliver_to_group groups_add)
       target_link_options(planted_avocetd PRIVATE -Wl,--wrap=${name})
     endforeach()
     # Beside avocetd, so that it finds the plugins.
@@ -552,6 +553,7 @@ if(FUZZ)
   deep_only(fuzz_longer)
 endif()
 target_link_libraries(fuzz_session PRIVATE sim_objects)
+target_sources(fuzz_skips PRIVATE ${PROJECT_SOURCE_DIR}/admin/avocetd/skips.c)
 add_dependencies(fuzz_sink_definition sink_http_plugin) # which it loads
 target_link_libraries(fuzz_sink_otlp PRIVATE sink_otlp base)
 target_link_libraries(fuzz_sink_settings PRIVATE sink_http sink_postgresql sink_kafka base)

@@ -50,12 +50,14 @@ static void resume(void *ctx, const struct cluster_entry *checkpoint)
     salvage_resume(state_of(ctx), &at);
 }
 
-static bool begin_command(void *ctx, struct command_place place,
-                          const struct command *c)
+static bool begin_work(void *ctx, struct command_place place,
+                       const struct command *c,
+                       const struct message_parts *message)
 {
     const struct attempt *a = ctx;
-    return !skips_claim(a->skips, salvage_machine(a->state), place, c) &&
-           crash_observer.begin(NULL, place, c);
+    return !skips_claim(a->skips, salvage_machine(a->state), place, c,
+                        message) &&
+           crash_observer.begin(NULL, place, c, message);
 }
 
 static void apply(void *ctx, const struct cluster_entry *e)
@@ -257,7 +259,7 @@ int daemon_salvage(const struct offline_options *opt, const char *directory,
                                                  .level = level_raised};
     struct attempt attempt = {salvage_create(), skips, directory};
     const struct machine_observer observer = {
-        .begin = begin_command, .end = crash_observer.end, .ctx = &attempt};
+        .begin = begin_work, .end = crash_observer.end, .ctx = &attempt};
     salvage_observe(attempt.state, &observer);
     const struct offline_salvager salvager = {.missing = missing,
                                               .load = load,

@@ -12,13 +12,24 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#define PLACE "%" PRIu64 ".%" PRIu32
+#define PLACE_SIZE 48U
+
+static const char *format_place(struct command_place place,
+                                char out[static PLACE_SIZE])
+{
+    /* With a precision of 0, the number 0 has no digits. */
+    (void)snprintf(out, PLACE_SIZE, "%" PRIu64 ".%" PRIu32 "%s%.0" PRIu32,
+                   place.index, place.number, place.message != 0 ? "." : "",
+                   place.message);
+    return out;
+}
 
 static struct skip *find(const struct skips *s, struct command_place place)
 {
     for (size_t i = 0; i < s->count; i++) {
         if (s->items[i].place.index == place.index &&
-            s->items[i].place.number == place.number) {
+            s->items[i].place.number == place.number &&
+            s->items[i].place.message == place.message) {
             return &s->items[i];
         }
     }
@@ -60,16 +71,23 @@ static void put_session(json_t *o, const struct machine *m, uint64_t id)
     }
 }
 
+static void put_message(json_t *o, const struct message_parts *message)
+{
+    put(o, "topic", message->topic);
+    json_object_set_new(o, "qos", json_integer(message->qos));
+    json_object_set_new(o, "retain", json_boolean(message->retain));
+    json_object_set_new(o, "properties_base64",
+                        json_base64(message->properties));
+    json_object_set_new(o, "payload_base64", json_base64(message->payload));
+}
+
 static void put_publish(json_t *o, const struct command_publish *p)
 {
     put(o, "clientid", p->client_id);
     put(o, "username", p->username);
-    put(o, "topic", p->message.topic);
     put(o, "name", p->delayed_id);
-    json_object_set_new(o, "qos", json_integer(p->message.qos));
-    json_object_set_new(o, "retain", json_boolean(p->message.retain));
     json_object_set_new(o, "delayed", json_boolean(p->delayed));
-    json_object_set_new(o, "payload_base64", json_base64(p->message.payload));
+    put_message(o, &p->message);
 }
 
 /* The sender, as far as the command names it. */
@@ -95,15 +113,21 @@ static void put_source(json_t *o, const struct machine *m,
 }
 
 bool skips_claim(struct skips *s, const struct machine *m,
-                 struct command_place place, const struct command *c)
+                 struct command_place place, const struct command *c,
+                 const struct message_parts *message)
 {
     struct skip *skip = find(s, place);
     if (skip == NULL) {
         return false;
     }
-    skip->found = json_pack("{s:o,s:s}", "command",
-                            json_sprintf(PLACE, place.index, place.number),
+    char text[PLACE_SIZE];
+    skip->found = json_pack("{s:s,s:s}", "command", format_place(place, text),
                             "type", command_name(c->type));
+    if (message != NULL) {
+        put_session(skip->found, m, message->origin);
+        put_message(skip->found, message);
+        return true;
+    }
     put_source(skip->found, m, c);
     struct buf encoded = {0};
     command_encode(&encoded, c);
@@ -140,10 +164,11 @@ int skips_save(const struct skips *s, const char *directory, char *error)
         if (skip->found != NULL) {
             json_array_append(list, skip->found);
         } else {
+            char text[PLACE_SIZE];
             (void)snprintf(error, 256,
-                           "cannot skip " PLACE ": this node's log has no such "
+                           "cannot skip %s: this node's log has no such "
                            "command after its checkpoint; nothing was salvaged",
-                           skip->place.index, skip->place.number);
+                           format_place(skip->place, text));
             rc = ERR_NOTFOUND;
         }
     }

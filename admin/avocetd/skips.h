@@ -4,7 +4,8 @@
 #ifndef ADMIN_AVOCETD_SKIPS_H
 #define ADMIN_AVOCETD_SKIPS_H
 
-#include "broker/state/machine/observer.h"
+#include "broker/state/machine/machine.h"
+#include "broker/state/stalls/observer.h"
 
 #include <jansson.h>
 
@@ -20,11 +21,13 @@ struct skips {
     } * items;
 };
 
-/* Adds a list such as "17.1,20.3". False if it is malformed or too long. */
+/* Adds a list such as "17.1,20.3.8". False if it is malformed or too long. */
 bool skips_parse(struct skips *s, const char *text);
-/* True if the command is to be skipped; it is remembered then. */
+/* True if the command, or its message if that is not NULL, is to be skipped.
+ * It is remembered then. */
 bool skips_claim(struct skips *s, const struct machine *m,
-                 struct command_place place, const struct command *c);
+                 struct command_place place, const struct command *c,
+                 const struct message_parts *message);
 /* Writes SKIPS_FILE durably, unless the list is empty. ERR_NOTFOUND if the
  * replay has not met one of the commands. */
 int skips_save(const struct skips *s, const char *directory, char *error);

@@ -40,8 +40,25 @@ static void check_job_id(struct bytes text)
     assert(id == 0 ? text.len == 0 : bytes_equal_str(text, again));
 }
 
+static void check_quantities(struct bytes text)
+{
+    for (enum value_unit unit = UNIT_BYTES; unit <= UNIT_SECONDS; unit++) {
+        char error[UNITS_ERROR_SIZE];
+        uint64_t value = 0;
+        if (accepted(units_parse_quantity(text, unit, &value, error), error)) {
+            char plain[24];
+            uint64_t again = 0;
+            (void)snprintf(plain, sizeof plain, "%" PRIu64, value);
+            int rc =
+                units_parse_quantity(bytes_str(plain), unit, &again, error);
+            assert(rc == 0 && again == value);
+        }
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    check_quantities(bytes_of(data, size));
     check_job_id(bytes_of(data, size));
     struct bytes text = bytes_of(data, size);
     char error[UNITS_ERROR_SIZE];

@@ -3,6 +3,8 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/side_lanes.h"
+#include "broker/state/routing/deliver.h"
+#include "broker/state/routing/route.h"
 
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -16,6 +18,9 @@ WRAP(machine_do_publish);
 WRAP(machine_do_fire);
 WRAP(machine_do_sink);
 WRAP(lane_job_decode);
+WRAP(machine_route);
+WRAP(deliver_to_group);
+WRAP(groups_add);
 
 static void segfault(void)
 {
@@ -64,4 +69,37 @@ bool planted_lane_job_decode(struct lane_job *out, const struct lane *lane,
     return real_lane_job_decode(out, lane, note) &&
            out->origin.publisher !=
                (uint32_t)machine_identity(bytes_str("unusable"));
+}
+
+/* ---- stored messages that crash the leader's own commands */
+
+static void crash_at(const struct message *message, const char *payload)
+{
+    if (bytes_equal_str(message_parts_of(message).payload, payload)) {
+        segfault();
+    }
+}
+
+/* A will, or a delayed message. */
+bool planted_machine_route(struct machine *m, struct message *msg, uint64_t id,
+                           struct route_context context)
+{
+    crash_at(msg, "planted route");
+    return real_machine_route(m, msg, id, context);
+}
+
+void planted_deliver_to_group(struct routing *r, struct group *g,
+                              const struct group_origin *origin)
+{
+    if (fanouts_get(r->m->fanouts, r->id) != NULL) {
+        crash_at(r->msg, "planted fan-out");
+    }
+    real_deliver_to_group(r, g, origin);
+}
+
+void planted_groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
+                        struct body *body, const struct group_origin *origin)
+{
+    crash_at(body->message, "planted refill");
+    real_groups_add(gs, g, entry_id, body, origin);
 }

@@ -1,5 +1,6 @@
 """The manual's way out of a command that crashes every node."""
 import base64
+import contextlib
 import json
 import pathlib
 import re
@@ -7,7 +8,7 @@ import signal
 import subprocess
 import unittest
 
-from planted_case import JOBS, PLANTED, PlantedCase
+from planted_case import JOBS, PLANTED, QUEUE, PlantedCase
 import mqtt
 from consumers import publish_all
 from ctl import AVOCETCTL, ctl
@@ -118,6 +119,60 @@ class CrashTest(PlantedCase):
         self.succeeds(follow(node, UNFREEZE))
         self.assert_jobs(node, [b"good"])
 
+    def skip_message(self, command, payload):
+        """The leader would propose the command again, so its message must go."""
+        node, = self.nodes
+        self.restart_until_all_repeat()
+        self.salvage(node)
+        file = pathlib.Path(node.dir, "data/salvaged/skipped-commands.json")
+        saved, = json.loads(file.read_text())
+        self.assertEqual((saved["type"], base64.b64decode(saved["payload_base64"])),
+                         (command, payload))
+        self.succeeds(follow(node, UNFREEZE))
+
+    def test_only_the_job_that_crashes_a_refill_is_lost(self):
+        self.start(1, "max_queue_head_messages 4")
+        node, = self.nodes
+        publish_all(node.mqtt, "shop", "jobs", [*JOBS[:5], b"planted refill", *JOBS[5:]])
+        worker = mqtt.Client(node.mqtt)
+        with contextlib.suppress(mqtt.Closed, OSError):
+            worker.subscribe(QUEUE, 1)
+        self.assertEqual(node.process.wait(30), -signal.SIGSEGV)
+        self.skip_message("REFILL", b"planted refill")
+        self.assert_jobs(node, JOBS)
+
+    def test_only_the_will_that_crashes_is_lost(self):
+        self.start(1)
+        node, = self.nodes
+        clients = [mqtt.Client(node.mqtt, f"sensor-{n}", clean=False,
+                               will={"topic": "jobs", "payload": payload, "qos": 1})
+                   for n, payload in enumerate([b"first", b"planted route", b"last"])]
+        node.kill()
+        for client in clients:
+            client.close()
+        self.skip_message("SETTLE", b"planted route")
+        self.assert_jobs(node, [b"first", b"last"])
+
+    def test_only_the_timeout_that_crashes_is_lost(self):
+        self.start(1)
+        node, = self.nodes
+        publish_all(node.mqtt, "shop", "$delayed/3/jobs", [b"first", b"planted route", b"last"])
+        self.skip_message("FIRE", b"planted route")
+        self.assert_jobs(node, [b"first", b"last"])
+
+    def test_only_the_message_that_crashes_a_fan_out_is_lost(self):
+        self.start(1)
+        node, = self.nodes
+        for n in range(83):  # more groups than FANOUT_CREDIT_MAX
+            client = mqtt.Client(node.mqtt, f"fleet-{n}", clean=False, timeout=30)
+            filters = b"".join(mqtt.text(f"$share/g{n}-{i}/jobs") + b"\x01" for i in range(100))
+            client.send(mqtt.packet(mqtt.SUBSCRIBE, 2, b"\x00\x01" + filters))
+            client.expect(mqtt.SUBACK)
+            client.disconnect()
+        publish_all(node.mqtt, "shop", "$delayed/3/jobs", [b"planted fan-out", b"next"])
+        self.skip_message("FANOUT", b"planted fan-out")
+        self.assert_jobs(node, [b"next"])
+
     def test_a_corrected_version_applies_a_command_that_hung(self):
         self.start(1)
         node, = self.nodes
@@ -138,7 +193,8 @@ class CrashTest(PlantedCase):
         self.start(1)
         node, = self.nodes
         node.kill()
-        for text in ("7", "7.0", "0.1", "-7.1", "7.1x", "7.1,", "7.4294967297", "9" * 30 + ".1"):
+        for text in ("7", "7.0", "0.1", "-7.1", "7.1x", "7.1,", "7.1.", "7.1.0", "7.1.2.3",
+                     "7.4294967297", "9" * 30 + ".1"):
             done = follow(node, SKIP, skips=[text])
             self.assertEqual((done.returncode, "invalid --skip" in done.stdout), (2, True), text)
         done = follow(node, SKIP, skips=["99999.1"])

@@ -30,9 +30,9 @@ static struct {
     char *path; /* NULL in a salvage */
     struct sigaction previous[SIGNAL_COUNT];
     struct command_place last_crash; /* index 0: none */
-    /* What is being applied. 0: no entry, or no command. */
+    /* What is being applied. 0: no entry, no command, or no message. */
     _Atomic uint64_t index;
-    _Atomic uint32_t number, type;
+    _Atomic uint32_t number, message, type;
 } watch;
 
 static _Thread_local bool is_machine_thread;
@@ -67,6 +67,10 @@ static void add_place(struct line *line)
     add_number(line, watch.index);
     add_text(line, ".");
     add_number(line, watch.number);
+    if (watch.message != 0) {
+        add_text(line, ".");
+        add_number(line, watch.message);
+    }
 }
 
 static bool is_repeat(void)
@@ -100,8 +104,10 @@ static void print_crash(void)
     if (is_repeat()) {
         add_text(&line, "; a restart will not help: " RUNBOOK);
     } else if (watch.path == NULL && watch.number != 0) {
-        add_text(&line, "; nothing was salvaged. To leave this command out, "
-                        "run avocetd --salvage again, and add --skip ");
+        add_text(&line, "; nothing was salvaged. To leave out ");
+        add_text(&line, watch.message != 0 ? "the message that it was handling"
+                                           : "this command");
+        add_text(&line, ", run avocetd --salvage again, and add --skip ");
         add_place(&line);
     } else if (watch.path == NULL) {
         add_text(&line, "; it cannot be skipped, so restore a backup");
@@ -143,18 +149,32 @@ static void on_crash(int sig, siginfo_t *info, void *context)
 
 /* ---- starting */
 
+/* Parses ".NUMBER", and returns the rest, or NULL. */
+static const char *parse_part(uint32_t *out, const char *text)
+{
+    if (text[0] != '.' || !isdigit((unsigned char)text[1])) {
+        return NULL;
+    }
+    char *end = NULL;
+    unsigned long long number = strtoull(text + 1, &end, 10);
+    *out = (uint32_t)number;
+    return number <= UINT32_MAX ? end : NULL;
+}
+
 const char *crash_place_parse(struct command_place *out, const char *text)
 {
     char *end = NULL;
     errno = 0;
-    out->index = strtoull(text, &end, 10);
-    if (!isdigit((unsigned char)text[0]) || end[0] != '.' ||
-        !isdigit((unsigned char)end[1])) {
+    *out = (struct command_place){.index = strtoull(text, &end, 10)};
+    if (!isdigit((unsigned char)text[0]) || errno != 0 || out->index == 0) {
         return NULL;
     }
-    unsigned long long number = strtoull(end + 1, &end, 10);
-    out->number = (uint32_t)number;
-    return errno == 0 && out->index != 0 && number <= UINT32_MAX ? end : NULL;
+    text = parse_part(&out->number, end);
+    if (text == NULL || text[0] != '.') {
+        return text;
+    }
+    text = parse_part(&out->message, text);
+    return out->message != 0 ? text : NULL;
 }
 
 static void install_handler(void)
@@ -228,26 +248,31 @@ void crash_begin_entry(uint64_t index)
     }
 }
 
-static bool begin_command(void *ctx, struct command_place place,
-                          const struct command *c)
+static bool begin_work(void *ctx, struct command_place place,
+                       const struct command *c,
+                       const struct message_parts *message)
 {
     if (is_machine_thread) {
         atomic_store_explicit(&watch.type, c->type, memory_order_relaxed);
         atomic_store_explicit(&watch.number, place.number,
                               memory_order_relaxed);
+        atomic_store_explicit(&watch.message, place.message,
+                              memory_order_relaxed);
     }
     return true;
 }
 
-static void end_command(void *ctx)
+static void end_work(void *ctx)
 {
     if (is_machine_thread) {
-        atomic_store_explicit(&watch.number, 0, memory_order_relaxed);
+        atomic_store_explicit(watch.message != 0 ? &watch.message
+                                                 : &watch.number,
+                              0, memory_order_relaxed);
     }
 }
 
-const struct machine_observer crash_observer = {.begin = begin_command,
-                                                .end = end_command};
+const struct machine_observer crash_observer = {.begin = begin_work,
+                                                .end = end_work};
 
 void crash_end_entry(void)
 {

@@ -8,7 +8,7 @@
 #ifndef BROKER_REPLICA_CRASH_CRASH_H
 #define BROKER_REPLICA_CRASH_CRASH_H
 
-#include "broker/state/machine/observer.h"
+#include "broker/state/stalls/observer.h"
 
 /* Call one of these before any thread starts. The first logs the previous run's
  * crash, if there was one. */
@@ -25,8 +25,9 @@ void crash_end_entry(void);
 /* The process is about to stop for a cause that is not in the command. */
 void crash_acquit(void);
 
-/* Parses "INDEX.NUMBER" at the start of `text`, and returns the rest. Returns
- * NULL if it is malformed. The number is 0 for a crash outside any command. */
+/* Parses "INDEX.NUMBER[.MESSAGE]" at the start of `text`, and returns the rest.
+ * Returns NULL if it is malformed. The number is 0 for a crash outside any
+ * command. */
 const char *crash_place_parse(struct command_place *out, const char *text);
 
 #endif

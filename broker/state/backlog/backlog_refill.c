@@ -16,6 +16,7 @@
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
+#include "broker/state/stalls/observer.h"
 #include "broker/state/stalls/stalls.h"
 
 #include <assert.h>
@@ -299,13 +300,15 @@ static bool restore_or_set_aside(struct machine *m, struct lane *lane,
                                  const struct lane_record *record,
                                  enum refill_action action)
 {
-    if (restore(m, lane, record, action)) {
+    if (!observer_begin_message(m, &record->message)) {
         return true;
     }
-    if (isolates(m)) {
+    bool restored = restore(m, lane, record, action);
+    if (!restored && isolates(m)) {
         unusable_set_aside(m, lane, record);
     }
-    return isolates(m);
+    observer_end_message(m);
+    return restored || isolates(m);
 }
 
 /* Is the run one that the leader can have planned for this lane? The lane may
@@ -370,7 +373,11 @@ static enum verdict replay(struct refilling *f, const struct lane *lane,
         [LETTER_REPLAYED] = RECORD_LEAVES,
         [LETTER_STAYS] = RECORD_STAYS,
         [LETTER_NO_ROOM] = RECORD_ENDS_RUN};
+    if (!observer_begin_message(f->m, &record->message)) {
+        return RECORD_LEAVES;
+    }
     enum letter_fate fate = letters_replay(f->m, lane, record, &f->answers);
+    observer_end_message(f->m);
     if (fate == LETTER_MALFORMED && isolates(f->m)) {
         stalls_note_unusable(f->m, lane);
         return RECORD_STAYS;

@@ -6,6 +6,7 @@
 #include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/stalls/observer.h"
 #include "broker/state/stalls/stalls.h"
 
 #define CONTENDED_DIVISOR 4U
@@ -415,6 +416,17 @@ static void end_search(struct machine *m, struct group *g, uint64_t found)
     at->seeking = false;
 }
 
+static void add_message(struct machine *m, struct group *g,
+                        const struct stream_message *message)
+{
+    if (observer_begin_message(m, &message->message)) {
+        stream_reader_add(m, g, message);
+        observer_end_message(m);
+    } else {
+        stream_reader_skip(m, g, (struct stream_gap){.count = 1});
+    }
+}
+
 static void add_messages(struct machine *m, struct group *g,
                          const struct copy *copy)
 {
@@ -438,7 +450,7 @@ static void add_messages(struct machine *m, struct group *g,
     while (reader_left(&r) > 0) {
         struct bytes value = reader_blob(&r);
         if (decode(&message, value)) {
-            stream_reader_add(m, g, &message);
+            add_message(m, g, &message);
         } else if (value.len == 0 && !r.failed &&
                    machine_level(m) >= STREAM_GAPS_LEVEL) {
             stream_reader_skip(m, g, (struct stream_gap){.count = 1});

@@ -9,6 +9,7 @@
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 #include "broker/state/routing/route.h"
+#include "broker/state/stalls/observer.h"
 
 /* A slice stores each of its messages once. So many bytes of that cost as much
  * as one receiver. */
@@ -89,6 +90,11 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
     struct fanout_slice slice = fanouts_begin_slice(m->fanouts, size);
     struct fanout *f = NULL;
     while ((f = fanouts_next(m->fanouts, &slice)) != NULL) {
+        const struct message_parts parts = message_parts_of(f->body->message);
+        if (!observer_begin_message(m, &parts)) {
+            fanouts_remove(m->fanouts, f);
+            continue;
+        }
         struct routing r = {.m = m,
                             .msg = f->body->message,
                             .id = f->row.key,
@@ -107,6 +113,7 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
             finish(m, f);
             spend(&slice.budget, 1);
         }
+        observer_end_message(m);
     }
 }
 

@@ -18,6 +18,7 @@
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
+#include "broker/state/stalls/observer.h"
 #include "broker/state/timeouts/timeout_names.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
@@ -454,6 +455,10 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
         return;
     }
     const struct timeout_ending ending = timeout_ending_begin(m, v);
+    if (!observer_begin_message(m, &v->message)) {
+        go_on(m, v, &ending, true);
+        return;
+    }
     struct message_parts parts = v->message;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = expires_of(m, v);
@@ -465,6 +470,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
         drop_due(m, v, expired);
     }
     go_on(m, v, &ending, expired);
+    observer_end_message(m);
 }
 
 /* Skips those that have been cancelled or moved, or must still wait. */

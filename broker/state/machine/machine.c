@@ -5,7 +5,6 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/ended.h"
 #include "broker/state/machine/machine_load.h"
-#include "broker/state/machine/observer.h"
 #include "broker/state/machine/progress.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
@@ -15,6 +14,7 @@
 #include "broker/state/model/tenants.h"
 #include "broker/state/quota/refusals.h"
 #include "broker/state/routing/group_queue.h"
+#include "broker/state/stalls/observer.h"
 #include "broker/state/stalls/stalls.h"
 
 #include <assert.h>
@@ -230,11 +230,6 @@ static void apply_one(struct machine *m, const struct command *c,
     result->reasons = (uint8_t *)(uintptr_t)offset;
 }
 
-void machine_observe(struct machine *m, const struct machine_observer *observer)
-{
-    m->observer = observer;
-}
-
 static void apply_observed(struct machine *m, uint32_t number,
                            const struct command *c,
                            struct machine_result *result)
@@ -244,11 +239,14 @@ static void apply_observed(struct machine *m, uint32_t number,
         apply_one(m, c, result);
         return;
     }
-    if (o->begin(o->ctx, (struct command_place){m->at.index, number}, c)) {
-        apply_one(m, c, result);
-    } else {
+    struct observation current = {c, {.index = m->at.index, .number = number}};
+    if (!o->begin(o->ctx, current.place, c, NULL)) {
         *result = (struct machine_result){.ignored = true};
+        return;
     }
+    m->observation = &current;
+    apply_one(m, c, result);
+    m->observation = NULL;
     o->end(o->ctx);
 }
 

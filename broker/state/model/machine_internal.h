@@ -189,6 +189,7 @@ struct machine {
     struct fire_cursor fire_cursor;
     struct stalls *stalls;                   /* see stalls/stalls.h */
     const struct machine_observer *observer; /* may be NULL */
+    struct observation *observation;         /* while it observes a command */
 
     uint64_t sink_generation; /* not replicated; see sink_generation() */
     struct presence_sinks presence;

@@ -6,6 +6,7 @@
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
+#include "broker/state/stalls/observer.h"
 
 void will_set(struct machine *m, struct session *s,
               const struct command_will *w, uint64_t id)
@@ -51,8 +52,9 @@ static void machine_will_publish(struct machine *m, struct body *will,
                                  uint32_t expiry_s, struct bytes client_id,
                                  struct bytes username)
 {
+    const struct message_parts parts = message_parts_of(will->message);
     if (machine_right_of(m, will->row.key) != RIGHT_ALLOWED ||
-        PLANTED(forget_will)) {
+        PLANTED(forget_will) || !observer_begin_message(m, &parts)) {
         machine_dropped(m, COUNTER_DELIVERY_DROPPED_DENIED, 1);
         body_unref(m->bodies, will);
         return;
@@ -68,6 +70,7 @@ static void machine_will_publish(struct machine *m, struct body *will,
                                .username = username,
                                .login = holder_login(false, username)});
     message_unref(msg);
+    observer_end_message(m);
 }
 
 void will_fire(struct machine *m, struct session *s)

@@ -274,9 +274,10 @@ static int apply_inexact(struct salvage *s, const struct machine_at *at,
     int rc = 0;
     for (; (rc = command_next(&r, &c)) == 1; start = r.p) {
         place.number++;
-        if (o == NULL || o->begin(o->ctx, place, &c)) {
-            apply_command(s, at, &c, bytes_of(start, (size_t)(r.p - start)));
+        if (o != NULL && !o->begin(o->ctx, place, &c, NULL)) {
+            continue;
         }
+        apply_command(s, at, &c, bytes_of(start, (size_t)(r.p - start)));
         if (o != NULL) {
             o->end(o->ctx);
         }

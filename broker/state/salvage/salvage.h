@@ -15,7 +15,8 @@
 #ifndef BROKER_STATE_SALVAGE_SALVAGE_H
 #define BROKER_STATE_SALVAGE_SALVAGE_H
 
-#include "broker/state/machine/observer.h"
+#include "broker/state/machine/machine.h"
+#include "broker/state/stalls/observer.h"
 
 /* Damaged messages beyond this many make a salvage fail. */
 #define SALVAGE_DAMAGED_MAX 1000000u
