@@ -116,6 +116,31 @@ def swizzle(c, r):
         yield 0.1, 1
 
 
+@fault("N6")
+def reset_links(c, r):
+    """Some or all connections of a running node close, as if it had died. They
+    may stay down."""
+    node = leader_or_any(c, r, 0.8)
+    others = [n for n in c.nodes if n is not node]
+    stays_down = r.random() < 0.5
+    for other in hit(c, r.sample(others, r.randint(1, len(others)))):
+        if stays_down:  # the reset travels in the other direction
+            c.wires.cut(other.number, node.number)
+        c.wires.reset(node.number, other.number)
+    yield 0.5, 3
+    c.wires.heal()
+
+
+@fault("N6")
+def flapping_link(c, r):
+    """One link is reset again and again."""
+    node = leader_or_any(c, r, 0.8)
+    other, = hit(c, [r.choice([n for n in c.nodes if n is not node])])
+    for _ in range(r.randint(5, 20)):
+        c.wires.reset(node.number, other.number)
+        yield 0.02, 0.4
+
+
 @fault("N16")
 def narrow(c, r):
     """1 to 8 Mbit/s with short queues: what does not fit is lost."""

@@ -103,6 +103,11 @@ class Wires:
             command("ip", "-n", "n%d" % a, "route", "del", "blackhole",
                     address(b) + "/32")
 
+    def reset(self, a, b):
+        """Both nodes see their TCP connections to each other close at once."""
+        command("ip", "netns", "exec", "n%d" % a, "ss", "--kill", "--tcp",
+                "dst", address(b))
+
     def heal(self):
         for a, b in sorted(self.cuts):
             self.mend(a, b)

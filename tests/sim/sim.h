@@ -95,6 +95,7 @@ struct sim_options {
     unsigned seconds; /* of faults, simulated */
     bool disks;       /* disks hang and fail, too */
     bool damage;      /* with `disks`: records are torn and corrupt, too */
+    bool flaps;       /* without `disks`: links flap, too */
     bool verbose;
     const char *scenario; /* from sim_progress_scenario() */
     const struct sim_machine *machine;

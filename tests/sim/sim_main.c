@@ -1,6 +1,6 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
  *     [--machine append|mqtt|jobs|streams|clocks|mistakes] [--disks] [--damage]
- *     [--verbose]
+ *     [--flaps] [--verbose]
  * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
@@ -14,8 +14,8 @@
  * fourth has disks that hang and fail, every
  * eighth torn and corrupt records as well. Every tenth is a progress run, every
  * tenth a jobs run, about every tenth a mistakes run, and every 25th a streams
- * run. Every 20th is a clocks run. A run that fails is printed as a line for
- * the file.
+ * run. Every 20th is a clocks run. Links flap in every fourth. A run that fails
+ * is printed as a line for the file.
  */
 #include "tests/sim/sim.h"
 
@@ -40,6 +40,7 @@ static const struct option long_options[] = {
     {"scenario", required_argument, NULL, 'o'},
     {"disks", no_argument, NULL, 'd'},
     {"damage", no_argument, NULL, 'c'},
+    {"flaps", no_argument, NULL, 'p'},
     {"verbose", no_argument, NULL, 'v'},
     {"file", required_argument, NULL, 'l'},
     {"minutes", required_argument, NULL, 'e'},
@@ -98,6 +99,7 @@ static void run(const struct sim_options *wished, bool twice)
                    scenario[0] != '\0' ? scenario
                    : opt->damage       ? "damage"
                    : opt->disks        ? "disks"
+                   : opt->flaps        ? "flaps"
                                        : "-");
     bool good = sim_run(opt, error);
     uint64_t digest = sim_digest;
@@ -132,6 +134,7 @@ static void run_seed(const struct wish *w, uint64_t seed)
     }
     opt.damage = opt.damage || seed % 8 == 0;
     opt.disks = opt.disks || opt.damage || seed % 4 == 0;
+    opt.flaps = !opt.disks && (opt.flaps || seed % 4 == 2);
     run(&opt, w->twice);
 }
 
@@ -156,6 +159,7 @@ static int run_file(const char *path, bool verbose)
         opt.machine = machine_named(machine);
         opt.damage = strcmp(disks, "damage") == 0;
         opt.disks = opt.damage || strcmp(disks, "disks") == 0;
+        opt.flaps = strcmp(disks, "flaps") == 0;
         if (n != 5 || opt.machine == NULL) {
             (void)fprintf(stderr, "%s: not a run: %s", path, text);
             status = 2;
@@ -257,6 +261,9 @@ static bool parse(int argc, char **argv, struct wish *w)
             break;
         case 'c':
             w->opt.damage = true;
+            break;
+        case 'p':
+            w->opt.flaps = true;
             break;
         case 'v':
             w->opt.verbose = true;

@@ -708,7 +708,12 @@ static void drive(struct sim *s)
         sim_schedule(s, 1500 * SIM_MS,
                      (struct sim_event){.kind = SIM_DISK_FAULT});
     }
-    sim_advance(s, (uint64_t)s->opt.seconds * 1000 * SIM_MS);
+    uint64_t until_us = (uint64_t)s->opt.seconds * 1000 * SIM_MS;
+    if (s->opt.flaps) {
+        sim_flap_links(s, until_us);
+    } else {
+        sim_advance(s, until_us);
+    }
     if (!s->failed) {
         end(s);
     }

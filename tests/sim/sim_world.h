@@ -261,6 +261,9 @@ void sim_fault(struct sim *s);
 void sim_disk_fault(struct sim *s);
 void sim_heal(struct sim *s);
 
+/* ---- sim_flaps.c: advances to `until_us` while links flap. */
+void sim_flap_links(struct sim *s, uint64_t until_us);
+
 /* ---- sim_damage.c */
 /* Damages a copy of the node's log, which has entries. The run fails unless the
  * product refuses to start with it. */

@@ -138,3 +138,17 @@ Test(failover, a_node_goes_live_only_with_a_link_to_every_live_node)
     run(100);
     cr_assert_eq(nodes[other].down_seen, 0);
 }
+
+Test(failover, a_replica_keeps_its_timeout_when_its_link_closes)
+{
+    uint64_t leader = leader_id();
+    uint64_t replica = follower_id();
+    cr_assert_eq(core_member_set_voter(nodes[leader].core, replica, false), 0);
+    run(500);
+    link_set(leader, replica, false);
+    run(50);
+    link_set(leader, replica, true);
+    run(500);
+    cr_assert_gt(consensus_next_timeout(nodes[replica].core->raft),
+                 now + SOON_MS);
+}
