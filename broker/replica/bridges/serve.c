@@ -164,20 +164,12 @@ static void review_record(struct replica_bridges *b, struct bridge_port *port,
 
 /* ---- requests */
 
-static bool note_in_flight(void *set, const struct machine_queued *q)
-{
-    if (q->inflight) {
-        id_set_add(set, command_delivery_id(q->seq));
-    }
-    return q->inflight;
-}
-
 static void keep_departed(const struct machine *m, uint64_t session,
                           struct buf *ids)
 {
     struct id_set in_flight = {0};
     struct buf departed = {0};
-    machine_queue_list(m, session, 0, note_in_flight, &in_flight);
+    bridge_add_in_flight(m, session, &in_flight);
     for (struct reader r = reader_of(buf_bytes(ids)); reader_left(&r) > 0;) {
         uint16_t id = reader_u16(&r);
         if (!id_set_has(&in_flight, id)) {

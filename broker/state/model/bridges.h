@@ -9,6 +9,7 @@
 #define BRIDGE_SETTING      "bridge/"
 #define BRIDGE_SETTING_SIZE (sizeof BRIDGE_SETTING + 16)
 
+struct id_set;
 struct session;
 
 struct bridge_record {
@@ -59,6 +60,10 @@ struct bridge_backlog {
 };
 struct bridge_backlog bridge_backlog_of(const struct machine *m,
                                         uint64_t session);
+/* Adds the packet ids whose acknowledgement would complete a message. That
+ * includes jobs that have timed out. */
+void bridge_add_in_flight(const struct machine *m, uint64_t session,
+                          struct id_set *ids);
 /* No stored message has a higher id. */
 uint64_t bridge_position(const struct machine *m);
 

@@ -2,8 +2,10 @@
 
 #include "base/hash.h"
 #include "broker/mqtt/bridge_names.h"
+#include "broker/mqtt/id_set.h"
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/queue_ring.h"
 #include "broker/state/model/settings.h"
 
 #include <inttypes.h>
@@ -155,6 +157,22 @@ struct bridge_backlog bridge_backlog_of(const struct machine *m,
         .held_topics = q->held != NULL ? q->held->by_key.count : 0,
         .held_messages = held_count(q),
         .has_lanes = held_topics_have_room(m, s)};
+}
+
+void bridge_add_in_flight(const struct machine *m, uint64_t session,
+                          struct id_set *ids)
+{
+    const struct session *s = session_by_id(m, session);
+    if (s == NULL || s->durable == NULL) {
+        return;
+    }
+    const struct queue *q = &s->durable->queue;
+    for (uint64_t seq = ring_seek(q, 0); seq <= q->handed;
+         seq = ring_seek(q, seq + 1)) {
+        if (entry_at(q, seq) != NULL) {
+            id_set_add(ids, command_delivery_id(seq));
+        }
+    }
 }
 
 uint64_t bridge_position(const struct machine *m)
