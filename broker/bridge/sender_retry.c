@@ -120,6 +120,16 @@ static struct transfer *find_probe(const struct sender_topic *topic)
     return topic->refusal == REFUSAL_NO_ROOM ? NULL : in_turn;
 }
 
+/* A queue with a limit in bytes accepts a small message although it is full. So
+ * that proves little, and messages that can wait do. */
+static bool is_probe_due(const struct sender *s,
+                         const struct sender_topic *topic)
+{
+    bool can_wait = topic->refusal == REFUSAL_NO_ROOM && s->has_disk;
+    return s->peer->now_ms - topic->since_ms >=
+           (can_wait ? PATIENCE_LONG_MS : PROBE_AFTER_MS);
+}
+
 static bool is_hopeless(const struct sender *s, const struct transfer *t)
 {
     const struct sender_topic *topic = t->topic;
@@ -193,8 +203,7 @@ void retry_note_refused(struct sender *s, struct transfer *t, bool was_retry,
             back_off(s, topic, was_retry);
         }
         sender_give_up(s, t, error);
-    } else if (s->peer->now_ms - topic->since_ms >= PROBE_AFTER_MS &&
-               find_probe(topic) != NULL) {
+    } else if (is_probe_due(s, topic) && find_probe(topic) != NULL) {
         /* At once, so that the broker's state is still the same. */
         topic->probes_next = true;
         list_remove(&topic->link);

@@ -225,7 +225,7 @@ Test(sender, a_message_that_is_never_answered_is_given_up)
     expect_in_order(2, added);
 }
 
-Test(sender, a_message_that_never_fits_does_not_stop_its_topic)
+Test(sender, a_message_that_never_fits_is_given_up_in_the_end)
 {
     verdict = refuse_first;
     add_sized("t", 500);
@@ -233,6 +233,8 @@ Test(sender, a_message_that_never_fits_does_not_stop_its_topic)
     run(1000);
     cr_assert_eq(ends[TRANSFER_GIVEN_UP], 1, "beyond the packet size");
     add("t", 5);
+    run(3590000);
+    cr_assert_eq(arrivals, 0, "the queue may just be full");
     run(20000);
     cr_assert_eq(ends[TRANSFER_GIVEN_UP], 2);
     expect_in_order(3, 7);
