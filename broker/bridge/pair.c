@@ -165,6 +165,9 @@ static void clean_up(struct pair *p, enum side side, const char *why)
     subscriber_on_down(&p->subscribers[side]);
     relay_forget(p, side);
     resync_invalidate(p);
+    if (side == SIDE_REMOTE) {
+        overflow_reset(p);
+    }
 }
 
 static void disconnect(struct pair *p, enum side side)
@@ -365,7 +368,7 @@ static void look(struct pair *p)
  * acknowledgements are needed, or each side could wait for the other. */
 static bool has_room(const struct pair *p, enum side from)
 {
-    bool has_inbound = !sender_is_full(&p->senders[SIDE_LOCAL]) &&
+    bool has_inbound = (!sender_is_full(&p->senders[SIDE_LOCAL]) || overflow_skips_all(p)) &&
                        !peer_is_behind(&p->peers[SIDE_LOCAL]);
     if (from == SIDE_REMOTE) {
         return has_inbound;
@@ -408,6 +411,11 @@ static void step(struct pair *p)
     p->peers[SIDE_REMOTE].now_ms = p->now_ms; /* the local side uses it first */
     for (unsigned side = 0; side < 2; side++) {
         peer_read(&p->peers[side], has_room(p, (enum side)side), p->now_ms);
+    }
+    if (overflow_step(p)) {
+        report_log(p, AVOCET_LOG_NOTICE, SIDE_REMOTE,
+                   "reconnecting to fetch the messages of blocked topics");
+        disconnect(p, SIDE_REMOTE);
     }
     relay_step(p);
     resync_step(p);
@@ -462,6 +470,7 @@ static void init_port(struct pair *p)
 static void release(struct pair *p)
 {
     relay_close(p);
+    overflow_reset(p);
     resync_invalidate(p);
     for (unsigned side = 0; side < 2; side++) {
         buf_close(&p->properties[side]);

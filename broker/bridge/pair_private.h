@@ -2,6 +2,7 @@
  *
  *   pair.c     its thread and its two connections
  *   relay.c    passes messages on, and handles those that cannot be forwarded
+ *   overflow.c leaves incoming messages on the remote broker
  *   resync.c   retained messages and subscriptions after an outage
  *   report.c   the log, the metrics and the status
  *
@@ -62,6 +63,14 @@ struct relay {
     struct buf topic, properties; /* scratch */
 };
 
+struct overflow {
+    /* The last two precede a reconnect, so that it repeats no incoming message
+     * that has been published. */
+    enum { OVERFLOW_WAITING, OVERFLOW_DRAINING, OVERFLOW_PINGING } state;
+    struct u64map topics; /* a set of digests: these have skipped messages */
+    uint64_t ping;
+};
+
 struct resync {
     enum resync_state {
         RESYNC_DUE, /* the remote broker may lack retained values */
@@ -118,6 +127,7 @@ struct pair {
     bool told_local_down, told_paused;
 
     struct relay relay;
+    struct overflow overflow;
     struct resync resync;
     struct report report;
 };
@@ -144,6 +154,17 @@ void relay_step(struct pair *p);
 void relay_forget(struct pair *p, enum side origin);
 /* Drops all messages. relay_init() may follow. */
 void relay_close(struct pair *p);
+
+/* ---- overflow.c */
+
+bool overflow_skips_all(const struct pair *p);
+/* Call for each incoming QoS 1 message, with its local topic. After true, the
+ * caller must neither forward nor acknowledge it. */
+bool overflow_skip(struct pair *p, struct bytes topic);
+/* Returns true if the caller must reconnect to the remote broker. */
+bool overflow_step(struct pair *p);
+/* The remote connection has ended. It also frees all memory. */
+void overflow_reset(struct pair *p);
 
 /* ---- resync.c */
 

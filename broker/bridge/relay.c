@@ -259,6 +259,9 @@ void relay_on_message(struct pair *p, enum side from,
         discard(p, t, t->error);
     } else if (!out && m->retain && resync_is_repeat(p, t->message)) {
         finish(p, t);
+    } else if (!out && m->qos > 0 &&
+               overflow_skip(p, message_topic(t->message))) {
+        transfer_destroy(t);
     } else if (m->qos > 0) {
         sender_add(&p->senders[other_side(from)], t);
     } else if (out) {

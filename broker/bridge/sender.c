@@ -64,6 +64,12 @@ static struct sender_topic *find_topic(const struct sender *s,
     return u64map_get(&s->topics, hash_bytes(name.p, name.len));
 }
 
+bool sender_flows(const struct sender *s, struct bytes topic)
+{
+    const struct sender_topic *found = find_topic(s, topic);
+    return found == NULL || found->state == TOPIC_FLOWING;
+}
+
 static struct sender_topic *open_topic(struct sender *s, struct bytes name)
 {
     struct sender_topic *topic = find_topic(s, name);

@@ -93,6 +93,7 @@ struct sender {
     size_t unsourced; /* transfers without a source */
     size_t in_flight;
     size_t blocked_topics;
+    size_t slow_count, slow_bytes; /* in the topics that do not flow */
     uint64_t accepted, accepted_ms, blocks;
 
     /* Private. */
@@ -103,7 +104,6 @@ struct sender {
     struct list ready, flight;       /* transfers, in order */
     struct list blocked, recovering; /* topics */
     size_t flight_bytes;
-    size_t slow_count, slow_bytes; /* in the topics that do not flow */
     unsigned window;
     uint16_t last_id;
     unsigned retries, retries_max; /* in flight */
@@ -156,6 +156,8 @@ void sender_shed(struct sender *s, bool at_any_cost);
 
 /* ---- state */
 
+/* Is this topic neither blocked nor recovering? */
+bool sender_flows(const struct sender *s, struct bytes topic);
 static inline bool sender_is_full(const struct sender *s)
 {
     return s->count >= SENDER_COUNT_MAX || s->bytes >= SENDER_BYTES_MAX;

@@ -9,6 +9,8 @@ from bridge_case import (LETTERS, LETTERS_ROUTE, V5, BridgeCase, numbers, publis
                          unique)
 from ctl import ctl
 from harness import wait_until
+from test_bridge import MOSQUITTO
+from twins import mosquitto
 from uplink import CLOSE, IGNORE, ScriptedBroker
 
 
@@ -51,6 +53,41 @@ class RefusalTest(BridgeCase):
         self.send("full", numbers(22000)[20000:])
         self.await_status(survivor, state="connected", backlog=0, dead_letters=0)
         self.assertEqual(self.remote.payloads("full"), numbers(22000))
+
+    @tier.deep_only
+    def test_a_refused_message_outlasts_all_packet_ids(self):
+        self.connect(refuse("full", 0x97), V5)
+        self.send("full", numbers(3))
+        self.send("good", numbers(70000))
+        self.await_status(self.node, 30, sent=70000, backlog=3)
+        self.remote.verdict = accept
+        self.await_payloads("full", numbers(3))
+
+    def connect_queue(self, verdict, *lines):
+        self.remote = self.own(ScriptedBroker(verdict))
+        self.node = self.start_bridge(self.remote.port, V5, "topic $queue/jobs/# out 1",
+                                      "topic good out 1", *lines)
+        self.here = self.client(self.node.mqtt, version=5)
+
+    def test_a_bad_job_of_a_local_queue_becomes_a_dead_letter(self):
+        self.connect_queue(refuse("jobs/bad", 0x99))
+        self.send("jobs/bad", [b"x"])
+        self.await_status(self.node, 15, dead_letters=1)
+        self.remote.verdict = accept
+        ctl(self.node, "dead-letters", "replay", LETTERS, "--all")
+        self.await_payloads("jobs", [b"x"])
+
+    @tier.deep_only
+    def test_refused_jobs_that_time_out_are_not_lost(self):
+        self.connect_queue(accept, "shared_group $queue/jobs/# ack_timeout_s=2 max_deliveries=100")
+        self.send("jobs/good", numbers(500))  # the bridge's share of jobs grows
+        self.remote.verdict = refuse("jobs/full", 0x97)
+        self.send("jobs/full", numbers(60, 500000))
+        time.sleep(8)
+        self.check_bystander()
+        self.remote.verdict = accept
+        self.await_equal(lambda: {int(p) for p in self.remote.payloads("jobs/full")},
+                         set(range(60)), 30)
 
     @tier.deep_only
     def test_many_full_topics_stop_no_other(self):
@@ -100,6 +137,44 @@ class RefusalTest(BridgeCase):
             while missing:
                 missing.discard(there.message().payload)
             self.await_status(node, backlog=0, dead_letters=0)
+
+    @tier.deep_only
+    def test_a_small_message_does_not_pass_those_that_wait_for_room(self):
+        hub = self.start("shared_group $queue/full max_bytes=15000")
+        node = self.start_bridge(hub.mqtt, "topic # out 1", V5)
+        here, there = self.client(node.mqtt), self.client(hub.mqtt)
+        publish_all(here, (("full", p) for p in numbers(100, 10000)))
+        self.await_status(node, state="retrying")
+        here.publish("full", "100", 1)
+        time.sleep(17)
+        self.await_status(node, 5, backlog=100, dead_letters=0)
+        there.subscribe("$queue/full", 1)
+        self.assertEqual({int(there.message().payload) for _ in range(101)}, set(range(101)))
+
+    def check_incoming_flood(self, topic, bystanders):
+        hub = self.own(mosquitto())
+        node = self.start_bridge(hub.port, V5, "topic up out 1", "topic down/# in 1",
+                                 "shared_group $queue/down/full/# max_messages=100")
+        here, there = self.client(node.mqtt), self.client(hub.port)
+        publish_all(there, ((topic.format(i), p) for i, p in enumerate(numbers(900, 100000))))
+        self.await_status(node, state="retrying")
+        publish_all(here, (("up", p) for p in numbers(1500)))
+        self.await_status(node, 30, sent=1500, backlog=0)
+        for bystander in bystanders:
+            here.subscribe(bystander, 1)
+            there.publish(bystander, "passes", 1)
+            self.assertEqual(here.message().payload, b"passes")
+        here.subscribe("$queue/down/full/#", 1)
+        self.assertEqual({int(here.message().payload) for _ in range(900)}, set(range(900)))
+
+    @unittest.skipUnless(MOSQUITTO, "Mosquitto is not installed")
+    def test_a_full_incoming_topic_stops_no_other(self):
+        self.check_incoming_flood("down/full", ["down/good"])
+
+    @tier.deep_only
+    @unittest.skipUnless(MOSQUITTO, "Mosquitto is not installed")
+    def test_many_full_incoming_topics_stop_no_outgoing_message(self):
+        self.check_incoming_flood("down/full/{}", [])
 
     def test_a_replay_reaches_only_the_remote_broker(self):
         self.connect(lambda m: 0x99 if m.payload == b"bad" else 0, V5)
