@@ -1,5 +1,6 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
+#include "tests/broker/state/bridges/random_bridge.h"
 #include "tests/broker/state/random_groups.h"
 #include "tests/broker/state/random_tenants.h"
 #include "tests/broker/state/random_world.h"
@@ -570,6 +571,7 @@ static void step(void)
     if (w->f->at.level >= CLOCK_LEVEL && below(50) == 0) {
         do_clock();
     }
+    random_bridge(filters);
     uint64_t what = below(100);
     if (what < 8) {
         do_open();
