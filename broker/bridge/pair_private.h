@@ -71,6 +71,10 @@ struct overflow {
     uint64_t ping;
 };
 
+/* Outgoing messages that a SUBSCRIBE would pass, from the fewest to the most.
+ */
+enum unsent { UNSENT_NONE, UNSENT_HELD, UNSENT_BACKLOG };
+
 struct resync {
     enum resync_state {
         RESYNC_DUE, /* the remote broker may lack retained values */
@@ -89,6 +93,8 @@ struct resync {
     bool
         owes_two_way; /* a clean session has not sent those rules' values yet */
     uint64_t answered_ms; /* by SUBACK */
+    enum unsent passed;   /* by the last SUBSCRIBE */
+    bool is_repeated;     /* on this connection */
 };
 
 struct pair {
@@ -174,8 +180,10 @@ void resync_invalidate(struct pair *p);
 /* Call before a local retained message is forwarded. */
 void resync_collect(struct pair *p);
 /* Does this incoming retained message only repeat the local value, because the
- * bridge has subscribed again? Call once for each, with its local topic. */
-bool resync_is_repeat(struct pair *p, const struct message *m);
+ * bridge has subscribed again? Call once for each, with its local topic.
+ * Sets *newer if the local value is still on its way to replace this one. */
+bool resync_is_repeat(struct pair *p, const struct message *m,
+                      struct bytes remote_topic, const struct message **newer);
 void resync_step(struct pair *p);
 
 /* ---- report.c */

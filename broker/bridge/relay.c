@@ -159,6 +159,19 @@ static void queue_retained(struct pair *p, struct transfer *t)
     }
 }
 
+/* Returns false if the node has no room for it. */
+static bool store_deletion(struct pair *p, const struct transfer *t)
+{
+    struct bridge_deletions *d = &p->port.deletions;
+    pair_lock(p);
+    bool fits = d->listed_bytes + d->topics.len < BRIDGE_DELETIONS_BYTES;
+    if (fits) {
+        buf_add_blob(&d->topics, bytes_of(t->local_topic, t->local_topic_len));
+    }
+    pair_unlock(p);
+    return fits;
+}
+
 static void forward_qos0(struct pair *p, struct transfer *t)
 {
     struct relay *r = &p->relay;
@@ -170,9 +183,12 @@ static void forward_qos0(struct pair *p, struct transfer *t)
     flush_early(p);
     bool is_hindered = !is_up || is_blocked || qos0_waits(p) ||
                        p->peers[SIDE_REMOTE].out.len >= OUTPUT_BYTES_MAX;
-    /* The next scan finds the topic's last value. */
-    bool is_stored = m->retain && !is_up && m->payload_len > 0 &&
-                     t->local_topic[0] != '$' && !p->settings->local_clean;
+    /* The next scan finds the topic's last value, or its deletion. A link that
+     * is up may have failed unnoticed, so that is stored in any case. */
+    bool is_scanned = m->retain && t->local_topic[0] != '$' &&
+                      !p->settings->local_clean &&
+                      (m->payload_len > 0 || store_deletion(p, t));
+    bool is_stored = is_scanned && !is_up;
     if (m->retain && is_hindered && !is_stored) {
         queue_retained(p, t);
     } else if (is_stored || closes ||
@@ -253,11 +269,13 @@ void relay_on_message(struct pair *p, enum side from,
     p->resync.is_dirty |=
         m->retain && ((out && m->qos == 0) || p->settings->local_clean);
     struct transfer *t = receive(p, from, m);
+    const struct message *newer = NULL;
     if (t->error != NULL && out) {
         list_push_back(&p->relay.given_up, &t->link);
     } else if (t->error != NULL) {
         discard(p, t, t->error);
-    } else if (!out && m->retain && resync_is_repeat(p, t->message)) {
+    } else if (!out && m->retain &&
+               resync_is_repeat(p, t->message, m->topic, &newer)) {
         finish(p, t);
     } else if (!out && m->qos > 0 &&
                overflow_skip(p, message_topic(t->message))) {
@@ -268,6 +286,10 @@ void relay_on_message(struct pair *p, enum side from,
         forward_qos0(p, t);
     } else {
         send_qos0(p, t);
+    }
+    if (newer != NULL) {
+        const struct message_parts parts = message_parts_of(newer);
+        sender_add(&p->senders[SIDE_LOCAL], translate(p, SIDE_REMOTE, &parts));
     }
 }
 
@@ -467,4 +489,8 @@ void relay_close(struct pair *p)
     sender_close(&p->senders[SIDE_REMOTE]);
     buf_close(&p->relay.topic);
     buf_close(&p->relay.properties);
+    pair_lock(p);
+    buf_close(&p->port.deletions.topics);
+    buf_close(&p->port.deletions.unstored);
+    pair_unlock(p);
 }

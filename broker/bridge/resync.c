@@ -5,7 +5,10 @@
  * newer ones. They are sent after the backlog, which may have older values.
  *
  * Only then does the bridge subscribe again, which fetches the remote broker's
- * values. Any earlier, those would replace the new local ones.
+ * values. Any earlier, those would replace the new local ones. But a new
+ * remote session cannot wait for the backlog, and none waits for blocked
+ * topics. A new value that the sender holds is then published locally again.
+ * For those on disk, both steps are repeated once they have been sent.
  *
  * A clean local session also sends its unchanged values. Those of two-way rules
  * come last, when the remote broker's newer ones have replaced them. */
@@ -39,6 +42,7 @@ void resync_on_remote_up(struct pair *p)
 {
     struct resync *r = &p->resync;
     bool is_present = p->peers[SIDE_REMOTE].terms.session_present;
+    r->is_repeated = false;
     pair_lock(p);
     r->session_suffices = is_present && p->port.was_subscribed;
     p->port.subscribed = false;
@@ -62,17 +66,29 @@ void resync_invalidate(struct pair *p)
 
 /* ---- the scan */
 
+static enum unsent find_unsent(struct pair *p)
+{
+    const struct sender *sender = &p->senders[SIDE_REMOTE];
+    pair_lock(p);
+    bool has_backlog = p->port.has_backlog;
+    bool has_held = p->port.has_held;
+    pair_unlock(p);
+    if (has_backlog || !sender_is_drained(sender)) {
+        return UNSENT_BACKLOG;
+    }
+    return has_held ? UNSENT_HELD : UNSENT_NONE;
+}
+
 static void begin_scan(struct pair *p)
 {
     bool can_wait =
         p->resync.session_suffices || p->subscribers[SIDE_REMOTE].requested;
-    pair_lock(p);
-    if (!can_wait ||
-        (!p->port.has_backlog && sender_is_drained(&p->senders[SIDE_REMOTE]))) {
+    if (!can_wait || find_unsent(p) != UNSENT_BACKLOG) {
+        pair_lock(p);
         p->port.scan.running = true;
+        pair_unlock(p);
         p->resync.state = RESYNC_SCANNING;
     }
-    pair_unlock(p);
 }
 
 static void add_known(struct resync *r, struct bytes digests)
@@ -105,8 +121,7 @@ void resync_collect(struct pair *p)
         relay_resend(p, &parts);
         r->is_dirty = true;
     }
-    if (p->peers[SIDE_REMOTE].terms.session_present &&
-        !p->subscribers[SIDE_REMOTE].requested) {
+    if (!p->subscribers[SIDE_REMOTE].requested) {
         add_known(r, buf_bytes(&slice.digests));
     }
     buf_close(&slice.changed);
@@ -119,19 +134,28 @@ void resync_collect(struct pair *p)
 
 /* A live message looks the same. But only one for each topic is taken for a
  * repeat, and the real repeat then arrives in its place. */
-bool resync_is_repeat(struct pair *p, const struct message *m)
+bool resync_is_repeat(struct pair *p, const struct message *m,
+                      struct bytes remote_topic, const struct message **newer)
 {
     struct resync *r = &p->resync;
     uint64_t *digest =
         u64map_remove(&r->known, bridge_digest(message_topic(m)));
-    bool is_repeat = digest != NULL && p->subscribers[SIDE_REMOTE].requested &&
-                     *digest == bridge_digest(message_payload(m));
-    if (is_repeat ||
+    bool is_fetched = digest != NULL && p->subscribers[SIDE_REMOTE].requested;
+    bool is_equal = is_fetched && *digest == bridge_digest(message_payload(m));
+    if (is_fetched && !is_equal) {
+        const struct message *last =
+            sender_last_retained(&p->senders[SIDE_REMOTE], remote_topic);
+        if (last != NULL && *digest == bridge_digest(message_payload(last))) {
+            *newer = last;
+        }
+    }
+    if (is_equal || *newer != NULL ||
         (r->owes_two_way && p->now_ms - r->answered_ms < REPEATS_MAX_MS)) {
         r->known_until_ms = p->now_ms + REPEATS_MS;
     }
     mem_free(digest);
-    return is_repeat;
+    return is_equal &&
+           (p->peers[SIDE_REMOTE].terms.session_present || r->is_repeated);
 }
 
 /* ---- confirming a position */
@@ -178,6 +202,37 @@ static void step_position(struct pair *p)
 
 /* ---- the remote subscriptions */
 
+static void subscribe(struct pair *p)
+{
+    struct resync *r = &p->resync;
+    bool is_early = false;
+    if (!r->is_repeated && !p->settings->local_clean) {
+        r->passed = find_unsent(p);
+        is_early = r->passed == UNSENT_BACKLOG && !r->session_suffices;
+    }
+    subscriber_request(&p->subscribers[SIDE_REMOTE],
+                       is_early ? RETAINED_OF_ONE_WAY_RULES : RETAINED_ALL);
+    if (p->subscribers[SIDE_REMOTE].pending == 0) { /* no incoming filter */
+        r->passed = UNSENT_NONE;
+    }
+}
+
+/* `passed` falls each time, so a connection has at most two repeats. */
+static void repeat_if_due(struct pair *p)
+{
+    struct resync *r = &p->resync;
+    if (r->passed == UNSENT_NONE || p->now_ms < r->known_until_ms) {
+        return;
+    }
+    enum unsent unsent = find_unsent(p);
+    if (unsent < r->passed) {
+        r->passed = unsent;
+        r->is_repeated = true;
+        p->subscribers[SIDE_REMOTE].requested = false;
+        resync_invalidate(p);
+    }
+}
+
 static void step_subscriptions(struct pair *p)
 {
     struct resync *r = &p->resync;
@@ -185,7 +240,7 @@ static void step_subscriptions(struct pair *p)
     const struct sender *sender = &p->senders[SIDE_REMOTE];
     if (!s->requested && r->state >= RESYNC_CURRENT &&
         (sender->unsourced == 0 || sender_is_drained(sender))) {
-        subscriber_request(s, RETAINED_ALL);
+        subscribe(p);
     }
     if (!s->requested || s->pending > 0) {
         r->known_until_ms = p->now_ms + REPEATS_MS;
@@ -213,6 +268,7 @@ static void step_subscriptions(struct pair *p)
         subscriber_remove(s, buf_bytes(&p->port.obsolete));
     }
     pair_unlock(p);
+    repeat_if_due(p);
 }
 
 void resync_step(struct pair *p)

@@ -70,6 +70,20 @@ bool sender_flows(const struct sender *s, struct bytes topic)
     return found == NULL || found->state == TOPIC_FLOWING;
 }
 
+const struct message *sender_last_retained(const struct sender *s,
+                                           struct bytes topic)
+{
+    const struct sender_topic *found = find_topic(s, topic);
+    const struct message *last = NULL;
+    if (found != NULL) {
+        LIST_FOREACH_LINK (it, &found->transfers) {
+            const struct transfer *t = transfer_at(it);
+            last = t->message->retain && !t->superseded ? t->message : last;
+        }
+    }
+    return last;
+}
+
 static struct sender_topic *open_topic(struct sender *s, struct bytes name)
 {
     struct sender_topic *topic = find_topic(s, name);

@@ -156,6 +156,9 @@ void sender_shed(struct sender *s, bool at_any_cost);
 
 /* ---- state */
 
+/* The value that the topic will get, or NULL. Linear in its messages. */
+const struct message *sender_last_retained(const struct sender *s,
+                                           struct bytes topic);
 /* Is this topic neither blocked nor recovering? */
 bool sender_flows(const struct sender *s, struct bytes topic);
 static inline bool sender_is_full(const struct sender *s)

@@ -62,6 +62,17 @@ struct bridge_scan {
     struct buf topic;
 };
 
+/* Of one bridge. Further deletions are remembered only in its memory. */
+#define BRIDGE_DELETIONS_BYTES (256U << 10)
+
+/* Retained messages that were deleted at QoS 0. The node stores their topics,
+ * and adds those beyond the confirmed position to each scan. */
+struct bridge_deletions {
+    struct buf topics;   /* from the bridge, as blobs */
+    size_t listed_bytes; /* from the node */
+    struct buf unstored; /* the node's own */
+};
+
 static inline uint64_t bridge_digest(struct bytes text)
 {
     return hash_stable(0, text.p, text.len);
@@ -86,11 +97,13 @@ struct bridge_port {
     bool takes_requests; /* the session and the feature level allow them */
     bool has_lanes;      /* further topics can wait on disk */
     bool has_backlog;    /* messages wait for the window */
+    bool has_held;       /* blocked topics wait on disk */
     bool was_subscribed; /* `subscribed` has been true for these filters */
     struct buf obsolete; /* an incoming filter that no voter has, or empty */
 
     struct bridge_request request;
     struct bridge_scan scan;
+    struct bridge_deletions deletions;
 
     uint64_t review_ms; /* when the node next stores changes; 0: at once */
 

@@ -53,11 +53,18 @@ bool bridges_is_subscribed(const struct machine *m, struct bytes client_id,
 void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
                    const struct local_bridge *local);
 
+/* ---- deletions.c; `stored` are those of the bridge's record */
+
+/* Gives the bridge's new deletions the current position. */
+void bridges_collect_deletions(struct bridge_port *port, struct bytes stored);
+/* Appends those that the remote broker may lack, in the record's format. */
+void bridges_list_deletions(struct machine *m, const struct bridge_port *port,
+                            struct bytes stored, struct buf *out);
+
 /* ---- scan.c */
 
-/* `filters` are those of the bridge's record. */
 void bridges_scan(struct replica *r, struct bridge_port *port, uint64_t session,
-                  struct bytes filters);
+                  const struct bridge_record *record);
 
 /* ---- retire.c */
 

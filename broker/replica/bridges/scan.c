@@ -67,8 +67,23 @@ static size_t scan_rule(struct machine *m, struct scanning *s, size_t max)
     return looks;
 }
 
+static void add_deletions(struct machine *m, struct bridge_port *port,
+                          struct bytes stored)
+{
+    struct buf list = {0};
+    struct bridge_filter f;
+    bridges_list_deletions(m, port, stored, &list);
+    for (struct reader r = reader_of(buf_bytes(&list));
+         bridge_filter_next(&r, &f);) {
+        message_parts_encode(
+            &port->scan.changed,
+            &(struct message_parts){.topic = f.text, .retain = true});
+    }
+    buf_close(&list);
+}
+
 void bridges_scan(struct replica *r, struct bridge_port *port, uint64_t session,
-                  struct bytes filters)
+                  const struct bridge_record *record)
 {
     struct bridge_scan *scan = &port->scan;
     size_t looks = 0;
@@ -76,11 +91,14 @@ void bridges_scan(struct replica *r, struct bridge_port *port, uint64_t session,
            scan->changed.len < SLICE_BYTES) {
         const struct bridge_rule *rule = &port->rules[scan->rule];
         struct bridge_filter stored = {.text = bytes_str(rule->local)};
-        (void)bridge_filter_find(filters, &stored);
+        (void)bridge_filter_find(record->filters, &stored);
         struct scanning s = {port, rule, session, stored.mark,
                              replica_now_ms(r)};
         looks += scan_rule(r->machine, &s, SLICE_LOOKS - looks);
     }
     scan->is_wanted = false;
     scan->running = scan->rule < port->rule_count;
+    if (!scan->running) {
+        add_deletions(r->machine, port, record->deletions);
+    }
 }

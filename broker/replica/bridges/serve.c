@@ -148,18 +148,24 @@ static void review_record(struct replica_bridges *b, struct bridge_port *port,
         return;
     }
     struct buf filters = {0};
+    struct buf deletions = {0};
     add_current(b->replica->machine, port, configured, old->filters, &filters);
     add_former(b, port, configured, old, &filters);
+    bridges_list_deletions(b->replica->machine, port, old->deletions,
+                           &deletions);
+    buf_clear(&port->deletions.unstored);
     const struct bridge_record record = {.absent = port->status.absent,
                                          .refused = port->status.refused,
                                          .local_id = bytes_str(port->local_id),
                                          .name = bytes_str(port->name),
                                          .state_topic =
                                              bytes_str(port->state_topic),
-                                         .filters = buf_bytes(&filters)};
+                                         .filters = buf_bytes(&filters),
+                                         .deletions = buf_bytes(&deletions)};
     port->record_ticket = bridges_store(b, record.local_id, &record);
     port->review_ms = now_ms + BRIDGES_REVIEW_MS;
     buf_close(&filters);
+    buf_close(&deletions);
 }
 
 /* ---- requests */
@@ -231,8 +237,11 @@ void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
     port->takes_requests = !port->clean && machine_level(m) >= BRIDGE_LEVEL;
     port->has_lanes = backlog.has_lanes;
     port->has_backlog = backlog.waiting > 0;
-    if (is_stored && port->scan.running && port->scan.is_wanted) {
-        bridges_scan(b->replica, port, session.id, record.filters);
+    port->has_held = backlog.held_topics > 0;
+    bridges_collect_deletions(port, record.deletions);
+    if (is_stored && b->ended >= port->record_ticket && port->scan.running &&
+        port->scan.is_wanted) {
+        bridges_scan(b->replica, port, session.id, &record);
     }
     review_record(b, port, buf_bytes(&local->filters), &record);
     serve_request(b, &port->request, &session);

@@ -18,6 +18,8 @@ struct bridge_record {
     struct bytes local_id, name;
     struct bytes state_topic; /* may be empty */
     struct bytes filters;     /* of bridge_filter_encode() */
+    /* Likewise: deleted retained topics, each with its position as the mark. */
+    struct bytes deletions;
 };
 
 struct bridge_filter {

@@ -60,6 +60,7 @@ void bridge_record_encode(struct buf *out, const struct bridge_record *record)
     buf_add_blob(out, record->name);
     buf_add_blob(out, record->state_topic);
     buf_add_blob(out, record->filters);
+    buf_add_blob(out, record->deletions);
 }
 
 /* A later version may append fields. */
@@ -73,6 +74,7 @@ static bool decode(struct bridge_record *out, struct bytes value)
     out->name = reader_blob(&r);
     out->state_topic = reader_blob(&r);
     out->filters = reader_blob(&r);
+    out->deletions = reader_blob(&r);
     return !r.failed;
 }
 
