@@ -57,9 +57,12 @@ class RefusalTest(BridgeCase):
     @tier.deep_only
     def test_a_refused_message_outlasts_all_packet_ids(self):
         self.connect(refuse("full", 0x97), V5)
+        self.remote.cut()
         self.send("full", numbers(3))
         self.send("good", numbers(70000))
-        self.await_status(self.node, 30, sent=70000, backlog=3)
+        self.remote.heal()
+        self.await_status(self.node, backlog=3, dead_letters=0)
+        self.await_payloads("good", numbers(70000))
         self.remote.verdict = accept
         self.await_payloads("full", numbers(3))
 
