@@ -43,7 +43,9 @@ class MigrationTest(unittest.TestCase):
         node = self.enterContext(Cluster(1)).nodes[0]
         reload(node, bridge_lines(old))
         wait_until(lambda: status(node).get("received") == 5000, 60, "all are copied")
-        self.assertIn("the same 5000 ", compare_retained(old, node).stdout)
+        # On a busy machine, a listing can end before it is complete.
+        wait_until(lambda: "the same 5000 " in compare_retained(old, node).stdout, 60,
+                   "the listings are equal")
         reload(node, [])
         wait_until(lambda: not node.api("/api/v5/clients")[1]["data"], 30, "its session ends")
         before.publish("kept/7", "changed", qos=1, retain=True)
