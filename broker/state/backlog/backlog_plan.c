@@ -68,8 +68,11 @@ struct head_size backlog_group_room(const struct machine *m,
     if (g->policy.sink && g->sink_held > 0) {
         return sink_room(m, g, head, size);
     }
-    head.count -= g->supplied;
-    head.bytes -= g->supplied_bytes;
+    /* SHELVE counts these jobs of an idle group, and would undo the refill. */
+    if (group_is_consumed(g)) {
+        head.count -= g->supplied;
+        head.bytes -= g->supplied_bytes;
+    }
     if (machine_level(m) >= SIDE_LANES_LEVEL &&
         backlog_group_is_starved(m, g) && head.count < size.count &&
         head.bytes < size.bytes) {
