@@ -160,6 +160,18 @@ void job_pause(struct job *j, unsigned ms, job_done_fn *done)
     (void)event_base_once(j->http->base, -1, EV_TIMEOUT, pause_over, j, &wait);
 }
 
+static void poll_again(struct request *q, struct job *j)
+{
+    j->done = j->polled;
+    job_cluster_again(j);
+}
+
+void job_cluster_poll(struct job *j, unsigned ms)
+{
+    j->polled = j->done;
+    job_pause(j, ms, poll_again);
+}
+
 void job_returned(struct inbox_item *item)
 {
     struct job *j = (struct job *)(void *)item;

@@ -26,6 +26,7 @@ struct job {
     struct request *request; /* NULL: none */
     job_run_fn *run;
     job_done_fn *done;
+    job_done_fn *polled; /* `done`, during the pause of job_cluster_poll() */
     void (*drop)(struct job *j); /* may be NULL */
     bool out;                    /* under way */
     bool bounded;                /* comes back soon whatever happens */
@@ -55,6 +56,8 @@ void job_worker_again(struct job *j, unsigned worker);
 
 /* From `done`: calls `done` again in so many milliseconds. */
 void job_pause(struct job *j, unsigned ms, job_done_fn *done);
+/* From `done`: job_cluster_again() in so many milliseconds. */
+void job_cluster_poll(struct job *j, unsigned ms);
 /* From `done`: it counts as under way until the caller hands it to
  * job_returned(), which then calls this `done`. */
 void job_local(struct job *j, job_done_fn *done);

@@ -21,20 +21,13 @@ static void barrier_run(void *owner, struct job *j)
     b->reached = replica_routes_reached(owner, b->ticket);
 }
 
-static void barrier_done(struct request *q, struct job *j);
-
-static void check_barrier(struct request *q, struct job *j)
-{
-    job_cluster(q->http, q, j, barrier_run, barrier_done);
-}
-
 static void barrier_done(struct request *q, struct job *j)
 {
     const struct barrier *b = (const struct barrier *)j;
     if (b->reached) {
         b->then(q);
     } else {
-        job_pause(j, POLL_MS, check_barrier);
+        job_cluster_poll(j, POLL_MS);
     }
 }
 
@@ -42,5 +35,5 @@ void routes_barrier_wait(struct request *q, void (*then)(struct request *q))
 {
     struct barrier *b = mem_zalloc(1, sizeof *b);
     b->then = then;
-    check_barrier(q, &b->job);
+    job_cluster(q->http, q, &b->job, barrier_run, barrier_done);
 }

@@ -185,18 +185,11 @@ static void progress_run(void *owner, struct job *j)
     }
 }
 
-static void progress_done(struct request *q, struct job *j);
-
-static void check_progress(struct request *q, struct job *j)
-{
-    job_cluster(q->http, q, j, progress_run, progress_done);
-}
-
 static void progress_done(struct request *q, struct job *j)
 {
     const struct progress *p = (const struct progress *)j;
     if (p->pending && clock_boot_ms() < p->until_ms) {
-        job_pause(j, POLL_MS, check_progress);
+        job_cluster_poll(j, POLL_MS);
     } else {
         reply_changed(q, p);
     }
@@ -211,7 +204,7 @@ static void await_progress(struct request *q, uint64_t scheduled,
                            .changed = ticket == 0 ? scheduled : 0,
                            .until_ms = clock_boot_ms() + WAIT_MS};
     request_hurry(q, REQUEST_TIMEOUT_MS);
-    check_progress(q, &p->job);
+    job_cluster(q->http, q, &p->job, progress_run, progress_done);
 }
 
 static void committed(struct request *q, struct job *j)

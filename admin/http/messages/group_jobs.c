@@ -51,20 +51,13 @@ static void search_run(void *owner, struct job *j)
     s->outcome = ticket_outcome(replica_machine(owner), s->group, s->ticket);
 }
 
-static void search_done(struct request *q, struct job *j);
-
-static void check_search(struct request *q, struct job *j)
-{
-    job_cluster(q->http, q, j, search_run, search_done);
-}
-
 static void search_done(struct request *q, struct job *j)
 {
     const struct search *s = (const struct search *)j;
     if (s->outcome.done > 0) {
         reply_changed(q, s->outcome.done, false);
     } else if (s->outcome.pending && clock_boot_ms() < s->until_ms) {
-        job_pause(j, POLL_MS, check_search);
+        job_cluster_poll(j, POLL_MS);
     } else if (s->outcome.pending) {
         reply_changed(q, 0, true);
     } else if (s->outcome.known) {
@@ -81,7 +74,7 @@ static void await_search(struct request *q, uint64_t ticket)
     s->ticket = ticket;
     s->until_ms = clock_boot_ms() + WAIT_MS;
     request_hurry(q, REQUEST_TIMEOUT_MS);
-    check_search(q, &s->job);
+    job_cluster(q->http, q, &s->job, search_run, search_done);
 }
 
 /* ---- the slices of a retry of all jobs */
@@ -101,18 +94,11 @@ static void release_run(void *owner, struct job *j)
         side_lanes_release_is_pending(replica_machine(owner), r->group);
 }
 
-static void release_done(struct request *q, struct job *j);
-
-static void check_release(struct request *q, struct job *j)
-{
-    job_cluster(q->http, q, j, release_run, release_done);
-}
-
 static void release_done(struct request *q, struct job *j)
 {
     const struct release *r = (const struct release *)j;
     if (r->pending && clock_boot_ms() < r->until_ms) {
-        job_pause(j, POLL_MS, check_release);
+        job_cluster_poll(j, POLL_MS);
         return;
     }
     /* Not 202: programs written for 0.3.0 expect 200 from this route. */
@@ -128,7 +114,7 @@ static void await_release(struct request *q, uint64_t count)
     r->count = count;
     r->until_ms = clock_boot_ms() + WAIT_MS;
     request_hurry(q, REQUEST_TIMEOUT_MS);
-    check_release(q, &r->job);
+    job_cluster(q->http, q, &r->job, release_run, release_done);
 }
 
 /* ---- the command */
