@@ -303,10 +303,48 @@ class AlarmTest(LifeCase):
         worker = self.worker(NEW)
         self.send(range(20, 30))
         self.expect_jobs(worker, range(20, 30))
-        self.clock.advance(300)
         self.follow(self.expect_alarm(OLD, "warning", "rollback", "groups delete"))
         self.expect_jobs(worker, range(20))
         self.assertEqual(self.groups(), [NEW])
+
+    def test_the_advice_after_two_deploys_runs_each_job_once(self):
+        last = "$queue/jobs/mail"
+        self.visit(OLD)
+        self.send([0])
+        second = self.worker(NEW)
+        self.send([1])
+        self.expect_jobs(second, [1])
+        second.disconnect()
+        wait_until(lambda: self.get(path_of(NEW))["online"] == 0, PATIENCE_S, "it has left")
+        self.send([2])
+        worker = self.worker(last)
+        self.clock.advance(10)
+        for group in OLD, NEW:
+            alarm = self.expect_alarm(group, "warning", f"move '{OLD}' '{NEW}' first")
+            self.assertEqual(alarm["commands"], [])
+            self.assertIn("third queue",
+                          ctl(self.node, "groups", "move", group, last, "--dry-run").stderr)
+        self.assertEqual(self.end("move", OLD, NEW), {"moved": 1, "copies": 2})
+        self.assertEqual(self.end("move", NEW, last), {"moved": 2})
+        self.expect_jobs(worker, [2, 0])
+
+    @tier.deep_only
+    def test_the_letters_of_a_deleted_sink_get_no_command_that_fails(self):
+        group = "$share/$sink.audit/jobs/#"
+        sink = {"type": "http", "filter": "jobs/#", "paused": True,
+                "url": f"http://127.0.0.1:{self.node.http}/"}
+        self.call(200, "PUT", "/sinks/audit", sink)
+        self.call(200, "PUT", path_of(group), {"declared": False, "max_age_s": 1,
+                                               "on_max_age": "dead_letter"})
+        self.send(range(3))
+        wait_until(lambda: self.get(path_of(group))["depth"] == 0, PATIENCE_S, "the dead letters")
+        ctl(self.node, "groups", "unset", group)
+        self.call(204, "DELETE", "/sinks/audit")
+        wait_until(lambda: "sink was deleted" in str(self.get("/alarms")), PATIENCE_S, "the advice")
+        self.run_commands(self.expect_alarm(group, "warning", kind="dead_letters"))
+        self.call(200, "PUT", "/sinks/audit", sink)
+        ctl(self.node, "dead-letters", "replay", group, "--all")
+        self.assertEqual(self.get(path_of(group))["depth"], 3)
 
     def test_no_command_drops_the_jobs_of_a_second_service(self):
         billing = self.worker(OLD)
@@ -318,8 +356,8 @@ class AlarmTest(LifeCase):
         self.expect_jobs(mail, range(3))
         self.clock.advance(300)
         alarm = self.expect_alarm(OLD, "warning", "groups move")
-        for command in alarm["commands"]:
-            ctl(self.node, *shlex.split(command)[1:])
+        self.run_commands(alarm)
+        self.assertEqual(self.end("move", OLD, NEW, "--dry-run"), {"dead_letters": 3})
         self.expect_jobs(self.worker(OLD), range(3))
         self.assertIn("another service", alarm["message"])
 

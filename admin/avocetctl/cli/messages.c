@@ -238,6 +238,8 @@ const struct ctl_command commands_messages[] = {
         .arguments = "SUBSCRIPTION",
         .run = groups_unset,
         .summary = "Remove the policy that 'groups set' stored",
+        .details = "A $queue that has jobs, or has had workers, then waits for "
+                   "workers like any undeclared one. 'groups delete' ends it.",
         .examples = "avocetctl groups unset '$share/workers/jobs'",
     },
     {
@@ -282,7 +284,8 @@ const struct ctl_command commands_messages[] = {
             "OLD must have no members, and NEW must belong to the same user or "
             "tenant. NEW gets the jobs that match its filter and were accepted "
             "before it began, as fast as it has room. Jobs that both groups "
-            "received are dropped from OLD. Any others become dead letters.",
+            "received are dropped from OLD, unless both had workers for over "
+            "an hour. Any others become dead letters.",
         .examples = "avocetctl groups move '$queue/jobs/+' '$queue/jobs/#'",
     },
     {
@@ -311,8 +314,9 @@ const struct ctl_command commands_messages[] = {
         .run = dead_letters_list,
         .summary = "List messages that no consumer acknowledged",
         .details = "Without SUBSCRIPTION, lists the groups that have dead "
-                   "letters. The name $delayed stands for delayed messages "
-                   "and results of steps that reached no subscriber, and "
+                   "letters. The name $delayed stands for messages that "
+                   "reached no subscriber and were delayed, cancelled a "
+                   "time-out or completed a job, and "
                    "$misaddressed for messages with an invalid topic. Payloads "
                    "above 16 KiB are not shown.",
         .examples = "avocetctl dead-letters list\n"

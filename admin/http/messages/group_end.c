@@ -11,20 +11,23 @@
 #include "broker/replica/backlog.h"
 #include "broker/state/commands/end_group.h"
 #include "broker/state/routing/letters.h"
+#include "broker/state/routing/successor.h"
 
 #include <inttypes.h>
 
-#define SURVEY_MS                                                              \
-    3000U /* the jobs that it has not read by then are `unknown` */
-#define WAIT_MS 2000U
-#define POLL_MS 10U
+/* The jobs that the survey has not read by then are `unknown`. */
+#define SURVEY_MS 3000U
+#define WAIT_MS   2000U
+#define POLL_MS   10U
 
 struct survey {
     enum handover_refusal refusal;
     uint64_t total, jobs[HANDOVER_FATES];
     uint64_t rest_bytes;   /* of the jobs with HANDOVER_REST */
     uint64_t letter_space; /* bytes that can be kept as dead letters */
-    bool is_paused;
+    uint64_t mean_bytes;   /* of a job */
+    bool is_paused, keeps_copies;
+    bool skips_link; /* see successor_find_link() */
 };
 
 /* The state of a request. The command's texts point into the request. */
@@ -55,8 +58,8 @@ static void count_job(struct ending_job *e, uint64_t id,
                       const struct message_parts *message)
 {
     struct survey *s = &e->ending.survey;
-    enum handover_fate fate =
-        handover_fate_of(find(e, e->ending.command.successor), id, message);
+    enum handover_fate fate = handover_fate_of(
+        find(e, e->ending.command.successor), s->keeps_copies, id, message);
     s->jobs[fate]++;
     s->rest_bytes += fate == HANDOVER_REST ? message_parts_size(message) : 0;
 }
@@ -120,6 +123,11 @@ static bool begin_survey(struct ending_job *e, const struct group *g)
         s->jobs[HANDOVER_REST] = s->total;
         s->rest_bytes = group_waiting_bytes(g);
     } else {
+        const struct group *to = find(e, successor);
+        s->keeps_copies = handover_has_worked_beside(g, to);
+        s->skips_link =
+            successor_find_link(replica_machine(e->replica), g, to) != NULL;
+        s->mean_bytes = s->total > 0 ? group_waiting_bytes(g) / s->total : 0;
         count_entries(e, &g->waiting);
         count_entries(e, &g->deferred);
     }
@@ -175,6 +183,13 @@ static void survey_run(void *owner, struct job *j)
 
 /* ---- answers */
 
+static uint64_t unknown_jobs(const struct survey *s)
+{
+    uint64_t known = s->jobs[HANDOVER_MOVES] + s->jobs[HANDOVER_COPY] +
+                     s->jobs[HANDOVER_REST];
+    return s->total > known ? s->total - known : 0;
+}
+
 static void reply_refused(struct request *q, enum handover_refusal refusal)
 {
     static const char *const causes[HANDOVER_REFUSALS] = {
@@ -218,7 +233,15 @@ static void reply(struct request *q, bool pending)
     const struct ending *e = q->state;
     const struct survey *s = &e->survey;
     uint64_t rest = s->jobs[HANDOVER_REST];
-    uint64_t known = s->jobs[HANDOVER_MOVES] + s->jobs[HANDOVER_COPY] + rest;
+    if (s->keeps_copies && rest > 0) {
+        request_warn(q, "both groups had workers for over an hour and may do "
+                        "different work, so no job counts as a copy");
+    }
+    if (s->skips_link && s->jobs[HANDOVER_MOVES] > 0) {
+        request_warn(q, "a third queue without consumers gets the same "
+                        "messages; after several deploys, move each queue to "
+                        "the next newer one, oldest first, or jobs run twice");
+    }
     if (s->is_paused) {
         request_warn(q,
                      "the pause stays in the policy, and applies to a new "
@@ -231,8 +254,7 @@ static void reply(struct request *q, bool pending)
                         json_uint(e->command.discards ? 0 : rest));
     json_object_set_new(o, "discarded",
                         json_uint(e->command.discards ? rest : 0));
-    json_object_set_new(o, "unknown",
-                        json_uint(s->total > known ? s->total - known : 0));
+    json_object_set_new(o, "unknown", json_uint(unknown_jobs(s)));
     json_object_set_new(o, "pending", json_boolean(pending));
     json_object_set_new(o, "dry_run", json_boolean(definition_is_dry_run(q)));
     request_reply(q, pending ? 202 : 200, o);
@@ -256,18 +278,11 @@ static void poll_run(void *owner, struct job *j)
     e->pending = g != NULL && group_is_abandoned(g);
 }
 
-static void poll_done(struct request *q, struct job *j);
-
-static void poll_group(struct request *q, struct job *j)
-{
-    job_cluster(q->http, q, j, poll_run, poll_done);
-}
-
 static void poll_done(struct request *q, struct job *j)
 {
     const struct ending_job *e = (const struct ending_job *)j;
     if (e->pending && clock_boot_ms() < e->until_ms) {
-        job_pause(j, POLL_MS, poll_group);
+        job_cluster_poll(j, POLL_MS);
     } else {
         reply(q, e->pending);
     }
@@ -282,7 +297,7 @@ static void committed(struct request *q, struct job *j)
         reply_refused(q, (enum handover_refusal)s->reason);
     } else {
         request_hurry(q, REQUEST_TIMEOUT_MS);
-        poll_group(q, job_of(q, WAIT_MS));
+        job_cluster(q->http, q, job_of(q, WAIT_MS), poll_run, poll_done);
     }
 }
 
@@ -291,15 +306,20 @@ static void decide(struct request *q)
     const struct ending *e = q->state;
     const struct command_end_group *c = &e->command;
     const struct survey *s = &e->survey;
+    /* Unread jobs may become dead letters too, and must not be lost then. */
+    uint64_t unread =
+        s->rest_bytes > 0 || s->letter_space == 0 ? unknown_jobs(s) : 0;
+    uint64_t letter_bytes = s->rest_bytes + unread * s->mean_bytes;
     if (s->refusal != HANDOVER_ALLOWED) {
         reply_refused(q, s->refusal);
-    } else if (!c->discards && s->rest_bytes > s->letter_space) {
+    } else if (!c->discards && letter_bytes > s->letter_space) {
         request_error(
             q, 409, "CONFLICT",
             "group \"%s\" cannot keep %" PRIu64 " more dead letters (%" PRIu64
             " bytes); check keep_dead_letters, dead_letter_max_bytes and "
             "max_queue_disk, or discard the jobs",
-            BYTES_TEXT(c->group), s->jobs[HANDOVER_REST], s->rest_bytes);
+            BYTES_TEXT(c->group), s->jobs[HANDOVER_REST] + unread,
+            letter_bytes);
     } else if (definition_is_dry_run(q)) {
         reply(q, false);
     } else if (job_may_submit(q->http, 1, c->group.len + c->successor.len)) {

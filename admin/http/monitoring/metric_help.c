@@ -201,7 +201,8 @@ static const struct {
     {"messages.delayed.held",
      "Due delayed messages that had to wait for a full receiver."},
     {"messages.delayed.unmatched",
-     "Due delayed messages and results of steps that had no subscriber."},
+     "Messages without a subscriber that were delayed, cancelled a time-out or "
+     "completed a job."},
     {"messages.delivered", "Messages delivered to subscribers."},
     {"messages.dropped",
      "Published messages that were refused or had no subscriber."},

@@ -8,6 +8,7 @@
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/backlog/unusable.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/held_topics.h"
@@ -247,12 +248,14 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
         g->counts.dropped[GROUP_DROP_DRAINED]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED, 1);
         history_note_drop(m, g, body, GROUP_DROP_DRAINED);
+        handover_note_gap(g);
         return true;
     }
     if (action == REFILL_OVERFLOW) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
         history_note_drop(m, g, body, GROUP_DROP_FULL);
+        handover_note_gap(g);
         return true;
     }
     if (lane->kind == LANE_SIDE) {

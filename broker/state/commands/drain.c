@@ -3,6 +3,7 @@
 
 #include "base/counter.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
@@ -41,6 +42,7 @@ uint64_t machine_drain_group(struct machine *m, struct group *g, size_t max)
         history_note_summary(m, g, count, GROUP_DROP_DRAINED);
         stream_reader_seek(m, g, STREAM_LATEST);
     }
+    handover_note_gap(g);
     drop_lanes(m, g);
     uint64_t waiting = group_waiting(g);
     return waiting - groups_drain(m->groups, g, max);

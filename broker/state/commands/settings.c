@@ -84,7 +84,10 @@ static void policies_review(struct machine *m, struct bytes scope)
     }
     qsort(ids, n, sizeof *ids, id_compare);
     for (size_t i = 0; i < n; i++) {
-        groups_review_policy(m->groups, groups_get(m->groups, ids[i]));
+        struct group *concerned = groups_get(m->groups, ids[i]);
+        if (concerned != NULL) {
+            groups_review_policy(m->groups, concerned);
+        }
     }
     mem_free(ids);
 }

@@ -122,6 +122,9 @@ static void enter(struct machine *m, const struct machine_at *at)
     m->level = at->level;
     settings_review_quotas(m);
     tenants_review(m);
+    if (m->level >= QUEUE_LIFE_LEVEL) { /* the groups record this time */
+        groups_begin(m->groups, at->index, at->stamp_ms);
+    }
     groups_set_level(m->groups, m->level);
 }
 

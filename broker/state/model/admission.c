@@ -12,6 +12,7 @@
 /* Percentages of the disk bound; see admission.h. */
 enum {
     MARK_DORMANT = 55,
+    MARK_DORMANT_AWAITED = 57,
     MARK_LONG = 70,
     MARK_SHORT = 85,
     MARK_FULL = 100,
@@ -246,6 +247,13 @@ bool admission_group_has_reserve(const struct machine *m, const struct group *g)
 {
     return !group_is_dormant(g, m->at.stamp_ms) &&
            !is_full_at(m, g, MARK_RESERVE);
+}
+
+bool admission_reserves_awaited(const struct machine *m, const struct group *g)
+{
+    return g->life.had_worker && group_is_unattended(g) &&
+           quota_disk_is_ample(m->quotas, g->charge.holder,
+                               MARK_DORMANT_AWAITED);
 }
 
 bool admission_may_shelve(const struct machine *m, const struct group *g)

@@ -10,6 +10,7 @@
  * tenant's share of it (quota/disk.h):
  *
  *    55  a dormant queue skips messages (ground/groups/linger.h)
+ *    57  it also skips time-outs, payments and results
  *    60  dead letters are trimmed (routing/letters.h)
  *    70  an unused receiver with a long backlog skips messages
  *    85  every unused receiver does
@@ -67,6 +68,9 @@ bool admission_session_has_reserve(const struct machine *m,
                                    const struct session *s);
 bool admission_group_has_reserve(const struct machine *m,
                                  const struct group *g);
+/* Does a time-out, a payment or a result pass the built-in bounds of this queue
+ * without members? Ordinary jobs would otherwise crowd it out. */
+bool admission_reserves_awaited(const struct machine *m, const struct group *g);
 
 /* ---- for each receiver */
 

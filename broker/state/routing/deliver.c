@@ -7,6 +7,7 @@
 #include "base/report/mistake.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_rate.h"
+#include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/identities.h"
@@ -201,7 +202,7 @@ bool deliver_is_durable(const struct routing *r, const struct group *g)
 {
     return g->durable ||
            (r->awaited && share_is_default(&g->policy, SHARE_LINGER) &&
-            !group_is_abandoned(g));
+            (!group_is_abandoned(g) || group_is_expiring(g)));
 }
 
 static bool has_live_member(const struct machine *m, const struct group *g)
@@ -249,13 +250,12 @@ static void route_group(struct routing *r, struct group *g,
     if (!queues && group_is_vacant(g)) {
         return; /* for ordinary messages, the group has ended */
     }
-    if (r->awaited && queues) {
-        groups_linger_note_awaited(g);
-    }
     if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
+        bool has_reserve =
+            (r->in_reserve && admission_group_has_reserve(m, g)) ||
+            (r->awaited && admission_reserves_awaited(m, g));
         bool promised = g->row.key == r->promised ||
-                        (r->in_reserve && admission_group_has_reserve(m, g) &&
-                         !groups_drops_newest(g, r->msg));
+                        (has_reserve && !groups_drops_newest(g, r->msg));
         enum backlog_admission admission =
             promised ? BACKLOG_PROMISED : r->admission;
         /* Other receivers may have the message, so it is too late to refuse. */
@@ -276,6 +276,9 @@ static void route_group(struct routing *r, struct group *g,
         groups_pick(m->groups, g, r->msg, origin, m->live, hash_u64(r->id));
     if (gm == NULL) {
         machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
+        if (r->awaited) {
+            handover_note_gap(g);
+        }
         if (g->policy.declared) {
             machine_group_dropped(m, g, COUNTER_SHARED_QOS0_MISSED, 1);
         }

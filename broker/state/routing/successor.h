@@ -19,5 +19,12 @@ const struct group *successor_find(const struct machine *m,
 const struct group *successor_of_ended(const struct machine *m,
                                        struct bytes subscription,
                                        struct bytes topic);
+/* After several deploys: a third queue without consumers, older than the
+ * successor, that has received some of this group's jobs too. Moving both to
+ * the successor would repeat those. Of several, the next one after this group
+ * is preferred. NULL if there is none. */
+const struct group *successor_find_link(const struct machine *m,
+                                        const struct group *g,
+                                        const struct group *successor);
 
 #endif

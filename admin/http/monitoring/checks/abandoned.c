@@ -15,8 +15,8 @@
 #define DEFAULT_SILENCE_S 300U
 /* A queue has stopped growing if it has missed a job this recently. */
 #define MISSED_RECENTLY_MS 60000U
-/* Old and new workers run side by side for at most this long in a deploy. */
-#define DEPLOY_OVERLAP_MS UNITS_HOUR_MS
+/* Workers that only reconnect return within this time. */
+#define RECONNECT_MS 5000U
 
 struct queue {
     const struct machine *machine;
@@ -38,6 +38,12 @@ static uint64_t idle_since_ms(const struct group *g)
 static bool has_newer_other(const struct queue *q)
 {
     return q->other != NULL && q->other->row.key > q->group->row.key;
+}
+
+static bool may_be_replaced(const struct queue *q)
+{
+    const struct group *g = q->group;
+    return (g->life.had_worker || g->policy.declared) && has_newer_other(q);
 }
 
 /* The name tells a new worker from a colleague who is only looking. */
@@ -106,17 +112,12 @@ static void advise_declaring(struct finding *f, const struct queue *q)
     finding_advise(f, "start a consumer, or keep the queue for ever with");
     finding_command(f, "avocetctl groups set %s declared=true",
                     SHELL_WORD(q->name));
+    finding_advise(
+        f, "if it is no longer used, instead run avocetctl groups delete %s",
+        SHELL_WORD(q->name));
     if (q->other != NULL) {
-        finding_advise(f,
-                       "if a rollback or a look has left it behind, its jobs "
-                       "are copies, so instead run "
-                       "avocetctl groups move %s %s",
+        finding_advise(f, "after a rollback, run avocetctl groups move %s %s",
                        SHELL_WORD(q->name), SHELL_WORD(q->other_name));
-    } else {
-        finding_advise(
-            f,
-            "if it is no longer used, instead run avocetctl groups delete %s",
-            SHELL_WORD(q->name));
     }
 }
 
@@ -132,14 +133,6 @@ static void advise_keeping(struct finding *f, const struct queue *q)
     }
     finding_advise(
         f, "a declared queue with linger_s=0 does not raise this alarm");
-}
-
-/* Had it members only briefly, beside an older queue? */
-static bool may_hold_copies(const struct queue *q)
-{
-    const struct group *g = q->group;
-    return q->other != NULL && g->left_ms != 0 &&
-           g->left_ms < g->life.first_worker_ms + DEPLOY_OVERLAP_MS;
 }
 
 static void advise_on_copies(struct finding *f, const struct queue *q)
@@ -167,17 +160,22 @@ static void advise_discarding(struct finding *f, const struct queue *q)
                    SHELL_WORD(q->name));
 }
 
-/* Did the queue keep working long after the other one began? A visitor renews
- * the time of the last departure, so the oldest job must be that late too. */
-static bool has_worked_beside_other(const struct queue *q)
+static void advise_on_chain(struct finding *f, const struct queue *q,
+                            const struct group *link)
 {
-    const struct group *g = q->group;
-    const struct group_entry *first = ordered_at(&g->waiting, ordered_first());
-    uint64_t deployed_ms = q->other->life.first_worker_ms + DEPLOY_OVERLAP_MS;
-    uint64_t left_ms = g->left_ms != 0 ? g->left_ms : g->disconnected_ms;
-    return (first == NULL || first->body->row.key > q->other->row.key) &&
-           group_oldest_ms(g) > deployed_ms &&
-           (left_ms == 0 || left_ms > deployed_ms);
+    struct buf name = {0};
+    groups_full(&name, link);
+    bool is_older = link->row.key < q->group->row.key;
+    struct bytes first = is_older ? buf_bytes(&name) : q->name;
+    struct bytes second = is_older ? q->name : buf_bytes(&name);
+    finding_advise(
+        f,
+        "\"%s\" has no consumer either; if all three do the same work, run "
+        "avocetctl groups move %s %s first, and when that has finished, "
+        "avocetctl groups move %s %s, because any other order repeats jobs",
+        BYTES_TEXT(buf_bytes(&name)), SHELL_WORD(first), SHELL_WORD(second),
+        SHELL_WORD(second), SHELL_WORD(q->other_name));
+    buf_close(&name);
 }
 
 /* Steps that need an operator's judgement are not listed as commands. */
@@ -189,12 +187,16 @@ static void advise_moving(struct finding *f, const struct queue *q)
         "first check that this client is a worker and not just looking: a move "
         "drops every job that both queues have received (--dry-run counts them "
         "as copies), and a rollback without a move would run those again");
-    if (has_worked_beside_other(q)) {
+    const struct group *link = successor_find_link(q->machine, g, q->other);
+    if (handover_has_worked_beside(g, q->other)) {
         finding_advise(f,
                        "both were in use together, so the new queue may belong "
                        "to another service; only if its workers do the same "
-                       "work, run avocetctl groups move %s %s",
+                       "work, run avocetctl groups move %s %s, which here "
+                       "keeps the copies as dead letters",
                        SHELL_WORD(q->name), SHELL_WORD(q->other_name));
+    } else if (link != NULL) {
+        advise_on_chain(f, q, link);
     } else if (!handover_is_within_tenant(g, q->other)) {
         finding_advise(f,
                        "if the new queue replaces it, put the users \"%s\" and "
@@ -245,8 +247,7 @@ static void report(struct findings *out, const struct queue *q, uint64_t now_ms,
     bool ends_soon = q->ends_ms != 0 && q->ends_ms <= now_ms + WARNING_LEAD_MS;
     if (g->life.handover.active) {
         report_waiting_move(out, q);
-    } else if ((g->life.had_worker || g->policy.declared) &&
-               has_newer_other(q)) {
+    } else if (may_be_replaced(q)) {
         advise_moving(add(out, q, SEVERITY_WARNING), q);
     } else if (group_is_unattended(g) &&
                (ends_soon || q->has_stopped || has_notices)) {
@@ -254,7 +255,8 @@ static void report(struct findings *out, const struct queue *q, uint64_t now_ms,
             add(out, q, ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE);
         if (group_had_only_observers(g)) {
             advise_discarding(f, q);
-        } else if (may_hold_copies(q)) {
+        } else if (q->other != NULL &&
+                   !handover_has_worked_beside(g, q->other)) {
             advise_on_copies(f, q);
         } else {
             advise_declaring(f, q);
@@ -280,9 +282,10 @@ void abandoned_check(struct findings *out, const struct machine *m,
         (silence_s != 0 ? silence_s : DEFAULT_SILENCE_S) * UINT64_C(1000);
     bool is_idle = (g->durable || group_is_unattended(g)) && g->policy.queue &&
                    share_is_default(&g->policy, SHARE_LINGER) &&
-                   g->online == 0 && group_waiting(g) > 0 &&
-                   idle_since_ms(g) + patience_ms <= now_ms;
-    if (!is_idle && move->retry_ms == 0) {
+                   g->online == 0 && group_waiting(g) > 0;
+    bool is_overdue = is_idle && idle_since_ms(g) + patience_ms <= now_ms;
+    bool has_settled = is_idle && idle_since_ms(g) + RECONNECT_MS <= now_ms;
+    if (!is_overdue && !has_settled && move->retry_ms == 0) {
         return;
     }
     const struct group *other =
@@ -302,7 +305,9 @@ void abandoned_check(struct findings *out, const struct machine *m,
         .ends_ms = groups_linger_end_ms(g),
         .has_stopped = !g->policy.declared && g->life.missed_ms > g->left_ms &&
                        g->life.missed_ms + MISSED_RECENTLY_MS > now_ms};
-    if (is_idle || other != NULL) {
+    bool is_urgent =
+        may_be_replaced(&q) && !handover_has_worked_beside(g, other);
+    if (is_idle ? is_overdue || is_urgent : other != NULL) {
         report(out, &q, now_ms, silence_s != 0);
     }
     buf_close(&name);

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/dates.h"
 #include "base/units.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/routing/successor.h"
@@ -43,10 +44,43 @@ static bool accepts_replay(const struct group *g)
     return g != NULL && (g->durable || g->member_count > 0);
 }
 
-static bool is_of_sink(struct bytes list)
+static bool has_prefix(struct bytes list, const char *prefix)
 {
-    const struct bytes sink = bytes_str("$share/" SINK_GROUP_PREFIX);
-    return list.len > sink.len && memcmp(list.p, sink.p, sink.len) == 0;
+    size_t length = strlen(prefix);
+    return list.len > length && memcmp(list.p, prefix, length) == 0;
+}
+
+/* "sink" or "stream"; NULL for the list of an ordinary group. */
+static const char *owner_of(struct bytes list)
+{
+    if (has_prefix(list, "$share/" SINK_GROUP_PREFIX)) {
+        return "sink";
+    }
+    return has_prefix(list, "$share/" STREAM_GROUP_PREFIX) ? "stream" : NULL;
+}
+
+/* No command can restore the definition, so a replay would fail now. */
+static void advise_recreating(struct finding *f, struct bytes name)
+{
+    finding_advise(
+        f,
+        "the %s was deleted; create it again with the same name and filter, "
+        "and run avocetctl dead-letters replay %s --all; if the messages are "
+        "not needed, run avocetctl dead-letters delete %s --all",
+        owner_of(name), SHELL_WORD(name), SHELL_WORD(name));
+}
+
+static void advise_declaring(struct finding *f, struct bytes name)
+{
+    finding_advise(f, "start a consumer, or declare the group with");
+    finding_command(f, "avocetctl groups set %s declared=true",
+                    SHELL_WORD(name));
+    finding_advise(f, "then run");
+    finding_command(f, "avocetctl dead-letters replay %s --all",
+                    SHELL_WORD(name));
+    finding_advise(
+        f, "if another queue replaces it, start no consumer, and after the "
+           "replay use avocetctl groups unset and avocetctl groups move");
 }
 
 static void advise_replaying(struct finding *f, struct machine *m,
@@ -55,16 +89,13 @@ static void advise_replaying(struct finding *f, struct machine *m,
     if (accepts_replay(groups_named(machine_groups(m), name)) ||
         bridge_owns_letters(m, name)) {
         finding_advise(f, "return them to the group with");
-    } else if (is_of_sink(name)) {
-        finding_advise(f, "create the sink again, then run");
-    } else {
-        finding_advise(f, "start a consumer, or declare the group with");
-        finding_command(f, "avocetctl groups set %s declared=true",
+        finding_command(f, "avocetctl dead-letters replay %s --all",
                         SHELL_WORD(name));
-        finding_advise(f, "then run");
+    } else if (owner_of(name) != NULL) {
+        advise_recreating(f, name);
+    } else {
+        advise_declaring(f, name);
     }
-    finding_command(f, "avocetctl dead-letters replay %s --all",
-                    SHELL_WORD(name));
 }
 
 /* A group that is declared anew has no tenant, so the move cannot check this.
@@ -85,7 +116,7 @@ static const struct group *find_successor(struct machine *m,
 {
     struct bytes name = buf_bytes(&lane->name);
     const struct group *g = groups_named(machine_groups(m), name);
-    if ((g != NULL && g->member_count > 0) || is_of_sink(name) ||
+    if ((g != NULL && g->member_count > 0) || owner_of(name) != NULL ||
         jobs->first_body == 0 || machine_level(m) < QUEUE_LIFE_LEVEL) {
         return NULL;
     }
@@ -125,7 +156,8 @@ static void advise_on_copies(struct finding *f, struct bytes name,
 {
     finding_advise(f,
                    "\"%s\" is older than these jobs, so those that match its "
-                   "filter are probably copies; check them with",
+                   "filter are probably copies, unless it has missed or "
+                   "dropped jobs; check them with",
                    BYTES_TEXT(other));
     finding_command(f, "avocetctl dead-letters list %s", SHELL_WORD(name));
     finding_advise(
@@ -148,9 +180,6 @@ static void advise_on_ended(struct finding *f, struct machine *m,
     const struct group *other = find_successor(m, lane, &counts->jobs);
     if (other == NULL) {
         advise_replaying(f, m, name);
-        finding_advise(
-            f, "if another queue replaces it, start no consumer, and after the "
-               "replay use avocetctl groups unset and avocetctl groups move");
         return;
     }
     struct buf other_name = {0};

@@ -126,6 +126,9 @@ void groups_entry_drop(struct groups *gs, struct group_entry *e,
                        enum group_drop why)
 {
     e->group->counts.dropped[why]++;
+    if (why != GROUP_DROP_EXPIRED) {
+        handover_note_gap(e->group);
+    }
     if (gs->events.dropped != NULL) {
         gs->events.dropped(gs->events.ctx, e, why);
     }
@@ -275,6 +278,9 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
     }
     groups_number(gs, e, m);
     slow_start_note_job(gs, m);
+    if (!m->group->life.had_worker) {
+        handover_note_gap(m->group); /* the member may only be looking */
+    }
     groups_entry_give(e, m);
     if (e->key != NULL) {
         groups_key_served(gs, e);

@@ -339,10 +339,7 @@ static void durable_set(struct groups *gs, struct group *g)
     if (!g->durable) {
         rows_touch(gs->rows, &g->row);
         g->durable = true;
-        handover_cancel(g);
-        if (g->created_index != gs->index) {
-            handover_note_missed(g);
-        }
+        handover_note_durable(g);
         LIST_FOREACH_LINK (it, &g->members) {
             groups_load_review(container_of(it, struct group_member, link));
         }
@@ -397,7 +394,11 @@ void groups_take_policy(struct groups *gs, struct group *g)
 
 void groups_review_policy(struct groups *gs, struct group *g)
 {
+    bool was_declared = g->policy.declared;
     groups_take_policy(gs, g);
+    if (was_declared && !g->policy.declared) {
+        groups_linger_undeclare(gs, g);
+    }
     gs->events.changed(gs->events.ctx, g, NULL, true);
     groups_announce_policy(gs, g);
     groups_serve(gs, g);

@@ -11,6 +11,8 @@
  */
 #define RETRY_SERVED_MS   200U
 #define RETRY_UNSERVED_MS 5000U
+/* Old and new workers run side by side for at most this long in a deploy. */
+#define DEPLOY_OVERLAP_MS 3600000U
 
 /* ---- checks */
 
@@ -82,8 +84,21 @@ enum handover_refusal handover_check_move(const struct group *g,
                                                    : HANDOVER_OTHER_TENANT;
 }
 
-/* Groups and bodies take their numbers from one sequence. */
-enum handover_fate handover_fate_of(const struct group *successor, uint64_t id,
+/* Groups and bodies take their numbers from one sequence. A group that still
+ * has a job from before the other one began has only had visitors since. */
+bool handover_has_worked_beside(const struct group *g,
+                                const struct group *other)
+{
+    const struct group_entry *first = ordered_at(&g->waiting, ordered_first());
+    uint64_t until_ms = g->life.last_worker_ms;
+    return other->life.had_worker &&
+           (first == NULL || first->body->row.key > other->row.key) &&
+           until_ms > g->life.first_worker_ms + DEPLOY_OVERLAP_MS &&
+           until_ms > other->life.first_worker_ms + DEPLOY_OVERLAP_MS;
+}
+
+enum handover_fate handover_fate_of(const struct group *successor,
+                                    bool keeps_copies, uint64_t id,
                                     const struct message_parts *message)
 {
     if (successor == NULL ||
@@ -100,9 +115,11 @@ enum handover_fate handover_fate_of(const struct group *successor, uint64_t id,
         (original != 0 && original < successor->row.key)) {
         return HANDOVER_MOVES;
     }
-    return original != 0 || message->published_ms <= successor->life.missed_ms
-               ? HANDOVER_REST
-               : HANDOVER_COPY;
+    /* A group does not receive the dead letters that it publishes itself. */
+    bool may_lack = original != 0 ||
+                    message->published_ms <= successor->life.gap_ms ||
+                    bytes_equal(message->topic, successor->policy.dead_letter);
+    return may_lack || keeps_copies ? HANDOVER_REST : HANDOVER_COPY;
 }
 
 /* ---- changes */
@@ -122,7 +139,9 @@ void handover_begin(struct group *g, const struct group *successor,
         g->life.handover = (struct group_handover){
             .successor = successor != NULL ? successor->row.key : 0,
             .active = true,
-            .discards = discards};
+            .discards = discards,
+            .keeps_copies =
+                successor != NULL && handover_has_worked_beside(g, successor)};
     }
     gs->events.changed(gs->events.ctx, g, NULL, true);
 }
@@ -136,13 +155,34 @@ void handover_note_member(const struct group_member *m, struct holder_id login)
     }
 }
 
+static void advance(struct group *g, uint64_t *time_ms, uint64_t to_ms)
+{
+    if (g->groups->level >= QUEUE_LIFE_LEVEL && *time_ms < to_ms) {
+        rows_touch(g->groups->rows, &g->row);
+        *time_ms = to_ms;
+    }
+}
+
+void handover_note_gap(struct group *g)
+{
+    if (g->durable) {
+        advance(g, &g->life.gap_ms, g->groups->now_ms);
+    }
+}
+
 void handover_note_missed(struct group *g)
 {
-    struct groups *gs = g->groups;
-    if (gs->level >= QUEUE_LIFE_LEVEL && g->life.missed_ms < gs->now_ms) {
-        rows_touch(gs->rows, &g->row);
-        g->life.missed_ms = gs->now_ms;
-    }
+    advance(g, &g->life.missed_ms, g->groups->now_ms);
+    handover_note_gap(g);
+}
+
+/* A new group needs the time too, because PASS renumbers an older message. */
+void handover_note_durable(struct group *g)
+{
+    uint64_t now_ms = g->groups->now_ms;
+    bool is_new = g->created_index == g->groups->index && now_ms > 0;
+    handover_cancel(g);
+    advance(g, &g->life.gap_ms, is_new ? now_ms - 1 : now_ms);
 }
 
 void handover_cancel(struct group *g)
@@ -185,8 +225,8 @@ void handover_entry(struct groups *gs, struct group_entry *e)
     /* Jobs that were meant for a successor that has ended are not discarded. */
     bool discards = h->discards && (successor != NULL || h->successor == 0);
     const struct message_parts message = message_parts_of(e->body->message);
-    enum handover_fate fate =
-        handover_fate_of(successor, e->body->row.key, &message);
+    enum handover_fate fate = handover_fate_of(successor, h->keeps_copies,
+                                               e->body->row.key, &message);
     rows_touch(gs->rows, &e->row);
     if (fate == HANDOVER_MOVES) {
         move(gs, e, successor);

@@ -29,6 +29,10 @@ enum handover_refusal handover_check_move(const struct group *g,
 /* Have both one tenant, or has the group's latest worker created the other? */
 bool handover_is_within_tenant(const struct group *g,
                                const struct group *successor);
+/* Did both have workers for longer than a deploy takes? They may then belong to
+ * two services, of which each must run every job. */
+bool handover_has_worked_beside(const struct group *g,
+                                const struct group *other);
 
 enum handover_fate {
     HANDOVER_MOVES, /* it was accepted before the successor began */
@@ -36,8 +40,10 @@ enum handover_fate {
     HANDOVER_REST,  /* it does not suit the successor, or that is uncertain */
     HANDOVER_FATES
 };
-/* `id` is the number of the message's body. `successor` may be NULL. */
-enum handover_fate handover_fate_of(const struct group *successor, uint64_t id,
+/* `id` is the number of the message's body. `successor` may be NULL.
+ * `keeps_copies` is handover_has_worked_beside() at the start of the move. */
+enum handover_fate handover_fate_of(const struct group *successor,
+                                    bool keeps_copies, uint64_t id,
                                     const struct message_parts *message);
 
 /* Needs HANDOVER_ALLOWED. Call groups_settle() afterwards. */
@@ -45,11 +51,15 @@ void handover_begin(struct group *g,
                     const struct group *successor /* or NULL */, bool discards);
 /* The member has joined through the log. */
 void handover_note_member(const struct group_member *m, struct holder_id login);
-/* The group has not stored a message that its filter matches. */
+/* The group has lost a job that no worker has finished. */
+void handover_note_gap(struct group *g);
+/* The same, because it was too full to store a new message. */
 void handover_note_missed(struct group *g);
 
 /* ---- private to this folder */
 
+/* The group has become durable, which cancels a handover. */
+void handover_note_durable(struct group *g);
 /* Does nothing unless a handover is active. */
 void handover_cancel(struct group *g);
 /* Must the next job wait, for room or for an older job's back-off to end? */

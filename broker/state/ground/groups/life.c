@@ -4,28 +4,33 @@ enum {
     LIFE_HAD_WORKER = 1U << 0,
     LIFE_HANDS_OVER = 1U << 1,
     LIFE_DISCARDS = 1U << 2,
-    LIFE_HAD_AWAITED = 1U << 3,
-    LIFE_MASK = (1U << 4) - 1,
+    LIFE_EXPIRED = 1U << 3,
+    LIFE_KEEPS_COPIES = 1U << 4,
+    LIFE_MASK = (1U << 5) - 1,
 };
 
 bool group_life_is_set(const struct group_life *life)
 {
     return life->had_worker || life->handover.active || life->resumed_ms != 0 ||
            life->refuses_until_ms != 0 || life->missed_ms != 0 ||
-           life->worker_login != 0 || life->had_awaited;
+           life->gap_ms != 0 || life->last_worker_ms != 0 ||
+           life->worker_login != 0 || life->expired;
 }
 
 void group_life_encode(struct buf *out, const struct group_life *life)
 {
     const struct group_handover *h = &life->handover;
     buf_add_u8(out, (uint8_t)((life->had_worker ? LIFE_HAD_WORKER : 0U) |
-                              (life->had_awaited ? LIFE_HAD_AWAITED : 0U) |
+                              (life->expired ? LIFE_EXPIRED : 0U) |
                               (h->active ? LIFE_HANDS_OVER : 0U) |
+                              (h->keeps_copies ? LIFE_KEEPS_COPIES : 0U) |
                               (h->discards ? LIFE_DISCARDS : 0U)));
     buf_add_uvarint(out, life->first_worker_ms);
     buf_add_uvarint(out, life->resumed_ms);
     buf_add_uvarint(out, life->refuses_until_ms);
     buf_add_uvarint(out, life->missed_ms);
+    buf_add_uvarint(out, life->gap_ms);
+    buf_add_uvarint(out, life->last_worker_ms);
     buf_add_uvarint(out, life->worker_login);
     if (h->active) {
         buf_add_uvarint(out, h->successor);
@@ -38,15 +43,18 @@ void group_life_decode(struct reader *r, struct group_life *out)
     unsigned flags = reader_u8(r);
     r->failed |= flags > LIFE_MASK;
     *out = (struct group_life){.had_worker = (flags & LIFE_HAD_WORKER) != 0};
-    out->had_awaited = (flags & LIFE_HAD_AWAITED) != 0;
+    out->expired = (flags & LIFE_EXPIRED) != 0;
     out->first_worker_ms = reader_uvarint(r);
     out->resumed_ms = reader_uvarint(r);
     out->refuses_until_ms = reader_uvarint(r);
     out->missed_ms = reader_uvarint(r);
+    out->gap_ms = reader_uvarint(r);
+    out->last_worker_ms = reader_uvarint(r);
     out->worker_login = reader_uvarint(r);
     if ((flags & LIFE_HANDS_OVER) != 0) {
         out->handover.active = true;
         out->handover.discards = (flags & LIFE_DISCARDS) != 0;
+        out->handover.keeps_copies = (flags & LIFE_KEEPS_COPIES) != 0;
         out->handover.successor = reader_uvarint(r);
         out->handover.retry_ms = reader_uvarint(r);
     }

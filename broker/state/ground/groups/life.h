@@ -11,18 +11,21 @@ struct group_handover {
     uint64_t successor; /* the id of the group that gets jobs; 0: none */
     uint64_t retry_ms;  /* when to ask a full successor again */
     bool active;
-    bool discards; /* the other jobs do not become dead letters */
+    bool discards;     /* the other jobs do not become dead letters */
+    bool keeps_copies; /* the successor may do other work */
 };
 
 struct group_life {
     uint64_t first_worker_ms;  /* 0 also if that was before the upgrade */
+    uint64_t last_worker_ms;   /* a worker disconnected */
     uint64_t resumed_ms;       /* its wait for a member started anew */
     uint64_t refuses_until_ms; /* it was full when its last consumer left */
-    uint64_t missed_ms;        /* it may lack messages up to this time */
+    uint64_t missed_ms;        /* it was too full for a new message */
+    uint64_t gap_ms;           /* its workers may lack jobs up to this time */
     uint64_t worker_login;     /* a hash of its latest worker's login */
     struct group_handover handover;
-    bool had_worker;  /* a member at QoS 1 or 2 */
-    bool had_awaited; /* a time-out, or the result of a step */
+    bool had_worker; /* a member at QoS 1 or 2 */
+    bool expired;    /* its wait has ended, and its backlog is being buried */
 };
 
 /* The group's row has these values only while one of them is set. */

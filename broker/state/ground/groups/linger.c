@@ -56,6 +56,11 @@ bool group_had_only_observers(const struct group *g)
            g->charge.creator != NULL;
 }
 
+bool group_is_expiring(const struct group *g)
+{
+    return g->life.expired && !g->durable && is_work_queue(g);
+}
+
 bool group_keeps_refusing(const struct group *g, uint64_t now_ms)
 {
     return now_ms < g->life.refuses_until_ms && has_life_cycle(g);
@@ -135,8 +140,9 @@ static void review_vacancy(struct groups *gs, struct group *g)
 
 static void set_left(struct groups *gs, struct group *g, uint64_t left_ms)
 {
-    if (g->left_ms != left_ms) {
+    if (g->left_ms != left_ms || g->life.expired) {
         rows_touch(gs->rows, &g->row);
+        g->life.expired = false;
         g->left_ms = left_ms;
         review_vacancy(gs, g);
     }
@@ -193,18 +199,9 @@ static void end_wait(struct groups *gs, struct group *g)
     gs->events.changed(gs->events.ctx, g, NULL, true);
 }
 
-static void set_had_awaited(struct group *g, bool had_awaited)
-{
-    if (g->life.had_awaited != had_awaited) {
-        rows_touch(g->groups->rows, &g->row);
-        g->life.had_awaited = had_awaited;
-    }
-}
-
 void groups_linger_end_vacant(struct groups *gs, struct group *g)
 {
     assert(group_is_vacant(g));
-    set_had_awaited(g, false);
     end_wait(gs, g);
     groups_serve(gs, g);
     groups_group_review(gs, g);
@@ -285,6 +282,11 @@ void groups_linger_upgrade(struct groups *gs)
     while ((g = groups_next(gs, &cursor)) != NULL) {
         if (may_have_had_worker(g)) {
             note_worker(gs, g, 0);
+            g->life.last_worker_ms = g->left_ms != 0 ? g->left_ms : gs->now_ms;
+        }
+        if (g->durable) { /* earlier levels did not record their gaps */
+            rows_touch(gs->rows, &g->row);
+            g->life.gap_ms = gs->now_ms;
         }
     }
 }
@@ -316,6 +318,10 @@ static void review_refusal(struct groups *gs, const struct group_member *m)
 void groups_linger_disconnect(struct groups *gs, const struct group_member *m)
 {
     m->group->disconnected_ms = gs->now_ms;
+    if (gs->level >= QUEUE_LIFE_LEVEL && m->qos > 0 && m->group->durable) {
+        rows_touch(gs->rows, &m->group->row);
+        m->group->life.last_worker_ms = gs->now_ms;
+    }
     review_refusal(gs, m);
 }
 
@@ -340,11 +346,16 @@ void groups_linger_note_job(struct group *g)
     }
 }
 
-void groups_linger_note_awaited(struct group *g)
+void groups_linger_undeclare(struct groups *gs, struct group *g)
 {
-    if (is_work_queue(g)) {
-        set_had_awaited(g, true);
+    if (!group_is_unattended(g) || g->left_ms != 0 || g->stream.reads ||
+        (!g->life.had_worker && group_unfinished(g) == 0)) {
+        return;
     }
+    note_worker(gs, g, gs->now_ms); /* declared jobs were meant for one */
+    make_room(gs);
+    set_left(gs, g, gs->now_ms);
+    groups_group_arm(gs, g);
 }
 
 void groups_linger_leave(struct groups *gs, const struct group_member *m)
@@ -377,7 +388,6 @@ void groups_linger_leave(struct groups *gs, const struct group_member *m)
 
 void groups_linger_cancel(struct groups *gs, struct group *g)
 {
-    set_had_awaited(g, false);
     set_left(gs, g, 0);
 }
 
@@ -392,11 +402,11 @@ void groups_linger_review(struct groups *gs, struct group *g)
     review_vacancy(gs, g);
 }
 
-/* Returns whether an ended queue remains for time-outs and results of steps. */
+/* Returns whether an ended queue remains. It may exceed the bounds on vacant
+ * groups until the next make_room(), because routing must not free a group. */
 static bool remain_transient(struct groups *gs, struct group *g)
 {
-    if (g->durable || !g->life.had_awaited || !is_work_queue(g) ||
-        !has_room(gs)) {
+    if (!group_is_expiring(g)) {
         return false;
     }
     set_left(gs, g, gs->now_ms);
@@ -450,5 +460,6 @@ void groups_linger_expire(struct groups *gs, struct group *g)
         restart_wait(gs, g);
     } else {
         end_wait(gs, g);
+        g->life.expired = is_work_queue(g) && !g->durable;
     }
 }

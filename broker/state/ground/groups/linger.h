@@ -9,9 +9,9 @@
  *   1 week      it is dormant: it stores only while the disk has ample room
  *
  * The week counts only while jobs wait, so alarms precede and follow every end.
- * A queue that has had time-outs or results of steps then remains as a
- * transient group, which stores only those: a plain subscriber that happens to
- * match would otherwise take the only copy.
+ * The queue then remains as a transient group, which stores only time-outs and
+ * results of steps: a plain subscriber that happens to match would otherwise
+ * take the only copy.
  *
  * It ends after the hour if it never had a member at QoS 1 or 2. A paused group
  * does not end, and its wait starts anew when it is resumed.
@@ -35,6 +35,8 @@ bool group_had_only_observers(const struct group *g);
 /* Does it miss the messages beyond max_messages and max_bytes that its policy
  * would refuse? group_keeps_refusing() takes precedence. */
 bool group_skips_at_limits(const struct group *g);
+/* Has its week ended, so that it becomes transient once it is empty? */
+bool group_is_expiring(const struct group *g);
 /* These two tell the stage at a cluster time. */
 bool group_keeps_refusing(const struct group *g, uint64_t now_ms);
 bool group_is_dormant(const struct group *g, uint64_t now_ms);
@@ -52,8 +54,9 @@ void groups_linger_resume(struct groups *gs, struct group *g);
 void groups_linger_leave(struct groups *gs, const struct group_member *m);
 /* A job is about to be added to the group. */
 void groups_linger_note_job(struct group *g);
-/* That job is a time-out, or the result of a step. */
-void groups_linger_note_awaited(struct group *g);
+/* The group's policy no longer declares it. May free other groups, but only
+ * vacant ones. */
+void groups_linger_undeclare(struct groups *gs, struct group *g);
 /* The group is deleted. */
 void groups_linger_cancel(struct groups *gs, struct group *g);
 /* The group has been loaded, or its policy has changed. */

@@ -57,9 +57,10 @@ static const struct decisions {
     {OFFLINE_QUEUE,   2, 2, "...sssss -------- -------- ...swwws ...sssss"},
     {OFFLINE_QUEUE,   3, 3, "...sssss ...RRRRR ...RRRRR ...swwws ...sssss"},
     {OFFLINE_QUEUE,   4, 5, "...sssss ...RRRRR ......RR ...sssss ...sssss"},
-    {VACANT_QUEUE,    4, 5, "...sssss ...RRRRR ......RR ...swwws ...sssss"},
+    {VACANT_QUEUE,    4, 4, "...sssss ...RRRRR ......RR ...swwws ...sssss"},
+    {VACANT_QUEUE,    5, 5, "...sssss ...RRRRR ......RR ...swww. ...sssss"},
     {DORMANT_QUEUE,   4, 4, "...sssss ...RRRRR ......RR ...swwws ...sssss"},
-    {DORMANT_QUEUE,   5, 5, ".sssssss .RRRRRRR .RRRRRRR .sssssss .sssssss"},
+    {DORMANT_QUEUE,   5, 5, ".sssssss .RRRRRRR .RRRRRRR .ssssss. .sssssss"},
     /* clang-format on */
 };
 

@@ -92,7 +92,7 @@ Test(queue_life, only_a_queue_with_a_worker_waits_a_week)
     skip_seconds(WEEK - 1);
     cr_assert_eq(group_waiting(find(OLD)), 3);
     skip_seconds(1);
-    cr_assert_null(find(OLD));
+    cr_assert_not(find(OLD)->durable);
     cr_assert_eq(read_letters(OLD), 3);
 }
 
@@ -106,7 +106,6 @@ Test(queue_life, an_empty_queue_waits_for_its_first_job)
     skip_seconds(WEEK - 1);
     publish_jobs(2, 2, 1);
     skip_seconds(1);
-    cr_assert_null(find(OLD));
     cr_assert_eq(read_letters(OLD), 2);
 }
 
@@ -120,7 +119,24 @@ Test(queue_life, a_pause_stops_the_wait_and_a_resume_restarts_it)
     skip_seconds(WEEK - 1);
     cr_assert_eq(group_waiting(find(OLD)), 3);
     skip_seconds(1);
-    cr_assert_null(find(OLD));
+    cr_assert_eq(read_letters(OLD), 3);
+}
+
+Test(queue_life, a_queue_that_loses_its_declaration_waits_a_week)
+{
+    set(OLD_POLICY, "declared=true");
+    set(NEW_POLICY, "declared=true");
+    set(NEW_POLICY, "");
+    cr_assert_null(find(NEW), "it had neither a worker nor a job");
+    set(NEW_POLICY, "declared=true");
+    visit(OLD);
+    set(OLD_POLICY, "");
+    publish_jobs(1, 3, 1);
+    set(NEW_POLICY, "");
+    skip_seconds(WEEK - 1);
+    cr_assert_eq(read_letters(OLD) + read_letters(NEW), 0);
+    skip_seconds(1);
+    cr_assert_eq(read_letters(OLD) + read_letters(NEW), 6);
 }
 
 Test(queue_life, an_explicit_linger_is_unchanged)
@@ -269,6 +285,28 @@ Test(queue_life, a_dormant_queue_displaces_no_dead_letter)
     cr_assert_eq(read_letters(GROUP), 500);
 }
 
+Test(queue_life, a_full_dormant_queue_has_a_reserve_for_timeouts)
+{
+    set("queue_head_max", "2");
+    set("queue_disk_max", "100000");
+    visit(OLD);
+    work_on(0, NEW, 1, 0);
+    skip_seconds(HOUR);
+    const uint64_t *missed = &find(OLD)->counts.dropped[GROUP_DROP_FULL];
+    unsigned job = 0;
+    while (*missed == 0) {
+        (void)publish_job(++job, "t/a", 1, 0);
+        settle();
+    }
+    uint64_t jobs_before = group_waiting(find(OLD));
+    while (*missed == 1) {
+        (void)publish_job(++job, "t/a", 1, 500);
+        pass_seconds(1);
+    }
+    cr_assert_gt(group_waiting(find(OLD)), jobs_before + 10);
+    cr_assert_lt(fixture_backlog(f).disk_bytes, 60000);
+}
+
 Test(queue_life, empty_groups_end_first_however_young_they_are)
 {
     const unsigned with_jobs = 200;
@@ -341,6 +379,22 @@ Test(queue_life, an_ended_queue_stores_timeouts_until_it_is_deleted)
     }
     cr_assert_eq(end_group(OLD, "", false), HANDOVER_ALLOWED);
     cr_assert_null(find(OLD));
+}
+
+Test(queue_life, a_queue_keeps_its_first_timeouts_during_and_after_its_end)
+{
+    strand_jobs(3000);
+    work_on(0, NEW, 1, 0);
+    (void)publish_job(3001, "t/a", 1, WEEK * 1000);
+    (void)publish_job(3002, "t/a", 1, (WEEK + HOUR) * 1000);
+    f->at.stamp_ms += WEEK * UINT64_C(1000);
+    (void)fixture_apply(
+        f, 1, &(struct command){.type = COMMAND_EXPIRE, .expire.max = 10});
+    cr_assert(group_is_abandoned(find(OLD)));
+    skip_seconds(1);
+    skip_seconds(HOUR);
+    cr_assert_not_null(find(OLD));
+    cr_assert_eq(read_letters(OLD) + group_waiting(find(OLD)), 3002);
 }
 
 Test(queue_life, a_move_runs_each_job_once)
@@ -430,6 +484,94 @@ Test(queue_life, a_job_that_a_full_lane_has_dropped_is_no_copy)
 {
     set("queue_head_max", "2");
     expect_dropped_jobs_to_be_kept();
+}
+
+static void expect_move_to_keep(unsigned count)
+{
+    cr_assert_eq(end_group(OLD, NEW, false), HANDOVER_ALLOWED);
+    skip_seconds(1);
+    cr_assert_eq(read_letters(OLD), count);
+}
+
+static void publish_to_both(const char *policy)
+{
+    set(NEW_POLICY, policy);
+    visit(OLD);
+    visit(NEW);
+    publish_jobs(1, 3, 1);
+    pass_seconds(2);
+}
+
+Test(queue_life, a_job_that_the_successor_has_displaced_is_no_copy)
+{
+    publish_to_both("max_messages=1 overflow=drop_oldest");
+    expect_move_to_keep(3);
+}
+
+Test(queue_life, a_job_that_was_too_old_for_the_successor_is_no_copy)
+{
+    publish_to_both("max_age_s=1");
+    publish_jobs(4, 4, 1);
+    expect_move_to_keep(3);
+}
+
+Test(queue_life, a_job_that_was_purged_from_the_successor_is_no_copy)
+{
+    publish_to_both("prefetch=1");
+    (void)fixture_apply(
+        f, 1,
+        &(struct command){.type = COMMAND_DRAIN,
+                          .drain = {.group = bytes_str(NEW), .max = 10}});
+    expect_move_to_keep(3);
+}
+
+Test(queue_life, a_job_that_only_an_observer_has_seen_is_no_copy)
+{
+    visit(OLD);
+    work_on(0, NEW, 0, 0);
+    publish_jobs(1, 3, 1);
+    pass_seconds(1);
+    expect_move_to_keep(3);
+}
+
+Test(queue_life, a_dead_letter_of_the_successor_is_no_copy)
+{
+    set(NEW_POLICY, "dead_letter=t/failed");
+    visit(OLD);
+    consumers[0].answer = reject;
+    work_on(0, NEW, 1, 0);
+    publish_jobs(1, 1, 1);
+    pass_seconds(1);
+    expect_move_to_keep(1);
+}
+
+Test(queue_upgrade, a_job_from_before_it_is_no_copy, .fini = world_close)
+{
+    open_at(QUEUE_LIFE_LEVEL - 1);
+    publish_to_both("max_messages=1");
+    f->at.level = QUEUE_LIFE_LEVEL;
+    expect_move_to_keep(3);
+}
+
+static void work_side_by_side(unsigned seconds)
+{
+    work_on(0, OLD, 1, 0);
+    work_on(1, NEW, 1, 0);
+    skip_seconds(seconds);
+    leave(0);
+    publish_jobs(1, 3, 1);
+}
+
+Test(queue_life, the_jobs_of_a_second_service_are_no_copies)
+{
+    work_side_by_side(HOUR + 1);
+    expect_move_to_keep(3);
+}
+
+Test(queue_life, a_slow_deploy_leaves_copies)
+{
+    work_side_by_side(HOUR - 1);
+    expect_move_to_keep(0);
 }
 
 Test(queue_life, a_paused_and_limited_queue_moves_from_disk)
