@@ -111,6 +111,8 @@ if(NOT SANITIZE MATCHES "thread")
   foreach(file ${unit_sources})
     unit_test(${file})
   endforeach()
+  # These cross durations of several minutes.
+  set_tests_properties(cluster_core_test_monitor cluster_snapshot_test_stream PROPERTIES TIMEOUT 400)
   if(SANITIZE) # each then takes up to a minute of CPU time, beside other tests
     foreach(name random side_lanes side_lanes_random)
       set_tests_properties(broker_state_test_${name} broker_state_test_${name}_current
@@ -254,8 +256,9 @@ if(TARGET avocetd AND PYTHON3)
   add_library(shifted_clock MODULE month/shifted_clock.c)
   target_compile_definitions(shifted_clock PRIVATE _GNU_SOURCE)
   target_link_libraries(shifted_clock PRIVATE ${CMAKE_DL_LIBS})
-  deep_only(system_access_durations system_message_durations)
+  deep_only(system_access_durations system_fault_durations system_message_durations)
   set_tests_properties(system_month system_access_durations system_message_durations
+    system_fault_durations
     PROPERTIES TIMEOUT 2400 COST 100)
 
   add_test(NAME compatibility_verdicts COMMAND ${PYTHON3}

@@ -18,6 +18,11 @@ class DurationListTest(unittest.TestCase):
                  for name in re.findall(r"def (test_\w+)", path.read_text())}
         self.assertEqual({entry.test for entry in durations.listed().values()} - {None}, tests)
 
+    def test_the_tests_in_other_folders_exist(self):
+        for file, name in re.findall(r" (test_\w+\.\w+):(\w+)$", durations.LIST.read_text(), re.M):
+            paths = (durations.ROOT / "tests").rglob(file)
+            self.assertTrue(any(name in path.read_text() for path in paths), f"{file}:{name}")
+
 
 if __name__ == "__main__":
     unittest.main()

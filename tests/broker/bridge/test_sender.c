@@ -368,3 +368,15 @@ Test(sender, every_message_ends_once_whatever_the_broker_does)
                  0);
     buf_close(&ids);
 }
+
+Test(sender, the_wait_for_an_acknowledgement_doubles_up_to_64_seconds)
+{
+    refusal = IGNORE;
+    add("bad", 1);
+    run(600000);
+    cr_assert_eq(sender.ack_timeout_ms, 64000);
+    unsigned before = closes;
+    run(640000);
+    cr_assert(closes >= before + 5 && closes <= before + 10, "%u",
+              closes - before);
+}

@@ -735,3 +735,14 @@ Test(jobs, a_time_out_does_not_end_the_silence)
     pass_ms(500);
     cr_assert_eq(info_of(m.client).jobs_silent_ms, 500);
 }
+
+Test(jobs, a_silence_ends_ten_minutes_after_the_last_time_out)
+{
+    struct membership m = clean_member();
+    m.job.ack_timeout_s = 400;
+    assign(&m, 1, 1);
+    pass_ms(400000 + 590000);
+    cr_assert_gt(info_of(m.client).jobs_silent_ms, 0);
+    pass_ms(20000);
+    cr_assert_eq(info_of(m.client).jobs_silent_ms, 0);
+}

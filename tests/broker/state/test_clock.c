@@ -121,3 +121,20 @@ Test(clock, held_messages_keep_their_turn_and_their_date_through_steps)
         cr_assert_eq(date_of(id), date_ms);
     }
 }
+
+static int64_t recent_after_steps(int64_t forward_ms)
+{
+    apply_clock(CLOCK_OBSERVE, forward_ms);
+    apply_clock(CLOCK_OBSERVE, forward_ms - HOUR_MS);
+    return machine_clock(f->m[0])->recent_ms;
+}
+
+Test(clock, a_step_of_a_minute_is_an_adjustment)
+{
+    cr_assert_eq(recent_after_steps(60000), -HOUR_MS);
+}
+
+Test(clock, a_longer_step_may_be_a_mistake)
+{
+    cr_assert_eq(recent_after_steps(60001), 60001 - HOUR_MS);
+}

@@ -3,6 +3,7 @@
 #include "tests/broker/state/side_world.h"
 
 #include "broker/mqtt/share_key.h"
+#include "broker/state/ground/groups/yield.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 
 #define HASHED  "declared=true strategy=hash_topic ordered=true"
@@ -551,4 +552,31 @@ Test(key_lanes, discarded_lanes_leave_their_group_at_once)
     cr_assert_eq(jobs[job].acknowledged, 0);
     expect_all_to_finish();
     cr_assert_null(lane_sweeps_first(f->m[0]->lanes));
+}
+
+Test(key_lanes, blocked_keys_stay_on_disk_through_sweeps)
+{
+    set_policy(HASHED
+               " on_reject=retry retry_min_s=150 max_inflight_per_key=1");
+    publish_keys(0, 300, 3);
+    start(0, reject_bad);
+    pass_seconds(140);
+    cr_assert_not_null(the_group()->sides);
+    cr_assert_eq(consumers[0].received, 3);
+    broken = false;
+    pass_seconds(20);
+    expect_acknowledged(0, 299);
+}
+
+Test(key_lanes, a_job_yields_for_less_than_a_minute)
+{
+    set_policy("declared=true on_reject=retry");
+    publish_keys(0, 100, 1);
+    f->at.stamp_ms += 3600000;
+    publish_keys(100, 1, 1);
+    struct group_entry failing =
+        *(struct group_entry *)ordered_nth(&the_group()->waiting, 0);
+    failing.deliveries = 1000;
+    cr_assert(groups_yield_ms(&failing) > 30000 &&
+              groups_yield_ms(&failing) < 60000);
 }

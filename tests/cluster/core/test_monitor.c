@@ -439,3 +439,58 @@ Test(monitor, a_cut_between_followers_names_both_ends)
     run(5000);
     cr_assert_eq(status_of(kept).health.degraded, 0);
 }
+
+/* ---- long waits, which begin as if earlier relapses had doubled them */
+
+Test(monitor, the_wait_ends_at_five_minutes_and_is_forgiven_after_ten)
+{
+    uint64_t id = follower_id();
+    nodes[id].core->monitor.suspension =
+        (struct monitor_backoff){.wait_ms = 160000, .until_ms = now};
+    drop_for_memory(id);
+    cr_assert_gt(time_to_return(id), MONITOR_RETURN_MAX_MS - 1000);
+    run(1000);
+    cr_assert(status_of(id).lease);
+    run(MONITOR_FORGIVE_MS);
+    drop_for_memory(id);
+    cr_assert_lt(time_to_return(id), MONITOR_RETURN_MS + 1000);
+}
+
+/* The node has just handed over. It leads again, with the same fault. */
+static void expect_next_handover_after_a_minute(uint64_t id)
+{
+    cr_assert_neq(leader_id(), id);
+    cr_assert_eq(core_transfer(nodes[leader_id()].core, id), 0);
+    run(50000);
+    cr_assert_eq(leader_id(), id);
+    run(15000);
+    cr_assert_neq(leader_id(), id);
+}
+
+Test(monitor, a_distant_leader_hands_over_again_after_a_minute)
+{
+    uint64_t id = leader_id();
+    delay_ms[id] = 100;
+    work(follower_id(), 5000);
+    expect_next_handover_after_a_minute(id);
+}
+
+Test(monitor, a_distant_leader_waits_at_most_an_hour)
+{
+    uint64_t id = leader_id();
+    struct monitor_backoff *b = &nodes[id].core->monitor.distant_handover;
+    *b = (struct monitor_backoff){.wait_ms = 1920000, .until_ms = now};
+    delay_ms[id] = 100;
+    work(follower_id(), 5000);
+    cr_assert_eq(b->wait_ms, 3600000);
+}
+
+Test(monitor, a_slow_leader_waits_at_most_a_minute)
+{
+    uint64_t id = leader_id();
+    nodes[id].core->monitor.unfit_handover =
+        (struct monitor_backoff){.wait_ms = 48000, .until_ms = now};
+    report(id, (struct resource_report){.memory_low = true});
+    run(HEALTH_OMIT_MS + 3000);
+    expect_next_handover_after_a_minute(id);
+}

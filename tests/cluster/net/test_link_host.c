@@ -82,3 +82,15 @@ Test(link_host, crossed_dials_of_a_host_with_two_addresses_cause_no_pause)
         cr_assert_eq(check(DOWN, dials_from), LINK_HOST_ACCEPT);
     }
 }
+
+Test(link_host, a_rival_is_logged_once_a_minute)
+{
+    link_host_confirm(&host, new_host);
+    unsigned lines = 0;
+    for (unsigned second = 0; second < 130; second++, now_ms += 1000) {
+        uint64_t before_ms = host.next_log_ms;
+        cr_assert_eq(check(new_host, old_host), LINK_HOST_REFUSE);
+        lines += host.next_log_ms != before_ms;
+    }
+    cr_assert_eq(lines, 3);
+}

@@ -123,7 +123,8 @@ Test(consensus_snapshot, who_lags_a_little_needs_no_snapshot)
 
 /* Much is logged while a peer receives a snapshot and loads it: less than there
  * is state. With a link it is offered others, and cannot take them. */
-static void load_for(int turns_of_20_s, bool link)
+/* Returns the encoded configuration. */
+static struct buf begin_load(void)
 {
     struct buf encoded = config_encoded(3);
     peer_restore_at(1, buf_bytes(&encoded), 10, 4, 4);
@@ -136,6 +137,12 @@ static void load_for(int turns_of_20_s, bool link)
     cr_assert_eq(peers[1].streams, 1);
 
     consensus_snapshot_sent(peers[1].raft, 3, true);
+    return encoded;
+}
+
+static void load_for(int turns_of_20_s, bool link)
+{
+    struct buf encoded = begin_load();
     link_set(1, 3, link);
     for (int i = 0; i < turns_of_20_s; i++) {
         checkpoint_after(100, buf_bytes(&encoded), 32 << 20);
@@ -360,6 +367,20 @@ Test(consensus_snapshot, a_sole_voter_leads_each_life_in_a_term_of_its_own)
     peer_restore(1, buf_bytes(&encoded));
     cr_assert_eq(consensus_role(peers[1].raft), CLUSTER_LEADER);
     cr_assert_eq(consensus_term(peers[1].raft), 5);
+    buf_close(&encoded);
+    all_destroy();
+}
+
+Test(consensus_snapshot, the_log_waits_an_hour_for_a_snapshot_to_load)
+{
+    struct buf encoded = begin_load();
+    link_set(1, 3, false);
+    pump(3590000);
+    checkpoint_after(100, buf_bytes(&encoded), 2 << 20);
+    cr_assert_leq(consensus_first(peers[1].raft), 11);
+    pump(20000);
+    checkpoint_after(1, buf_bytes(&encoded), 2 << 20);
+    cr_assert_gt(consensus_first(peers[1].raft), 11);
     buf_close(&encoded);
     all_destroy();
 }

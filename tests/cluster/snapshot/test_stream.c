@@ -14,6 +14,7 @@
 #include <event2/event.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 
 #define ROWS        5000u
 #define PATIENCE_MS 15000u
@@ -402,5 +403,86 @@ Test(snapshot_stream, the_backup_is_cancelled_before_an_older_snapshot)
     snapshots_stop(s);
     snapshots_destroy(s);
     close(fds[0]);
+    channel_close(&arrived_channel);
+}
+
+/* ---- long waits */
+
+Test(snapshot_stream, a_checkpoint_may_take_a_minute)
+{
+    static const struct snapshots_events events = {
+        .checkpoint_wanted = ignore_checkpoint, .sent = expect_failure};
+    struct snapshots *s =
+        snapshots_create(&(struct snapshots_options){.events = &events});
+    snapshots_state(s, state);
+    snapshots_send(s, 2, address, 0);
+    snapshots_tick(s, 1);
+    snapshots_tick(s, SNAPSHOT_CHECKPOINT_MS);
+    cr_assert(snapshots_waiting(s));
+    snapshots_tick(s, SNAPSHOT_CHECKPOINT_MS + 1);
+    cr_assert_not(snapshots_waiting(s));
+    snapshots_stop(s);
+    snapshots_destroy(s);
+}
+
+static _Atomic time_t shift_s;
+
+/* Replaces the C library's, so that a test can let time pass. */
+int clock_gettime(clockid_t clock_id, struct timespec *tp)
+{
+    int rc = (int)syscall(SYS_clock_gettime, clock_id, tp);
+    tp->tv_sec += rc == 0 ? shift_s : 0;
+    return rc;
+}
+
+Test(snapshot_stream, the_pause_without_space_doubles_up_to_ten_minutes)
+{
+    static const time_t pauses_s[] = {10, 20, 40, 80, 160, 320, 600, 600};
+    struct env_options staging = scratch_options("staging", "state");
+    struct snapshots *s = snapshots_create(
+        &(struct snapshots_options){.done = inbox,
+                                    .staging = staging.path,
+                                    .map_bytes = staging.map_bytes});
+    snapshots_state(s, state);
+    for (size_t i = 0; i < sizeof pauses_s / sizeof pauses_s[0]; i++) {
+        int fds[2];
+        socket_pair(fds);
+        received = NULL;
+        snapshots_receive(s, &(struct channel){.fd = fds[1]}, 1,
+                          (struct bytes){0});
+        close(fds[0]);
+        run_until(receiver_ended);
+        received->no_space = true;
+        snapshots_message(s, &received->item);
+        shift_s += pauses_s[i] - 9;
+        cr_assert(snapshots_paused(s));
+        shift_s += 9;
+        cr_assert_not(snapshots_paused(s));
+    }
+    shift_s = 0;
+    snapshots_stop(s);
+    snapshots_destroy(s);
+}
+
+/* In real time, because the kernel measures this wait. */
+Test(snapshot_stream, a_confirmation_may_take_two_minutes, .timeout = 200)
+{
+    const char *tier = getenv("AVOCET_TEST_TIER");
+    if (tier == NULL || strcmp(tier, "deep") != 0) {
+        cr_skip_test("deep tier only");
+    }
+    static char ignored[1 << 20];
+    uint64_t began_ms = clock_mono_ms();
+    swallow = true;
+    (void)stream(0);
+    run_until(arrived);
+    while (!sender_ended()) {
+        (void)recv(arrived_channel.fd, ignored, sizeof ignored, MSG_DONTWAIT);
+        event_base_loop(base, EVLOOP_NONBLOCK);
+        usleep(10000);
+    }
+    cr_assert_geq(clock_mono_ms() - began_ms, STREAM_RESULT_MS);
+    cr_assert_not_null(strstr(sent->why, "no confirmation"), "%s", sent->why);
+    snapshot_stream_finish(sent);
     channel_close(&arrived_channel);
 }
