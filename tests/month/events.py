@@ -150,7 +150,8 @@ def upgrade(month):
     for node in month.deployment.nodes:
         assert node.terminate(PATIENCE_S) == 0
         node.program = None
-        restart(month, node)
+        with month.operator.maintenance():
+            restart(month, node)
     for node in month.deployment.nodes:
         wait_until(lambda n=node: level(n) == NEW_LEVEL, PATIENCE_S, "the new feature level")
 

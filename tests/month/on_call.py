@@ -1,4 +1,5 @@
 """An operator who runs exactly the commands that each alarm gives, and knows nothing else."""
+import contextlib
 import re
 import time
 
@@ -22,6 +23,7 @@ class Operator:
         self.month, self.deployment = month, month.deployment
         self.follows_notices = follows_notices
         self.justified = set()
+        self.ignored = HOST_KINDS
         self.seen = set()
         self.followed = set()
 
@@ -29,9 +31,19 @@ class Operator:
         """An event is a real mistake, so it may raise this warning until that has cleared."""
         self.justified.add((kind, subject))
 
+    @contextlib.contextmanager
+    def maintenance(self):
+        """Release 0.4.0 has no notices, so it warns of a node that the operator has stopped."""
+        self.ignored = HOST_KINDS | {"node_down"}
+        yield
+        self.ignored = HOST_KINDS
+        self.waits_for(lambda: all(alarm["kind"] != "node_down" for alarm in self.alarms()))
+        self.seen.update(name for name, alarm in self.deployment.alarms(active=False).items()
+                         if alarm["kind"] == "node_down")
+
     def alarms(self):
         return [alarm for alarm in self.deployment.alarms().values()
-                if alarm["kind"] not in HOST_KINDS]
+                if alarm["kind"] not in self.ignored]
 
     def warnings(self):
         return [alarm for alarm in self.alarms() if alarm["severity"] != "notice"]

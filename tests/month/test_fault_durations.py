@@ -77,7 +77,8 @@ class LogTest(DurationCase):
     def assert_logged_once_a_minute(self, text, provoke):
         def count():
             provoke()
-            return pathlib.Path(self.node.log).read_text().count(text)
+            lines = pathlib.Path(self.node.log).read_text().splitlines()
+            return sum(text in line and " alarm " not in line for line in lines)
         self.assert_lasts(MINUTE, lambda: count() == 1)
 
     def test_log_of_the_connection_limit(self):

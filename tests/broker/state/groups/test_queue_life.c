@@ -385,8 +385,8 @@ Test(queue_life, a_queue_keeps_its_first_timeouts_during_and_after_its_end)
 {
     strand_jobs(3000);
     work_on(0, NEW, 1, 0);
-    (void)publish_job(3001, "t/a", 1, WEEK * 1000);
-    (void)publish_job(3002, "t/a", 1, (WEEK + HOUR) * 1000);
+    (void)publish_job(3001, "t/a", 1, WEEK * UINT64_C(1000));
+    (void)publish_job(3002, "t/a", 1, (WEEK + HOUR) * UINT64_C(1000));
     f->at.stamp_ms += WEEK * UINT64_C(1000);
     (void)fixture_apply(
         f, 1, &(struct command){.type = COMMAND_EXPIRE, .expire.max = 10});
