@@ -24,7 +24,8 @@ bool bytes_equal_secret(struct bytes a, struct bytes b)
     return differs == 0;
 }
 
-uint64_t reader_uvarint(struct reader *r)
+/* Out of line, so that the callers of reader_uvarint() can inline the rest. */
+static __attribute__((noinline)) uint64_t long_uvarint(struct reader *r)
 {
     uint64_t value = 0;
     const uint8_t *p = r->failed ? r->end : r->p;
@@ -41,6 +42,14 @@ uint64_t reader_uvarint(struct reader *r)
     }
     r->failed = true;
     return 0;
+}
+
+uint64_t reader_uvarint(struct reader *r)
+{
+    if (!r->failed && r->p != r->end && *r->p < 0x80u) {
+        return *r->p++;
+    }
+    return long_uvarint(r);
 }
 
 struct bytes reader_blob(struct reader *r)

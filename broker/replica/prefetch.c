@@ -23,6 +23,9 @@
 #define INLINE_BYTES  (1u << 20) /* for one entry; the pool reads the rest */
 /* If so many rows of an entry were cached, apply reads the others itself. */
 #define SAMPLE_IDS 16u
+/* The pool costs more than a rare disk read. Its use ends early when so many
+ * rows in a row were cached. */
+#define WARM_IDS 1024u
 
 struct fetch_job {
     struct inbox_item item;
@@ -58,8 +61,9 @@ struct prefetch {
     uint64_t scanned; /* log index */
     uint64_t step_ms; /* cluster time of the step that waits; 0: none */
     uint64_t cold_until_ms;
-    bool sampled;    /* apply may have read the disk since the last look */
-    long disk_reads; /* of the cluster thread, at the last look */
+    size_t cached_ids; /* that the pool has read since its last disk read */
+    bool sampled;      /* apply may have read the disk since the last look */
+    long disk_reads;   /* of the cluster thread, at the last look */
 };
 
 static long own_disk_reads(void)
@@ -67,6 +71,12 @@ static long own_disk_reads(void)
     struct rusage usage = {0};
     (void)getrusage(RUSAGE_THREAD, &usage);
     return usage.ru_majflt;
+}
+
+static void become_cold(struct prefetch *p)
+{
+    p->cold_until_ms = clock_mono_ms() + COLD_MS;
+    p->cached_ids = 0;
 }
 
 /* ---- the pool */
@@ -117,8 +127,11 @@ static void on_result(void *ctx, struct inbox_item *item)
 {
     struct prefetch *p = ctx;
     struct fetch_job *job = container_of(item, struct fetch_job, item);
+    p->cached_ids += job->count;
     if (job->read_disk) {
-        p->cold_until_ms = clock_mono_ms() + COLD_MS;
+        become_cold(p);
+    } else if (p->cached_ids >= WARM_IDS) {
+        p->cold_until_ms = 0;
     }
     p->job_count--;
     list_remove(&job->link);
@@ -140,7 +153,7 @@ static void notice_disk_reads(struct prefetch *p)
     long before = p->disk_reads;
     p->disk_reads = own_disk_reads();
     if (p->disk_reads != before) {
-        p->cold_until_ms = clock_mono_ms() + COLD_MS;
+        become_cold(p);
     }
 }
 

@@ -182,6 +182,7 @@ static void take_back(struct machine *m, const struct delayed_view *old,
         return;
     }
     result->id = old->id;
+    delayed_prefetch_removal(m->delayed, old);
     machine_cancel_delayed(m, old, NULL, p);
 }
 

@@ -160,8 +160,13 @@ bool step_begin(struct machine *m, const struct command_publish *p,
                 struct step_plan *plan, struct machine_result *result)
 {
     struct delayed_view v;
+    step_prefetch(m, p);
     const struct delayed_view *pending = find_pending(m, p, &v);
-    *plan = (struct step_plan){.delayed = pending != NULL ? pending->id : 0};
+    *plan = (struct step_plan){0};
+    if (pending != NULL) {
+        plan->delayed = pending->id;
+        delayed_prefetch_removal(m->delayed, pending);
+    }
     if (step_is_duplicate(m, p, pending, 0)) {
         machine_counted(m, COUNTER_DEDUP_DUPLICATES);
         result->duplicate = true;

@@ -72,12 +72,23 @@ static void encode_row(void *ctx, const struct row *row, struct buf *out)
 #define USER_BITS UINT64_C(0xffffff)
 
 /* Nobody can choose names that meet: the hash is keyed. */
+static uint64_t name_hash(struct bytes username, struct bytes name)
+{
+    uint64_t user = hash_bytes(username.p, username.len);
+    struct bytes text = delayed_short_name(name);
+    return (hash_bytes(text.p, text.len) & ~USER_BITS) | (user & USER_BITS);
+}
+
 static struct pair name_pair(const struct delayed_view *v)
 {
-    uint64_t user = hash_bytes(v->username.p, v->username.len);
-    struct bytes text = delayed_short_name(v->name);
-    uint64_t name = hash_bytes(text.p, text.len);
-    return (struct pair){(name & ~USER_BITS) | (user & USER_BITS), v->id};
+    return (struct pair){name_hash(v->username, v->name), v->id};
+}
+
+/* Where a search for the owner's name begins. */
+static struct pair owned_pair(struct delayed_owner owner, struct bytes name)
+{
+    struct bytes username = owner.api ? (struct bytes){0} : owner.name;
+    return (struct pair){name_hash(username, name), 0};
 }
 
 /* ---- life */
@@ -330,6 +341,7 @@ bool delayed_step(struct delayed *d, uint64_t now_ms, uint64_t near_ms)
     }
     bool more = has_room_near(d) && approach(d, now_ms + near_ms);
     more |= forget(d);
+    u64map_shrink(&d->items);
     more |= delayed_gone_step(&d->gone, now_ms);
     more |= delayed_ids_step(&d->ids);
     return more;
@@ -350,11 +362,22 @@ bool delayed_is_on_disk(const struct delayed *d, uint64_t id)
 uint64_t delayed_named_on_disk(const struct delayed *d, struct bytes username,
                                struct bytes name)
 {
-    const struct delayed_view wanted = {.username = username, .name = name};
-    const struct pair from = name_pair(&wanted);
+    const struct pair from = {name_hash(username, name), 0};
     const struct pair *p = pairs_at(&d->by_name, pairs_seek(&d->by_name, from));
     bool found = p != NULL && p->high == from.high;
     return found && u64map_get(&d->items, p->low) == NULL ? p->low : 0;
+}
+
+void delayed_prefetch_name(struct delayed *d, struct delayed_owner owner,
+                           struct bytes name)
+{
+    pairs_prefetch(&d->by_name, owned_pair(owner, name));
+}
+
+void delayed_prefetch_removal(struct delayed *d, const struct delayed_view *v)
+{
+    pairs_prefetch(&d->by_due, (struct pair){v->due_ms, v->id});
+    pairs_prefetch(&d->ids.all, (struct pair){v->id, 0});
 }
 
 void delayed_approaching(const struct delayed *d, uint64_t until_ms,
@@ -408,6 +431,7 @@ static void add_id(struct delayed *d, const struct delayed_view *v)
 void delayed_add(struct delayed *d, const struct delayed_view *v)
 {
     assert(id_rises(d, v->id));
+    u64map_prefetch(&d->items, v->id);
     struct buf value = {0};
     (void)buf_reserve(&value, USUAL_VALUE_BYTES);
     delayed_value_encode(&value, v);
@@ -415,8 +439,8 @@ void delayed_add(struct delayed *d, const struct delayed_view *v)
     buf_close(&value);
     rows_add(d->rows, &item->row, ROW_DELAYED, v->id);
     rows_resize(d->rows, &item->row, item->len);
-    (void)u64map_put(&d->items, v->id, item);
     add_id(d, v);
+    (void)u64map_put(&d->items, v->id, item);
     if (v->name.len > 0) {
         pairs_add(&d->by_name, name_pair(v));
     }
@@ -586,8 +610,7 @@ bool delayed_get(const struct delayed *d, uint64_t id, struct delayed_view *out)
 bool delayed_find(const struct delayed *d, struct bytes username,
                   struct bytes name, struct delayed_view *out)
 {
-    const struct delayed_view wanted = {.username = username, .name = name};
-    const struct pair from = name_pair(&wanted);
+    const struct pair from = {name_hash(username, name), 0};
     struct pairs_pos pos = pairs_seek(&d->by_name, from);
     const struct pair *p = NULL;
     while ((p = pairs_at(&d->by_name, pos)) != NULL && p->high == from.high) {
@@ -604,9 +627,7 @@ bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
                         struct bytes name, delayed_accept_fn *accepts,
                         const void *ctx, struct delayed_view *out)
 {
-    const struct delayed_view wanted = {
-        .username = owner.api ? (struct bytes){0} : owner.name, .name = name};
-    const struct pair from = name_pair(&wanted);
+    const struct pair from = owned_pair(owner, name);
     struct pairs_pos pos = pairs_seek(&d->by_name, from);
     const struct pair *p = NULL;
     while ((p = pairs_at(&d->by_name, pos)) != NULL && p->high == from.high) {
@@ -625,8 +646,7 @@ bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
 bool delayed_find_unique(const struct delayed *d, struct bytes name,
                          struct delayed_view *out)
 {
-    uint64_t hash =
-        name_pair(&(struct delayed_view){.name = name}).high & ~USER_BITS;
+    uint64_t hash = name_hash((struct bytes){0}, name) & ~USER_BITS;
     struct pairs_pos pos = pairs_seek(&d->by_name, (struct pair){hash, 0});
     const struct pair *p = pairs_at(&d->by_name, pos);
     if (p == NULL || (p->high & ~USER_BITS) != hash) {

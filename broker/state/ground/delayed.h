@@ -127,6 +127,11 @@ bool delayed_is_on_disk(const struct delayed *d, uint64_t id);
  * an empty user name. */
 uint64_t delayed_named_on_disk(const struct delayed *d, struct bytes username,
                                struct bytes name);
+/* These start to load the parts of the indexes that delayed_find_owned() and
+ * delayed_remove() will read. Other work can then hide the cache misses. */
+void delayed_prefetch_name(struct delayed *d, struct delayed_owner owner,
+                           struct bytes name);
+void delayed_prefetch_removal(struct delayed *d, const struct delayed_view *v);
 /* Appends the ids (u64) of those that the next delayed_step() would read. */
 void delayed_approaching(const struct delayed *d, uint64_t until_ms,
                          struct buf *ids);

@@ -21,6 +21,7 @@ struct pending_header {
 };
 
 struct history_recorder {
+    uint64_t stream; /* the id of its group; saves a lookup by name */
     bool recording;
     struct buf pending; /* for each record: a header, and its encoding */
     struct buf group;   /* scratch */
@@ -254,8 +255,20 @@ void history_rewind(struct machine *m, size_t mark)
 
 /* ---- the stream */
 
+/* NULL unless stream_declare() would return the same group unchanged. */
+static struct group *known_stream(const struct machine *m)
+{
+    struct group *g = groups_get(m->groups, m->history->stream);
+    return g != NULL && g->policy.stream && g->policy.tenant.len == 0 ? g
+                                                                      : NULL;
+}
+
 const struct lane *history_lane(const struct machine *m)
 {
+    const struct group *g = known_stream(m);
+    if (g != NULL) {
+        return g->stream.lane;
+    }
     struct stream_info stream;
     return stream_find(m, bytes_str(STREAM_HISTORY), &stream) ? stream.lane
                                                               : NULL;
@@ -322,6 +335,7 @@ static void append(struct machine *m, struct group **stream,
         machine_counted(m, COUNTER_HISTORY_DROPPED);
         return;
     }
+    m->history->stream = (*stream)->row.key;
     const struct lane *lane = (*stream)->stream.lane;
     history_index_add(follow(&m->history->index, lane), lane->back - 1,
                       ts / 1000, &header->keys);
@@ -349,7 +363,7 @@ bool history_flush(struct machine *m)
     /* Serving a reader may end other jobs, and so note further records. */
     struct buf records = history->pending;
     history->pending = (struct buf){0};
-    struct group *stream = NULL;
+    struct group *stream = known_stream(m);
     struct pending_header header;
     for (size_t at = 0; at < records.len; at += header.length) {
         memcpy(&header, records.data + at, sizeof header);

@@ -87,6 +87,16 @@ struct pair step_key_digest(const struct machine *m,
     return digest;
 }
 
+void step_prefetch(struct machine *m, const struct command_publish *p)
+{
+    if (pays(p)) {
+        const struct timeout_name name = timeout_name_of_step(p);
+        const struct pair digest = digest_with_name(p->step.digest, name.name);
+        timeout_name_prefetch(m, &name);
+        dedup_prefetch(m->dedup, &digest, 1);
+    }
+}
+
 static bool tag_counts(const void *ctx, uint32_t tag)
 {
     const struct command_publish *p = ctx;

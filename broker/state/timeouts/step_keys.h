@@ -16,4 +16,8 @@ bool step_ends_timeout(const struct command_publish *p);
 bool step_is_duplicate(const struct machine *m, const struct command_publish *p,
                        const struct delayed_view *pending, uint64_t now_ms);
 
+/* Starts to load the memory that a payment's lookups will read, so that their
+ * cache misses overlap. It changes no state. */
+void step_prefetch(struct machine *m, const struct command_publish *p);
+
 #endif

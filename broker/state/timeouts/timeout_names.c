@@ -135,6 +135,12 @@ static uint64_t digest_for(const struct timeout_name *n,
     return digest_of(owner, n->mount, n->name).low;
 }
 
+void timeout_name_prefetch(struct machine *m, const struct timeout_name *n)
+{
+    delayed_prefetch_name(m->delayed, n->owner, n->name);
+    ended_prefetch(m->ended, digest_for(n, n->owner));
+}
+
 struct name_end timeout_name_end(const struct machine *m,
                                  const struct timeout_name *n, uint64_t now_ms)
 {

@@ -85,4 +85,7 @@ bool timeout_schedule_is_duplicate(const struct machine *m,
 struct ended_usage timeout_names_usage(const struct machine *m,
                                        uint64_t now_ms);
 
+/* Starts to load the memory that a lookup of the name and of its end read. */
+void timeout_name_prefetch(struct machine *m, const struct timeout_name *n);
+
 #endif

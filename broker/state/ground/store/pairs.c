@@ -22,6 +22,13 @@ _Static_assert(BLOCK_MAX * sizeof(struct pair) == PAGES_BLOCK,
 
 /* ---- positions */
 
+/* pair_before() without branches, which a search would mispredict. */
+static bool is_before(struct pair a, struct pair b)
+{
+    __extension__ typedef unsigned __int128 wide;
+    return ((wide)a.high << 64 | a.low) < ((wide)b.high << 64 | b.low);
+}
+
 /* How many blocks begin at or before p. */
 static size_t blocks_upto(const struct pairs *s, struct pair p)
 {
@@ -30,30 +37,50 @@ static size_t blocks_upto(const struct pairs *s, struct pair p)
     if (high > 0 && !pair_before(p, s->blocks[high - 1].first)) {
         return high; /* mostly they are added in order */
     }
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (pair_before(p, s->blocks[middle].first)) {
-            high = middle;
-        } else {
-            low = middle + 1;
-        }
+    if (s->hint + 1 < high && !is_before(p, s->blocks[s->hint].first) &&
+        is_before(p, s->blocks[s->hint + 1].first)) {
+        return s->hint + 1;
+    }
+    /* The last block begins after p, so the result is below `high`. */
+    for (size_t left = high; left > 1; left -= left / 2) {
+        size_t middle = low + left / 2;
+        low = is_before(p, s->blocks[middle - 1].first) ? low : middle;
     }
     return low;
 }
 
 /* Where p would be in a block whose pairs are spread evenly, as hashes and ids
- * are. p is after the block's first pair. */
+ * are. p is not before the block's first pair. */
 static uint32_t block_guess(const struct pairs *s, size_t block, struct pair p)
 {
     const struct pairs_block *b = &s->blocks[block];
-    uint64_t end =
-        block + 1 < s->block_count ? b[1].first.high : pairs_last(s)->high;
-    if (p.high >= end) {
+    const struct pair end =
+        block + 1 < s->block_count ? b[1].first : *pairs_last(s);
+    if (!pair_before(p, end)) {
         return b->len - 1;
     }
-    double part =
-        (double)(p.high - b->first.high) / (double)(end - b->first.high);
+    /* Many messages can be due at the same moment. */
+    double part = end.high == b->first.high
+        ? (double)(p.low - b->first.low) / (double)(end.low - b->first.low)
+        : (double)(p.high - b->first.high) / (double)(end.high - b->first.high);
     return (uint32_t)(part * (b->len - 1));
+}
+
+static void prefetch_around(const struct pairs_block *b, uint32_t at)
+{
+    for (uint32_t i = at > GUESS_ERROR ? at - GUESS_ERROR : 0;
+         i <= at + GUESS_ERROR && i < b->len; i += CACHE_LINE_PAIRS) {
+        prefetch_memory(&b->pairs[b->start + i]);
+    }
+}
+
+void pairs_prefetch(struct pairs *s, struct pair p)
+{
+    size_t upto = blocks_upto(s, p);
+    if (upto > 0) {
+        s->hint = upto - 1;
+        prefetch_around(&s->blocks[s->hint], block_guess(s, s->hint, p));
+    }
 }
 
 /* How many pairs of a block are before p. The search spreads out from a guess,
@@ -68,10 +95,7 @@ static uint32_t block_before(const struct pairs *s, size_t block, struct pair p)
     uint32_t low = 0;
     uint32_t high = b->len;
     uint32_t at = block_guess(s, block, p);
-    for (uint32_t i = at > GUESS_ERROR ? at - GUESS_ERROR : 0;
-         i <= at + GUESS_ERROR && i < high; i += CACHE_LINE_PAIRS) {
-        prefetch_memory(&pairs[i]);
-    }
+    prefetch_around(b, at);
     for (uint32_t step = FIRST_STEP; low < high; step *= 2) {
         if (pair_before(pairs[at], p)) {
             low = at + 1;

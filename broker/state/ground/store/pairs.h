@@ -33,6 +33,7 @@ struct pairs {
     size_t block_count;
     size_t block_cap;
     size_t count;
+    size_t hint;        /* the block that a search tries first; may be stale */
     struct pages pages; /* of the large blocks */
 };
 
@@ -50,6 +51,8 @@ void pairs_add_all(struct pairs *s, struct pair *pairs, size_t n);
 bool pairs_remove(struct pairs *s, struct pair p);
 /* The first that is not before p. */
 struct pairs_pos pairs_seek(const struct pairs *s, struct pair p);
+/* Starts to load the memory that a search for p will read. */
+void pairs_prefetch(struct pairs *s, struct pair p);
 /* The pair at a position; NULL at the end. */
 const struct pair *pairs_at(const struct pairs *s, struct pairs_pos pos);
 /* The position behind one that is not the end. */

@@ -88,6 +88,7 @@ Test(pairs, random_additions_and_removals_agree_with_a_model)
         const struct pair p = {1 + i / 50, i % 50};
         bool grow = step / 40000 % 2 == 0;
         if (in[i] && (!grow || rand_below(&rnd, 4) == 0)) {
+            pairs_prefetch(&s, p);
             cr_assert(pairs_remove(&s, p));
             in[i] = false;
         } else if (!in[i] && (grow || rand_below(&rnd, 4) == 0)) {
