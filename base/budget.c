@@ -45,11 +45,6 @@ static _Atomic uint64_t used;
 static _Atomic uint64_t next_sample_ms;
 static atomic_bool tight;
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t percent(uint64_t value, unsigned share)
 {
     return value / 100 * share;
@@ -76,9 +71,9 @@ static void set_limit_locked(uint64_t bytes)
     uint64_t cgroup = cgroup_memory_limit(CGROUP_SELF);
     address_limit = percent(data_rlimit(), share);
     uint64_t most =
-        smaller(address_limit, percent(smaller(physical, cgroup), share));
+        min_u64(address_limit, percent(min_u64(physical, cgroup), share));
     assert(most > 0);
-    atomic_store(&limit, bytes == 0 ? most : smaller(bytes, most));
+    atomic_store(&limit, bytes == 0 ? most : min_u64(bytes, most));
     if (statm_fd < 0) {
         statm_fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
     }

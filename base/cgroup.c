@@ -1,6 +1,7 @@
 #include "base/cgroup.h"
 
 #include "base/mem.h"
+#include "base/saturating.h"
 
 #include <stdbool.h>
 #include <stdio.h>
@@ -9,11 +10,6 @@
 
 /* Returns the limit that one group's directory sets. */
 typedef uint64_t limit_reader(const char *directory, bool v2);
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* The positive number at position `word` of a file. UINT64_MAX if the file is
  * missing or has "max" or -1 there. */
@@ -38,7 +34,7 @@ static uint64_t read_number(const char *directory, const char *name,
 
 static uint64_t read_memory(const char *directory, bool v2)
 {
-    return v2 ? smaller(read_number(directory, "memory.max", 0),
+    return v2 ? min_u64(read_number(directory, "memory.max", 0),
                         read_number(directory, "memory.high", 0))
               : read_number(directory, "memory.limit_in_bytes", 0);
 }
@@ -66,7 +62,7 @@ static uint64_t walk_up(const char *mount, const char *controller,
             char *directory = mem_printf("%s/%s%.*s", mount,
                                          controller == NULL ? "." : controller,
                                          (int)len, group);
-            lowest = smaller(lowest, read_limit(directory, controller == NULL));
+            lowest = min_u64(lowest, read_limit(directory, controller == NULL));
             mem_free(directory);
         }
     }
@@ -103,7 +99,7 @@ static uint64_t lowest_limit(struct cgroup_paths paths, const char *controller,
         bool v2 = controllers[0] == '\0';
         if (v2 || list_contains(controllers, controller)) {
             lowest =
-                smaller(lowest, walk_up(paths.mount, v2 ? NULL : controller,
+                min_u64(lowest, walk_up(paths.mount, v2 ? NULL : controller,
                                         group, read_limit));
         }
     }

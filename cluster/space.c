@@ -28,16 +28,6 @@
 
 #define GAUGE_NOISE_DIVISOR 32u
 
-static uint64_t max(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 void space_measure_disk(struct space_store *s, const char *path)
 {
     struct statvfs fs;
@@ -82,7 +72,7 @@ uint64_t space_measure_own(const char *data_dir)
 
 static uint64_t reserve_of(uint64_t capacity)
 {
-    return min(capacity / 4, SPACE_RESERVE_MAX);
+    return min_u64(capacity / 4, SPACE_RESERVE_MAX);
 }
 
 /* The largest size that the store's file can reach. */
@@ -90,21 +80,23 @@ static uint64_t file_limit(const struct space_store *s,
                            const struct space_usage *u)
 {
     uint64_t map_limit = s->file > u->map_size ? s->file : u->map_size;
-    return s->disk_size == 0 ? map_limit
-                             : min(map_limit, max(s->file, s->allocated) +
-                                                  s->disk_free + u->ballast);
+    return s->disk_size == 0
+               ? map_limit
+               : min_u64(map_limit, max_u64(s->file, s->allocated) +
+                                        s->disk_free + u->ballast);
 }
 
 /* The space to set aside. It doubles with the data, up to the reserve. */
 static uint64_t emergency_bytes(const struct space_usage *u, uint64_t reserve)
 {
     uint64_t data = u->state.used + u->pending;
-    uint64_t wanted = max(data, min(BALLAST_FACTOR * data, BALLAST_AMPLE));
+    uint64_t wanted =
+        max_u64(data, min_u64(BALLAST_FACTOR * data, BALLAST_AMPLE));
     uint64_t size = BALLAST_MIN;
     while (size < wanted && size < reserve) {
         size *= 2;
     }
-    return data < BALLAST_FROM ? 0 : min(size, reserve);
+    return data < BALLAST_FROM ? 0 : min_u64(size, reserve);
 }
 
 /* The file is released in one piece when the disk is nearly full, or earlier
@@ -119,7 +111,7 @@ static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
     }
     uint64_t size = emergency_bytes(u, reserve);
     return u->state.disk_free < reserve + size ? u->ballast
-                                               : max(size, u->ballast);
+                                               : max_u64(size, u->ballast);
 }
 
 static uint64_t missing_headroom(const struct space_store *s, uint64_t wanted)
@@ -132,7 +124,7 @@ static uint64_t missing_headroom(const struct space_store *s, uint64_t wanted)
 static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
 {
     uint64_t size = emergency_bytes(u, v->reserve);
-    uint64_t log = min(size / 4, LOG_RESERVE_MAX);
+    uint64_t log = min_u64(size / 4, LOG_RESERVE_MAX);
     uint64_t state = size / 2;
     uint64_t missing =
         missing_headroom(&u->log, log) + missing_headroom(&u->state, state);
@@ -148,7 +140,7 @@ static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
  * so consumers may use them up, except for what trimming the log needs. */
 static bool log_runs_alone(const struct space_usage *u)
 {
-    uint64_t own = min(u->log.allocated, u->map_size);
+    uint64_t own = min_u64(u->log.allocated, u->map_size);
     return u->state_full && saturating_sub(own, u->log.used) > JOURNAL_BYTES;
 }
 
@@ -163,8 +155,9 @@ static bool must_unpin(const struct space_usage *u, uint64_t room,
 struct space_verdict space_assess(const struct space_usage *u, bool was_low)
 {
     struct space_verdict v = {0};
-    v.capacity = u->state.disk_size == 0 ? u->map_size
-                                         : min(u->state.disk_size, u->map_size);
+    v.capacity = u->state.disk_size == 0
+                     ? u->map_size
+                     : min_u64(u->state.disk_size, u->map_size);
     v.reserve = reserve_of(v.capacity);
     v.ballast = ballast_for(u, v.reserve);
     plan_headroom(u, &v);
@@ -174,11 +167,11 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     v.unpin = must_unpin(u, v.room, v.reserve);
     uint64_t reach = u->state.disk_size == 0
                          ? v.capacity
-                         : min(v.capacity, u->own + u->state.disk_free);
-    v.usable = max(saturating_sub(reach, v.reserve), 1);
+                         : min_u64(v.capacity, u->own + u->state.disk_free);
+    v.usable = max_u64(saturating_sub(reach, v.reserve), 1);
 
     uint64_t log_limit = file_limit(&u->log, u);
-    uint64_t log_reserve = min(v.reserve / 2, LOG_RESERVE_MAX);
+    uint64_t log_reserve = min_u64(v.reserve / 2, LOG_RESERVE_MAX);
     uint64_t log_room = saturating_sub(log_limit, u->log.used);
     uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);
     v.low = unpinned_room < threshold || log_limit < log_reserve;
@@ -188,7 +181,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     uint64_t slack = saturating_sub(v.room, v.reserve) + v.reserve / 4;
     v.hold = u->pending > LOG_STEP_MIN && u->pending > log_room / 4 &&
              !log_runs_alone(u);
-    v.checkpoint = u->pending > min(slack / 2, log_room / 8);
+    v.checkpoint = u->pending > min_u64(slack / 2, log_room / 8);
     v.wait = !v.low && v.checkpoint &&
              (v.hold || u->pending > slack || log_room < log_reserve);
     return v;
@@ -197,8 +190,8 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
 uint64_t space_backlog_bound(uint64_t capacity, uint64_t usable)
 {
     uint64_t bytes = capacity - reserve_of(capacity);
-    bytes = usable == 0 ? bytes : min(bytes, usable);
-    return max(bytes / 100 * BACKLOG_PERCENT, BACKLOG_BOUND_MIN);
+    bytes = usable == 0 ? bytes : min_u64(bytes, usable);
+    return max_u64(bytes / 100 * BACKLOG_PERCENT, BACKLOG_BOUND_MIN);
 }
 
 void space_settle(struct space_gauge *g, uint64_t bytes, uint64_t now_ms)

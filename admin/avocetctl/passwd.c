@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/os/file.h"
 #include "base/text.h"
 #include "plugins/passwd/record.h"
 
@@ -136,15 +137,10 @@ static int read_file(const char *file, struct buf *out, struct stat *st)
         }
         return rc;
     }
-    ssize_t n = S_ISREG(st->st_mode) ? 1 : 0;
-    errno = EINVAL; /* for what is no regular file, or too large */
-    while (n > 0 && out->len < FILE_MAX) {
-        n = read(fd, buf_reserve(out, 65536), 65536);
-        out->len += n > 0 ? (size_t)n : 0;
-    }
+    int error = S_ISREG(st->st_mode) ? file_read_fd(out, fd, FILE_MAX) : EINVAL;
     (void)close(fd);
-    return n == 0 && S_ISREG(st->st_mode) ? DONE
-                                          : complain("cannot read", file);
+    errno = error;
+    return error == 0 ? DONE : complain("cannot read", file);
 }
 
 static struct bytes skip_spaces(struct bytes text)

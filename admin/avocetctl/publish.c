@@ -4,25 +4,24 @@
 #include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
+#include "base/os/file.h"
 #include "broker/mqtt/topic.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #define PAYLOAD_MAX (16u << 20) /* bytes; no node accepts more */
-#define READ_SIZE   65536u
 
 static int read_input(struct buf *out, size_t max)
 {
-    size_t n;
-    do {
-        n = fread(buf_reserve(out, READ_SIZE), 1, READ_SIZE, stdin);
-        out->len += n;
-    } while (n > 0 && out->len <= max);
-    if (ferror(stdin)) {
-        return control_error("cannot read the payload from standard input");
+    int error = file_read_fd(out, fileno(stdin), max);
+    if (error == EFBIG) {
+        return control_error("the payload is larger than 16 MiB");
     }
-    return n > 0 ? control_error("the payload is larger than 16 MiB") : DONE;
+    return error == 0
+               ? DONE
+               : control_error("cannot read the payload from standard input");
 }
 
 /* Tools such as base64(1) wrap their output in lines. */

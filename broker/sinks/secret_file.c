@@ -3,13 +3,13 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "base/os/file.h"
 #include "base/thread.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/sinks/sink.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -70,39 +70,23 @@ bool secret_name_valid(const char *name)
 /* ---- a file's thread */
 
 /* Returns NULL, or what is wrong. */
-static const char *read_all(const char *path, char *text, size_t *size)
+static const char *read_value(const char *path, char *value)
 {
     struct stat status;
     if (stat(path, &status) == 0 && !S_ISREG(status.st_mode)) {
         return "it is not a regular file";
     }
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-    if (fd < 0) {
-        return strerror(errno);
+    struct buf text = {.data = (uint8_t *)value, .cap = READ_MAX};
+    int error = file_read(&text, path, READ_MAX - 1);
+    if (error != 0 && error != EFBIG) {
+        return strerror(error);
     }
-    ssize_t n = 1;
-    while (n > 0 && *size < READ_MAX) {
-        n = read(fd, text + *size, READ_MAX - *size);
-        *size += n > 0 ? (size_t)n : 0;
-    }
-    const char *problem = n < 0 ? strerror(errno) : NULL;
-    (void)close(fd); /* it was only read */
-    return problem;
-}
-
-static const char *read_value(const char *path, char *value)
-{
-    size_t size = 0;
-    const char *problem = read_all(path, value, &size);
-    if (problem != NULL) {
-        return problem;
-    }
-    bool complete = size < READ_MAX;
+    size_t size = text.len;
     while (size > 0 && (value[size - 1] == '\n' || value[size - 1] == '\r')) {
         size--;
     }
     value[size] = '\0';
-    if (!complete || size > SECRET_VALUE_MAX) {
+    if (error == EFBIG || size > SECRET_VALUE_MAX) {
         return "it has more than 4096 bytes";
     }
     if (size == 0) {

@@ -2,6 +2,7 @@
 #ifndef BROKER_SINKS_WINDOW_PRIVATE_H
 #define BROKER_SINKS_WINDOW_PRIVATE_H
 
+#include "base/saturating.h"
 #include "broker/sinks/window.h"
 
 #define DOUBLINGS_MAX 12U
@@ -45,16 +46,6 @@ struct blocked_key {
     struct list followers;
     size_t count, bytes; /* of the followers */
 };
-
-static inline uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static inline uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 static inline struct sink_slot *slot_of(struct list *link)
 {

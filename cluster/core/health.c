@@ -1,6 +1,7 @@
 #include "cluster/core/health.h"
 
 #include "base/planted.h"
+#include "base/saturating.h"
 
 #include <assert.h>
 
@@ -112,11 +113,6 @@ static uint64_t bit_if(bool condition, uint64_t id)
     return condition ? CLUSTER_NODE_BIT(id) : 0;
 }
 
-static uint64_t min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static bool is_majority(uint64_t nodes, uint64_t voters)
 {
     return 2 * __builtin_popcountll(nodes & voters) >
@@ -153,7 +149,7 @@ static uint64_t majority_applied(const struct health *h, uint64_t voters)
 /* `age` 0 is the latest mark. */
 static const struct health_mark *mark_at(const struct health *h, uint64_t age)
 {
-    assert(age < min(h->mark_count, HEALTH_MARKS));
+    assert(age < min_u64(h->mark_count, HEALTH_MARKS));
     return &h->marks[(h->mark_count - 1 - age) % HEALTH_MARKS];
 }
 
@@ -175,7 +171,7 @@ static uint64_t lateness(const struct health *h, uint64_t applied,
                          uint64_t now_ms)
 {
     uint64_t since_ms = now_ms;
-    uint64_t count = min(h->mark_count, HEALTH_MARKS);
+    uint64_t count = min_u64(h->mark_count, HEALTH_MARKS);
     for (uint64_t age = 0; age < count && mark_at(h, age)->index > applied;
          age++) {
         since_ms = mark_at(h, age)->at_ms;
@@ -198,9 +194,9 @@ void health_note(struct health *h, uint64_t node, const struct health_report *r,
     mark_progress(h, voters, now_ms);
     uint64_t late_ms = r->present ? lateness(h, r->applied, now_ms) : 0;
     if (late_ms < HEALTH_LATE_MAX_MS) {
-        late_ms -= min(late_ms, min(round_trip_ms, h->lease_ms));
+        late_ms -= min_u64(late_ms, min_u64(round_trip_ms, h->lease_ms));
     }
-    n->late_ms = (uint32_t)min(late_ms, UINT32_MAX);
+    n->late_ms = (uint32_t)min_u64(late_ms, UINT32_MAX);
 }
 
 void health_note_cut(struct health *h, uint64_t node, uint64_t peer,
@@ -234,7 +230,7 @@ static uint32_t allowance(const struct health *h, uint64_t voters)
             within |=
                 bit_if(h->nodes[other].report.stall_ms <= stall_ms, other);
         }
-        best = is_majority(within, voters) ? min(best, 2 * stall_ms) : best;
+        best = is_majority(within, voters) ? min_u64(best, 2 * stall_ms) : best;
     }
     return (uint32_t)best;
 }
@@ -332,17 +328,17 @@ static uint32_t advance(uint32_t counter_ms, bool rises, bool stays,
                         uint64_t elapsed_ms, uint64_t max_ms)
 {
     if (rises) {
-        return (uint32_t)min(counter_ms + elapsed_ms, max_ms);
+        return (uint32_t)min_u64(counter_ms + elapsed_ms, max_ms);
     }
     return stays ? counter_ms
-                 : counter_ms - (uint32_t)min(counter_ms, elapsed_ms);
+                 : counter_ms - (uint32_t)min_u64(counter_ms, elapsed_ms);
 }
 
 /* The time since the last step counts as what that step found. */
 static void advance_counters(struct health *h, uint32_t allowance_ms,
                              uint64_t now_ms)
 {
-    uint64_t elapsed_ms = min(now_ms - h->stepped_ms, STEP_MAX_MS);
+    uint64_t elapsed_ms = min_u64(now_ms - h->stepped_ms, STEP_MAX_MS);
     uint32_t omit_ms = HEALTH_OMIT_MS + allowance_ms;
     h->stepped_ms = now_ms;
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {

@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/os/file.h"
 
 #include <errno.h>
 #include <jose/b64.h>
@@ -211,13 +212,9 @@ static const char *add_secret(struct keys *keys, unsigned algorithm,
 /* Removes the line end that editors add. Returns 0 or an errno value. */
 static int read_file(const char *path, uint8_t *out, size_t *size)
 {
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
-        return errno;
-    }
-    *size = fread(out, 1, KEYS_FILE_MAX + 1, f);
-    int rc = ferror(f) != 0 ? errno : *size > KEYS_FILE_MAX ? EFBIG : 0;
-    (void)fclose(f);
+    struct buf content = {.data = out, .cap = KEYS_FILE_MAX + 1};
+    int rc = file_read(&content, path, KEYS_FILE_MAX);
+    *size = content.len;
     while (*size > 0 && (out[*size - 1] == '\n' || out[*size - 1] == '\r')) {
         --*size;
     }

@@ -1,51 +1,25 @@
 #include "admin/avocetctl/import/console.h"
 
+#include "base/os/file.h"
 #include "base/text.h"
 #include "base/units.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#define READ_SIZE  65536u
 #define CLEAR_LINE "\r\033[K"
 
 static bool progress_shown;
 
 /* ---- input */
 
-/* Returns 0, or an errno value; EFBIG beyond `max`. */
-static int read_all(struct buf *out, int fd, uint64_t max)
-{
-    struct stat st;
-    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) {
-        if ((uint64_t)st.st_size > max) {
-            return EFBIG;
-        }
-        (void)buf_reserve(out, (size_t)st.st_size + READ_SIZE);
-    }
-    while (out->len <= max) {
-        ssize_t n = read(fd, buf_reserve(out, READ_SIZE), READ_SIZE);
-        if (n == 0 || (n < 0 && errno != EINTR)) {
-            return n == 0 ? 0 : errno;
-        }
-        out->len += n > 0 ? (size_t)n : 0;
-    }
-    return EFBIG;
-}
-
 int console_read(struct buf *out, const char *path, uint64_t max)
 {
     char limit[UNITS_TEXT_SIZE];
-    bool piped = strcmp(path, "-") == 0;
-    int fd = piped ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
-    int error = fd < 0 ? errno : read_all(out, fd, max);
-    if (!piped && fd >= 0) {
-        (void)close(fd);
-    }
+    int error = strcmp(path, "-") == 0 ? file_read_fd(out, STDIN_FILENO, max)
+                                       : file_read(out, path, max);
     if (error == EFBIG) {
         return control_error("%s is larger than the limit of %s", path,
                              units_format_size(max, limit));

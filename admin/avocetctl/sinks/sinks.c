@@ -1,6 +1,7 @@
 #include "admin/avocetctl/sinks/sinks.h"
 
 #include "base/mem.h"
+#include "base/os/file.h"
 #include "broker/sinks/option.h"
 
 #include <errno.h>
@@ -92,19 +93,14 @@ static bool is_secret(const char *key, const char *value)
  * NULL after printing an error. The caller frees the text. */
 static char *read_value(const char *path)
 {
-    bool is_stdin = strcmp(path, "-") == 0;
-    FILE *f = is_stdin ? stdin : fopen(path, "re");
-    if (f == NULL) {
-        (void)control_error("cannot read %s: %s", path, strerror(errno));
-        return NULL;
-    }
     char *text = mem_zalloc(1, VALUE_MAX + 2);
-    size_t len = fread(text, 1, VALUE_MAX + 1, f);
-    const char *wrong = ferror(f) != 0 ? strerror(errno) : NULL;
-    if (!is_stdin) {
-        (void)fclose(f); /* it was only read */
-    }
-    if (wrong == NULL && (len > VALUE_MAX || strlen(text) != len)) {
+    struct buf content = {.data = (uint8_t *)text, .cap = VALUE_MAX + 1};
+    int error = strcmp(path, "-") == 0
+                    ? file_read_fd(&content, fileno(stdin), VALUE_MAX)
+                    : file_read(&content, path, VALUE_MAX);
+    size_t len = content.len;
+    const char *wrong = error != 0 ? strerror(error) : NULL;
+    if (error == EFBIG || strlen(text) != len) {
         wrong = "it must be text of at most 64 KiB";
     }
     while (len > 0 && (text[len - 1] == '\n' || text[len - 1] == '\r')) {

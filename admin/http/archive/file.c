@@ -2,14 +2,14 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/os/file.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#define FORMAT     0x41564d31U /* "AVM1" */
-#define READ_BYTES 65536U
+#define FORMAT 0x41564d31U /* "AVM1" */
 
 static int write_all(int fd, struct bytes data)
 {
@@ -61,26 +61,9 @@ int archive_file_write(const char *path, struct bytes contents,
     return error;
 }
 
-static int read_all(int fd, size_t max_bytes, struct buf *out)
-{
-    while (out->len <= max_bytes) {
-        ssize_t n = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES);
-        if (n <= 0) {
-            return n == 0 ? 0 : errno;
-        }
-        out->len += (size_t)n;
-    }
-    return EFBIG;
-}
-
 int archive_file_read(const char *path, size_t max_bytes, struct buf *out)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno;
-    }
-    int error = read_all(fd, max_bytes, out);
-    (void)close(fd); /* read only */
+    int error = file_read(out, path, max_bytes);
     if (error != 0) {
         return error;
     }

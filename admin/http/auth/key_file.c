@@ -3,6 +3,7 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/keys.h"
 #include "admin/http/core/wipe.h"
+#include "base/os/file.h"
 #include "base/text.h"
 
 #include <ctype.h>
@@ -100,20 +101,6 @@ json_t *key_file_parse(struct bytes content, char error[KEY_FILE_ERROR_SIZE])
     return keys;
 }
 
-/* Returns 0 or an errno. */
-static int read_file(const char *path, struct buf *out)
-{
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        return errno;
-    }
-    out->len = fread(buf_reserve(out, KEY_FILE_BYTES_MAX + 1), 1,
-                     KEY_FILE_BYTES_MAX + 1, file);
-    int rc = ferror(file) != 0 ? errno : 0;
-    (void)fclose(file);
-    return rc;
-}
-
 json_t *key_file_load(const char *path, char error[KEY_FILE_ERROR_SIZE])
 {
     char cause[KEY_FILE_ERROR_SIZE] = "the file is larger than 1 MiB";
@@ -122,14 +109,15 @@ json_t *key_file_load(const char *path, char error[KEY_FILE_ERROR_SIZE])
     if (path == NULL) {
         return json_object();
     }
-    int rc = read_file(path, &content);
-    if (rc == 0 && content.len <= KEY_FILE_BYTES_MAX) {
+    (void)buf_reserve(&content, KEY_FILE_BYTES_MAX + 1);
+    int rc = file_read(&content, path, KEY_FILE_BYTES_MAX);
+    if (rc == 0) {
         keys = key_file_parse(buf_bytes(&content), cause);
     }
     if (keys == NULL) {
         (void)snprintf(error, KEY_FILE_ERROR_SIZE,
                        "admin_api_key_file %.100s: %.130s", path,
-                       rc != 0 ? strerror(rc) : cause);
+                       rc != 0 && rc != EFBIG ? strerror(rc) : cause);
     }
     buf_wipe(&content);
     return keys;

@@ -1,5 +1,6 @@
 #include "broker/session/pacing/job_clock.h"
 
+#include "base/saturating.h"
 #include "broker/session/core/host_state.h"
 
 #include <assert.h>
@@ -7,11 +8,6 @@
 static uint64_t now_of(const struct consumer *c)
 {
     return c->session->host->now_ms;
-}
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
 }
 
 static void note_deadline(struct consumer *c, uint64_t due_ms)
@@ -25,7 +21,7 @@ static void restart_from(struct consumer *c, const struct list *link,
 {
     if (link != &c->sent) {
         struct held_job *job = held_job_of(link);
-        job->restart_ms = later(job->restart_ms, at_ms);
+        job->restart_ms = max_u64(job->restart_ms, at_ms);
     }
 }
 
@@ -75,7 +71,7 @@ void job_clock_stop(struct held_job *job, bool revoked)
     }
     restart_from(c, next, now_of(c));
     list_remove(&job->link);
-    c->acked_order = later(c->acked_order, job->order);
+    c->acked_order = max_u64(c->acked_order, job->order);
     c->progress_ms = now_of(c);
 }
 
@@ -103,7 +99,7 @@ struct held_job *job_clock_next_overdue(struct consumer *c, struct list *from)
         if (job->list->ack_timeout_s == 0) {
             continue;
         }
-        uint64_t due_ms = later(job->since_ms, job->restart_ms) +
+        uint64_t due_ms = max_u64(job->since_ms, job->restart_ms) +
                           job->list->ack_timeout_s * UINT64_C(1000);
         if (due_ms <= now_of(c)) {
             return job;
@@ -121,8 +117,8 @@ uint64_t job_clock_skipped_ms(const struct consumer *c)
          it != &c->sent && held_job_of(it)->order < c->acked_order;
          it = it->next) {
         const struct held_job *job = held_job_of(it);
-        restart_ms = later(restart_ms, job->restart_ms);
-        uint64_t since_ms = later(job->since_ms, restart_ms);
+        restart_ms = max_u64(restart_ms, job->restart_ms);
+        uint64_t since_ms = max_u64(job->since_ms, restart_ms);
         if (job->list->ack_timeout_s == 0 && since_ms < oldest_ms) {
             oldest_ms = since_ms;
         }

@@ -1,5 +1,6 @@
 #include "broker/session/delayed.h"
 
+#include "base/os/file.h"
 #include "broker/calendar/cron.h"
 #include "broker/calendar/timezone.h"
 #include "broker/mqtt/schedule.h"
@@ -39,12 +40,8 @@ void delayed_read_zone(struct buf *tzif, struct bytes name)
     (void)snprintf(path, sizeof(path), "%s/%.*s",
                    directory != NULL ? directory : "/usr/share/zoneinfo",
                    (int)name.len, (const char *)name.p);
-    FILE *file = fopen(path, "re");
-    if (file != NULL) {
-        uint8_t *to = buf_reserve(tzif, TIMEZONE_FILE_MAX);
-        tzif->len += fread(to, 1, TIMEZONE_FILE_MAX, file);
-        (void)fclose(file);
-    }
+    /* The parser refuses a file that is missing or incomplete. */
+    (void)file_read(tzif, path, TIMEZONE_FILE_MAX);
 }
 
 const char *delayed_compile_cron(struct buf *out, struct bytes expression,

@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/backlog/held_plan.h"
@@ -26,11 +27,6 @@
 /* The first look is this short, because most find nothing to do. */
 #define TRIM_PROBE    16u
 #define GROUP_SCAN_MS 1000u
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 /* ---- planning */
 

@@ -1,5 +1,6 @@
 #include "broker/state/backlog/backlog_side.h"
 
+#include "base/saturating.h"
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -18,11 +19,6 @@
 #define SWEEP_MS 60000U
 /* About what a read counts for a record beside its message. */
 #define RECORD_OVERHEAD 128U
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 struct head_size backlog_side_share(const struct machine *m,
                                     const struct group *g, unsigned lanes)

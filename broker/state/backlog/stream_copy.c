@@ -1,6 +1,7 @@
 #include "broker/state/backlog/stream_copy.h"
 
 #include "base/error.h"
+#include "base/saturating.h"
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/ground/groups/stream_marks.h"
@@ -50,11 +51,6 @@ static bool next_copy(struct reader *r, struct copy *out)
     out->to = reader_uvarint(r);
     out->records = reader_blob(r);
     return !r->failed;
-}
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 /* ---- planning */

@@ -1,3 +1,4 @@
+#include "base/saturating.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/tenant_name.h"
 #include "broker/state/ground/groups/stream_marks.h"
@@ -25,11 +26,6 @@
 #define PROBE_SPAN 16U
 /* A stored message needs a topic. The history's follows from its payload. */
 #define HISTORY_STORED_TOPIC "h"
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static bool strip_prefix(struct bytes text, const char *prefix,
                          struct bytes *rest)
