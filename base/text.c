@@ -129,3 +129,41 @@ int text_decode_file(struct buf *out, struct bytes content)
     normalize_line_ends(out, from);
     return rc;
 }
+
+static void add_json_escape(struct buf *out, uint8_t c,
+                            enum text_json_style style)
+{
+    static const char letters[' '] = {
+        ['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f', ['\r'] = 'r'};
+    if (c >= 0x80) {
+        buf_add_str(out, "\\ufffd");
+    } else if (c >= ' ') {
+        buf_add(out, (const uint8_t[]){'\\', c}, 2);
+    } else if (style == TEXT_JSON_NUMERIC) {
+        buf_printf(out, "\\u%04x", c);
+    } else if (letters[c] != 0) {
+        buf_add(out, (const char[]){'\\', letters[c]}, 2);
+    } else {
+        buf_printf(out, "\\u%04X", c);
+    }
+}
+
+void text_escape_json(struct buf *out, struct bytes text,
+                      enum text_json_style style)
+{
+    size_t start = 0;
+    for (size_t at = 0; at < text.len;) {
+        uint8_t c = text.p[at];
+        size_t size = c < 0x80 ? 1 : utf8_character(text.p + at, text.len - at);
+        if (size > 0 && c >= ' ' && c != '"' && c != '\\') {
+            at += size;
+            continue;
+        }
+        buf_add(out, text.p + start, at - start);
+        add_json_escape(out, c, style);
+        start = ++at;
+    }
+    if (start < text.len) {
+        buf_add(out, text.p + start, text.len - start);
+    }
+}

@@ -51,3 +51,17 @@ Test(text, utf16_becomes_utf8)
     expect_decoded(BYTES("\xFF\xFEx\0y"), ERR_SYNTAX, "x");
     expect_decoded(BYTES("\xFE\xFF\xD8\x3D\0x"), ERR_SYNTAX, "");
 }
+
+Test(text, json_strings_keep_their_released_bytes)
+{
+    const struct bytes text = bytes_str("a\"\\\n\x1b\xc3\xa9\xffz");
+    struct buf out = {0};
+    text_escape_json(&out, text, TEXT_JSON_NUMERIC);
+    cr_assert(bytes_equal_str(buf_bytes(&out),
+                              "a\\\"\\\\\\u000a\\u001b\xc3\xa9\\ufffdz"));
+    buf_clear(&out);
+    text_escape_json(&out, text, TEXT_JSON_LETTERS);
+    cr_assert(bytes_equal_str(buf_bytes(&out),
+                              "a\\\"\\\\\\n\\u001B\xc3\xa9\\ufffdz"));
+    buf_close(&out);
+}

@@ -1,11 +1,9 @@
 #include "broker/state/history/history_json.h"
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "base/time/calendar.h"
-#include "base/utf8.h"
 #include "broker/mqtt/decimal.h"
-
-#define ESCAPED_MAX 6U /* bytes that one byte may become */
 
 /* The name of a field with its punctuation, measured at compile time. */
 #define NAME(name) bytes_of(",\"" name "\":", sizeof(name) + 3)
@@ -18,29 +16,6 @@ static uint8_t *write_hex(uint8_t *at, uint64_t value, size_t digits)
         at[i] = (uint8_t)hex_digits[value & 0xFU];
     }
     return at + digits;
-}
-
-static uint8_t *write_escaped(uint8_t *at, struct bytes text)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.p[i];
-        if (c >= ' ' && c < 0x80 && c != '"' && c != '\\') {
-            *at++ = c;
-            continue;
-        }
-        size_t size = c < 0x80 ? 1 : utf8_character(text.p + i, text.len - i);
-        if (size == 0 || c < ' ') {
-            at = bytes_put(at, bytes_str("\\u"));
-            at = write_hex(at, size == 0 ? 0xFFFD : c, 4);
-        } else if (size > 1) {
-            at = bytes_put(at, bytes_of(text.p + i, size));
-            i += size - 1;
-        } else {
-            *at++ = '\\';
-            *at++ = c;
-        }
-    }
-    return at;
 }
 
 /* Returns where at most `max` bytes of the string go. */
@@ -60,8 +35,10 @@ static void close_string(struct buf *out, uint8_t *at)
 static void put_text(struct buf *out, struct bytes name, struct bytes text)
 {
     if (text.len > 0) {
-        uint8_t *at = open_string(out, name, text.len * ESCAPED_MAX);
-        close_string(out, write_escaped(at, text));
+        buf_add(out, name.p, name.len);
+        buf_add_u8(out, '"');
+        text_escape_json(out, text, TEXT_JSON_NUMERIC);
+        buf_add_u8(out, '"');
     }
 }
 

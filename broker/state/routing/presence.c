@@ -1,7 +1,7 @@
 #include "broker/state/routing/presence.h"
 
 #include "base/counter.h"
-#include "base/utf8.h"
+#include "base/text.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/routing/deliver.h"
@@ -28,21 +28,7 @@ static struct bytes shortened(struct bytes text)
 /* The inside of a JSON string. A byte that is not UTF-8 becomes U+FFFD. */
 static void put_escaped(struct buf *out, struct bytes text)
 {
-    text = shortened(text);
-    for (size_t at = 0; at < text.len;) {
-        uint8_t c = text.p[at];
-        size_t size = c < 0x80 ? 1 : utf8_character(text.p + at, text.len - at);
-        if (size == 0) {
-            buf_add_str(out, "\\ufffd");
-        } else if (c < ' ') {
-            buf_printf(out, "\\u%04x", c);
-        } else if (c == '"' || c == '\\') {
-            buf_printf(out, "\\%c", c);
-        } else {
-            buf_add(out, text.p + at, size);
-        }
-        at += size > 0 ? size : 1;
-    }
+    text_escape_json(out, shortened(text), TEXT_JSON_NUMERIC);
 }
 
 /* An empty text is null. */

@@ -1,5 +1,6 @@
 #include "plugins/sinks/common/quote.h"
 
+#include "base/text.h"
 #include "base/utf8.h"
 
 bool sink_is_utf8(struct bytes text)
@@ -15,32 +16,9 @@ bool sink_is_utf8(struct bytes text)
     return true;
 }
 
-static void add_escape(struct buf *out, uint8_t c)
-{
-    static const char letters[] = {
-        ['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f',
-        ['\r'] = 'r', ['"'] = '"',  ['\\'] = '\\'};
-    if (letters[c] != 0) {
-        buf_add(out, (const char[]){'\\', letters[c]}, 2);
-    } else {
-        buf_printf(out, "\\u%04X", c);
-    }
-}
-
 void sink_json_escape(struct buf *out, struct bytes text)
 {
-    size_t start = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.p[i];
-        if (c < ' ' || c == '"' || c == '\\') {
-            buf_add(out, text.p + start, i - start);
-            add_escape(out, c);
-            start = i + 1;
-        }
-    }
-    if (start < text.len) {
-        buf_add(out, text.p + start, text.len - start);
-    }
+    text_escape_json(out, text, TEXT_JSON_LETTERS);
 }
 
 void sink_json_quote(struct buf *out, struct bytes text)
