@@ -701,17 +701,6 @@ void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
     }
 }
 
-void delayed_timeline(const struct delayed *d, struct pair after,
-                      uint64_t until_ms, delayed_visit_fn *fn, void *ctx)
-{
-    struct pair p = delayed_timeline_next(d, after);
-    struct delayed_view v;
-    while (pair_before(p, PAIR_LAST) && p.high <= until_ms &&
-           view_of(d, p.low, &v) && fn(ctx, &v)) {
-        p = delayed_timeline_next(d, p);
-    }
-}
-
 void delayed_density(const struct delayed *d, uint64_t from_ms,
                      uint64_t width_ms, uint64_t *counts, size_t n)
 {

@@ -103,10 +103,6 @@ uint64_t delayed_reset_peak(struct delayed *d);
  * fn bounds how many. */
 void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
                   void *ctx);
-/* By (due, id) behind `after` ({0, 0}: from the start; high is the due time),
- * up to a due time. Costs as much. */
-void delayed_timeline(const struct delayed *d, struct pair after,
-                      uint64_t until_ms, delayed_visit_fn *fn, void *ctx);
 /* The first (due, id) after `after`, held or not; PAIR_LAST if there is none.
  */
 struct pair delayed_timeline_next(const struct delayed *d, struct pair after);

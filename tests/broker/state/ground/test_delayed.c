@@ -363,19 +363,14 @@ Test(delayed, the_timeline_is_in_order_of_due_time_and_goes_on)
             add(f, id, 1000 - id / 2);
         }
         forget(f);
-        struct listed l = {.max = 4};
-        delayed_timeline(f->delayed, (struct pair){0}, 2000, on_listed, &l);
-        const uint64_t first[] = {100, 98, 99, 96};
-        cr_assert_eq(memcmp(l.ids, first, sizeof first), 0);
-        l = (struct listed){.max = 300};
-        delayed_timeline(f->delayed, (struct pair){952, 96}, 953, on_listed,
-                         &l);
-        cr_assert_eq(l.n, 3);
-        cr_assert(l.ids[0] == 97 && l.ids[1] == 94 && l.ids[2] == 95);
-        l = (struct listed){.max = 300};
-        delayed_timeline(f->delayed, (struct pair){952, UINT64_MAX}, 953,
-                         on_listed, &l);
-        cr_assert(l.n == 2 && l.ids[0] == 94);
+        const uint64_t ids[] = {100, 98, 99, 96, 97, 94, 95};
+        struct pair at = {0};
+        for (size_t i = 0; i < sizeof ids / sizeof *ids; i++) {
+            at = delayed_timeline_next(f->delayed, at);
+            cr_assert(at.low == ids[i] && at.high == 1000 - ids[i] / 2);
+        }
+        at = delayed_timeline_next(f->delayed, (struct pair){952, UINT64_MAX});
+        cr_assert_eq(at.low, 94);
         fixture_close(f);
     }
 }
