@@ -6,21 +6,21 @@
 #include "broker/mqtt/topic.h"
 #include "broker/session/core/session_state.h"
 
-/* Takes over the listener's mount point as it is at CONNECT. */
+/* Copies the listener's mount point at CONNECT. A reload does not change it. */
 void mount_learn(struct session *s);
 static inline struct bytes mount_of(const struct session *s)
 {
     return s->extra == NULL ? (struct bytes){0}
                             : bytes_of(s->extra->mount, s->extra->mount_len);
 }
-/* The client's topic as others see it; view into the host's buffer, valid until
- * the next call. False: such a topic cannot be published there. */
+/* Prefixes t->topic with the mount point. The result is valid until the
+ * worker's next call. Returns false if it is reserved or too long. */
 bool mount_topic(struct session *s, struct topic_publish *t);
-/* Adds the full filter as others see it to `out`; false when it would be none.
- * `f` is what the client's filter was parsed into, and then the other one. */
+/* Appends the filter with the mount point to `out`, and parses that into `f`.
+ * Returns false if the result is not a valid filter. */
 bool mount_filter(const struct session *s, struct topic_filter *f,
                   struct buf *out);
-/* A topic's part that the client sees; false: none. */
+/* Removes the mount point. Returns false if the topic is not below it. */
 bool mount_strip(const struct session *s, struct bytes *topic);
 /* False if the topic is deeper or longer than the limits allow. */
 bool topic_within_limits(const struct session *s, struct bytes topic);

@@ -9,33 +9,36 @@
 #include "broker/session/core/session_state.h"
 #include "broker/session/session.h"
 
-/* Gives a message to one member of each group of the matched filters; whether
- * any got it. Frames to other nodes are expected by `*slot` (NULL: by
- * nobody). */
+/* Sends the message to one member of each matching group. Returns true if any
+ * member got it. The acknowledgement in `*slot`, unless that is NULL, waits for
+ * the frames that this sends to other nodes. */
 bool shared_route(struct session_host *h, struct publication *p,
                   const struct router_match *match, struct session *from,
                   const uint32_t *slot);
-/* To a member on this node, that one if it is still there. `member` may have
- * SHARED_LAST: a member had no right to it, or no room; whom it reaches now is
- * the last to be tried; and SHARED_COMING: it is counted as coming. (Bit 63 is
- * the machine's.) */
-#define SHARED_LAST   (UINT64_C(1) << 62)
+
+/* Flags in a member's id. The state machine uses bit 63. */
+/* A member was not authorized for the message, or was full. The member that it
+ * reaches now is the last one that is tried. */
+#define SHARED_LAST (UINT64_C(1) << 62)
+/* The message is already counted in the member's load. */
 #define SHARED_COMING (UINT64_C(1) << 61)
 /* With SHARED_LAST: the message only avoids a full member, and may still go
  * back if it is refused. Version 0.2.0 sees an unknown member, and picks
  * another. */
 #define SHARED_DETOUR (UINT64_C(1) << 60)
 #define SHARED_MARKS  (SHARED_LAST | SHARED_COMING | SHARED_DETOUR)
+
+/* Delivers to that member of this node, or to another one if it has left. */
 void shared_to_member(struct session_host *h, struct message *m, uint64_t group,
                       uint64_t member, bool from_node);
-/* The node of the member is gone before it told that it has this; `sent`: the
- * member perhaps has it. */
+/* Call when the member's node has failed before it confirmed the message. If
+ * `sent`, the member may have received it, so only QoS 1 is sent again. */
 void shared_lost(struct session_host *h, struct message *m, uint64_t group,
                  uint64_t member, bool sent);
-/* From the machine. */
+/* Delivers a message that the state machine has assigned to this member. */
 void shared_deliver(struct session *s, struct exchange_delivery *d);
-/* A member ended with this unacknowledged: another gets it. False, and not
- * counted as dropped, if the group has no other member. */
+/* Gives a disconnected member's unacknowledged message to another member.
+ * Returns false, and counts no drop, if the group has none. */
 bool shared_pass_on(struct session_host *h, struct inflight_shared *sh);
 /* Whether the group has members, and `s` is not one of them. */
 bool shared_has_only_others(const struct session *s, uint64_t group);
@@ -48,22 +51,23 @@ size_t shared_takers(struct session *s, uint64_t group,
 /* Gives a message to one of those. False if that member cannot have it. */
 bool shared_pass_to(struct session_host *h, struct message *m, uint64_t group,
                     const struct router_member *to);
-/* A member has no right to this: another gets it, or nobody does. */
+/* Offers a message that `s` is not authorized for to another member. */
 void shared_deny(struct session *s, const struct inflight_shared *sh);
 /* A member keeps its turn until it has as many jobs as a concurrent consumer,
  * so that a burst is shared evenly. It loses its turn earlier if it has
  * stalled, unless the group has a hash strategy. */
 enum room_load { ROOM_OPEN, ROOM_BUSY, ROOM_STALLED, ROOM_FULL };
+/* Reports the session's load to each group that it is a member of. */
 void shared_room_tell(struct session *s);
-/* The window or what waits behind it changed: members of groups say so. */
+/* Call when the session's in-flight window or its queue has changed. */
 static inline void shared_room_update(struct session *s)
 {
     if (s->room_count > 0) {
         shared_room_tell(s);
     }
 }
-/* The same after an acknowledgement. If that shrinks the window of an open
- * room, the next delivery reports it. */
+/* The same after an acknowledgement. If that shrinks the window of a member
+ * at ROOM_OPEN, the next delivery reports it. */
 static inline void shared_room_relieve(struct session *s)
 {
     if (s->room_load != ROOM_OPEN || s->rooms_counted) {
@@ -72,8 +76,9 @@ static inline void shared_room_relieve(struct session *s)
 }
 void shared_rooms_close(struct session *s);
 
-/* Sends a message to a member elsewhere; what its link cannot take now goes
- * later. `ticket` 0: nobody waits. */
+/* Sends a message to a member on another worker or node. If the link is full,
+ * publish_retry() sends it later. With `ticket` 0, no publisher waits for it.
+ */
 void publish_to_member(struct session_host *h, struct message *m,
                        const struct router_group *g,
                        const struct router_member *to, uint64_t after,

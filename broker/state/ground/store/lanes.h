@@ -83,7 +83,7 @@ struct lane {
     uint64_t bytes;   /* sum of message_size() */
     uint64_t crc_sum; /* lets the state hash cover the records */
     /* While a lane is pinned, every replica keeps the records from `pin` on in
-     * memory, so that apply may use them. See lanes_pin(). */
+     * memory, so that apply may use them. */
     bool pinned;
     uint32_t pin;
     struct list pinned_rows;
