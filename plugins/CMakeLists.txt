@@ -8,6 +8,7 @@ target_link_libraries(plugins PUBLIC PkgConfig::CRYPT PkgConfig::PCRE2)
 # its configuration names them. They lie where the programs look for them
 # (plugins/host/load.c): ../lib/avocet from there, here as on a system.
 file(GLOB base_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/base/*.c
+  ${PROJECT_SOURCE_DIR}/base/io/*.c
   ${PROJECT_SOURCE_DIR}/base/net/*.c ${PROJECT_SOURCE_DIR}/base/os/*.c)
 add_library(base_shared STATIC ${base_sources})
 target_link_libraries(base_shared PUBLIC flags PkgConfig::EVENT)

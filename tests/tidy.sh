@@ -27,6 +27,7 @@ includes base/net base
 includes base/report base
 includes base/sched base
 includes base/time base
+includes base/io base
 includes storage "base/os|base"
 common="cluster/common|base/os|base/time|base/tls|base"
 includes cluster/common "$common"
@@ -41,7 +42,7 @@ includes plugins/api base
 includes plugins/host "plugins/api|base/sched|base"
 includes plugins/kit "base/net|plugins/api|base"
 for plugin in passwd acl psk subscribe http jwt rewrite webhook; do
-    includes "plugins/$plugin" "plugins/kit|plugins/api|base"
+    includes "plugins/$plugin" "plugins/kit|plugins/api|base/io|base"
 done
 includes plugins/libpq "plugins/kit|base"
 includes plugins/postgresql "plugins/(libpq|passwd|kit|api)|base/sched|base"
@@ -51,7 +52,7 @@ for destination in common http postgresql kafka; do
 done
 includes plugins/sinks/otlp "plugins/sinks(/(common|http))?|base"
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
-mqtt="broker/mqtt|base/report|base/time|base"
+mqtt="broker/mqtt|base/io|base/report|base/time|base"
 includes broker/mqtt base
 includes broker/calendar base
 includes broker/filter "$mqtt"

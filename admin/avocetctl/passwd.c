@@ -2,7 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
-#include "base/os/file.h"
+#include "base/io/file.h"
 #include "base/text.h"
 #include "plugins/passwd/record.h"
 

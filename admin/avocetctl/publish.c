@@ -3,8 +3,8 @@
 #include "admin/avocetctl/deletion.h"
 #include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
+#include "base/io/file.h"
 #include "base/mem.h"
-#include "base/os/file.h"
 #include "broker/mqtt/topic.h"
 
 #include <errno.h>

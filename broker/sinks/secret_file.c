@@ -1,9 +1,9 @@
 #include "broker/sinks/secret_file.h"
 
 #include "base/clock.h"
+#include "base/io/file.h"
 #include "base/list.h"
 #include "base/mem.h"
-#include "base/os/file.h"
 #include "base/thread.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/sinks/sink.h"

@@ -1,8 +1,8 @@
 #include "plugins/jwt/keys.h"
 
+#include "base/io/file.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/os/file.h"
 
 #include <errno.h>
 #include <jose/b64.h>

@@ -1,6 +1,6 @@
 #include "admin/avocetctl/import/console.h"
 
-#include "base/os/file.h"
+#include "base/io/file.h"
 #include "base/text.h"
 #include "base/units.h"
 

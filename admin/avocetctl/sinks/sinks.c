@@ -1,7 +1,7 @@
 #include "admin/avocetctl/sinks/sinks.h"
 
+#include "base/io/file.h"
 #include "base/mem.h"
-#include "base/os/file.h"
 #include "broker/sinks/option.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
 #include "admin/http/archive/file.h"
 
 #include "base/hash.h"
+#include "base/io/file.h"
 #include "base/mem.h"
-#include "base/os/file.h"
 
 #include <errno.h>
 #include <fcntl.h>

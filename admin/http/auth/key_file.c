@@ -3,7 +3,7 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/keys.h"
 #include "admin/http/core/wipe.h"
-#include "base/os/file.h"
+#include "base/io/file.h"
 #include "base/text.h"
 
 #include <ctype.h>

@@ -1,6 +1,6 @@
 #include "broker/session/delayed.h"
 
-#include "base/os/file.h"
+#include "base/io/file.h"
 #include "broker/calendar/cron.h"
 #include "broker/calendar/timezone.h"
 #include "broker/mqtt/schedule.h"

@@ -1,6 +1,6 @@
 /* Reads a whole file of bounded size. These calls block. Owner: any thread. */
-#ifndef BASE_OS_FILE_H
-#define BASE_OS_FILE_H
+#ifndef BASE_IO_FILE_H
+#define BASE_IO_FILE_H
 
 #include "base/bytes.h"
 

@@ -1,4 +1,4 @@
-#include "base/os/file.h"
+#include "base/io/file.h"
 
 #include "base/saturating.h"
 
