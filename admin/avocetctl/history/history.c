@@ -127,17 +127,32 @@ static void add_detail(struct buf *details, const json_t *record,
     }
 }
 
+/* Spells out the reasons that a reader could misunderstand. */
+static void add_reason(struct buf *details, json_t *record)
+{
+    static const struct {
+        const char *reason, *text;
+    } meanings[] = {
+        {"step", "settled by a payment or another step"},
+        {"late", "late: after the job was taken from this consumer"},
+        {"revoked", "revoked: its owner was deleted"},
+        {"filtered", "filtered by the sink's `where`"},
+    };
+    struct bytes reason = json_get_bytes(record, "reason");
+    for (size_t i = 0; i < sizeof meanings / sizeof *meanings; i++) {
+        if (bytes_equal_str(reason, meanings[i].reason)) {
+            buf_add_str(details, meanings[i].text);
+            return;
+        }
+    }
+    add_detail(details, record, "", "reason");
+}
+
 /* The fields that only some outcomes have share one column. */
 static void add_details(json_t *record)
 {
     struct buf details = {0};
-    const char *reason = json_string_value(json_object_get(record, "reason"));
-    /* Beside the outcome "cancelled", this must not read as a withdrawal. */
-    if (reason != NULL && strcmp(reason, "step") == 0) {
-        buf_printf(&details, "settled by a payment or another step");
-    } else {
-        add_detail(&details, record, "", "reason");
-    }
+    add_reason(&details, record);
     add_detail(&details, record, "", "error");
     add_detail(&details, record, "jobs: ", "count");
     add_detail(&details, record, "due ", "due_at");
