@@ -32,7 +32,7 @@ test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-
     clang-format clang-tidy kcat restic flake8 mypy eslint)
 # Other builds of Node.js include npm, and conflict with Debian's.
 command -v npm >/dev/null || test_packages+=(npm)
-test_services=(mosquitto haproxy prometheus postgresql pgbouncer influxdb)
+test_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb)
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 

@@ -327,7 +327,9 @@ if(TARGET avocetd AND PYTHON3)
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_dashboard.py)
   add_test(NAME dashboard_trouble
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_trouble.py)
-  set_tests_properties(dashboard dashboard_trouble PROPERTIES TIMEOUT 800 LABELS system
+  add_test(NAME dashboard_proxy
+    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_behind_proxy.py)
+  set_tests_properties(dashboard dashboard_trouble dashboard_proxy PROPERTIES TIMEOUT 800 LABELS system
     PROCESSORS 3 ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
 
   # Every statement of the standards, over every transport.
@@ -390,6 +392,8 @@ if(TARGET avocetd AND PYTHON3)
   rotate(clients interop_libraries interop_transports)
 
   # The most expensive files take turns, so that the first tier keeps to its time.
+  deep_only(system_proxy_suites)
+  rotate(proxies system_proxy dashboard_proxy)
   rotate(artifacts dashboard deploy_chart deploy_files)
   rotate(releases deploy_upgrade deploy_rollback)
   rotate(operations system_admin_operate system_cluster system_resources)

@@ -1,5 +1,8 @@
 // Shows the API's description, with a form for each call.
 
+// Keeps the path prefix of a reverse proxy.
+const API = location.pathname.replace(/api-docs(\/[^/]*)?$/, "api/v5");
+
 const make = (tag, properties = {}, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
   element.append(...children);
@@ -33,7 +36,8 @@ async function call(method, path, form, output) {
   }
   const body = form.querySelector("textarea")?.value;
   const headers = { ...credentials(), ...(body === undefined ? {} : { "Content-Type": "application/json" }) };
-  const url = `/api/v5${path}${query.size ? `?${query}` : ""}`;
+  if (path.includes("%2F")) headers["Avocet-Path"] = `/api/v5${path}`;
+  const url = `${API}${path}${query.size ? `?${query}` : ""}`;
   output.hidden = false;
   try {
     const answer = await fetch(url, { method, headers, body, credentials: "omit" });
@@ -83,4 +87,5 @@ function show({ info, paths, components }) {
 }
 
 document.forms.who.addEventListener("submit", (event) => event.preventDefault());
-show(await (await fetch("/api/v5/openapi.json")).json());
+document.getElementById("document").href = `${API}/openapi.json`;
+show(await (await fetch(`${API}/openapi.json`)).json());

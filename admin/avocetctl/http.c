@@ -11,6 +11,8 @@
 #define PORT_DEFAULT   "18083"
 #define WARNING_HEADER "Avocet-Warning:"
 #define WARNINGS_MAX   100u
+#define PREFIX_SIZE    256u
+#define PATH_COPY_MAX  4096u
 
 struct transfer {
     const struct api *api;
@@ -40,17 +42,50 @@ static bool url_part(CURLU *url, CURLUPart part, char *out, size_t size)
     return found;
 }
 
-bool api_address(const char *url, struct node_address *out)
+/* Reduces a URL's path to the prefix of a reverse proxy. People also paste the
+ * URL of the API, or of a page. */
+static void cut_to_prefix(char *path)
+{
+    static const char *const own[] = {"/api/v5", "/api/v4", "/api-docs",
+                                      "/index.html"};
+    for (size_t i = 0; i < sizeof own / sizeof *own; i++) {
+        char *at = strstr(path, own[i]);
+        if (at != NULL) {
+            *at = '\0';
+        }
+    }
+    for (size_t len = strlen(path); len > 0 && path[len - 1] == '/'; len--) {
+        path[len - 1] = '\0';
+    }
+    if (strcmp(path, "/api") == 0 || strcmp(path, "/status") == 0) {
+        path[0] = '\0';
+    }
+}
+
+/* A URL with a path prefix belongs to a reverse proxy. */
+static const char *default_port(const char *scheme, const char *prefix)
+{
+    if (prefix[0] == '\0') {
+        return PORT_DEFAULT;
+    }
+    return strcmp(scheme, "https") == 0 ? "443" : "80";
+}
+
+/* `prefix` is empty, and has PREFIX_SIZE bytes. */
+static bool parse_url(const char *url, struct node_address *out, char *prefix)
 {
     char scheme[8] = "";
     CURLU *parsed = curl_url();
     bool valid = curl_url_set(parsed, CURLUPART_URL, url,
                               CURLU_DISALLOW_USER) == CURLUE_OK &&
                  url_part(parsed, CURLUPART_SCHEME, scheme, sizeof scheme) &&
+                 url_part(parsed, CURLUPART_PATH, prefix, PREFIX_SIZE) &&
                  url_part(parsed, CURLUPART_HOST, out->host, sizeof out->host);
+    cut_to_prefix(prefix);
     if (valid &&
         !url_part(parsed, CURLUPART_PORT, out->port, sizeof out->port)) {
-        (void)snprintf(out->port, sizeof out->port, PORT_DEFAULT);
+        (void)snprintf(out->port, sizeof out->port, "%s",
+                       default_port(scheme, prefix));
     }
     if (valid && out->host[0] == '[') {
         size_t len = strlen(out->host) - 2;
@@ -62,16 +97,24 @@ bool api_address(const char *url, struct node_address *out)
     return valid && (out->tls || strcmp(scheme, "http") == 0);
 }
 
+bool api_address(const char *url, struct node_address *out)
+{
+    char prefix[PREFIX_SIZE] = "";
+    return parse_url(url, out, prefix);
+}
+
 /* The caller frees the result. NULL if the base URL is invalid. */
 static char *request_url(const struct api *api, const char *path)
 {
     struct node_address to = {0};
-    if (!api_address(api->url, &to)) {
+    char prefix[PREFIX_SIZE] = "";
+    if (!parse_url(api->url, &to, prefix)) {
         return NULL;
     }
     bool v6 = strchr(to.host, ':') != NULL;
-    return mem_printf("%s://%s%s%s:%s/api/v5%s", to.tls ? "https" : "http",
-                      v6 ? "[" : "", to.host, v6 ? "]" : "", to.port, path);
+    return mem_printf("%s://%s%s%s:%s%s/api/v5%s", to.tls ? "https" : "http",
+                      v6 ? "[" : "", to.host, v6 ? "]" : "", to.port, prefix,
+                      path);
 }
 
 /* ---- one transfer */
@@ -192,6 +235,20 @@ static void set_callbacks(struct transfer *t)
     }
 }
 
+/* Some proxies decode %2F and resolve "..", so the node gets a copy. */
+static struct curl_slist *add_path_copy(struct curl_slist *headers,
+                                        const char *path)
+{
+    size_t len = strcspn(path, "?#\r\n");
+    char *line = mem_printf("Avocet-Path: /api/v5%.*s", (int)len, path);
+    if (len <= PATH_COPY_MAX &&
+        (strcasestr(line, "%2F") != NULL || strstr(line, "/.") != NULL)) {
+        headers = curl_slist_append(headers, line);
+    }
+    mem_free(line);
+    return headers;
+}
+
 static CURLcode perform(struct transfer *t, const char *url)
 {
     t->curl = curl_easy_init();
@@ -202,6 +259,7 @@ static CURLcode perform(struct transfer *t, const char *url)
     char *type = mem_printf("Content-Type: %s", t->type != NULL ? t->type : "");
     struct curl_slist *headers =
         curl_slist_append(curl_slist_append(NULL, "Expect:"), type);
+    headers = add_path_copy(headers, t->path);
     (void)curl_easy_setopt(t->curl, CURLOPT_HTTPHEADER, headers);
     set_connection(t->curl, t->api);
     set_request(t, url);
@@ -222,7 +280,7 @@ static void explain(const struct transfer *t, CURLcode code, char *error)
     switch ((int)code) {
     case CURLE_COULDNT_CONNECT:
         hint = "; check that the node is running and that --url matches its "
-               "admin_listener";
+               "admin_listener; for a reverse proxy, give its port, such as :443";
         break;
     case CURLE_PEER_FAILED_VERIFICATION:
     case CURLE_SSL_CACERT_BADFILE:

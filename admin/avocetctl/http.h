@@ -12,7 +12,7 @@
 #define API_REPLY_MAX  (256u << 20) /* bytes */
 
 struct api {
-    const char *url;    /* http://host:port or https://host:port */
+    const char *url;    /* http[s]://host[:port][/prefix] */
     const char *cafile; /* replaces the system's CAs; may be NULL */
     const char *proxy;  /* NULL: connect directly */
     const char *user;
@@ -28,8 +28,9 @@ struct api_reply {
     json_t *warnings; /* array of Avocet-Warning header values, or NULL */
 };
 
-/* Parses "http[s]://host[:port]"; the default port is 18083. Returns false if
- * the URL is invalid or contains credentials. */
+/* Parses "http[s]://host[:port][/prefix]". The default port is 18083, or with a
+ * prefix that of the scheme. Returns false if the URL is invalid or contains
+ * credentials. */
 bool api_address(const char *url, struct node_address *out);
 
 /* `path` is percent-encoded and relative to /api/v5. Takes ownership of `body`,

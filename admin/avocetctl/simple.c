@@ -36,7 +36,8 @@ int audit_list(const struct control *c)
                                             {"STATUS", "http_status_code"},
                                             {"NODE", "node"},
                                             {"DELETED", "deleted"},
-                                            {"SELECTION", "selection"}};
+                                            {"SELECTION", "selection"},
+                                            {"TARGET", "target"}};
     return control_list(c, "/audit", columns, COUNT(columns));
 }
 

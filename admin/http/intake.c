@@ -4,6 +4,8 @@
 #include "admin/http/assets/openapi.h"
 #include "admin/http/auth/login.h"
 #include "admin/http/core/connections.h"
+#include "admin/http/core/forwarded.h"
+#include "admin/http/core/fresh.h"
 #include "admin/http/core/origin.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/dispatch.h"
@@ -11,6 +13,7 @@
 #include "admin/http/v4/v4.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/mem.h"
 
 #include <assert.h>
 #include <event2/buffer.h>
@@ -102,6 +105,20 @@ static void method_not_allowed(struct request *q, unsigned allowed)
     buf_close(&text);
 }
 
+static void not_found(struct request *q)
+{
+    const char *advice =
+        request_path(q).len > 0
+            ? "percent-encode each / in a topic or client id as %2F; a "
+              "reverse proxy must not decode it, so nginx needs a proxy_pass "
+              "without a path"
+            : "begin the path with /api/v5; if a reverse proxy adds a path "
+              "prefix, set admin_public_url";
+    request_error(q, 404, "NOT_FOUND",
+                  "no endpoint at \"%s\"; see /api-docs, and %s",
+                  BYTES_TEXT(buf_bytes(&q->path)), advice);
+}
+
 static void request_begin(struct request *q)
 {
     unsigned allowed;
@@ -118,10 +135,7 @@ static void request_begin(struct request *q)
     } else if (q->route == NULL && allowed != 0) {
         method_not_allowed(q, allowed);
     } else if (q->route == NULL) {
-        request_error(q, 404, "NOT_FOUND",
-                      "no endpoint at \"%s\"; see /api-docs, and "
-                      "percent-encode each / in a topic or client id as %%2F",
-                      BYTES_TEXT(buf_bytes(&q->path)));
+        not_found(q);
     } else if (q->client == NULL || q->route->role == ROLE_NONE) {
         request_route(q);
     } else if ((q->route->flags & ROUTE_METRICS) != 0 &&
@@ -129,7 +143,7 @@ static void request_begin(struct request *q)
         q->role = ROLE_VIEWER;
         request_route(q);
     } else {
-        login_check(q);
+        fresh_await_start(q, login_check);
     }
 }
 
@@ -142,13 +156,39 @@ static bool is_busy(const struct http *h)
 
 /* ---- from a client */
 
-static void take_uri(struct request *q)
+static const char *full_path_of(struct evhttp_request *client)
+{
+    const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(client);
+    const char *path = uri == NULL ? NULL : evhttp_uri_get_path(uri);
+    return path == NULL ? "/" : path;
+}
+
+/* The path below the prefix of admin_public_url. */
+static const char *path_of(const struct http *h, struct evhttp_request *client)
+{
+    const char *path = full_path_of(client);
+    return path + proxies_prefix_len(&h->proxies, path);
+}
+
+/* The header Avocet-Path restores the encoding that a proxy has removed. It
+ * cannot name another path than the one that the proxy has let through. Returns
+ * false after answering 400. */
+static bool take_uri(struct request *q)
 {
     const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(q->client);
-    const char *path = uri == NULL ? NULL : evhttp_uri_get_path(uri);
     const char *query = uri == NULL ? NULL : evhttp_uri_get_query(uri);
-    buf_add_str(&q->path, path == NULL ? "/" : path);
+    const char *path = path_of(q->http, q->client);
+    const char *sent = request_header(q, "Avocet-Path");
+    if (sent != NULL && !proxy_path_matches(bytes_str(sent), bytes_str(path))) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "the path \"%s\" arrived as \"%s\"; make the reverse "
+                      "proxy pass it unchanged, and set admin_public_url",
+                      BYTES_TEXT(bytes_str(sent)), BYTES_TEXT(bytes_str(path)));
+        return false;
+    }
+    buf_add_str(&q->path, sent != NULL ? sent : path);
     buf_add_str(&q->query_text, query == NULL ? "" : query);
+    return true;
 }
 
 static enum http_method method_of(enum evhttp_cmd_type type)
@@ -169,26 +209,37 @@ static enum http_method method_of(enum evhttp_cmd_type type)
 }
 
 /* Checks the Host and Origin headers. Returns false after answering 403. */
-static bool is_welcome(struct http *h, struct evhttp_request *client)
+static bool is_welcome(struct request *q)
 {
     char own[256] = "";
-    struct evkeyvalq *in = evhttp_request_get_input_headers(client);
-    struct origin o = {.host = evhttp_find_header(in, "Host"),
-                       .origin = evhttp_find_header(in, "Origin"),
+    const struct http *h = q->http;
+    struct origin o = {.host = request_header(q, "Host"),
+                       .origin = request_header(q, "Origin"),
                        .loopback =
-                           connections_is_loopback(h->connections, client),
+                           connections_is_loopback(h->connections, q->client),
                        .names = broker_config(h->broker)->admin_host,
-                       .own = own};
-    const char *wrong = origin_wrong(&o);
-    if (wrong != NULL) { /* most requests pass without the system call */
+                       .own = own,
+                       .proxies = &h->proxies};
+    enum origin_verdict verdict = origin_check(&o);
+    if (verdict != ORIGIN_OK) { /* most requests pass without the system call */
         (void)gethostname(own, sizeof own - 1);
-        wrong = origin_wrong(&o);
+        verdict = origin_check(&o);
     }
-    if (wrong != NULL) {
-        counter_add(COUNTER_ADMIN_REFUSED_ORIGIN, 1);
-        evhttp_send_error(client, 403, wrong);
+    if (verdict == ORIGIN_UNKNOWN_HOST) {
+        request_error(q, 403, "FORBIDDEN",
+                      "unknown host name \"%s\" in the Host header; add it to "
+                      "admin_host, or set admin_public_url and make the "
+                      "reverse proxy pass the client's Host header",
+                      BYTES_TEXT(bytes_str(o.host)));
+    } else if (verdict == ORIGIN_FOREIGN) {
+        request_error(q, 403, "FORBIDDEN",
+                      "cross-origin requests are not allowed; if \"%s\" is "
+                      "your reverse proxy, add it to admin_public_url on every "
+                      "node",
+                      BYTES_TEXT(bytes_str(o.origin)));
     }
-    return wrong == NULL;
+    counter_add(COUNTER_ADMIN_REFUSED_ORIGIN, verdict != ORIGIN_OK);
+    return verdict == ORIGIN_OK;
 }
 
 static json_t *busy_json(void)
@@ -215,6 +266,16 @@ static void answer_busy(struct evhttp_request *client)
     evhttp_send_reply(client, 503, "Service Unavailable", NULL);
 }
 
+/* The dashboard's relative URLs need a slash after the path prefix. */
+static void redirect_to_directory(struct evhttp_request *client)
+{
+    char *location = mem_printf("%s/", full_path_of(client));
+    (void)evhttp_add_header(evhttp_request_get_output_headers(client),
+                            "Location", location);
+    evhttp_send_reply(client, 302, "Found", NULL);
+    mem_free(location);
+}
+
 /* Returns true after answering a request that is refused or is for a file. */
 static bool answer_at_once(struct http *h, struct evhttp_request *client)
 {
@@ -222,8 +283,15 @@ static bool answer_at_once(struct http *h, struct evhttp_request *client)
         answer_busy(client);
         return true;
     }
-    return !is_welcome(h, client) || dashboard_answer(client) ||
-           openapi_answer(client, buf_bytes(&h->description));
+    const char *path = path_of(h, client);
+    if (path[0] == '\0') {
+        redirect_to_directory(client);
+        return true;
+    }
+    /* The files are public. They are served to any origin, so that the page can
+     * show why its requests are refused. */
+    return dashboard_answer(client, path) ||
+           openapi_answer(client, path, buf_bytes(&h->description));
 }
 
 void intake_on_request(struct evhttp_request *client, void *arg)
@@ -239,8 +307,10 @@ void intake_on_request(struct evhttp_request *client, void *arg)
     q->client = client;
     q->method = method_of(evhttp_request_get_command(client));
     q->head = evhttp_request_get_command(client) == EVHTTP_REQ_HEAD;
-    take_uri(q);
-    request_begin(q);
+    forwarded_find_caller(q);
+    if (is_welcome(q) && take_uri(q)) {
+        request_begin(q);
+    }
     request_review(q);
     arm_deadline(h);
 }
@@ -269,7 +339,8 @@ void intake_on_question(struct http *h, struct question *question)
     json_t *asked = json_loadb((const char *)question->body.data,
                                question->body.len, JSON_ALLOW_NUL, NULL);
     if (is_busy(h)) {
-        job_answer_peer(h, question->node, question->request, 503, busy_json());
+        job_answer_peer(h, question->node, question->request, 503, busy_json(),
+                        NULL);
     } else {
         struct request *q = request_create(h);
         q->peer = question->node;

@@ -5,6 +5,7 @@
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/key_file.h"
 #include "admin/http/auth/password_reset.h"
+#include "admin/http/auth/token_store.h"
 #include "admin/http/core/connections.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/hasher.h"
@@ -121,11 +122,36 @@ static void take_tls(struct http *h, struct tls_item *t)
     mem_free(t);
 }
 
+/* Generated clients use the first server, so the public URLs precede. */
+static void describe(struct http *h)
+{
+    json_t *document = openapi_document(http_routes, http_route_count);
+    for (size_t i = 0; i < h->proxies.url_count; i++) {
+        const struct public_url *url = &h->proxies.urls[i];
+        json_array_insert_new(
+            json_object_get(document, "servers"), i,
+            json_pack("{s:s++}", "url", url->origin, url->prefix, "/api/v5"));
+    }
+    char *text = json_dumps(document, JSON_COMPACT);
+    buf_clear(&h->description);
+    buf_add_str(&h->description, text);
+    mem_free(text);
+    json_decref(document);
+}
+
+static bool proxies_of(const struct config *cfg, struct proxies *out,
+                       char *error)
+{
+    return proxies_parse(out, cfg->admin_public_url, cfg->admin_trusted_proxies,
+                         error);
+}
+
 struct config_news {
     struct inbox_item item;
     struct buf options;
     struct api_limits limits;
     struct alarm_options alarm_options;
+    struct proxies proxies;
     bool anonymous_metrics;
     uint32_t max_connections;
     json_t *file_keys; /* NULL: keep the current ones */
@@ -142,6 +168,8 @@ static void take_config(struct http *h, struct config_news *c)
     buf_close(&h->options);
     h->options = c->options;
     h->limits = c->limits;
+    h->proxies = c->proxies;
+    describe(h);
     h->alarm_options = c->alarm_options;
     h->anonymous_metrics = c->anonymous_metrics;
     connections_set_limit(h->connections, c->max_connections);
@@ -155,10 +183,12 @@ static void take_config(struct http *h, struct config_news *c)
 struct password_item {
     struct inbox_item item;
     struct buf password, record;
+    uint64_t fingerprint;
 };
 
 static void take_password(struct http *h, struct password_item *p)
 {
+    h->own.fingerprint = p->fingerprint;
     password_reset_begin(h, &p->password, &p->record);
     mem_free(p);
 }
@@ -202,6 +232,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     traces_tick(h);
     listeners_tick(h);
     password_reset_tick(h);
+    token_store_tick(h);
 }
 
 static void run(void *arg)
@@ -332,6 +363,7 @@ static void close_base(struct http *h)
     listeners_destroy(h->listeners);
     buf_close(&h->options);
     auth_destroy(h->auth);
+    token_store_destroy(h->tokens);
     audit_destroy(h->audit);
     if (h->own.record.data != NULL) {
         explicit_bzero(h->own.record.data, h->own.record.len);
@@ -344,21 +376,17 @@ static void close_base(struct http *h)
     json_decref(h->spec);
 }
 
-static void describe(struct http *h)
-{
-    json_t *document = openapi_document(http_routes, http_route_count);
-    char *text = json_dumps(document, JSON_COMPACT);
-    buf_add_str(&h->description, text);
-    mem_free(text);
-    json_decref(document);
-    h->spec = openapi_source();
-}
-
 static void hash_password(struct buf *record, const char *password)
 {
     if (record_add_argon2id(record, bytes_str(password)) != 0) {
         fatal("admin", "argon2id is not available");
     }
+}
+
+static uint64_t fingerprint_of(const struct http *h, const char *password)
+{
+    return auth_fingerprint(broker_config(h->broker)->cluster_name,
+                            bytes_str(password));
 }
 
 int http_start(struct http **out, const struct http_options *opt, char *error)
@@ -381,6 +409,8 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     list_init(&h->checks);
     list_init(&h->waiting_visits);
     h->used_keys = json_object();
+    h->started_ms = clock_boot_ms();
+    h->tokens = token_store_create();
     h->audit = audit_create();
     h->on_answer = audit_note;
     h->routes = http_routes;
@@ -389,8 +419,9 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     const struct config *cfg = broker_config(opt->broker);
     h->anonymous_metrics = cfg->admin_prometheus_anonymous;
     h->file_keys = key_file_load(cfg->admin_api_key_file, error);
-    int rc = h->file_keys == NULL ? ERR_INVALID
-                                  : bind_listener(h, opt->listen, error);
+    int rc = h->file_keys == NULL || !proxies_of(cfg, &h->proxies, error)
+                 ? ERR_INVALID
+                 : bind_listener(h, opt->listen, error);
     if (rc != 0) {
         close_base(h);
         mem_free(h);
@@ -407,8 +438,10 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
         buf_add_str(&h->own.unsynced, opt->password);
     }
     hash_password(&h->own.record, opt->password);
+    h->own.fingerprint = fingerprint_of(h, opt->password);
     h->hasher = hasher_start();
     describe(h);
+    h->spec = openapi_source();
     h->archive = archive_open(h);
     h->agent = agent_create(h);
     h->thread = thread_start("admin", run, h);
@@ -435,6 +468,7 @@ void http_set_password(struct http *h, const char *password)
     p->item.type = HTTP_PASSWORD;
     buf_add_str(&p->password, password);
     hash_password(&p->record, password);
+    p->fingerprint = fingerprint_of(h, password);
     inbox_post(h->inbox, &p->item);
 }
 
@@ -448,6 +482,7 @@ void http_set_config(struct http *h, const struct config *file)
     c->anonymous_metrics = file->admin_prometheus_anonymous;
     c->max_connections = file->admin_max_connections;
     char error[KEY_FILE_ERROR_SIZE];
+    (void)proxies_of(file, &c->proxies, error); /* see http_check_config() */
     c->file_keys = key_file_load(file->admin_api_key_file, error);
     if (c->file_keys == NULL) {
         log_error("admin", "%s; the previous API keys stay valid", error);
@@ -458,7 +493,8 @@ void http_set_config(struct http *h, const struct config *file)
 int http_check_config(const struct config *cfg, char *error)
 {
     json_t *keys = key_file_load(cfg->admin_api_key_file, error);
-    int rc = keys == NULL ? ERR_INVALID : 0;
+    struct proxies proxies;
+    int rc = keys != NULL && proxies_of(cfg, &proxies, error) ? 0 : ERR_INVALID;
     json_decref(keys);
     return rc;
 }

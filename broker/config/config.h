@@ -127,6 +127,7 @@ struct config {
     /* administration */
     char *admin_listener; /* host:port; empty: none */
     char *admin_host;     /* names that browsers may reach it by */
+    char *admin_public_url, *admin_trusted_proxies; /* lists; NULL: empty */
     char *admin_certfile, *admin_keyfile; /* NULL: no TLS */
     char *admin_password_file; /* password of "admin"; else environment
                                   AVOCET_ADMIN_PASSWORD; else generated */

@@ -33,6 +33,8 @@ const struct config_option config_options[] = {
      OF_CONFIG(admin_password_file)},
     {"admin_prometheus_anonymous", CONFIG_BOOL, 0,
      OF_CONFIG(admin_prometheus_anonymous)},
+    {"admin_public_url", CONFIG_TEXT, 0, OF_CONFIG(admin_public_url)},
+    {"admin_trusted_proxies", CONFIG_TEXT, 0, OF_CONFIG(admin_trusted_proxies)},
     {"allow_anonymous", CONFIG_TAKE, 0, .max = 1,
      .take = config_take_anonymous},
     {"allow_duplicate_messages", CONFIG_WARNED, 0, .min = false,

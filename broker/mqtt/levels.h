@@ -134,5 +134,7 @@
 #define STRICT_PREFETCH_LEVEL 5U
 /* A worker with a token keeps its jobs across a reconnect. */
 #define JOB_CLAIMS_LEVEL 5U
+/* The cluster stores the logins of API users. */
+#define STORED_TOKENS_LEVEL 5U
 
 #endif

@@ -608,8 +608,9 @@ class AdminTest(unittest.TestCase):
         self.assertIn("default-src 'none'", policy)
         self.assertNotIn("unsafe", policy)
         for source in re.findall(r'(?:src|href)="([^"]+)"', text):
-            self.assertTrue(source.startswith("/"), source)
-            with urllib.request.urlopen(base + source, timeout=10) as file:
+            url = urllib.parse.urljoin(base + "/api-docs", source)
+            self.assertTrue(url.startswith(base + "/"), source)
+            with urllib.request.urlopen(url, timeout=10) as file:
                 self.assertEqual(file.status, 200)
 
 

@@ -19,7 +19,7 @@ return [...document.querySelectorAll(selector)].find((e) =>
 
 
 class Browser:
-    def __init__(self, language="en"):
+    def __init__(self, language="en", any_certificate=False):
         options = webdriver.ChromeOptions()
         for argument in ("--headless=new", "--no-sandbox", "--disable-gpu",
                          "--disable-dev-shm-usage", "--no-first-run",
@@ -27,6 +27,7 @@ class Browser:
                          "--disable-background-networking",
                          "--lang=" + language):
             options.add_argument(argument)
+        options.accept_insecure_certs = any_certificate
         options.binary_location = "/usr/bin/chromium"
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         self.driver = webdriver.Chrome(

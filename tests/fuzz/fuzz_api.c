@@ -1,6 +1,8 @@
 /* Requests to the HTTP interface: which route they take, and what their bodies
  * say. The input's first line is "/path?query", the rest a JSON body, or a JSON
  * body alone. */
+#include "admin/http/auth/audit_target.h"
+#include "admin/http/auth/token_state.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/publish.h"
@@ -141,6 +143,42 @@ static void check_records(const json_t *body)
     json_decref(record);
 }
 
+/* Any text may be an option or a header of a reverse proxy. */
+static void check_proxy(struct bytes input)
+{
+    static struct proxies proxies;
+    char error[PROXY_ERROR_SIZE];
+    char address[PROXY_ADDRESS_SIZE] = "10.0.0.1";
+    struct cidr host;
+    struct buf copy = {0};
+    buf_add(&copy, input.p, input.len);
+    buf_add_u8(&copy, 0);
+    const char *text = (const char *)copy.data;
+    if (proxies_parse(&proxies, text, NULL, error)) {
+        assert(proxies_prefix_len(&proxies, "/api/v5/nodes") == 0);
+    }
+    (void)proxies_parse(&proxies, NULL, text, error);
+    assert(proxies_parse(&proxies, NULL, "0.0.0.0/1", error));
+    proxies_find_caller(&proxies, input, address);
+    assert(cidr_parse_address(&host, bytes_str(address)));
+    buf_clear(&copy);
+    text_encode(&copy, input);
+    (void)proxy_path_matches(buf_bytes(&copy), input);
+    buf_close(&copy);
+}
+
+static void check_token_and_audit(struct bytes row, json_t *body)
+{
+    struct token_state token = {0};
+    struct buf target = {0};
+    (void)token_row_decode(&token, row);
+    token_state_merge(&token, 200, body);
+    assert(strlen(token.login.user) <= AUTH_NAME_MAX);
+    audit_target_describe(&target, "/users", body);
+    assert(target.len <= AUDIT_TARGET_MAX + 3);
+    buf_close(&target);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes body = bytes_of(data, size);
@@ -156,11 +194,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         body = bytes_of(data + line, size - line);
     }
     check_edits(body);
+    check_proxy(body);
     if (json_count(body) > 1000) {
         return 0;
     }
     json_t *json = json_loadb((const char *)body.p, body.len,
                               JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
+    check_token_and_audit(body, json);
     if (json_is_object(json)) {
         check_message(json);
         check_policy(json);

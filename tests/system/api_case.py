@@ -14,7 +14,7 @@ Response = collections.namedtuple("Response", "status body warnings")
 
 
 def send(node, method, path, body=None, user=("admin", PASSWORD),
-         content_type="application/json"):
+         content_type="application/json", proxy=None):
     """Sends `body` as it is if it is bytes, otherwise as JSON."""
     headers = {}
     if user is not None:
@@ -22,7 +22,10 @@ def send(node, method, path, body=None, user=("admin", PASSWORD),
     if body is not None:
         headers["Content-Type"] = content_type
         body = body if isinstance(body, bytes) else json.dumps(body).encode()
-    connection = http.client.HTTPConnection(node.host, node.http, timeout=60)
+    if proxy is None:
+        connection = http.client.HTTPConnection(node.host, node.http, timeout=60)
+    else:
+        connection, path = proxy.connect(), proxy.prefix + path
     try:
         connection.request(method, path, body, headers)
         reply = connection.getresponse()
@@ -39,6 +42,7 @@ class ApiCase(unittest.TestCase):
     node_count = 1
     options = ()
     prefix = "/api/v5"
+    proxy = None  # an nginx.Nginx that gets the requests instead
 
     @classmethod
     def setUpClass(cls):
@@ -48,7 +52,7 @@ class ApiCase(unittest.TestCase):
         cls.node = (cls.cluster.followers() or cls.nodes)[0]
 
     def call(self, status, method, path, body=None, **options):
-        response = send(self.node, method, self.prefix + path, body, **options)
+        response = send(self.node, method, self.prefix + path, body, proxy=self.proxy, **options)
         self.assertEqual(response.status, status, f"{method} {path}: {response.body}")
         return response
 

@@ -28,7 +28,11 @@ export default {
       columns: [
         {title: t("audit.when"), kind: "whole", show: (c) => when(c.created_at)},
         {title: t("audit.who"), kind: "long", show: (c) => [c.source || "–", h("small", {}, c.source_ip)]},
-        {title: t("audit.what"), kind: "long", show: (c) => code(deed(c))},
+        {
+          title: t("audit.what"),
+          kind: "long",
+          show: (c) => [code(deed(c)), c.target && h("small", {}, c.target)]
+        },
         {title: t("audit.deleted"), kind: "number", show: (c) => c.deleted ?? ""},
         {
           title: t("audit.how"),

@@ -2,6 +2,7 @@
 
 #include "admin/http/archive/file.h"
 #include "admin/http/auth/audit.h"
+#include "admin/http/auth/token_store.h"
 #include "admin/http/monitoring/alarms.h"
 #include "admin/http/monitoring/group_history.h"
 #include "admin/http/monitoring/history.h"
@@ -86,7 +87,9 @@ static const struct part {
     {"charts", 1 * MIB, save_charts, load_charts, NULL},
     {"groups", 7 * MIB, save_groups, load_groups, NULL},
     {"alarms", 4 * MIB, save_alarms, load_alarms, revision_of_alarms},
-    {"audit", 4 * MIB, save_audit, load_audit, revision_of_audit},
+    {"audit", 7 * MIB, save_audit, load_audit, revision_of_audit},
+    {"logouts", 1 * MIB, token_store_encode, token_store_decode,
+     token_store_revision},
 };
 #define PARTS (sizeof parts / sizeof *parts)
 

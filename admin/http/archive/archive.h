@@ -1,5 +1,6 @@
-/* Keeps this node's charts, alarm history and audit log across restarts, in
- * four files in DATA_DIR/monitoring that have at most 16 MiB together.
+/* Keeps this node's charts, alarm history, audit log and latest logouts across
+ * restarts, in five files in DATA_DIR/monitoring that have at most 20 MiB
+ * together.
  *
  * Every minute, and at a stop, the files that have changed are replaced. A new
  * alarm or audit entry is saved within 5 s. A thread of its own writes, so a

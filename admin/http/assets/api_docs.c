@@ -20,6 +20,9 @@ static const struct file {
     {"/api-docs/index.html", HTML, page_html, page_html_end},
     {"/api-docs/page.js", "text/javascript", page_js, page_js_end},
     {"/api-docs/page.css", "text/css", page_css, page_css_end},
+    /* The page's relative URLs, as they resolve below /api-docs/. */
+    {"/api-docs/api-docs/page.js", "text/javascript", page_js, page_js_end},
+    {"/api-docs/api-docs/page.css", "text/css", page_css, page_css_end},
     {"/api-docs/swagger.json", "application/json", NULL, NULL},
     {"/api/v5/openapi.json", "application/json", NULL, NULL},
 };
@@ -37,7 +40,7 @@ static const char *const headers[][2] = {
 
 static const struct file *file_find(const char *path)
 {
-    for (size_t i = 0; path != NULL && i < sizeof files / sizeof *files; i++) {
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         if (strcmp(files[i].path, path) == 0) {
             return &files[i];
         }
@@ -45,11 +48,10 @@ static const struct file *file_find(const char *path)
     return NULL;
 }
 
-bool openapi_answer(struct evhttp_request *client, struct bytes document)
+bool openapi_answer(struct evhttp_request *client, const char *path,
+                    struct bytes document)
 {
-    const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(client);
-    const struct file *f =
-        uri == NULL ? NULL : file_find(evhttp_uri_get_path(uri));
+    const struct file *f = file_find(path);
     if (f == NULL || evhttp_request_get_command(client) != EVHTTP_REQ_GET) {
         return false;
     }

@@ -117,11 +117,9 @@ static void send_file(struct evhttp_request *client, const struct file *f)
     evbuffer_free(body);
 }
 
-bool dashboard_answer(struct evhttp_request *client)
+bool dashboard_answer(struct evhttp_request *client, const char *path)
 {
-    const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(client);
-    const char *path = uri == NULL ? NULL : evhttp_uri_get_path(uri);
-    const struct file *f = path == NULL ? NULL : file_find(path);
+    const struct file *f = file_find(path);
     bool reads = evhttp_request_get_command(client) == EVHTTP_REQ_GET ||
                  evhttp_request_get_command(client) == EVHTTP_REQ_HEAD;
     if (f == NULL || !reads) {

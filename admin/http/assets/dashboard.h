@@ -8,6 +8,6 @@
 struct evhttp_request;
 
 /* Answers GET and HEAD for one of the files; false: it is none. */
-bool dashboard_answer(struct evhttp_request *client);
+bool dashboard_answer(struct evhttp_request *client, const char *path);
 
 #endif

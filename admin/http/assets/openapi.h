@@ -17,6 +17,7 @@ json_t *openapi_document(const struct route *routes, size_t count);
 
 /* Answers GET for the document and for the page to try it on: /api-docs. Open
  * to everybody. `document` is the former's text. False: it is another path. */
-bool openapi_answer(struct evhttp_request *client, struct bytes document);
+bool openapi_answer(struct evhttp_request *client, const char *path,
+                    struct bytes document);
 
 #endif

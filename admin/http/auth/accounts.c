@@ -2,7 +2,6 @@
 
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/keys.h"
-#include "admin/http/auth/login.h"
 #include "admin/http/auth/scope_marks.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/fresh.h"
@@ -105,7 +104,10 @@ static void take_user(const struct http *h, struct check *c)
     struct account *a = &c->account;
     struct bytes hash = json_get_bytes(password, "hash");
     *a = (struct account){.name = buf_bytes(&c->name)};
+    a->changed_ms =
+        (uint64_t)json_integer_value(json_object_get(password, "changed_at"));
     if (is_own(h, c)) {
+        a->configured = h->own.fingerprint;
         a->role = ROLE_ADMINISTRATOR;
         a->must_change = h->own.one_time;
         hash = buf_bytes(&h->own.record);
@@ -115,8 +117,6 @@ static void take_user(const struct http *h, struct check *c)
                         : role_parse(json_get_bytes(user, "role"));
         a->scoped = (!admin && c->user_scoped) ||
                     json_is_true(json_object_get(user, SCOPE_FIELD));
-        a->changed_ms = (uint64_t)json_integer_value(
-            json_object_get(password, "changed_at"));
     } else {
         hash = buf_bytes(&h->own.record);
     }
@@ -194,7 +194,8 @@ static void hashed(struct request *q, struct job *j)
         is_own(q->http, c) &&
         !bytes_equal(buf_bytes(&c->hash), buf_bytes(&q->http->own.record));
     if (!c->right || outdated || c->account.role == ROLE_NONE) {
-        auth_note_wrong(auth, address, name, clock_boot_ms());
+        auth_note_wrong(auth, address, name, buf_bytes(&c->secret),
+                        clock_boot_ms());
         counter_add(COUNTER_ADMIN_REFUSED, 1);
         q->wrong_password = true;
         buf_clear(&q->who);
@@ -318,6 +319,10 @@ static void found(struct request *q, struct job *j)
         /* It may have been made on another node a moment ago. */
         q->again = c->what.again;
         nodes_refresh(q, catch_up);
+    } else if (c->account.role == ROLE_NONE && node_is_starting(h) &&
+               key_from_file(h, buf_bytes(&c->name)) == NULL) {
+        /* The account may be in the log that this node has yet to apply. */
+        request_refuse(q, REASON_SERVER_UNAVAILABLE, NODE_STARTING_TEXT);
     } else if (may_hash(q)) {
         list_push_back(&h->checks, &c->link);
         job_hasher(h, q, j, hash_run, hashed);

@@ -27,7 +27,8 @@ struct account {
     bool by_key;
     bool scoped;         /* limited to a tenant */
     bool must_change;    /* its password, before anything else */
-    uint64_t changed_ms; /* its password, UNIX ms */
+    uint64_t changed_ms; /* its stored password, UNIX ms */
+    uint64_t configured; /* auth_fingerprint() of the node's own one, or 0 */
 };
 
 typedef void account_fn(struct request *q, const struct account *a);

@@ -1,12 +1,13 @@
 /* Who changed what, when and from where: a line in the log, and the last ones
- * of each node for GET /audit. Passwords that were wrong are among them, and
- * cannot push the rest out; what was sent is not, except for the filters and
- * ids of a bulk deletion. */
+ * of each node for GET /audit. Each kind of entry has its own ring, so that a
+ * frequent kind cannot push out the others. Of a request's body, only the
+ * target, and the ids of a bulk deletion, are recorded. */
 #include "admin/http/auth/audit.h"
 
+#include "admin/http/auth/audit_target.h"
 #include "admin/http/auth/handlers.h"
-#include "admin/http/auth/login.h"
 #include "admin/http/core/definition.h"
+#include "admin/http/core/forwarded.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "base/clock.h"
@@ -22,8 +23,17 @@ struct ring {
     size_t count; /* ever noted */
 };
 
+/* These numbers are stored. */
+enum ring_kind {
+    RING_CHANGES,
+    RING_WRONG_PASSWORDS,
+    RING_ROUTINE, /* logins, logouts and refused requests */
+    RING_ACCESS,  /* changes of API users, keys, tenants and bans */
+    RINGS
+};
+
 struct audit {
-    struct ring changes, wrong_passwords;
+    struct ring rings[RINGS];
 };
 
 struct audit *audit_create(void)
@@ -33,9 +43,10 @@ struct audit *audit_create(void)
 
 void audit_destroy(struct audit *a)
 {
-    for (size_t i = 0; i < KEPT; i++) {
-        json_decref(a->changes.rows[i]);
-        json_decref(a->wrong_passwords.rows[i]);
+    for (size_t kind = 0; kind < RINGS; kind++) {
+        for (size_t i = 0; i < KEPT; i++) {
+            json_decref(a->rings[kind].rows[i]);
+        }
     }
     mem_free(a);
 }
@@ -106,6 +117,42 @@ static bool is_change(const struct request *q)
            !definition_is_dry_run(q);
 }
 
+static bool is_login_or_logout(const struct request *q)
+{
+    return q->route->handler == api_login_post ||
+           q->route->handler == api_logout_post;
+}
+
+static enum ring_kind ring_of(const struct request *q, int status)
+{
+    if (q->wrong_password) {
+        return RING_WRONG_PASSWORDS;
+    }
+    if (q->deletes) {
+        return RING_CHANGES;
+    }
+    if (is_login_or_logout(q) || (status >= 400 && status < 500)) {
+        return RING_ROUTINE;
+    }
+    const char *pattern = q->route->pattern;
+    bool access = (q->route->flags & ROUTE_USER_ONLY) != 0 ||
+                  strstr(pattern, "/banned") == pattern ||
+                  strstr(pattern, "/tenants") == pattern;
+    return access ? RING_ACCESS : RING_CHANGES;
+}
+
+static void note_target(const struct request *q, struct bytes path, json_t *row)
+{
+    struct buf target = {0};
+    audit_target_describe(&target, q->route->pattern, q->body);
+    if (target.len > 0) {
+        json_object_set_new(row, "target", json_bytes(buf_bytes(&target)));
+        log_info("audit", "%s target=\"%s\"", BYTES_TEXT(path),
+                 BYTES_TEXT(buf_bytes(&target)));
+    }
+    buf_close(&target);
+}
+
 void audit_note(struct request *q, int status)
 {
     struct audit *a = q->http->audit;
@@ -131,22 +178,28 @@ void audit_note(struct request *q, int status)
     json_t *row = row_json(q, status, path);
     if (q->deletes) {
         note_deletion(q, path, row);
+    } else if (!q->wrong_password && !is_login_or_logout(q)) {
+        note_target(q, path, row);
     }
-    ring_add(q->wrong_password ? &a->wrong_passwords : &a->changes, row);
+    ring_add(&a->rings[ring_of(q, status)], row);
 }
 
 /* ---- storing: for each entry, oldest first, its ring and its JSON text */
 
 uint64_t audit_revision(const struct audit *a)
 {
-    return a->changes.count + a->wrong_passwords.count;
+    uint64_t count = 0;
+    for (size_t kind = 0; kind < RINGS; kind++) {
+        count += a->rings[kind].count;
+    }
+    return count;
 }
 
-static void ring_encode(const struct ring *r, bool failures, struct buf *out)
+static void ring_encode(const struct ring *r, uint8_t kind, struct buf *out)
 {
     for (size_t i = r->count < KEPT ? 0 : r->count - KEPT; i < r->count; i++) {
         char *text = json_dumps(r->rows[i % KEPT], JSON_COMPACT);
-        buf_add_u8(out, failures);
+        buf_add_u8(out, kind);
         buf_add_blob(out, bytes_str(text));
         mem_free(text);
     }
@@ -154,15 +207,16 @@ static void ring_encode(const struct ring *r, bool failures, struct buf *out)
 
 void audit_encode(const struct audit *a, struct buf *out)
 {
-    ring_encode(&a->changes, false, out);
-    ring_encode(&a->wrong_passwords, true, out);
+    for (size_t kind = 0; kind < RINGS; kind++) {
+        ring_encode(&a->rings[kind], (uint8_t)kind, out);
+    }
 }
 
 bool audit_decode(struct audit *a, struct bytes data)
 {
     struct reader in = reader_of(data);
     while (reader_left(&in) > 0) {
-        bool failure = reader_u8(&in) != 0;
+        uint8_t kind = reader_u8(&in);
         struct bytes text = reader_blob(&in);
         json_t *row =
             json_loadb((const char *)text.p, text.len, JSON_ALLOW_NUL, NULL);
@@ -170,7 +224,7 @@ bool audit_decode(struct audit *a, struct bytes data)
             json_decref(row);
             return false;
         }
-        ring_add(failure ? &a->wrong_passwords : &a->changes, row);
+        ring_add(&a->rings[kind < RINGS ? kind : RING_ROUTINE], row);
     }
     return true;
 }
@@ -187,8 +241,9 @@ static void add_rows(json_t *rows, const struct ring *r)
 static json_t *own_rows(const struct audit *a)
 {
     json_t *rows = json_array();
-    add_rows(rows, &a->changes);
-    add_rows(rows, &a->wrong_passwords);
+    for (size_t kind = 0; kind < RINGS; kind++) {
+        add_rows(rows, &a->rings[kind]);
+    }
     return rows;
 }
 
@@ -223,5 +278,6 @@ static void told(struct request *q, struct peers *p)
 
 void api_audit_list(struct request *q)
 {
+    forwarded_warn(q);
     peers_ask(q, peers_live(q->http), "/internal/audit", told);
 }

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 
+#include <argon2.h>
 #include <arpa/inet.h>
 #include <assert.h>
 #include <openssl/evp.h>
@@ -14,6 +15,9 @@
 #include <stdio.h>
 
 #define KNOWN_MAX 64u
+/* Fingerprints are stored, so other values would end logins. */
+#define FINGERPRINT_PASSES     2u
+#define FINGERPRINT_MEMORY_KIB (19u << 10)
 
 struct token {
     char id[AUTH_ID_SIZE]; /* empty: free */
@@ -37,6 +41,8 @@ struct auth {
     struct guesser guessers[AUTH_GUESSERS_MAX];
     uint64_t friends[AUTH_FRIENDS_MAX]; /* a ring: users from addresses */
     size_t friend_next;
+    uint64_t failures[AUTH_GUESSERS_MAX]; /* a ring of keyed hashes */
+    size_t failure_next;
 };
 
 struct auth *auth_create(void)
@@ -69,6 +75,21 @@ void auth_hash(struct bytes secret, uint8_t *out)
     if (EVP_Digest(secret.p, secret.len, out, NULL, sha256, NULL) != 1) {
         fatal("admin", "SHA-256 is not available");
     }
+}
+
+static void hash_keyed(const struct auth *a, struct bytes record,
+                       struct bytes password, uint8_t *out)
+{
+    unsigned len = AUTH_HASH_SIZE;
+    struct buf text = {0};
+    buf_add_blob(&text, record);
+    buf_add_blob(&text, password);
+    if (HMAC(EVP_sha256(), a->key, sizeof a->key, text.data, text.len, out,
+             &len) == NULL) {
+        fatal("admin", "HMAC-SHA-256 is not available");
+    }
+    explicit_bzero(text.data, text.len);
+    buf_close(&text);
 }
 
 /* ---- wrong passwords */
@@ -182,10 +203,29 @@ uint64_t auth_wait_ms(struct auth *a, struct bytes address, struct bytes user,
     return longest;
 }
 
-void auth_note_wrong(struct auth *a, struct bytes address, struct bytes user,
-                     uint64_t now_ms)
+/* Returns false if this failure is remembered already. */
+static bool remember_failure(struct auth *a, uint64_t who, struct bytes secret)
 {
-    for (unsigned scope = 0; scope < SCOPES; scope++) {
+    uint8_t hash[AUTH_HASH_SIZE];
+    uint64_t failure;
+    hash_keyed(a, bytes_of(&who, sizeof who), secret, hash);
+    memcpy(&failure, hash, sizeof failure);
+    for (size_t i = 0; i < AUTH_GUESSERS_MAX; i++) {
+        if (a->failures[i] == failure) {
+            return false;
+        }
+    }
+    a->failures[a->failure_next++ % AUTH_GUESSERS_MAX] = failure;
+    return true;
+}
+
+void auth_note_wrong(struct auth *a, struct bytes address, struct bytes user,
+                     struct bytes secret, uint64_t now_ms)
+{
+    bool guess =
+        remember_failure(a, who_of(USER_FROM_ADDRESS, address, user), secret);
+    unsigned last = guess ? ADDRESS : USER_FROM_ADDRESS;
+    for (unsigned scope = 0; scope <= last; scope++) {
         uint64_t who = who_of(scope, address, user);
         struct guesser *g = guesser_find(a, who);
         if (g == NULL) {
@@ -210,21 +250,6 @@ void auth_note_right(struct auth *a, struct bytes address, struct bytes user)
 }
 
 /* ---- right passwords */
-static void hash_keyed(const struct auth *a, struct bytes record,
-                       struct bytes password, uint8_t *out)
-{
-    unsigned len = AUTH_HASH_SIZE;
-    struct buf text = {0};
-    buf_add_blob(&text, record);
-    buf_add_blob(&text, password);
-    if (HMAC(EVP_sha256(), a->key, sizeof a->key, text.data, text.len, out,
-             &len) == NULL) {
-        fatal("admin", "HMAC-SHA-256 is not available");
-    }
-    explicit_bzero(text.data, text.len);
-    buf_close(&text);
-}
-
 bool auth_is_known(const struct auth *a, struct bytes record,
                    struct bytes password)
 {
@@ -241,6 +266,20 @@ bool auth_is_known(const struct auth *a, struct bytes record,
 void auth_know(struct auth *a, struct bytes record, struct bytes password)
 {
     hash_keyed(a, record, password, a->known[a->known_next++ % KNOWN_MAX]);
+}
+
+uint64_t auth_fingerprint(const char *cluster_name, struct bytes password)
+{
+    uint8_t salt[AUTH_HASH_SIZE];
+    uint8_t hash[sizeof(uint64_t)];
+    auth_hash(bytes_str(cluster_name), salt);
+    if (argon2id_hash_raw(FINGERPRINT_PASSES, FINGERPRINT_MEMORY_KIB, 1,
+                          password.p, password.len, salt, sizeof salt, hash,
+                          sizeof hash) != ARGON2_OK) {
+        fatal("admin", "argon2id is not available");
+    }
+    struct reader in = reader_of(bytes_of(hash, sizeof hash));
+    return reader_u64(&in) | 1;
 }
 
 /* ---- tokens */
@@ -308,6 +347,7 @@ void auth_token_create(struct auth *a, uint64_t node,
     memcpy(out, text.data, text.len);
     out[text.len] = '\0';
     *t = (struct token){.login = *login, .used_ms = now_ms};
+    t->login.issuer = node;
     auth_token_id(buf_bytes(&text), t->id);
     explicit_bzero(text.data, text.len);
     buf_close(&text);
@@ -334,6 +374,20 @@ const struct auth_login *auth_token_use(struct auth *a, struct bytes id,
     }
     t->used_ms = now_ms;
     return &t->login;
+}
+
+void auth_tokens_each(const struct auth *a, uint64_t now_ms,
+                      void (*fn)(void *ctx, struct bytes id,
+                                 const struct auth_login *login,
+                                 uint64_t idle_ms),
+                      void *ctx)
+{
+    for (size_t i = 0; i < AUTH_TOKENS_MAX; i++) {
+        const struct token *t = &a->tokens[i];
+        if (is_fresh(t, now_ms)) {
+            fn(ctx, bytes_str(t->id), &t->login, now_ms - t->used_ms);
+        }
+    }
 }
 
 void auth_token_end(struct auth *a, struct bytes id)

@@ -39,8 +39,10 @@ void auth_destroy(struct auth *a); /* accepts NULL */
 /* How long nobody may try this user from this address; 0: now. */
 uint64_t auth_wait_ms(struct auth *a, struct bytes address, struct bytes user,
                       uint64_t now_ms);
+/* A program that repeats an outdated secret is not guessing. Its repeats count
+ * only for this user from this address. */
 void auth_note_wrong(struct auth *a, struct bytes address, struct bytes user,
-                     uint64_t now_ms);
+                     struct bytes secret, uint64_t now_ms);
 /* Forgives what was wrong before, from this address. */
 void auth_note_right(struct auth *a, struct bytes address, struct bytes user);
 
@@ -50,10 +52,16 @@ bool auth_is_known(const struct auth *a, struct bytes record,
                    struct bytes password);
 void auth_know(struct auth *a, struct bytes record, struct bytes password);
 
-/* ---- tokens */
+/* Identifies a configured password: nodes of one cluster get the same value for
+ * the same password. Never 0. It is as slow to compute as a password hash. */
+uint64_t auth_fingerprint(const char *cluster_name, struct bytes password);
+
+/* ---- tokens that the cluster does not store yet; see token_store.h */
 struct auth_login {
     char user[AUTH_NAME_MAX + 1];
     uint64_t changed_ms; /* when the user's password was set last, at login */
+    uint64_t configured; /* auth_fingerprint(); 0 for a stored password */
+    uint64_t issuer;     /* a node id; set by auth_token_create() */
 };
 /* A new token into out[AUTH_TOKEN_SIZE]. */
 void auth_token_create(struct auth *a, uint64_t node,
@@ -67,6 +75,12 @@ void auth_token_id(struct bytes token, char *out);
 /* Its life begins anew; NULL: unknown or too old. Until the next call. */
 const struct auth_login *auth_token_use(struct auth *a, struct bytes id,
                                         uint64_t now_ms);
+/* Visits the tokens that have not expired. */
+void auth_tokens_each(const struct auth *a, uint64_t now_ms,
+                      void (*fn)(void *ctx, struct bytes id,
+                                 const struct auth_login *login,
+                                 uint64_t idle_ms),
+                      void *ctx);
 void auth_token_end(struct auth *a, struct bytes id);
 void auth_tokens_end_of_user(struct auth *a, const char *user);
 

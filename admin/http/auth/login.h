@@ -5,7 +5,5 @@
 #include "admin/http/core/context.h"
 
 void login_check(struct request *q);
-/* Where a client's request comes from; empty for another node's. */
-struct bytes request_address(const struct request *q);
 
 #endif

@@ -1,7 +1,8 @@
 #include "admin/http/auth/password_reset.h"
 
 #include "admin/http/auth/accounts.h"
-#include "admin/http/auth/auth.h"
+#include "admin/http/auth/token_store.h"
+#include "admin/http/core/node_names.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/wipe.h"
 #include "base/clock.h"
@@ -32,7 +33,7 @@ void password_reset_begin(struct http *h, struct buf *password,
     h->own.one_time = false;
     *password = (struct buf){0};
     *record = (struct buf){0};
-    auth_tokens_end_of_user(h->auth, ACCOUNT_ADMIN);
+    token_store_reset_admin(h);
     log_notice("admin", "the password of the user admin has changed");
 }
 
@@ -115,10 +116,8 @@ static void loaded(struct request *q, struct job *j)
 
 void password_reset_tick(struct http *h)
 {
-    /* A node gets its incarnation through the log, so by then it has applied
-     * everything that was committed before it started. */
-    if (h->own.unsynced.len > 0 && h->own.syncing.len == 0 && h->status.lease &&
-        h->status.incarnation != 0) {
+    if (h->own.unsynced.len > 0 && h->own.syncing.len == 0 &&
+        node_is_current(h)) {
         h->own.syncing = h->own.unsynced;
         h->own.unsynced = (struct buf){0};
         settings_read(h, NULL, bytes_str(SETTING_PREFIX),

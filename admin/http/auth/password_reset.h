@@ -13,8 +13,8 @@
 /* Call once a second. */
 void password_reset_tick(struct http *h);
 
-/* Replaces the node's own password and ends the logins of the user admin on
- * this node. Takes both buffers; `record` is the password's hash. */
+/* Replaces the node's own password and ends the logins of the user admin.
+ * Takes both buffers; `record` is the password's hash. */
 void password_reset_begin(struct http *h, struct buf *password,
                           struct buf *record);
 

@@ -39,10 +39,11 @@ struct gauges {
 
 /* The account in the node's configuration. */
 struct own_account {
-    struct buf record;   /* $argon2id$… */
-    bool one_time;       /* generated; valid until a password is set */
-    struct buf unsynced; /* the configured password; see password_reset.h */
-    struct buf syncing;  /* the one that is being compared and stored */
+    struct buf record;    /* $argon2id$… */
+    uint64_t fingerprint; /* auth_fingerprint() */
+    bool one_time;        /* generated; valid until a password is set */
+    struct buf unsynced;  /* the configured password; see password_reset.h */
+    struct buf syncing;   /* the one that is being compared and stored */
 };
 
 /* The options of alarms that can change while the node runs. */
@@ -62,6 +63,7 @@ struct http {
     struct inbox *inbox;
     struct agent *agent;
     struct auth *auth;
+    struct token_store *tokens;
     struct hasher *hasher;
     unsigned hashing;   /* passwords queued for the hasher */
     struct list checks; /* the logins among them */
@@ -70,6 +72,7 @@ struct http {
     uint64_t used_keys_version; /* replica_settings_version() of them */
     json_t *file_keys;          /* key_file_load() */
     bool anonymous_metrics;     /* admin_prometheus_anonymous */
+    struct proxies proxies;
     struct alarm_options alarm_options;
     struct audit *audit;
     /* Called before each request is answered; records it in the audit log. */
@@ -95,7 +98,7 @@ struct http {
     bool evacuated; /* from the start of an evacuation until it is stopped */
     bool stopping;  /* only finishes pending requests */
     bool closing;   /* the agent is being closed */
-    uint64_t stop_at_ms;
+    uint64_t started_ms, stop_at_ms; /* boot time */
 
     struct cluster_status status; /* as of the last refresh */
     struct machine_clock clock;   /* the same */

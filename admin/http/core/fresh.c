@@ -4,12 +4,17 @@
  * this node knows. */
 #include "admin/http/core/fresh.h"
 
+#include "admin/http/core/node_names.h"
 #include "base/clock.h"
 #include "base/mem.h"
 
 #define LEADER_TIMEOUT_MS 500u
 #define WAIT_MS           300u /* for the log, at most */
 #define POLL_MS           2
+
+#define START_WAIT_MS  1500u /* of one request */
+#define START_ALONE_MS 3000u /* no leader by then: there may be no quorum */
+#define START_POLL_MS  20u
 
 struct applied_job {
     struct job job;
@@ -74,6 +79,47 @@ void fresh_wait(struct request *q, void (*then)(struct request *q))
                             .path = bytes_str("/internal/commit"),
                             .timeout_ms = LEADER_TIMEOUT_MS};
     job_ask(h, q, &what, told);
+}
+
+struct start_job {
+    struct status_job status;
+    uint64_t until_ms;
+};
+
+static void start_polled(struct request *q, struct job *j);
+
+static void start_waited(struct request *q, struct job *j)
+{
+    j->done = start_polled;
+    job_cluster_again(j);
+}
+
+static void start_polled(struct request *q, struct job *j)
+{
+    const struct start_job *s = (struct start_job *)j;
+    struct http *h = q->http;
+    uint64_t now_ms = clock_boot_ms();
+    h->status = s->status.status;
+    bool expects_quorum =
+        h->status.leader != 0 ||
+        (h->status.last_index > 0 && now_ms - h->started_ms < START_ALONE_MS);
+    if (node_is_starting(h) && expects_quorum && now_ms < s->until_ms) {
+        job_pause(j, START_POLL_MS, start_waited);
+    } else {
+        q->next(q);
+    }
+}
+
+void fresh_await_start(struct request *q, void (*then)(struct request *q))
+{
+    if (!node_is_starting(q->http)) {
+        then(q);
+        return;
+    }
+    struct start_job *s = mem_zalloc(1, sizeof *s);
+    s->until_ms = clock_boot_ms() + START_WAIT_MS;
+    q->next = then;
+    job_cluster(q->http, q, &s->status.job, status_run, start_polled);
 }
 
 struct commit_job {

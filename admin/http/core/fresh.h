@@ -8,6 +8,10 @@
  * calls `then`. */
 void fresh_wait(struct request *q, void (*then)(struct request *q));
 
+/* A load balancer sends requests to a restarted node as soon as it listens.
+ * This lets such a node catch up for a moment, and then calls `then`. */
+void fresh_await_start(struct request *q, void (*then)(struct request *q));
+
 void api_commit_internal(struct request *q);
 
 #endif

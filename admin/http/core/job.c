@@ -326,6 +326,7 @@ static void ask_drop(struct job *j)
     buf_close(&a->question);
     buf_close(&a->text);
     json_decref(a->body);
+    json_decref(a->warnings);
 }
 
 static void ask_answered(void *ctx, bool ok, struct bytes body)
@@ -355,6 +356,7 @@ static void ask_done(struct request *q, struct job *j)
     if (a->ok) {
         a->status = (int)json_integer_value(json_object_get(answer, "status"));
         a->body = json_incref(json_object_get(answer, "body"));
+        a->warnings = json_incref(json_object_get(answer, "warnings"));
     }
     json_decref(answer);
     a->then(q, j);
@@ -411,13 +413,16 @@ static void reply_there(void *owner, struct exchange_call *call)
 }
 
 void job_answer_peer(struct http *h, uint64_t node, uint64_t request,
-                     int status, json_t *body)
+                     int status, json_t *body, json_t *warnings)
 {
     struct peer_reply *p = mem_zalloc(1, sizeof *p);
     json_t *answer = json_object();
     json_object_set_new(answer, "status", json_integer(status));
     if (body != NULL) {
         json_object_set_new(answer, "body", body);
+    }
+    if (warnings != NULL) {
+        json_object_set(answer, "warnings", warnings);
     }
     dump(&p->text, answer);
     p->node = node;

@@ -108,6 +108,7 @@ struct ask {
     bool ok;      /* an answer came */
     int status;   /* HTTP's */
     json_t *body; /* may be NULL */
+    json_t *warnings; /* an array of strings, or NULL */
     job_done_fn *then;
 };
 #define ASK_TIMEOUT_MS 2000u
@@ -140,9 +141,9 @@ struct question {
 };
 enum { HTTP_QUESTION = 1000, HTTP_TLS, HTTP_CONFIG, HTTP_PASSWORD, HTTP_STOP };
 void question_free(struct question *question);
-/* Answers it; takes the body. */
+/* Answers it; takes the body. `warnings` may be NULL. */
 void job_answer_peer(struct http *h, uint64_t node, uint64_t request,
-                     int status, json_t *body);
+                     int status, json_t *body, json_t *warnings);
 
 /* An EXCHANGE_CALL came back. */
 void job_returned(struct inbox_item *item);

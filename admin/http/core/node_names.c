@@ -144,6 +144,18 @@ static void sampled(struct request *q, struct job *j)
     }
 }
 
+bool node_is_current(const struct http *h)
+{
+    /* A node gets its incarnation through the log. */
+    return h->status.lease && h->status.incarnation != 0;
+}
+
+bool node_is_starting(const struct http *h)
+{
+    return h->status.incarnation == 0 &&
+           clock_boot_ms() - h->started_ms < NODE_STARTING_MS;
+}
+
 void nodes_sample(struct http *h)
 {
     struct status_job *j = mem_zalloc(1, sizeof *j);

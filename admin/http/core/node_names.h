@@ -14,6 +14,13 @@ json_t *node_name_json(struct http *h, uint64_t node);
 const struct cluster_member *node_member(const struct http *h, uint64_t node);
 /* Learns members and their names, then calls `then`. */
 void nodes_refresh(struct request *q, void (*then)(struct request *q));
+/* Has this node a quorum, and all that was committed before it started? */
+bool node_is_current(const struct http *h);
+/* Has this node just started, and not caught up yet? If it finds no quorum,
+ * this ends after NODE_STARTING_MS, and the node answers from what it has. */
+#define NODE_STARTING_MS   15000U
+#define NODE_STARTING_TEXT "this node is starting; retry, or use another node"
+bool node_is_starting(const struct http *h);
 /* Once a second. */
 void nodes_sample(struct http *h);
 /* Stores the name in `info`, the node's answer to /internal/info. NULL counts

@@ -48,6 +48,13 @@ static bool is_listed(struct bytes name, const char *names)
 static bool is_ours(const struct origin *o)
 {
     struct bytes name = name_of(o->host);
+    for (size_t i = 0; i < o->proxies->url_count; i++) {
+        struct bytes public =
+            name_of(strstr(o->proxies->urls[i].origin, "://") + 3);
+        if (same(name, (const char *)public.p, public.len)) {
+            return true;
+        }
+    }
     return is_address(name) || same(name, "localhost", 9) ||
            same(name, o->own, strlen(o->own)) || is_listed(name, o->names);
 }
@@ -60,13 +67,24 @@ static bool is_same_origin(const char *origin, const char *host)
            strcasecmp(authority + 3, host) == 0;
 }
 
-const char *origin_wrong(const struct origin *o)
+bool origin_is_public(const struct proxies *proxies, const char *origin)
+{
+    for (size_t i = 0; origin != NULL && i < proxies->url_count; i++) {
+        if (strcasecmp(origin, proxies->urls[i].origin) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+enum origin_verdict origin_check(const struct origin *o)
 {
     if (o->host != NULL && (o->loopback || o->names != NULL) && !is_ours(o)) {
-        return "unknown host name in the Host header; add it to admin_host";
+        return ORIGIN_UNKNOWN_HOST;
     }
-    if (o->origin != NULL && !is_same_origin(o->origin, o->host)) {
-        return "cross-origin requests are not allowed";
+    if (o->origin != NULL && !is_same_origin(o->origin, o->host) &&
+        !origin_is_public(o->proxies, o->origin)) {
+        return ORIGIN_FOREIGN;
     }
-    return NULL;
+    return ORIGIN_OK;
 }

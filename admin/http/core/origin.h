@@ -4,6 +4,8 @@
 #ifndef ADMIN_HTTP_ORIGIN_H
 #define ADMIN_HTTP_ORIGIN_H
 
+#include "admin/http/core/proxy.h"
+
 #include <stdbool.h>
 
 struct origin {
@@ -12,8 +14,13 @@ struct origin {
     bool loopback;      /* the request came to this machine's own address */
     const char *names;  /* admin_host: separated by blanks; NULL: none */
     const char *own;    /* this machine's name */
+    const struct proxies *proxies;
 };
-/* NULL, or why it is refused: a sentence. */
-const char *origin_wrong(const struct origin *o);
+
+enum origin_verdict { ORIGIN_OK, ORIGIN_UNKNOWN_HOST, ORIGIN_FOREIGN };
+enum origin_verdict origin_check(const struct origin *o);
+
+/* Is this Origin header, which may be NULL, listed in admin_public_url? */
+bool origin_is_public(const struct proxies *proxies, const char *origin);
 
 #endif

@@ -80,6 +80,10 @@ static void forwarded(struct request *q, struct job *j)
 {
     struct ask *a = (struct ask *)j;
     char scratch[32];
+    for (size_t i = 0; i < json_array_size(a->warnings); i++) {
+        const char *text = json_string_value(json_array_get(a->warnings, i));
+        request_warn(q, "%s", text != NULL ? text : "");
+    }
     if (!a->ok || a->status < 200) {
         request_error(
             q, 503, "SERVICE_UNAVAILABLE", "node %s did not respond; %s",

@@ -103,6 +103,8 @@ void request_destroy(struct request *q)
         mem_free(q->state);
     }
     json_decref(q->body);
+    json_decref(q->peer_warnings);
+    mem_free(q->token);
     query_close(&q->query);
     buf_close(&q->path);
     buf_close(&q->api_path);
@@ -231,7 +233,12 @@ void request_warn(struct request *q, const char *fmt, ...)
     va_end(args);
     if (q->client != NULL) {
         add_header(q, "Avocet-Warning", text);
+        return;
     }
+    if (q->peer_warnings == NULL) {
+        q->peer_warnings = json_array();
+    }
+    json_array_append_new(q->peer_warnings, json_bytes(bytes_str(text)));
 }
 
 void request_warn_unenforced(struct request *q, const char *cause)
@@ -320,7 +327,8 @@ void request_reply(struct request *q, int status, json_t *body)
     }
     q->http->on_answer(q, status);
     if (q->client == NULL) {
-        job_answer_peer(q->http, q->peer, q->peer_request, status, body);
+        job_answer_peer(q->http, q->peer, q->peer_request, status, body,
+                        q->peer_warnings);
         return;
     }
     if (q->unenforced != NULL && q->method != HTTP_GET && status < 300) {

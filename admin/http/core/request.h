@@ -7,6 +7,7 @@
 #ifndef ADMIN_HTTP_REQUEST_H
 #define ADMIN_HTTP_REQUEST_H
 
+#include "admin/http/core/proxy.h"
 #include "admin/http/core/router.h"
 #include "admin/json/reply.h"
 #include "base/list.h"
@@ -37,6 +38,8 @@ struct request {
     struct http *http;
     struct evhttp_request *client; /* NULL: another node asks */
     uint64_t peer, peer_request;   /* that node, and its question's number */
+    json_t *peer_warnings;         /* for that node's client; may be NULL */
+    char address[PROXY_ADDRESS_SIZE]; /* of the client; see forwarded.h */
     enum http_method method;
     bool head;       /* HEAD: the answer's body stays away */
     struct buf path; /* as received: encoded, without query */
@@ -58,7 +61,7 @@ struct request {
     bool scoped;         /* limited to a tenant; see dispatch/scope.h */
     bool must_change;    /* its password, before anything else */
     bool wrong_password; /* `who` is who it says to be */
-    uint64_t token_ms;   /* when the password was set that a token stands for */
+    struct token_state *token; /* see auth/token_store.h; may be NULL */
     /* Begins anew after this node has caught up; once. */
     void (*again)(struct request *q);
     uint64_t now_ms; /* the date that relative times refer to */
@@ -106,6 +109,12 @@ struct bytes request_content(const struct request *q);
 #define FIELD_TEXT(q, name) BYTES_TEXT(json_get_bytes((q)->body, name))
 #define BYTES_TEXT(b)       LOG_TEXT((b).p, (b).len)
 
+/* The client's IP address; empty if another node asks. */
+static inline struct bytes request_address(const struct request *q)
+{
+    return bytes_str(q->address);
+}
+
 /* Parameter i of the route. */
 static inline struct bytes request_parameter(const struct request *q, size_t i)
 {
@@ -113,7 +122,7 @@ static inline struct bytes request_parameter(const struct request *q, size_t i)
 }
 
 /* Adds an Avocet-Warning header to the response. Escape user text with
- * LOG_TEXT. Does nothing for a request from another node. */
+ * LOG_TEXT. A node that has forwarded the request passes it on. */
 void request_warn(struct request *q, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 

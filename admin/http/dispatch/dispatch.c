@@ -127,7 +127,8 @@ static bool validate(struct request *q, const json_t *operation)
         request_reply(q, 400, error);
         return false;
     }
-    if (v.ignored[0] != '\0') {
+    /* A node that forwards a request has warned its client already. */
+    if (v.ignored[0] != '\0' && q->client != NULL) {
         request_warn(q, "ignored unknown parameters or fields: %s", v.ignored);
     }
     return true;

@@ -25,7 +25,8 @@ static void wrong(const char *address, const char *user, unsigned times,
                   uint64_t now_ms)
 {
     for (unsigned i = 0; i < times; i++) {
-        auth_note_wrong(auth, bytes_str(address), bytes_str(user), now_ms);
+        auth_note_wrong(auth, bytes_str(address), bytes_str(user),
+                        bytes_of(&i, sizeof i), now_ms);
     }
 }
 
@@ -92,6 +93,18 @@ Test(auth, guesses_at_many_users_keep_an_address_out)
     }
     cr_assert_eq(wait_of("a", "other", 1000), AUTH_WAIT_MS);
     cr_assert_eq(wait_of("b", "other", 1000), 0);
+}
+
+Test(auth, repeats_of_an_outdated_secret_delay_only_their_own_name)
+{
+    char key[16];
+    for (unsigned i = 0; i < 1000; i++) {
+        snprintf(key, sizeof key, "key%u", i % 10);
+        wrong("proxy", key, 1, 1000);
+    }
+    cr_assert_eq(wait_of("proxy", "key0", 1000), AUTH_WAIT_MAX_MS);
+    cr_assert_eq(wait_of("other", "key0", 1000), 0);
+    cr_assert_eq(wait_of("proxy", "admin", 1000), 0);
 }
 
 Test(auth, an_ipv6_network_guesses_as_one)

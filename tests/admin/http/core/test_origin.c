@@ -2,6 +2,8 @@
 
 #include <criterion/criterion.h>
 
+static struct proxies proxies;
+
 static bool taken(const char *host, const char *origin, bool loopback,
                   const char *names)
 {
@@ -9,8 +11,9 @@ static bool taken(const char *host, const char *origin, bool loopback,
                        .origin = origin,
                        .loopback = loopback,
                        .names = names,
-                       .own = "box"};
-    return origin_wrong(&o) == NULL;
+                       .own = "box",
+                       .proxies = &proxies};
+    return origin_check(&o) == ORIGIN_OK;
 }
 
 Test(origin, on_loopback_only_names_of_this_machine_are_taken)
@@ -42,4 +45,17 @@ Test(origin, pages_of_other_servers_are_refused)
     cr_assert_not(taken(host, "https://evil.example", true, NULL));
     cr_assert_not(taken(host, "null", true, NULL));
     cr_assert_not(taken(NULL, "http://127.0.0.1", true, NULL));
+}
+
+Test(origin, a_public_url_admits_exactly_its_origin_and_its_host)
+{
+    char error[PROXY_ERROR_SIZE];
+    cr_assert(proxies_parse(&proxies, "https://ops.example/mq", NULL, error));
+    cr_assert(taken("127.0.0.1:18083", "https://ops.example", true, NULL));
+    cr_assert(taken("ops.example", "https://ops.example", true, NULL));
+    cr_assert(taken("broker.example", NULL, false, NULL));
+    cr_assert_not(taken("127.0.0.1", "http://ops.example", true, NULL));
+    cr_assert_not(taken("ops.example", "https://ops.example:8443", true, NULL));
+    cr_assert_not(taken("ops.example", "https://ops.example.org", true, NULL));
+    cr_assert_not(taken("other.example", "https://ops.example", true, NULL));
 }
