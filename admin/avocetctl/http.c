@@ -342,6 +342,10 @@ static int exchange(struct transfer *t, struct api_reply *out, char *error)
         out->status = (int)t->status;
         out->body = parse_body(t);
         out->warnings = json_incref(t->warnings);
+        if (out->body == NULL) {
+            out->raw = t->body;
+            t->body = (struct buf){0};
+        }
     }
     transfer_close(t);
     return complete ? 0 : -1;
@@ -406,6 +410,7 @@ void api_reply_close(struct api_reply *r)
 {
     json_decref(r->body);
     json_decref(r->warnings);
+    buf_close(&r->raw);
     r->body = NULL;
     r->warnings = NULL;
 }

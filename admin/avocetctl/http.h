@@ -25,6 +25,7 @@ struct api {
 struct api_reply {
     int status;
     json_t *body;     /* NULL: empty, or not JSON */
+    struct buf raw;   /* a body that is not JSON */
     json_t *warnings; /* array of Avocet-Warning header values, or NULL */
 };
 

@@ -5,8 +5,10 @@
 #include "base/clock.h"
 #include "base/mem.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 /* ---- lists */
 int topics_list(const struct control *c)
@@ -140,6 +142,18 @@ static char *encode_path(const char *typed)
     return (char *)path.data;
 }
 
+static int print_raw(struct bytes body)
+{
+    if (isatty(STDOUT_FILENO) && memchr(body.p, '\0', body.len) != NULL) {
+        return control_error("the response is binary; redirect it to a file");
+    }
+    if (fwrite(body.p, 1, body.len, stdout) != body.len ||
+        fflush(stdout) != 0) {
+        return control_error("cannot write the response: %s", strerror(errno));
+    }
+    return DONE;
+}
+
 int call_any(const struct control *c)
 {
     const char *method = c->words[0];
@@ -161,8 +175,11 @@ int call_any(const struct control *c)
     struct api_reply r;
     char *path = encode_path(c->words[1]);
     int rc = control_call(c, method, path, body, &r);
-    if (rc == DONE && r.body != NULL) {
+    /* A bulk request that fails has a result for each item. */
+    if (rc == DONE ? r.body != NULL : json_is_array(r.body)) {
         control_print_json(r.body);
+    } else if (rc == DONE && r.raw.len > 0) {
+        rc = print_raw(buf_bytes(&r.raw));
     }
     api_reply_close(&r);
     mem_free(path);

@@ -4,6 +4,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase
+from harness import wait_until
 
 MESSAGES = "/mqtt/delayed/messages"
 COUNT = 900
@@ -61,6 +62,23 @@ class SearchTest(ApiCase):
             self.call(404, "DELETE", f"{MESSAGES}/orders%2F6")
             self.assertEqual(self.names("username=ann"), [i for i in range(COUNT) if i % 6])
             self.restart()
+
+
+class ListedNameTest(ApiCase):
+    def test_a_name_is_found_as_the_list_prints_it(self):
+        key = ("shop", self.call(200, "POST", "/api_key", {"name": "shop"}).body["api_secret"])
+        path, timeout = "/mqtt/delayed/names/order-42", {"topic": "close", "payload": "42"}
+        self.call(200, "PUT", path, {**timeout, "delay_s": 900})
+        listed = self.get(MESSAGES)["data"][0]["delayed_id"]
+        self.assertEqual(listed, "user:admin/order-42")
+        self.call(200, "PUT", path, {**timeout, "delay_s": 900}, user=key)
+        for name, owners in ((listed, ["user:admin"]), ("order-42", ["user:admin", "key:shop"]),
+                             ("user:ann/order-42", []), ("user:admin/", [])):
+            records = self.get(f"/history?delayed_id={name}")["data"]
+            self.assertEqual([record["owner"] for record in records], owners)
+        self.call(200, "PUT", path, {**timeout, "delay_s": 1})
+        wait_until(lambda: self.get(f"/mqtt/delayed/unmatched?delayed_id={listed}")["data"], 30,
+                   "the dead letter is found")
 
 
 if __name__ == "__main__":

@@ -54,6 +54,7 @@ class BehindProxyTest(unittest.TestCase):
 
         first = self.driver.current_window_handle
         self.driver.switch_to.new_window("tab")
+        self.browser.size(1360, 900)
         for node in nodes:
             node.kill()
             self.open_group()

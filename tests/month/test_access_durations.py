@@ -16,7 +16,7 @@ from certificates import Certificates
 from clock import DAY, HOUR, MINUTE, WEEK
 from deployment import Deployment
 from duration_case import MARGIN_S, DurationCase
-from harness import PASSWORD, free_ports
+from harness import PASSWORD, free_ports, wait_until
 from step_case import step
 from stored_state import call
 from test_jwks import Key
@@ -46,6 +46,29 @@ class ApiTest(DurationCase):
             reply = requests.get(f"http://{self.node.host}:{self.node.http}/api/v5/nodes",
                                  headers={"Authorization": "Bearer " + token}, timeout=30)
             self.assertEqual(reply.status_code, status)
+
+    def test_stored_token(self):
+        token = call(self.node, "POST", "login",
+                     {"username": "admin", "password": PASSWORD})["token"]
+        api = f"http://{self.node.host}:{self.node.http}/api/v5"
+
+        def use():
+            return requests.get(api + "/nodes", headers={"Authorization": "Bearer " + token},
+                                timeout=30).status_code
+
+        def settings():
+            backup = requests.post(api + "/data/export", auth=("admin", PASSWORD), timeout=60)
+            return backup.content.count(b"api_token/") if backup.ok else None
+        self.clock.advance(40 * MINUTE)
+        self.assertEqual(use(), 200)
+        wait_until(lambda: settings() == 2, 60, "the use is stored")
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(60)
+        self.clock.advance(40 * MINUTE)
+        self.assertEqual(use(), 200)
+        self.clock.advance(2 * HOUR)
+        wait_until(lambda: settings() == 0, 60, "the expired token is deleted")
 
     def test_wrong_passwords_are_forgotten(self):
         def guess():

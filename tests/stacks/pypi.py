@@ -1,4 +1,4 @@
-"""A virtual environment in build/pypi with the packages of requirements.txt."""
+"""Virtual environments in build, by default with the packages of requirements.txt."""
 import functools
 import pathlib
 import sys
@@ -10,10 +10,10 @@ REQUIREMENTS = pathlib.Path(__file__).resolve().with_name("requirements.txt")
 
 
 @functools.cache
-def program(name):
-    folder = ROOT / "build/pypi"
-    with outdated(folder, REQUIREMENTS) as stale:
+def program(name, requirements=REQUIREMENTS, environment="pypi"):
+    folder = ROOT / "build" / environment
+    with outdated(folder, requirements) as stale:
         if stale:
             run(sys.executable, "-m", "venv", folder)
-            run(folder / "bin/pip", "install", "--use-pep517", "--requirement", REQUIREMENTS)
+            run(folder / "bin/pip", "install", "--use-pep517", "--requirement", requirements)
     return folder / "bin" / name

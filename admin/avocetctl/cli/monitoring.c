@@ -129,8 +129,7 @@ const struct ctl_command commands_monitoring[] = {
         .arguments = "METHOD PATH [JSON]",
         .run = call_any,
         .summary = "Send any request to the HTTP API",
-        .details =
-            "PATH is relative to /api/v5. The response is printed as JSON.",
+        .details = "PATH is relative to /api/v5. The response body is printed.",
         .examples = "avocetctl call GET /topics\n"
                     "avocetctl call POST /publish "
                     "'{\"topic\":\"a/b\",\"payload\":\"hello\"}'",

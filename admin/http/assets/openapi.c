@@ -1,6 +1,7 @@
 #include "admin/http/assets/openapi.h"
 
 #include "admin/http/assets/embed.h"
+#include "admin/http/assets/public_schemas.h"
 #include "admin/http/dispatch/open_routes.h"
 #include "admin/json/reply.h"
 #include "base/log.h"
@@ -28,7 +29,7 @@ static const char *text_of(const json_t *o, const char *name)
     return text == NULL ? "" : text;
 }
 
-/* ---- types: "Node", "[Node]", "page Node", "text" */
+/* ---- types: "Node", "[Node]", "page Node", "text", "binary" */
 static json_t *ref(const char *name, size_t len)
 {
     char *path = mem_printf("#/components/schemas/%.*s", (int)len, name);
@@ -56,14 +57,32 @@ static json_t *schema_of(const char *type)
                      array_of(ref(type + 5, len - 5)), "meta", ref("Meta", 4));
 }
 
+/* Adds a type to a "content" object, as an alternative to those in it. */
+static void add_content(json_t *content, const char *type)
+{
+    const char *media = "application/json";
+    json_t *schema;
+    if (strcmp(type, "text") == 0) {
+        media = "text/plain";
+        schema = json_pack("{s:s}", "type", "string");
+    } else if (strcmp(type, "binary") == 0) {
+        media = "application/octet-stream";
+        schema = json_pack("{s:s,s:s}", "type", "string", "format", "binary");
+    } else {
+        schema = schema_of(type);
+    }
+    json_t *other = json_object_get(json_object_get(content, media), "schema");
+    if (other != NULL) {
+        schema = json_pack("{s:[O,o]}", "anyOf", other, schema);
+    }
+    json_object_set_new(content, media, json_pack("{s:o}", "schema", schema));
+}
+
 static json_t *content_of(const char *type)
 {
-    if (strcmp(type, "text") == 0) {
-        return json_pack("{s:{s:{s:s}}}", "text/plain", "schema", "type",
-                         "string");
-    }
-    return json_pack("{s:{s:o}}", "application/json", "schema",
-                     schema_of(type));
+    json_t *content = json_object();
+    add_content(content, type);
+    return content;
 }
 
 /* ---- parameters */
@@ -140,25 +159,24 @@ static bool can_return(const json_t *what, long status)
     return status == success;
 }
 
-static json_t *response_of(const char *description, const char *type)
+/* "or" is a second form of the "answer". With "answer_in_errors", an error's
+ * body can also be the usual answer. */
+static json_t *response_of(const char *description, const json_t *what,
+                           long status)
 {
-    json_t *o = json_pack("{s:s}", "description", description);
-    if (type[0] != '\0') {
-        json_object_set_new(o, "content", content_of(type));
+    static const char *const forms[] = {"answer", "or"};
+    json_t *content = status >= 400 ? content_of("Error") : json_object();
+    bool answers = status >= 400
+                       ? json_is_true(json_object_get(what, "answer_in_errors"))
+                       : status != 204;
+    for (size_t i = 0; answers && i < sizeof forms / sizeof *forms; i++) {
+        if (json_object_get(what, forms[i]) != NULL) {
+            add_content(content, text_of(what, forms[i]));
+        }
     }
-    return o;
-}
-
-/* With "answer_in_errors", an error's body can also be the usual answer. */
-static json_t *error_of(const char *description, const json_t *what)
-{
-    json_t *o = response_of(description, "Error");
-    if (json_is_true(json_object_get(what, "answer_in_errors"))) {
-        json_object_set_new(o, "content",
-                            json_pack("{s:{s:{s:[o,o]}}}", "application/json",
-                                      "schema", "anyOf", schema_of("Error"),
-                                      schema_of(text_of(what, "answer"))));
-    }
+    json_t *o = json_pack("{s:s,s:O*}", "description", description, "content",
+                          json_object_size(content) > 0 ? content : NULL);
+    json_decref(content);
     return o;
 }
 
@@ -173,15 +191,12 @@ static json_t *answers_of(const json_t *what, json_t *statuses)
         long status = strtol(code, NULL, 10);
         if (can_return(what, status) ||
             json_is_true(json_object_get(entry, "common"))) {
-            const char *answer = status == 204 ? "" : text_of(what, "answer");
-            const char *description = text_of(entry, "description");
-            json_object_set_new(all, code,
-                                status >= 400
-                                    ? error_of(description, what)
-                                    : response_of(description, answer));
+            json_object_set_new(
+                all, code,
+                response_of(text_of(entry, "description"), what, status));
         }
     }
-    json_object_set_new(all, "default", response_of("Error", "Error"));
+    json_object_set_new(all, "default", response_of("Error", NULL, 500));
     return all;
 }
 
@@ -275,6 +290,7 @@ json_t *openapi_document(const struct route *routes, size_t count)
             add_operation(paths, r, operation(r, what, source));
         }
     }
+    public_schemas_rewrite(json_object_get(source, "schemas"));
     json_t *document = json_pack(
         "{s:s,s:{s:s,s:s},s:[{s:s}],s:o,s:{s:O,s:{s:{s:s,s:s},s:{s:s,s:s}}},"
         "s:[{s:[]},{s:[]}]}",

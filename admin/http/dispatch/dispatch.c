@@ -113,7 +113,8 @@ static bool translate_body(struct request *q)
 static bool validate(struct request *q, const json_t *operation)
 {
     const json_t *spec = q->http->spec;
-    struct validation v = {.now_ms = q->now_ms};
+    struct validation v = {.now_ms = q->now_ms,
+                           .read_only = q->method == HTTP_GET};
     if (operation == NULL) {
         return true;
     }

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/time/calendar.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/delayed.h"
 #include "broker/state/history/history_json.h"
 #include "broker/state/model/history.h"
 
@@ -25,6 +26,7 @@ struct query_job {
     struct history_search search;
     struct buf wanted[COUNT]; /* empty: any */
     uint64_t id;              /* of wanted[MSGID] */
+    struct buf owner;         /* from a delayed_id of the form OWNER/NAME */
     uint64_t to_ms;
     uint64_t limit;
     uint64_t until_ms; /* boot time */
@@ -44,6 +46,7 @@ static void query_drop(struct job *j)
     for (size_t i = 0; i < COUNT; i++) {
         buf_close(&s->wanted[i]);
     }
+    buf_close(&s->owner);
     buf_close(&s->rows);
     buf_close(&s->json);
 }
@@ -62,7 +65,9 @@ static bool satisfies(const struct query_job *s, enum condition condition,
                 r->original_id.number == s->id || r->timer_id == s->id ||
                 r->replaces == s->id);
     case DELAYED_ID:
-        return bytes_equal(r->name, wanted);
+        return bytes_equal(r->name, wanted) &&
+               (s->owner.len == 0 || !r->of_timer ||
+                bytes_equal(r->owner, buf_bytes(&s->owner)));
     case DEDUP_ID:
         return bytes_equal(r->dedup_id, wanted);
     case TOPIC:
@@ -197,6 +202,11 @@ static bool parse_condition(struct request *q, enum condition condition,
         request_error(q, 400, "BAD_REQUEST", "%s must have 1 to %u bytes",
                       parameters[condition], HISTORY_TEXT_MAX);
         return false;
+    }
+    struct bytes name = delayed_short_name(text);
+    if (condition == DELAYED_ID && name.len > 0 && name.len < text.len) {
+        buf_add(&s->owner, text.p, text.len - name.len - 1);
+        text = name;
     }
     buf_add(&s->wanted[condition], text.p, text.len);
     if (condition == MSGID) {

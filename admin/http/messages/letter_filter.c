@@ -3,6 +3,7 @@
 #include "admin/http/core/dates.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/delayed.h"
 
 bool letter_filter_parse(struct letter_filter *out, struct request *q)
 {
@@ -36,7 +37,7 @@ bool letter_filter_matches(const struct letter_filter *f,
            (f->reason.len == 0 ||
             bytes_equal_str(f->reason, letter_reason_name(letter->reason))) &&
            (f->delayed_id.len == 0 ||
-            bytes_equal(f->delayed_id,
+            bytes_equal(delayed_short_name(f->delayed_id),
                         timer_tag_decode(letter->message.publisher).name)) &&
            (f->topic.len == 0 ||
             topic_matches(f->topic, letter->message.topic));

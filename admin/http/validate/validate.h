@@ -8,6 +8,7 @@
  * ignored and reported. Handlers check required fields and business rules.
  *
  * Extensions of the description:
+ *   top level  "unsupported"    like "x-unsupported", for every change
  *   operation  "strict"         every undeclared parameter is refused
  *              "file"           the body is a file that the handler parses
  *              "any_query"      the query is not checked
@@ -16,7 +17,8 @@
  *              "x-credential"   so are those that may ask for a restriction
  *              "x-opaque"       its own parser checks the fields
  *              "x-aliases"      {alias: declared name}
- *              "x-unsupported"  {name: what to do instead}
+ *              "x-unsupported"  {names without a unit, separated by spaces:
+ *                               what to do instead}; covers their variants
  *   property   "x-not-null"     null is an error, because the default is unsafe
  *              "x-numeric"      a boolean that may also be the number 0 or 1
  *              "x-serialize"    any JSON value is converted to its text
@@ -34,9 +36,10 @@
 #define VALIDATE_ERROR_SIZE   512u
 #define VALIDATE_IGNORED_SIZE 256u
 
-/* Set now_ms and zero the rest before the first call. */
+/* Set now_ms and read_only, and zero the rest before the first call. */
 struct validation {
     uint64_t now_ms; /* UNIX time that relative times refer to */
+    bool read_only;  /* the request changes nothing */
     char error[VALIDATE_ERROR_SIZE];     /* why the request is refused */
     char ignored[VALIDATE_IGNORED_SIZE]; /* the first ignored names, escaped */
 };

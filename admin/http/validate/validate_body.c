@@ -221,22 +221,6 @@ static bool restricts(const char *name, const json_t *value)
             strcmp(name, "labels") != 0);
 }
 
-/* The declared field, absent from `object`, that `name` misspells, or NULL. */
-static const char *misspelled(const json_t *schema, const json_t *object,
-                              const char *name)
-{
-    json_t *properties = json_object_get(schema, "properties");
-    for (void *it = json_object_iter(properties); it != NULL;
-         it = json_object_iter_next(properties, it)) {
-        const char *declared = json_object_iter_key(it);
-        if (json_object_get(object, declared) == NULL &&
-            name_is_misspelling(bytes_str(name), bytes_str(declared))) {
-            return declared;
-        }
-    }
-    return NULL;
-}
-
 /* null, false, "", [] and {} ask for nothing. */
 static bool is_blank(const json_t *value)
 {
@@ -246,17 +230,51 @@ static bool is_blank(const json_t *value)
            (json_is_object(value) && json_object_size(value) == 0);
 }
 
+static bool is_blank_or_zero(const json_t *value)
+{
+    return is_blank(value) ||
+           (json_is_integer(value) && json_integer_value(value) == 0);
+}
+
+/* A listed message that is sent back has fields that describe its past. */
+static bool describes_past(const json_t *object, const char *name)
+{
+    return json_object_get(object, "msgid") != NULL &&
+           json_object_get(object, "publish_at") != NULL &&
+           (strstr(name, "delayed_") == name ||
+            strcmp(name, "publish_at") == 0 ||
+            strcmp(name, "expected_at") == 0 || strcmp(name, "due_at") == 0);
+}
+
+/* The declared field, absent from `object`, that `name` misspells, or NULL. */
+static const char *misspelled(const json_t *schema, const json_t *object,
+                              const char *name)
+{
+    json_t *properties = json_object_get(schema, "properties");
+    bool asks = !is_blank_or_zero(json_object_get(object, name));
+    for (void *it = json_object_iter(properties); it != NULL;
+         it = json_object_iter_next(properties, it)) {
+        const char *declared = json_object_iter_key(it);
+        if (json_object_get(object, declared) == NULL &&
+            (name_is_misspelling(bytes_str(name), bytes_str(declared)) ||
+             (asks && name_is_variant(bytes_str(name), bytes_str(declared))))) {
+            return declared;
+        }
+    }
+    return NULL;
+}
+
 static bool check_undeclared(struct context *c, const json_t *schema,
                              const json_t *object, const char *name)
 {
     const json_t *value = json_object_get(object, name);
-    const char *advice = json_string_value(
-        json_object_get(json_object_get(schema, "x-unsupported"), name));
+    const char *advice = name_advice(c->spec, schema, c->out, bytes_str(name));
     const char *meant = misspelled(schema, object, name);
     if (json_is_null(value)) {
         return true;
     }
-    if (advice != NULL && !is_blank(value)) {
+    if (advice != NULL && !is_blank_or_zero(value) &&
+        !describes_past(object, name)) {
         return validate_fail(c->out, "unsupported field \"%s\": %s", PATH(c),
                              advice);
     }
@@ -410,8 +428,8 @@ static json_t *check_value(struct context *c, const json_t *schema,
 }
 
 /* An operation without a body may still be sent one, such as {}. */
-static bool check_unexpected(const json_t *operation, json_t *body,
-                             struct validation *out)
+static bool check_unexpected(const json_t *spec, const json_t *operation,
+                             json_t *body, struct validation *out)
 {
     if (flag(operation, "strict") && !is_blank(body)) {
         return validate_fail(out, "this endpoint takes no request body; "
@@ -419,7 +437,15 @@ static bool check_unexpected(const json_t *operation, json_t *body,
     }
     for (void *it = json_object_iter(body); it != NULL;
          it = json_object_iter_next(body, it)) {
-        validate_ignore(out, bytes_str(json_object_iter_key(it)));
+        struct bytes name = bytes_str(json_object_iter_key(it));
+        const char *advice = operation_has_parameter(spec, operation, name)
+                                 ? "put it into the query string"
+                                 : name_advice(spec, NULL, out, name);
+        if (advice != NULL && !is_blank_or_zero(json_object_iter_value(it))) {
+            return validate_fail(out, "unsupported field \"%s\": %s",
+                                 LOG_TEXT(name.p, name.len), advice);
+        }
+        validate_ignore(out, name);
     }
     return true;
 }
@@ -432,7 +458,7 @@ bool validate_body(const json_t *spec, const json_t *operation, json_t *body,
         return true;
     }
     if (type.len == 0) {
-        return check_unexpected(operation, body, out);
+        return check_unexpected(spec, operation, body, out);
     }
     struct context c = {.spec = spec, .out = out};
     const json_t *schema = schema_named(spec, type);

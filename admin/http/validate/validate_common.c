@@ -10,7 +10,7 @@
 #include <strings.h>
 
 #define NAME_COMPARED_MAX 48u
-#define NAME_SHORT        4u  /* shorter names must match without any edit */
+#define NAME_SHORT        3u /* one edit after the first letter; none if shorter */
 #define NAME_LONG         10u /* from this length on, two edits are allowed */
 
 bool validate_fail(struct validation *out, const char *fmt, ...)
@@ -87,9 +87,93 @@ bool name_is_misspelling(struct bytes name, struct bytes declared)
     struct folded a = fold(name);
     struct folded b = fold(declared);
     size_t shorter = a.len < b.len ? a.len : b.len;
-    unsigned allowed = shorter < NAME_SHORT ? 0 : shorter < NAME_LONG ? 1 : 2;
+    bool exact = shorter < NAME_SHORT ||
+                 (shorter == NAME_SHORT &&
+                  (b.len != NAME_SHORT || a.text[0] != b.text[0]));
+    unsigned allowed = exact ? 0 : shorter < NAME_LONG ? 1 : 2;
     return a.len + b.len - 2 * shorter <= allowed &&
            edit_distance(&a, &b) <= allowed;
+}
+
+/* ---- variants */
+
+static bool is_word_start(struct bytes name, size_t at)
+{
+    return name.p[at] == '_' || name.p[at] == '-' ||
+           (isupper(name.p[at]) && islower(name.p[at - 1]));
+}
+
+static bool same_folded(struct folded a, struct folded b)
+{
+    return a.len == b.len && memcmp(a.text, b.text, a.len) == 0;
+}
+
+/* `list` has words in lower case, separated by spaces. */
+static bool is_listed(struct folded wanted, const char *list)
+{
+    while (*list != '\0') {
+        size_t len = strcspn(list, " ");
+        if (*list == wanted.text[0] &&
+            same_folded(wanted, fold(bytes_of(list, len)))) {
+            return true;
+        }
+        list += len + (list[len] == ' ');
+    }
+    return false;
+}
+
+static struct folded stem(struct bytes name)
+{
+    static const char suffixes[] =
+        "s ms sec secs second seconds millis milliseconds mins "
+        "minutes hours days level flag";
+    size_t first = 0;
+    size_t last = 0;
+    for (size_t at = 1; at < name.len; at++) {
+        if (is_word_start(name, at)) {
+            first = first == 0 ? at : first;
+            last = at;
+        }
+    }
+    if (last > 0 &&
+        is_listed(fold(bytes_of(name.p + last, name.len - last)), suffixes)) {
+        name.len = last;
+    }
+    if (first > 0 && first < name.len &&
+        is_listed(fold(bytes_of(name.p, first)), "is x mqtt")) {
+        name = bytes_of(name.p + first, name.len - first);
+    }
+    return fold(name);
+}
+
+bool name_is_variant(struct bytes name, struct bytes other)
+{
+    return same_folded(stem(name), stem(other));
+}
+
+static const char *find_advice(json_t *table, struct folded wanted)
+{
+    for (void *it = json_object_iter(table); it != NULL;
+         it = json_object_iter_next(table, it)) {
+        if (is_listed(wanted, json_object_iter_key(it))) {
+            return json_string_value(json_object_iter_value(it));
+        }
+    }
+    return NULL;
+}
+
+const char *name_advice(const json_t *spec, const json_t *schema,
+                        const struct validation *v, struct bytes name)
+{
+    if (v->read_only || name.len == 0 || name.p[0] == '_') {
+        return NULL;
+    }
+    struct folded wanted = stem(name);
+    const char *advice =
+        find_advice(json_object_get(schema, "x-unsupported"), wanted);
+    return advice != NULL
+               ? advice
+               : find_advice(json_object_get(spec, "unsupported"), wanted);
 }
 
 /* ---- schemas */

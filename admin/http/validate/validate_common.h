@@ -15,6 +15,19 @@ void validate_ignore(struct validation *out, struct bytes name);
  * by at most one edit (two in long names). */
 bool name_is_misspelling(struct bytes name, struct bytes declared);
 
+/* True if the names are equal apart from their style, a leading is, x or mqtt,
+ * and a trailing unit: delaySeconds and x-delay are variants of delay_s. */
+bool name_is_variant(struct bytes name, struct bytes other);
+
+/* What to send instead of the undeclared `name`, if it asks for something that
+ * the request would not do; else NULL. `schema` may be NULL. */
+const char *name_advice(const json_t *spec, const json_t *schema,
+                        const struct validation *v, struct bytes name);
+
+/* Is `name` a query parameter of the operation? */
+bool operation_has_parameter(const json_t *spec, const json_t *operation,
+                             struct bytes name);
+
 /* Follows "$ref". */
 const json_t *schema_resolve(const json_t *spec, const json_t *schema);
 

@@ -53,6 +53,13 @@ static const json_t *find_declared(const struct context *c, struct bytes wanted)
     return NULL;
 }
 
+bool operation_has_parameter(const json_t *spec, const json_t *operation,
+                             struct bytes name)
+{
+    const struct context c = {.spec = spec, .operation = operation};
+    return find_declared(&c, name) != NULL;
+}
+
 /* ---- declared parameters */
 
 static bool normalize(const json_t *schema, struct bytes *value)
@@ -161,6 +168,7 @@ static bool looks_like_filter(const struct context *c, struct bytes name)
     const json_t *body =
         schema_named(c->spec, json_get_bytes(c->operation, "body"));
     return member(json_object_get(row, "properties"), name) != NULL ||
+           name_advice(c->spec, body, c->out, name) != NULL ||
            member(json_object_get(body, "properties"), name) != NULL;
 }
 

@@ -162,6 +162,56 @@ Test(validate, a_selection_that_is_misspelled_does_not_select_everything)
     expect_refusal(replay, "{'topic':'a'}", "topic");
 }
 
+static bool accepts_field(const char *route, const char *field,
+                          json_int_t value)
+{
+    const char *type =
+        json_string_value(json_object_get(operation(route), "body"));
+    json_t *body = json_pack(
+        type != NULL && type[0] == '[' ? "[{s:I}]" : "{s:I}", field, value);
+    bool valid = validate_body(spec, operation(route), body, &result);
+    json_decref(body);
+    return valid;
+}
+
+Test(validate, a_message_field_that_would_have_no_effect_is_refused)
+{
+    static const char *const routes[] = {"POST /publish", "POST /publish/bulk",
+                                         "PUT /mqtt/delayed/names/{name}"};
+    static const char *const refused[] = {"qoss",
+                                          "qso",
+                                          "qos_level",
+                                          "mqttQos",
+                                          "isRetained",
+                                          "retain_flag",
+                                          "delay_ms",
+                                          "DelaySeconds",
+                                          "x-delay",
+                                          "deliverAt",
+                                          "ttl_s",
+                                          "contentType",
+                                          "idempotency_key",
+                                          "priority"};
+    static const char *const harmless[] = {
+        "timestamp", "ts",  "id",         "request_id",       "source", "os",
+        "pos",       "top", "created_at", "timezone_of_user", "level"};
+    for (size_t r = 0; r < sizeof routes / sizeof *routes; r++) {
+        for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+            cr_expect_not(accepts_field(routes[r], refused[i], 1), "%s",
+                          refused[i]);
+            cr_expect_not_null(strstr(result.error, refused[i]));
+        }
+        for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++) {
+            cr_expect(accepts_field(routes[r], harmless[i], 1), "%s",
+                      result.error);
+        }
+    }
+    cr_expect(accepts_field("POST /publish", "delay_s", 0));
+    cr_expect_not(accepts_field("POST /cluster/transfer", "node_id", 2));
+    cr_expect_not(accepts_field("POST /banned", "duration_s", 60));
+    cr_expect_not(accepts_field("GET /clients", "clientid", 7));
+}
+
 Test(validate, misspellings)
 {
     cr_expect(
