@@ -139,6 +139,16 @@ class AlarmTest(MistakeCase):
             worker.message(ack=False)
             worker.close()
 
+    def complete_jobs_twice(self, name, count):
+        worker, sender = self.connect(name), self.connect()
+        worker.subscribe("$queue/" + name, 2)
+        for _ in range(count):
+            sender.publish(name, "job", 2)
+            job = worker.message(ack=False)
+            for kind in mqtt.PUBREC, mqtt.PUBCOMP, mqtt.PUBCOMP:
+                worker.ack(kind, job.id)
+            self.assertEqual(worker.receive().kind, mqtt.PUBREL)
+
     def delete_a_key(self, name, **repetition):
         key = self.call(200, "POST", "/api_key", {"name": name}).body
         self.call(200, "PUT", "/mqtt/delayed/names/report",
@@ -156,6 +166,8 @@ class AlarmTest(MistakeCase):
         self.pass_a_pause("passed", 0)
         self.crash_on_a_job("restarted", 3)
         self.crash_on_a_job("looping", 4)
+        self.complete_jobs_twice("stale", 20)
+        self.complete_jobs_twice("early", 21)
         self.delete_a_key("single")
         self.delete_a_key("repeating", every_s=600)
         self.call(204, "POST", RULES + "/all", DENY_ALL)
@@ -166,6 +178,7 @@ class AlarmTest(MistakeCase):
                            ("usage_mistake/short_timeout", '"worker"'),
                            ("usage_mistake/schedules_cancelled", '"key:repeating"'),
                            ("usage_mistake/qos2_loop", '"looping"'),
+                           ("usage_mistake/early_pubcomp", '"early"'),
                            ("messages_dropped", "messages.delayed.empty"),
                            ("access_unenforced/user_database", "user_database true")):
             self.assertIn(text, await_alarm(self.node, name))

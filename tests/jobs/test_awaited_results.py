@@ -19,13 +19,16 @@ class AwaitedResultTest(unittest.TestCase):
         shop.unsubscribe("$queue/jobs")
         for job in range(JOBS):
             shop.publish("jobs", b"%d" % job, 1)
+        self.connect()
+
+    def connect(self):
         self.worker = mqtt.Client(self.node.mqtt, "worker")
         self.worker.subscribe("$queue/jobs", 1, wait=False)
         self.held = collections.deque()
         self.most_held = 0
 
     def read(self):
-        packet = self.worker.receive()
+        packet = self.worker.receive(60)
         self.assertIsNotNone(packet, f"nothing arrives while {len(self.held)} jobs are held")
         if packet.kind == mqtt.PUBLISH:
             self.held.append(packet)
@@ -45,10 +48,11 @@ class AwaitedResultTest(unittest.TestCase):
     def test_a_consumer_that_awaits_each_puback_never_has_more_than_ten_waiting(self):
         for job in range(JOBS):
             self.collect(1)
-            time.sleep(2 if job == 100 else 0)
+            time.sleep(3 if job in (0, 100) else 0)
             self.finish_after_puback()
         self.assertLessEqual(self.most_held, 11)
 
+    @tier.deep_only
     def test_a_batch_writer_that_awaits_each_puback_gets_its_batches(self):
         for _ in range(JOBS // 16):
             self.collect(16)
@@ -65,12 +69,21 @@ class AwaitedResultTest(unittest.TestCase):
         self.collect(20)
 
     @tier.deep_only
-    def test_a_consumer_that_hangs_in_a_long_first_job_raises_an_alarm(self):
+    def test_a_consumer_that_hangs_in_a_long_first_job_raises_an_alarm_and_recovers(self):
         self.collect(12)
         self.worker.publish("results", b"done", 1, wait=False)
         time.sleep(10)
         self.worker.close()
         wait_until(lambda: "prefetch=8" in str(self.node.api("/api/v5/alarms")), 10, "the alarm")
+        self.connect()
+        time.sleep(25)
+        for job in range(JOBS):
+            self.collect(1)
+            if job % 100 == 0:
+                self.finish_after_puback()
+            else:
+                self.worker.ack(mqtt.PUBACK, self.held.popleft().id)
+        self.assertLessEqual(self.most_held, 11)
 
 
 if __name__ == "__main__":

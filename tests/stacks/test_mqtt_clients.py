@@ -2,6 +2,7 @@
 import functools
 import os
 import re
+import shutil
 import subprocess
 import sys
 import unittest
@@ -63,6 +64,17 @@ class Foreign(Scenarios):
         self.shop.wait_for_workers()
 
 
+class LosesFailedJobs:
+    def test_one_job_always_throws(self):
+        """The manual warns of this: the library completes the job all the same."""
+        self.shop.order("broken", 1)
+        self.place()
+        self.pay()
+        self.assert_one_outcome_each()
+        self.wait_until(lambda: self.shop.group()["unfinished"] == 0, "all are acknowledged")
+        self.assertEqual(self.dead_letters(), [])
+
+
 class Paho3Test(Foreign, ShopCase):
     main_class = "Paho3Worker"
 
@@ -75,21 +87,25 @@ class Paho5Test(Foreign, ShopCase):
     main_class = "Paho5Worker"
 
 
-class Paho5Qos2Test(Paho5Test):
+class Paho5Qos2Test(LosesFailedJobs, Paho5Test):
     qos = 2
 
-    @unittest.skip("it loses jobs that wait for the handler; see docs/reference/compatibility.md")
-    def test_the_leader_is_killed(self):
-        super().test_the_leader_is_killed()
+    test_the_leader_is_killed = None  # no broker can keep a job that the library has completed
 
-    def test_one_job_always_throws(self):
-        """The manual warns of this: the library completes the job, despite manual mode."""
-        self.shop.order("broken", 1)
+    def test_jobs_are_completed_before_the_handler_ends_and_an_alarm_says_so(self):
         self.place()
         self.pay()
         self.assert_one_outcome_each()
-        self.wait_until(lambda: self.shop.group()["unfinished"] == 0, "all are acknowledged")
-        self.assertEqual(self.dead_letters(), [])
+        self.wait_for_alarm("early_pubcomp")
+        self.shop.ledger.unlink()
+        os.mkfifo(self.shop.ledger)  # without a reader, so no handler ends
+        orders = range(100, 120, 2)
+        for order in orders:
+            self.shop.order(order, 900)
+        self.pay(orders)
+        self.wait_until(lambda: not self.pending() and self.shop.group()["unfinished"] == 0,
+                        "all are completed")
+        self.shop.ledger.unlink()
 
 
 class HivemqTest(Foreign, ShopCase):
@@ -107,6 +123,20 @@ class Spring3Test(Spring5Test):
 class PahoForPythonTest(Foreign, ShopCase):
     def command(self):
         return [pypi.program("python"), shops.WORKER]
+
+
+class NestjsTest(LosesFailedJobs, Foreign, ShopCase):
+    version, subscription = 4, SHARE
+
+    def command(self):
+        folder = jvm.ROOT / "build/nestjs"
+        with jvm.outdated(folder, *(HERE / "nestjs").iterdir()) as stale:
+            if stale:
+                shutil.copytree(HERE / "nestjs", folder, dirs_exist_ok=True)
+                jvm.run("npm", "ci", "--ignore-scripts", "--no-audit", cwd=folder)
+        if jvm.run("node", "-p", "process.features.require_module").strip() != "true":
+            self.skipTest("NestJS needs Node.js 20.19 or later")
+        return ["node", folder / "worker.js"]
 
 
 class DaprTest(Foreign, ShopCase):
@@ -129,7 +159,7 @@ class PahoStageTest(unittest.TestCase):
         def enqueue(count):
             sender = mqtt.Client(node.mqtt)
             for number in range(count):
-                sender.publish("jobs", str(number), qos=1)
+                sender.publish("jobs", "0" if number else "10000", qos=1)
 
         def wait_for(name, unfinished):
             harness.wait_until(

@@ -1,10 +1,19 @@
 #include "broker/session/flow/job_list.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
+#include "base/report/mistake.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/window.h"
+#include "broker/session/session.h"
 
 #include <assert.h>
+
+static uint64_t client_key(const struct session *s)
+{
+    struct bytes id = session_client_id(s);
+    return hash_bytes(id.p, id.len);
+}
 
 struct consumer *consumer_get(struct session *s)
 {
@@ -17,6 +26,9 @@ struct consumer *consumer_get(struct session *s)
     c->due_ms = UINT64_MAX;
     job_window_init(&c->window, s->window_adapts ? 0 : r->total_max,
                     r->total_max);
+    c->window.has_hung =
+        !c->window.fixed && mistake_has_key(MISTAKE_BLOCKED_HANDLER,
+                                            client_key(s), JOB_WINDOW_HUNG_MS);
     for (unsigned i = 0; i <= SHARE_PRIORITY_MAX; i++) {
         list_init(&c->ready[i]);
     }
@@ -199,6 +211,13 @@ void consumer_review(struct consumer *c)
     if (list_empty(&c->active) && !consumer_awaits_retry(c)) {
         list_remove(&c->tick_link);
     }
+}
+
+void consumer_note_hang(const struct consumer *c)
+{
+    mistake_note_repeated(MISTAKE_BLOCKED_HANDLER,
+                          session_client_id(c->session), client_key(c->session),
+                          1);
 }
 
 static void free_lists(struct u64map *lists)

@@ -2,7 +2,6 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
-#include "base/report/mistake.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/flow/acks.h"
@@ -32,7 +31,8 @@ static uint32_t greater(uint32_t a, uint32_t b)
 INLINED uint32_t adaptive_limit(const struct consumer *c, bool resent)
 {
     uint32_t limit = job_window_limit(&c->window);
-    return resent ? greater(limit, JOB_WINDOW_CONCURRENT) : limit;
+    return resent && !c->window.has_hung ? greater(limit, JOB_WINDOW_CONCURRENT)
+                                         : limit;
 }
 
 INLINED bool list_has_room(const struct job_list *l, bool resent)
@@ -686,7 +686,7 @@ uint64_t jobs_close(struct session *s)
     }
     assert(s->state == SESSION_CLOSING);
     if (handler_is_blocked(c)) {
-        mistake_note(MISTAKE_BLOCKED_HANDLER, session_client_id(s));
+        consumer_note_hang(c);
     }
     uint64_t lost = give_up_sent(c);
     LIST_FOREACH_SAFE (it, &c->revoked) {

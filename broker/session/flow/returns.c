@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/list.h"
 #include "base/planted.h"
+#include "base/report/mistake.h"
 #include "broker/mqtt/step.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/host_state.h"
@@ -416,9 +417,22 @@ static int take_pubrec(struct session *s, const struct packet_ack *p,
     return TAKEN;
 }
 
+/* With manual acknowledgement, Paho for Java (MQTT 5.0) sends one PUBCOMP at
+ * once, and another after the handler. Other clients can have one window of
+ * stray ones, from their previous connection. */
+static void note_stray_pubcomp(const struct session *s)
+{
+    struct consumer *c = consumer_of(s);
+    if (c != NULL && ++c->stray_pubcomps > JOB_WINDOW_CONCURRENT &&
+        c->stray_pubcomps > c->prefetch_max) {
+        mistake_note(MISTAKE_EARLY_PUBCOMP, session_client_id(s));
+    }
+}
+
 static int take_pubcomp(struct session *s, struct inflight_entry *e)
 {
     if (e == NULL) {
+        note_stray_pubcomp(s);
         return TAKEN;
     }
     if (e->state != INFLIGHT_PUBCOMP) {

@@ -108,6 +108,7 @@ struct consumer {
     uint32_t stalled_count;      /* lists */
     uint32_t unsubscribing;      /* UNSUBSCRIBE packets in progress */
     uint32_t refused_generation; /* access_generation of the last refusal */
+    uint32_t stray_pubcomps;     /* for packet ids that were not in flight */
     uint16_t prefetch_max;       /* of the active lists */
     bool adaptive;               /* an active list has no prefetch */
     bool unordered;         /* it has acknowledged a job before an older one */

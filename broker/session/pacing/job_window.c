@@ -17,6 +17,7 @@
 #define ROUND_TRIP_MAX_MS 250U
 #define ROUND_TRIP_GAIN   4U /* covers a run of short jobs */
 #define SILENCE_FACTOR    4U
+#define PAUSE_MARGIN      4U /* times the pause is left until a time-out */
 #define MEAN_WEIGHT       16U
 #define LONGEST_WEIGHT    64U
 
@@ -93,6 +94,7 @@ void job_window_published(struct job_window *w, uint64_t now_ms,
     if (w->fixed || w->reads_ahead) {
         w->awaiting = 0;
     } else if (!in_order || publishing == JOB_PUBLISH_PENDING) {
+        w->has_hung = false;
         w->awaiting -= (uint8_t)lesser(AWAITING_LOSS, w->awaiting);
     } else if (publishing == JOB_PUBLISHED_NOTHING || beats_round_trip) {
         w->awaiting -= (uint8_t)lesser(1, w->awaiting);
@@ -137,12 +139,24 @@ void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
     }
 }
 
-bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight)
+/* Whether more than JOB_WINDOW_UNREAD jobs might block the consumer. */
+static bool may_block(const struct job_window *w, uint64_t now_ms,
+                      uint64_t due_ms)
+{
+    uint64_t silence_ms = (uint32_t)now_ms - w->silent_ms;
+    uint32_t pause_ms = w->has_hung ? JOB_WINDOW_HUNG_MS : JOB_WINDOW_PAUSE_MS;
+    bool pauses = !w->has_paused && silence_ms < pause_ms &&
+                  now_ms + PAUSE_MARGIN * silence_ms < due_ms;
+    return pauses || w->awaiting > AWAITING_MAX / 2;
+}
+
+bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
+                     uint64_t due_ms)
 {
     uint32_t limit = job_window_limit(w);
     uint32_t ceiling =
-        lesser(w->awaiting > AWAITING_MAX / 2 ? JOB_WINDOW_UNREAD
-                                              : JOB_WINDOW_CONCURRENT,
+        lesser(may_block(w, now_ms, due_ms) ? JOB_WINDOW_UNREAD
+                                            : JOB_WINDOW_CONCURRENT,
                w->control.max);
     uint32_t silence_ms = (uint32_t)now_ms - w->silent_ms;
     if (in_flight < limit || limit >= ceiling ||
@@ -151,6 +165,8 @@ bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight)
         return false;
     }
     w->silence_window = (uint16_t)lesser(limit * UINT64_C(2), ceiling);
+    w->has_paused |= w->silence_window > JOB_WINDOW_UNREAD;
+    w->has_hung &= !w->has_paused;
     if (w->fragile_window < w->silence_window) {
         w->fragile_window = w->silence_window;
     }

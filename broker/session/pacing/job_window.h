@@ -29,7 +29,13 @@
  * A serial consumer that awaits a PUBACK in its jobs gets at most 8. Each job
  * then takes a round trip, so a larger window gains nothing. Paho for Java
  * stops reading when ten messages wait, and would never see that PUBACK. A
- * consumer that has shown that it reads on is not limited.
+ * consumer that has shown that it reads on is not limited. Until its first job
+ * ends, such a consumer looks like one that waits for a batch. So the silence
+ * rule pauses at 11 jobs, once for each connection: for 20 s, or for a fifth of
+ * the time until a job times out.
+ *
+ * A consumer that has hung nevertheless returns with a window of at most 8 and
+ * a pause of five minutes, until it shows that it does not wait for PUBACKs.
  *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
 #ifndef BROKER_SESSION_PACING_JOB_WINDOW_H
@@ -45,6 +51,8 @@
 #define JOB_WINDOW_UNREAD     11U /* that Paho holds without blocking */
 #define JOB_WINDOW_CONCURRENT 20U
 #define JOB_WINDOW_SILENCE_MS 500U
+#define JOB_WINDOW_PAUSE_MS   20000U
+#define JOB_WINDOW_HUNG_MS    300000U
 #define JOB_WINDOW_PAIR_ACKS  8U
 
 /* A job time is the interval between two acknowledgements, less idle time. */
@@ -61,6 +69,8 @@ struct job_window {
     uint8_t acks;                  /* modulo 256 */
     uint8_t awaiting; /* evidence that it awaits PUBACKs; 0: it does not */
     bool reads_ahead; /* it has read a PUBACK behind many jobs */
+    bool has_paused;  /* silence has raised it beyond JOB_WINDOW_UNREAD */
+    bool has_hung;    /* on a recent connection; set by the caller */
     bool fixed;
     bool fragile; /* the latest job is; set by the caller, unless `fixed` */
 };
@@ -90,8 +100,10 @@ void job_window_published(struct job_window *w, uint64_t now_ms,
 void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
                       uint32_t in_flight, bool in_order);
 /* Applies the silence rule. Call every 100 ms or so while jobs are in flight.
- * Returns true if the limit and the allowance have grown. */
-bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight);
+ * No job times out before `due_ms`, which can be UINT64_MAX. Returns true if
+ * the limit and the allowance have grown. */
+bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
+                     uint64_t due_ms);
 
 static inline bool job_window_is_serial(const struct job_window *w)
 {
@@ -102,7 +114,7 @@ static inline bool job_window_is_serial(const struct job_window *w)
 static inline uint32_t job_window_size(const struct job_window *w)
 {
     uint32_t window = w->control.window;
-    if (w->awaiting > 0 && window > JOB_WINDOW_AWAITING) {
+    if ((w->awaiting > 0 || w->has_hung) && window > JOB_WINDOW_AWAITING) {
         window = JOB_WINDOW_AWAITING;
     }
     return w->fragile && w->fragile_window < window ? w->fragile_window

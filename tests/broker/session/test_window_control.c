@@ -287,17 +287,50 @@ Test(job_window, silence_doubles_only_a_full_window_up_to_20)
     job_window_init(&w, 0, UINT16_MAX);
     cr_assert_eq(job_window_allowance(&w, 7), 3);
     job_window_sent(&w, 0, 1, 1, 1);
-    cr_assert_not(job_window_tick(&w, 9000, 1));
+    cr_assert_not(job_window_tick(&w, 9000, 1, 0));
     job_window_sent(&w, 9000, 2, 1, 2);
-    cr_assert_not(job_window_tick(&w, 9499, 2));
+    cr_assert_not(job_window_tick(&w, 9499, 2, 0));
     static const uint32_t limits[] = {4, 8, 16, 20, 20};
     for (uint64_t i = 0; i < COUNT(limits); i++) {
-        (void)job_window_tick(&w, 9500 + 500 * i, job_window_limit(&w));
+        (void)job_window_tick(&w, 9500 + 500 * i, job_window_limit(&w), 0);
         cr_assert_eq(job_window_limit(&w), limits[i]);
         cr_assert_eq(job_window_allowance(&w, 7), limits[i] + 1);
     }
     job_window_acked(&w, 12000, 1, 19, true);
     cr_assert_eq(job_window_limit(&w), 2);
+}
+
+/* Returns how long a silent consumer waits for more than 11 jobs. */
+static uint64_t wait_for_batch(struct job_window *w, uint64_t due_ms)
+{
+    uint64_t start_ms = w->silent_ms;
+    uint64_t at_ms = start_ms;
+    while (job_window_limit(w) <= JOB_WINDOW_UNREAD) {
+        at_ms += 100;
+        cr_assert_lt(at_ms, 1000000);
+        (void)job_window_tick(w, at_ms, job_window_limit(w), due_ms);
+    }
+    return at_ms - start_ms;
+}
+
+Test(job_window, silence_pauses_once_and_not_until_a_time_out)
+{
+    struct job_window w;
+    job_window_init(&w, 0, UINT16_MAX);
+    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500 + JOB_WINDOW_PAUSE_MS);
+    w.silence_window = 0;
+    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500);
+    job_window_init(&w, 0, UINT16_MAX);
+    cr_assert_eq(wait_for_batch(&w, 11500), 1500 + 2000);
+}
+
+Test(job_window, a_consumer_that_has_hung_still_gets_a_batch)
+{
+    struct job_window w;
+    job_window_init(&w, 0, UINT16_MAX);
+    w.has_hung = true;
+    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500 + JOB_WINDOW_HUNG_MS);
+    cr_assert_not(w.has_hung);
 }
 
 /* Feeds the controller random events, and checks its limit after each. */
@@ -318,7 +351,7 @@ static void expect_limit_within(uint16_t prefetch, uint16_t receive_max,
         /* The pace changes every 200 steps, from 0 ms up to nine hours. */
         unsigned scale = (unsigned)(26 * draw(&random, i / 200, 0));
         now_ms += (uint64_t)(draw(&random, i, 1) * (1U << scale));
-        (void)job_window_tick(&w, now_ms, sent - acked);
+        (void)job_window_tick(&w, now_ms, sent - acked, UINT64_MAX);
         within &= job_window_limit(&w) <= high;
         acked++;
         job_window_acked(&w, now_ms, id_of(acked), sent - acked,

@@ -387,7 +387,7 @@ static void handle(struct model *m, const struct event *e)
         m->allowance = e->b;
         break;
     case TICK:
-        if (job_window_tick(&m->jobs, clock_ms(m), in_flight(m))) {
+        if (job_window_tick(&m->jobs, clock_ms(m), in_flight(m), UINT64_MAX)) {
             report(m);
         }
         schedule(m, MODEL_TICK_US + m->s.job_us / 4, TICK, 0, 0);

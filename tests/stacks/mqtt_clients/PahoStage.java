@@ -5,7 +5,10 @@ import org.eclipse.paho.client.mqttv3.MqttConnectOptions;
 import org.eclipse.paho.client.mqttv3.MqttException;
 import org.eclipse.paho.client.mqttv3.MqttMessage;
 
-/** Publishes a result in each job, and waits for its PUBACK. The arguments are the nodes' URLs. */
+/**
+ * Publishes a result in each job, and waits for its PUBACK. A job's payload is its duration in
+ * milliseconds. The arguments are the nodes' URLs.
+ */
 record PahoStage(MqttClient client) implements MqttCallbackExtended {
   public static void main(String[] urls) throws MqttException {
     var client = new MqttClient(urls[0], MqttClient.generateClientId(), null);
@@ -26,7 +29,8 @@ record PahoStage(MqttClient client) implements MqttCallbackExtended {
   }
 
   @Override
-  public void messageArrived(String topic, MqttMessage job) throws MqttException {
+  public void messageArrived(String topic, MqttMessage job) throws Exception {
+    Thread.sleep(Long.parseLong(job.toString()));
     client.publish("results", job.getPayload(), 1, false);
   }
 

@@ -64,6 +64,11 @@ static const struct {
          "requires at every resume, despite max_deliveries",
          .remedy = "if the job crashes it, connect once with a clean session, "
                    "and subscribe at QoS 1"},
+    [MISTAKE_EARLY_PUBCOMP] =
+        {"early_pubcomp", "consumer",
+         "completes its QoS 2 jobs twice; its library does so before the "
+         "handler has run, as Paho for Java does, and can lose them",
+         .remedy = "subscribe at QoS 1"},
     [MISTAKE_HANGING_MESSAGE] =
         {"hanging_message", "sink",
          "has a message that hangs at each attempt, while its other messages "
