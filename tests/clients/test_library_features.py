@@ -88,14 +88,17 @@ class Features:
             self.assertEqual(call("schedule", "cron", self.topic, [], cron="@yearly"), "accepted")
             self.assertEqual(call("cancel", "cron", self.topic), "cancelled")
 
-    @tier.deep_only
-    def test_an_expired_token_is_replaced(self):
+    def require_tokens(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (folder / "secret").write_bytes(SECRET)
         self.node, = self.enterContext(harness.Cluster(1, options=[
             "plugin jwt", f"plugin_opt_key HS256 {folder}/secret", "plugin_opt_acl_claim none",
         ])).nodes
-        client, file, urls = self.driver(), folder / "token", libraries.urls(self.node)
+        return self.driver(), folder / "token", libraries.urls(self.node)
+
+    @tier.deep_only
+    def test_an_expired_token_is_replaced(self):
+        client, file, urls = self.require_tokens()
         self.assert_error(client.answer("connect", urls, credentials=str(file), username="shop"),
                           BAD_ARGUMENT, "credentials")
         file.write_bytes(token(-60))
@@ -108,6 +111,24 @@ class Features:
         file.write_bytes(token(600))
         client.call("enqueue", self.topic, [])
         client.expect(ended=self.topic)
+
+    @tier.deep_only
+    def test_a_running_job_outlasts_its_token(self):
+        def members():
+            return {member["clientid"] for member in self.group()["members"]} - {"", None}
+
+        client, file, urls = self.require_tokens()
+        file.write_bytes(token(20))
+        client.call("connect", urls, credentials=str(file))
+        client.call("work", self.topic)
+        client.call("enqueue", self.topic, [[["wait"]]])
+        client.expect(began=self.topic)
+        first = members()
+        file.write_bytes(token(600))
+        wait_until(lambda: members() - first, "the worker is back")
+        client.call("release")
+        self.wait_for_group(unfinished=0)
+        self.assertEqual(len(client.seen(began=self.topic)), 1)
 
     @tier.deep_only
     def test_debouncing(self):

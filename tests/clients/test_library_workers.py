@@ -96,6 +96,22 @@ class Workers:
         self.assertEqual(self.group(topic=results)["depth"], 1)
 
     @tier.deep_only
+    def test_a_job_is_kept_although_another_group_fills_the_new_connection(self):
+        client = self.connect(proxy := self.proxy())
+        client.call("work", [other := self.topic + "/other", self.topic])
+        self.enqueue(client, [WAIT, ["abandoned"]])
+        client.expect(began=self.topic)
+        for _ in range(3):
+            client.call("enqueue", other, [])
+        proxy.cut()
+        time.sleep(8)  # longer than the library waits for a job to be sent again
+        client.call("release")
+        self.assertIs(client.expect(ended=self.topic)["results"][1], False)
+        client.expect(3, ended=other)
+        self.wait_for_group(unfinished=0)
+        self.assertEqual(len(client.seen(began=self.topic)), 1)
+
+    @tier.deep_only
     def test_long_jobs_run_once_while_each_node_is_stopped_and_killed(self):
         cluster = self.enterContext(harness.Cluster(3))
         self.node = cluster.nodes[0]

@@ -43,13 +43,18 @@ INLINED bool list_has_room(const struct job_list *l, bool resent)
                 : job_list_cap(l, adaptive_limit(l->consumer, resent)));
 }
 
-INLINED bool connection_has_room(const struct consumer *c, bool resent)
+INLINED bool takes_jobs(const struct consumer *c)
 {
     const struct session *s = c->session;
+    return window_has_common_room(s) && c->unsubscribing == 0 &&
+           !host_state(s->host)->draining;
+}
+
+INLINED bool connection_has_room(const struct consumer *c, bool resent)
+{
     uint32_t limit =
         greater(c->adaptive ? adaptive_limit(c, resent) : 0, c->prefetch_max);
-    return consumer_in_flight(c) < limit && window_has_common_room(s) &&
-           c->unsubscribing == 0 && !host_state(s->host)->draining;
+    return consumer_in_flight(c) < limit && takes_jobs(c);
 }
 
 INLINED bool has_room(const struct job_list *l)
@@ -396,6 +401,17 @@ void jobs_give(struct session *s, struct publication *p, struct delivery *d,
     shared_room_update(s);
 }
 
+/* A claimed job may be running. It must not wait for the jobs of a group that
+ * the worker has rejoined earlier, or the worker would abandon it. */
+static bool is_urgent_claim(const struct held_job *job)
+{
+    const struct job_list *l = job->list;
+    const struct session *s = l->consumer->session;
+    return job->resent && job->seq == 0 && first_of(l) == job &&
+           list_has_room(l, true) && s->state != SESSION_CLOSING &&
+           takes_jobs(l->consumer);
+}
+
 void jobs_deliver(struct session *s, struct exchange_delivery *x)
 {
     assert(x->qos > 0 && x->subscription_ids == NULL);
@@ -426,6 +442,9 @@ void jobs_deliver(struct session *s, struct exchange_delivery *x)
     window->fragile = x->job.fragile && !window->fixed;
     bool was_idle = job_list_use(l);
     job_list_reserve(job);
+    if (is_urgent_claim(job)) {
+        send_reservation(job);
+    }
     window_pump(s);
     if (was_idle) {
         job_report_pace(l);

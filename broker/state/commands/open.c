@@ -500,12 +500,12 @@ void machine_session_lost(struct machine *m, struct session *s)
     session_let_go(m, s);
 }
 
-/* Has the client finished, or was it disconnected to take its jobs away? */
+/* Has the client finished, or was it disconnected to take its jobs away? The
+ * end of a login is neither: tokens expire, and a claim needs a new login. */
 static bool gives_up_jobs(const struct command_closed *c)
 {
     return c->discard_will || c->reason == REASON_ADMINISTRATIVE_ACTION ||
-           c->reason == REASON_QUOTA_EXCEEDED ||
-           c->reason == REASON_NOT_AUTHORIZED;
+           c->reason == REASON_QUOTA_EXCEEDED;
 }
 
 void machine_do_closed(struct machine *m, const struct command_closed *c,

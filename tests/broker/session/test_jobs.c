@@ -431,6 +431,21 @@ Test(jobs, resent_jobs_skip_the_serial_window_and_survive_a_recall)
     expect_job(m.client, 21);
 }
 
+Test(jobs, claimed_jobs_pass_a_window_that_another_group_fills)
+{
+    struct membership other = clean_member();
+    struct membership claimed = membership_of(other.client);
+    other.job.prefetch = claimed.job.prefetch = 2;
+    assign(&other, 1, 5);
+    cr_assert_eq(count_jobs(other.client), 2);
+    claimed.job.resent = true;
+    assign(&claimed, 11, 13);
+    uint16_t first = expect_job(other.client, 11);
+    expect_job(other.client, 12);
+    puback(other.client, first);
+    expect_nothing(other.client);
+}
+
 Test(jobs, a_rejection_returns_reservations_only_in_an_ordered_group)
 {
     struct membership m = clean_member();
