@@ -39,7 +39,7 @@ export class Claims {
       this.#detached.delete(copy.id);
       return job.rebind(copy);
     }
-    const atMs = this.#unconfirmed.get(copy.identity);
+    const atMs = this.#unconfirmed.size > 0 ? this.#unconfirmed.get(copy.identity) : undefined;
     if (atMs === undefined || performance.now() - atMs > SUCCESS_AGE_MAX_MS) return false;
     copy.acknowledge();
     return true;

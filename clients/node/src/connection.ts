@@ -3,7 +3,7 @@ import { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import * as mqtt from 'mqtt';
 import { RefusedError, UnavailableError, UnknownOutcomeError } from './errors';
-import { BROKER_PROPERTY } from './values';
+import { BROKER_PROPERTIES } from './values';
 import { Semaphore } from './waiting';
 
 export const enum Code {
@@ -61,12 +61,12 @@ function receivedOf({ topic, payload, qos, messageId, properties }: mqtt.IPublis
   const jobId = trusted['job-id']?.toString();
   const attempt = Number(trusted['job-attempt'] ?? 1);
   const mark = all['dedup-id']?.toString() ?? createHash('sha256').update(payload).digest('base64');
+  const own = Object.keys(all).filter((name) => !BROKER_PROPERTIES.has(name));
   return {
     topic,
     payload: payload as Buffer,
-    properties: Object.fromEntries(Object.keys(all)
-      .filter((name) => !BROKER_PROPERTY.test(name))
-      .map((name) => [name, [all[name]].flat().pop() ?? ''])),
+    properties: own.length === 0
+      ? {} : Object.fromEntries(own.map((name) => [name, [all[name]].flat().pop() ?? ''])),
     packetId: messageId,
     jobId,
     attempt,

@@ -18,9 +18,15 @@ export type Request =
 /** A number acknowledges that packet id. */
 export type Command = number | 'heartbeat' | 'close' | { id: number; request: Request };
 
+/** A Received. Between threads, arrays and short strings are cheaper than objects and buffers. */
+type Packed = [
+  kind: 'message', topic: string, payload: string | Uint8Array, properties: Message['properties'],
+  packetId: number | undefined, jobId: string | undefined, attempt: number, identity: string,
+];
+
 export type Event =
   | ['opened']
-  | ['message', Received]
+  | Packed
   | ['dropped', number]
   | ['answer', number, Answer]
   | ['ended', string, unknown];
@@ -28,11 +34,25 @@ export type Event =
 export const HEARTBEAT_INTERVAL_MS = 1000;
 export const QOS0_BYTES_MAX = 16 << 20; // the broker's window does not limit these messages
 export const OVERHEAD_BYTES = 1024;
+const STRING_PAYLOAD_BYTES_MAX = 1024;
 const EXTEND_INTERVAL_MS = 300; // ack_timeout_s can be set to 1 s at any time
 
 /** A Buffer arrives from another thread as a Uint8Array. */
-export const asBuffer = (bytes: Uint8Array) =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+const asBuffer = (bytes: Uint8Array) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+
+function pack(
+  { topic, payload, properties, packetId, jobId, attempt, identity }: Received,
+): Packed {
+  const bytes = payload.length <= STRING_PAYLOAD_BYTES_MAX ? payload.toString('latin1') : payload;
+  return ['message', topic, bytes, properties, packetId, jobId, attempt, identity];
+}
+
+export function unpack(
+  [, topic, bytes, properties, packetId, jobId, attempt, identity]: Packed,
+): Received {
+  const payload = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : asBuffer(bytes);
+  return { topic, payload, properties, packetId, jobId, attempt, identity };
+}
 
 /** Returns a function that collects items, and posts them as one array when `defer` calls back. */
 export function batching<T>(
@@ -114,7 +134,7 @@ class Relay {
     } else if (this.#silentMs > 2 * HEARTBEAT_INTERVAL_MS) {
       this.#qos0Bytes += message.payload.length + OVERHEAD_BYTES;
     }
-    this.post(['message', message]);
+    this.post(pack(message));
   }
 
   #extend(): void {

@@ -4,8 +4,8 @@ import { MessageChannel, type MessagePort, Worker as Thread } from 'node:worker_
 import type { Answer, Message, Received } from './connection';
 import { AvocetError, RefusedError, UnavailableError, UnknownOutcomeError } from './errors';
 import {
-  asBuffer, batching, type Command, type Event, HEARTBEAT_INTERVAL_MS, relay, type RelayOptions,
-  type Request,
+  batching, type Command, type Event, HEARTBEAT_INTERVAL_MS, relay, type RelayOptions,
+  type Request, unpack,
 } from './relay';
 
 let networkThread: Promise<Thread> | undefined;
@@ -109,8 +109,7 @@ export class RemoteConnection {
       case 'opened':
         return this.#resolveOpened();
       case 'message':
-        event[1].payload = asBuffer(event[1].payload);
-        return this.onMessage?.(event[1]);
+        return this.onMessage?.(unpack(event));
       case 'dropped':
         return this.report(new AvocetError(
           `dropped ${event[1]} QoS 0 messages while the event loop was blocked; use QoS 1`));

@@ -13,9 +13,11 @@ export interface Codec {
   decode?(this: void, payload: Buffer): unknown;
 }
 
-export const BROKER_PROPERTY = new RegExp(
-  '^(dedup-id|job-(id|attempt|due|timeout-ms|delay-ms|ack|required)|' +
-  'delayed-(id|once|every|times|until|cron|timezone|cancel))$');
+export const BROKER_PROPERTIES = new Set([
+  'dedup-id', 'job-id', 'job-attempt', 'job-due', 'job-timeout-ms', 'job-delay-ms', 'job-ack',
+  'job-required', 'delayed-id', 'delayed-once', 'delayed-every', 'delayed-times', 'delayed-until',
+  'delayed-cron', 'delayed-timezone', 'delayed-cancel',
+]);
 
 const UNITS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 const LEVELS_MAX = 198; // the broker's fixed limit, less a prefix
@@ -73,7 +75,7 @@ export function checkProperties(properties?: Properties): Record<string, string>
   }
   const given = Object.entries(properties).filter(([, value]) => value !== undefined);
   return Object.fromEntries(given.map(([name, value]) => {
-    if (BROKER_PROPERTY.test(text('property name', name, 65_535))) {
+    if (BROKER_PROPERTIES.has(text('property name', name, 65_535))) {
       throw new TypeError(`the property ${name} is reserved for the broker`);
     }
     const isSafe = value === '' || typeof value === 'number' || typeof value === 'boolean';

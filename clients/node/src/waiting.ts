@@ -33,9 +33,14 @@ export class Semaphore {
 
   constructor(private free: number) {}
 
+  tryAcquire(): boolean {
+    if (this.free === 0) return false;
+    this.free--;
+    return true;
+  }
+
   async acquire(signal?: AbortSignal): Promise<void> {
-    if (this.free > 0) this.free--;
-    else await this.#waiters.wait(signal);
+    if (!this.tryAcquire()) await this.#waiters.wait(signal);
   }
 
   release(): void {

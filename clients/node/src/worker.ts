@@ -165,8 +165,8 @@ export class Worker {
     try {
       // Until the SUBACK is handled, close() would drop the connection under a running job.
       if (!this.#link.current) await this.#link.connection(job.signal);
-      // Creating a signal is slow, and only a job that waits needs one.
-      await this.#slots.acquire(this.#jobs.size > this.#concurrency ? job.signal : undefined);
+      // Signals and promises are slow, and only a job that waits needs them.
+      if (!this.#slots.tryAcquire()) await this.#slots.acquire(job.signal);
       await this.#run(job);
       job.acknowledge();
     } catch (error) {
@@ -189,8 +189,11 @@ export class Worker {
       job.started = true;
       await this.#callHandler(job);
       // The handler may have ignored a failure of complete(). A PUBACK would then lose the result.
-      const completed = await job.end() !== undefined;
-      if (job.id && !completed && await job.isBound()) this.#claims.succeeded(job);
+      const completion = job.end();
+      if (completion) await completion;
+      else if (job.id && (!job.connection.error || await job.isBound())) {
+        this.#claims.succeeded(job);
+      }
     } catch (cause) {
       this.settings.report(
         new AvocetError(`attempt ${job.attempt} of a job on ${job.topic} failed`, { cause }));

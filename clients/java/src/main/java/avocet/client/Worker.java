@@ -1,6 +1,5 @@
 package avocet.client;
 
-import io.netty.util.concurrent.DefaultThreadFactory;
 import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -10,8 +9,6 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
 /**
@@ -33,7 +30,7 @@ final class Worker {
   private final WorkOptions options;
   private final Handler handler;
   private final Link link;
-  private final ThreadPoolExecutor threads;
+  private final HandlerPool threads;
   private final Claims claims = new Claims();
   private final Queue<Delivery> waiting = new ArrayDeque<>();
   /** The jobs that have a slot. Those of a lost connection keep it until they end. */
@@ -56,9 +53,7 @@ final class Worker {
       updateMembership();
       dispatch();
     });
-    // Daemon threads, so that a handler that never returns cannot keep the JVM from exiting.
-    threads = new ThreadPoolExecutor(options.concurrency, Integer.MAX_VALUE, 1, TimeUnit.MINUTES,
-        new LinkedBlockingQueue<>(), new DefaultThreadFactory("avocet-handler", true));
+    threads = new HandlerPool(network);
   }
 
   CompletableFuture<Void> start() {
@@ -214,17 +209,11 @@ final class Worker {
       LOG.log(Level.ERROR, "the worker of " + String.join(", ", options.subscriptions())
           + " pauses: " + overdue + " handlers are running past their time limit");
     }
-    addThreads(1);
-    invocation.ended().thenRunAsync(() -> addThreads(-1), network);
     invocation.ended().copy()
         .completeOnTimeout(null, HUNG_AFTER_MS, TimeUnit.MILLISECONDS)
         .thenRunAsync(() -> {
           overdue--;
           updateMembership();
         }, network);
-  }
-
-  private void addThreads(int count) {
-    threads.setCorePoolSize(threads.getCorePoolSize() + count);
   }
 }
