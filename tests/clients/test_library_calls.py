@@ -84,7 +84,9 @@ class Calls:
     @tier.deep_only
     def test_the_deadline_and_the_bound_while_the_cluster_is_away(self):
         self.group(declared=True)
-        client = self.connect(proxy := self.proxy(), timeout="3s", max_pending_bytes=35000)
+        client, proxy = self.connect(), self.proxy()  # a JVM needs longer for its first connection
+        client.call("close")
+        client.call("connect", urls(proxy), timeout="3s", max_pending_bytes=35000)
         proxy.muted = True
         unknown = client.answer("enqueue", self.topic, 1)
         self.assert_error(unknown, "UnknownOutcomeError")
