@@ -124,6 +124,8 @@
 #define NAMES_MEMORY_LEVEL 5U
 /* Shares apply only while several logins hold something. */
 #define LONE_LOGIN_LEVEL 5U
+/* A declared group stays in the declared tenant of its first consumer. */
+#define TENANT_GROUPS_LEVEL 5U
 /* No record stops a refill, and a dead letter at QoS 0 can be replayed. */
 #define REFILL_ISOLATION_LEVEL 5U
 /* A group or member that stays due holds up no other in EXPIRE. */

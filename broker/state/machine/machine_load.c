@@ -397,6 +397,7 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
                        error_text(status));
         return status;
     }
+    tenants_review(m); /* the holder of a group depends on it */
     groups_sweep(m->groups);
     bodies_sweep(m->bodies);
     delayed_loaded(m->delayed);
@@ -410,7 +411,6 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
     (void)filter_index_foreach(m->subs.index, link_filter, m);
     link_queues(m);
     settings_review_quotas(m);
-    tenants_review(m);
     presence_sinks_review(m);
     return 0;
 }

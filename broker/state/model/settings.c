@@ -312,6 +312,7 @@ void settings_store(struct machine *m, const struct command_setting *c)
     }
     if (is_tenant) {
         tenants_review(m);
+        groups_review_tenants(m->groups);
     }
     limits_review(m);
 }

@@ -25,6 +25,13 @@ static void set_counted(struct group *g, bool counted)
     }
 }
 
+static bool stays_with_creator(const struct group *g)
+{
+    return g->groups->level >= TENANT_GROUPS_LEVEL && !g->policy.sink &&
+           !g->policy.stream &&
+           holder_id_of(holder_tenant(g->charge.creator)).kind == HOLDER_TENANT;
+}
+
 static struct holder *acquire_holder(const struct group *g)
 {
     if (g->policy.tenant.len > 0) {
@@ -33,7 +40,7 @@ static struct holder *acquire_holder(const struct group *g)
             (struct holder_id){HOLDER_TENANT, g->policy.tenant});
     }
     bool built_in = g->policy.stream && stream_is_named_by(g->filter);
-    if (!g->policy.declared || built_in) {
+    if (!g->policy.declared || built_in || stays_with_creator(g)) {
         return holder_ref(g->charge.creator);
     }
     struct buf name = {0};
@@ -65,6 +72,18 @@ void group_charge_review(struct group *g)
         move_lanes(g);
     }
     holdings_release(holdings_of(g), old);
+}
+
+void groups_review_tenants(struct groups *gs)
+{
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while (gs->level >= TENANT_GROUPS_LEVEL &&
+           (g = groups_next(gs, &cursor)) != NULL) {
+        if (g->policy.declared && g->charge.creator != NULL) {
+            group_charge_review(g);
+        }
+    }
 }
 
 void group_note_consumer(struct group *g, struct holder_id user)

@@ -1,6 +1,7 @@
 /* Charges a group to its holders. Its memory and its place among the readers
- * count for the user who created it. So does its backlog, unless it is declared
- * or names a tenant. Owner: the machine's thread. */
+ * count for the user who created it. So does its backlog, unless it names a
+ * tenant, or it is declared and that user is in no declared tenant.
+ * Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_CHARGE_H
 #define BROKER_STATE_GROUND_GROUPS_CHARGE_H
 
@@ -11,6 +12,7 @@
 #define GROUP_NAME_COPIES 4U
 
 struct group;
+struct groups;
 
 struct group_charge {
     struct holder *creator; /* a reference; stored from feature level 4 on */
@@ -22,6 +24,8 @@ struct group_charge {
 /* The user has joined through the log. The first one becomes the creator. Does
  * nothing below feature level 4. */
 void group_note_consumer(struct group *g, struct holder_id user);
+/* Call after holdings_regroup(). Linear in the groups. */
+void groups_review_tenants(struct groups *gs);
 /* Does its creator pay for a backlog that another tenant has consumed? A purge
  * then keeps the group and its dead letters. False for NULL. */
 bool group_serves_other_tenant(const struct group *g);
