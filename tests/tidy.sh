@@ -96,9 +96,10 @@ includes admin/json base
 includes admin/import "admin/json|$below"
 includes admin/avocetctl "admin/json|$below"
 includes admin/avocetctl/import "admin/(avocetctl|import|json)|$below"
-for folder in cluster definitions deploy history sinks streams tenants traces; do
+for folder in cluster deploy history sinks streams tenants traces; do
     includes admin/avocetctl/$folder "admin/(avocetctl(/import)?|json)|$below"
 done
+includes admin/avocetctl/definitions "admin/(avocetctl(/import|/tenants)?|json)|$below"
 includes admin/avocetctl/cli "admin/avocetctl(/[a-z]+)?|admin/json|$below"
 includes admin/http/walk "base"
 includes admin/http/validate "admin/json|$below"

@@ -32,7 +32,7 @@ struct control {
     const char *keep;                       /* backups */
     const char *topic, *client, *from, *to; /* of delayed messages */
     const char *username;
-    const char *reason;                 /* of dead letters */
+    const char *reason, *error;         /* of dead letters */
     const char *names[CERTS_NAMES_MAX]; /* each --name */
     const char *nodes;                  /* how many get a certificate */
     size_t name_count;

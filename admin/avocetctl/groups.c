@@ -368,7 +368,7 @@ static char *letters_path(const char *subscription, const char *suffix)
 static bool has_filter(const struct control *c)
 {
     return c->topic != NULL || c->reason != NULL || c->name_count > 0 ||
-           c->from != NULL || c->to != NULL;
+           c->error != NULL || c->from != NULL || c->to != NULL;
 }
 
 static void add_parameter(struct buf *query, const char *name,
@@ -403,6 +403,7 @@ static char *search_path(const struct control *c, const char *paging)
     buf_printf(&query, "?%s", paging);
     add_parameter(&query, "topic", c->topic);
     add_parameter(&query, "reason", c->reason);
+    add_parameter(&query, "like_error", c->error);
     add_parameter(&query, "delayed_id", c->names[0]);
     if (c->name_count > 1) {
         (void)control_usage("--name can be given only once");
@@ -454,6 +455,19 @@ int dead_letters_list(const struct control *c)
     return rc;
 }
 
+/* A node before version 0.5.0 ignores that filter, and lists every letter. */
+static int require_error_filter(const struct api_reply *r)
+{
+    for (size_t i = 0; i < json_array_size(r->warnings); i++) {
+        const char *text = json_string_value(json_array_get(r->warnings, i));
+        if (strstr(text, "like_error") != NULL) {
+            return control_error("this node does not support --error, so "
+                                 "nothing was changed; upgrade it");
+        }
+    }
+    return DONE;
+}
+
 /* Appends the ids of the letters that the options select. All are collected
  * before the first is replayed, because it may fail and match again. */
 static int find_letters(const struct control *c, json_t *ids)
@@ -464,6 +478,7 @@ static int find_letters(const struct control *c, json_t *ids)
     while (path != NULL) {
         struct api_reply r;
         rc = control_call(c, "GET", path, NULL, &r);
+        rc = rc != DONE ? rc : require_error_filter(&r);
         const json_t *rows = json_object_get(r.body, "data");
         const char *cursor = json_string_value(
             json_object_get(json_object_get(r.body, "meta"), "cursor"));
@@ -472,8 +487,9 @@ static int find_letters(const struct control *c, json_t *ids)
                               json_object_get(json_array_get(rows, i), "id"));
         }
         mem_free(path);
-        path =
-            cursor != NULL ? mem_printf("%s&cursor=%s", first, cursor) : NULL;
+        path = rc == DONE && cursor != NULL
+                   ? mem_printf("%s&cursor=%s", first, cursor)
+                   : NULL;
         api_reply_close(&r);
     }
     mem_free(first);

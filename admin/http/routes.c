@@ -67,6 +67,7 @@ const struct route http_routes[] = {
     CHANGE(HTTP_DELETE, "/api_key/{name}", KEYS, api_keys_delete),
     CHANGE(HTTP_POST, "/api_key/{name}/rotate", KEYS, api_keys_rotate),
     CHANGE(HTTP_POST, "/api_key/{name}/retire", KEYS, api_keys_retire),
+    {HTTP_GET, "/whoami", ROLE_ANY, 0, api_whoami_get},
     READ("/tenant_usage", ROUTE_FRESH, api_tenant_usage),
     READ("/tenants", ROUTE_FRESH, api_tenants_list),
     READ("/tenants/{name}", ROUTE_FRESH, api_tenants_get),

@@ -15,7 +15,7 @@ _avocetctl()
         mapfile -t COMPREPLY < <(compgen -W "0 1 2" -- "$cur")
         return
         ;;
-    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
+    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --error | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
         return
         ;;
     esac
@@ -24,7 +24,7 @@ _avocetctl()
     local i typed=()
     for ((i = 1; i < cword; i++)); do
         case ${words[i]} in
-        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
+        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --error | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
             ((i++))
             ;;
         -*) ;;
@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --algorithm --salt-position --mac --iterations --prune --keep" ;;
+        " ") next="--page --limit --topic --client --username --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --algorithm --salt-position --mac --iterations --prune --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -78,9 +78,9 @@ _avocetctl()
         "groups move "*) next="--yes --dry-run --discard" ;;
         "groups purge "*) next="--yes --dry-run" ;;
         "groups drain "*) next="--yes --dry-run" ;;
-        "dead-letters list "*) next="--page --limit --topic --name --reason --from --to" ;;
-        "dead-letters replay "*) next="--topic --name --reason --from --to --all" ;;
-        "dead-letters delete "*) next="--topic --name --reason --from --to --yes --all --dry-run" ;;
+        "dead-letters list "*) next="--page --limit --topic --name --reason --error --from --to" ;;
+        "dead-letters replay "*) next="--topic --name --reason --error --from --to --all" ;;
+        "dead-letters delete "*) next="--topic --name --reason --error --from --to --yes --all --dry-run" ;;
         "sinks list "*) next="--page --limit" ;;
         "bridges list "*) next="--page --limit" ;;
         "bridges delete "*) next="--discard" ;;

@@ -52,6 +52,7 @@ _avocetctl() {
         --username'[Select the messages of this MQTT user]:NAME:' \
         \*--name'[For delayed, dead-letters and history\: only this name]:NAME:' \
         --reason'[Only dead letters with this reason, such as rejected or max_deliveries]:REASON:' \
+        --error'[Only dead letters whose error contains this text]:TEXT:' \
         --from'[Only delayed messages due, or dead letters and records made, at or after TIME]:TIME:' \
         --to'[Only delayed messages due, or dead letters and records made, at or before TIME]:TIME:' \
         --qos'[QoS\: 0, 1 or 2]:N:' \

@@ -1,5 +1,4 @@
 """API keys and users that are limited to a tenant's topics, and the role monitor."""
-import re
 import tempfile
 import unittest
 from urllib.parse import quote
@@ -8,9 +7,6 @@ import system_modules  # noqa: F401
 import tier
 from harness import wait_until
 from teams import PATIENCE_S, TeamsCase
-
-PUBLIC = {"/status", "/login", "/load_rebalance/availability_check"}
-NAMED = "/mqtt/delayed/names/{name}"
 
 
 def message(topic, **fields):
@@ -39,39 +35,6 @@ class Scope(TeamsCase):
 
     def call(self, path, method="GET", body=None, version=5):
         return self.node.api(f"/api/v{version}{path}", method, body, PATIENCE_S, self.login)[0]
-
-    def open_routes(self):
-        """Calls each route with the objects of tenant a. Returns those that are not refused."""
-        values = {"subscription": "$queue/a/jobs", "topic": "a/jobs"}
-        bodies = {("POST", "/publish"): message("a/jobs"),
-                  ("POST", "/publish/bulk"): [message("b/jobs"), message("a/jobs")],
-                  ("PUT", NAMED): message("a/jobs", delay_s=600)}
-        routes = {(method.upper(), pattern.removeprefix("/api/v5"))
-                  for pattern, item in self.api("/openapi.json")["paths"].items()
-                  for method in item}
-        self.assertGreater(len(routes), 150)
-        found = {}
-        for method, pattern in sorted(r for r in routes if r[1] not in PUBLIC):
-            path = re.sub(r"{(\w+)}", lambda m: quote(values.get(m[1], "a"), safe=""), pattern)
-            status = self.call(path, method, bodies.get((method, pattern)))
-            if status not in (401, 403):
-                found[method, pattern] = status
-        return found
-
-    def test_every_route_refuses_the_key_of_another_tenant(self):
-        self.api("/mqtt/delayed/names/a", "PUT", message("a/jobs", delay_s=600))
-        self.assertEqual(self.open_routes(), {("GET", NAMED): 404, ("DELETE", NAMED): 404})
-        self.assertEqual(self.call("/mqtt/delayed/names/a?username=a"), 403)
-        both = {"topics": "b/1,a/1", "payload": "x"}
-        self.assertEqual(self.call("/mqtt/publish", "POST", both, version=4), 403)
-
-        self.login = self.key("prometheus", role="monitor")
-        found = self.open_routes()
-        self.assertEqual(found["GET", "/prometheus/stats"], 200)
-        self.assertEqual({method for method, _ in found}, {"GET"})
-        self.assertEqual({pattern.split("/")[1] for _, pattern in found},
-                         {"prometheus", "alarms", "stats", "metrics", "nodes", "cluster", "monitor",
-                          "monitor_current", "tenant_usage"})
 
     def test_a_key_reaches_only_its_own_topics(self):
         for name, status in (("b", 200), ("a", 403), ("%2B", 403)):

@@ -14,7 +14,8 @@
     "ID is a MSGID from 'groups queue', or the user property job-id."
 
 #define LETTER_FILTERS                                                         \
-    (OPTION(TOPIC) | OPTION(REASON) | OPTION(NAME) | OPTION(FROM) | OPTION(TO))
+    (OPTION(TOPIC) | OPTION(REASON) | OPTION(ERROR) | OPTION(NAME) |           \
+     OPTION(FROM) | OPTION(TO))
 
 const struct ctl_command commands_messages[] = {
     {

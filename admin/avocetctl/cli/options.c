@@ -55,6 +55,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_REASON] = {"reason", 0, "REASON", AT(reason),
                        "Only dead letters with this reason, such as rejected "
                        "or max_deliveries."},
+    [OPTION_ERROR] = {"error", 0, "TEXT", AT(error),
+                      "Only dead letters whose error contains this text."},
     [OPTION_FROM] = {"from", 0, "TIME", AT(from),
                      "Only delayed messages due, or dead letters and records "
                      "made, at or after TIME."},

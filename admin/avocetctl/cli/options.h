@@ -25,6 +25,7 @@ enum option_id {
     OPTION_USERNAME,
     OPTION_NAME,
     OPTION_REASON,
+    OPTION_ERROR,
     OPTION_FROM,
     OPTION_TO,
     OPTION_QOS,

@@ -3,6 +3,7 @@
 #include "admin/avocetctl/definitions/conflicts.h"
 #include "admin/avocetctl/format.h"
 #include "admin/avocetctl/import/console.h"
+#include "admin/avocetctl/tenants/lost_access.h"
 #include "admin/json/reply.h"
 #include "broker/mqtt/levels.h"
 
@@ -17,7 +18,8 @@ struct plan {
     json_t *file;
     struct section sections[SECTIONS];
     bool applies;
-    json_t *steps; /* those that were reported */
+    json_t *steps;  /* those that were reported */
+    json_t *losses; /* lost_access_find() */
 };
 
 static void plan_init(struct plan *p, const struct control *c)
@@ -37,6 +39,7 @@ static void plan_close(struct plan *p)
     }
     json_decref(p->file);
     json_decref(p->steps);
+    json_decref(p->losses);
 }
 
 /* ---- reading and checking */
@@ -124,6 +127,20 @@ static int check(struct plan *p)
     return valid ? conflicts_check(p->sections, p->control->prune) : FAILED;
 }
 
+static void find_losses(struct plan *p)
+{
+    const struct section *s = &p->sections[SECTION_TENANTS];
+    json_t *after = p->control->prune ? json_object() : json_copy(s->stored);
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(s->file, name, value)
+    {
+        (void)json_object_set(after, name, section_result(s, name));
+    }
+    p->losses = lost_access_find(p->control, s->stored, after);
+    json_decref(after);
+}
+
 /* ---- reporting; it shows only what the node has redacted */
 
 static void print_value(char sign, const char *field, const json_t *value)
@@ -157,10 +174,13 @@ static void report(struct plan *p, const struct section *s, const char *name,
     json_t *before = json_object_get(s->stored, name);
     const char *action = before == NULL ? "create" : "update";
     action = after == NULL ? "remove" : action;
+    json_t *losses =
+        s->id == SECTION_TENANTS ? json_object_get(p->losses, name) : NULL;
     json_array_append_new(p->steps,
-                          json_pack("{s:s,s:s,s:s,s:O?,s:O?}", "action", action,
-                                    "section", section_name(s->id), "name",
-                                    name, "before", before, "after", after));
+                          json_pack("{s:s,s:s,s:s,s:O?,s:O?,s:O*}", "action",
+                                    action, "section", section_name(s->id),
+                                    "name", name, "before", before, "after",
+                                    after, "warnings", losses));
     if (p->control->json) {
         return;
     }
@@ -172,6 +192,9 @@ static void report(struct plan *p, const struct section *s, const char *name,
     if (!p->applies) {
         print_side('-', before, after);
         print_side('+', after, before);
+    }
+    for (size_t i = 0; i < json_array_size(losses); i++) {
+        printf("  ! %s\n", json_string_value(json_array_get(losses, i)));
     }
 }
 
@@ -267,6 +290,7 @@ static int run(const struct control *c, bool applies)
     rc = rc != DONE ? rc : read_cluster(&p);
     rc = rc != DONE ? rc : check(&p);
     if (rc == DONE) {
+        find_losses(&p);
         rc = run_steps(&p);
     } else if (applies) {
         (void)control_error("nothing was changed");

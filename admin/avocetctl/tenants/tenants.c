@@ -1,6 +1,7 @@
 #include "admin/avocetctl/tenants/tenants.h"
 
 #include "admin/avocetctl/deletion.h"
+#include "admin/avocetctl/tenants/lost_access.h"
 #include "base/mem.h"
 #include "base/units.h"
 
@@ -94,6 +95,39 @@ static bool add_field(json_t *body, const char *word)
     return true;
 }
 
+/* The definitions by name, or NULL if they cannot be read. */
+static json_t *read_tenants(const struct control *c)
+{
+    char error[API_ERROR_SIZE] = "";
+    struct api_reply r;
+    bool listed = api_call(&c->api, "GET", "/tenants", NULL, &r, error) == 0 &&
+                  r.status == 200;
+    json_t *all = listed ? json_object() : NULL;
+    for (size_t i = 0; listed && i < json_array_size(r.body); i++) {
+        json_t *row = json_array_get(r.body, i);
+        (void)json_object_set(
+            all, json_string_value(json_object_get(row, "name")), row);
+    }
+    api_reply_close(&r);
+    return all;
+}
+
+/* Takes the tenants from before a change, and returns its exit code `rc`. */
+static int warn_of_losses(const struct control *c, json_t *before, int rc)
+{
+    json_t *after = rc == DONE && before != NULL ? read_tenants(c) : NULL;
+    json_t *all = after != NULL ? lost_access_find(c, before, after) : NULL;
+    const json_t *losses = json_object_get(all, c->words[0]);
+    for (size_t i = 0; i < json_array_size(losses); i++) {
+        (void)control_error("warning: %s",
+                            json_string_value(json_array_get(losses, i)));
+    }
+    json_decref(all);
+    json_decref(after);
+    json_decref(before);
+    return rc;
+}
+
 int ctl_tenants_set(const struct control *c)
 {
     json_t *body = json_object();
@@ -106,14 +140,17 @@ int ctl_tenants_set(const struct control *c)
         }
     }
     char *path = control_path("/tenants/", c->words[0], "");
+    json_t *before = read_tenants(c);
     int rc = control_change(c, "PUT", path, body);
     mem_free(path);
-    return rc;
+    return warn_of_losses(c, before, rc);
 }
 
 int ctl_tenants_delete(const struct control *c)
 {
-    return control_call_named(c, "DELETE", "/tenants/", "");
+    json_t *before = read_tenants(c);
+    return warn_of_losses(c, before,
+                          control_call_named(c, "DELETE", "/tenants/", ""));
 }
 
 /* Follows the cursor, and adds up the counts. */

@@ -207,8 +207,9 @@ static const char *who_may(const struct route *r)
         return "No authentication required";
     case ROLE_VIEWER:
     case ROLE_MONITOR:
-        return route_is_monitoring(r) ? "Monitors, viewers and administrators"
-                                      : "Viewers and administrators";
+        return route_is_open_to_role(r, ROLE_MONITOR)
+                   ? "Monitors, viewers and administrators"
+                   : "Viewers and administrators";
     case ROLE_PUBLISHER:
         return "Publishers and administrators";
     case ROLE_BACKUP:

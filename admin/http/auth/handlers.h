@@ -31,6 +31,7 @@ void api_tenants_put(struct request *q);
 void api_tenants_delete(struct request *q);
 
 /* users.c */
+void api_whoami_get(struct request *q);
 void api_users_list(struct request *q);
 void api_users_create(struct request *q);
 void api_users_get(struct request *q);

@@ -2,6 +2,7 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/role_change.h"
 #include "admin/http/auth/scope_marks.h"
 #include "admin/http/auth/tenants.h"
 #include "admin/http/core/caller.h"
@@ -228,7 +229,7 @@ static void update_read(struct request *q, struct job *j)
 
 static void update_turn(struct request *q)
 {
-    records_read(q, "user", request_parameter(q, 0), update_read);
+    role_change_read_login(q, false, update_read);
 }
 
 void api_users_update(struct request *q)

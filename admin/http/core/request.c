@@ -109,6 +109,7 @@ void request_destroy(struct request *q)
     buf_close(&q->path);
     buf_close(&q->api_path);
     buf_close(&q->who);
+    mem_free(q->scope);
     buf_close(&q->query_text);
     buf_close(&q->parameters.text);
     mem_free(q);

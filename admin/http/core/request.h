@@ -15,6 +15,7 @@
 
 struct evhttp_request;
 struct http;
+struct tenant;
 
 #define REQUEST_TIMEOUT_MS 5000u
 #define REQUEST_BODY_MAX   (1u << 20)
@@ -62,6 +63,9 @@ struct request {
     bool must_change;    /* its password, before anything else */
     bool wrong_password; /* `who` is who it says to be */
     struct token_state *token; /* see auth/token_store.h; may be NULL */
+    /* The tenant of a `scoped` caller, else NULL. It is one allocation, which
+     * does not change once the handler runs, so jobs may read it. */
+    struct tenant *scope;
     /* Begins anew after this node has caught up; once. */
     void (*again)(struct request *q);
     uint64_t now_ms; /* the date that relative times refer to */

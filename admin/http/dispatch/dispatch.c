@@ -174,14 +174,13 @@ static void to_fresh(struct request *q)
     fresh_wait(q, caught_up);
 }
 
-/* `scope` is NULL for a caller that no tenant limits. */
-static void dispatch(struct request *q, const struct tenant *scope)
+static void dispatch(struct request *q)
 {
     const struct route *route = q->route;
     const json_t *operation = operation_of(q);
     if (!take_body(q, operation) || !translate_body(q) ||
         !validate(q, q->route == route ? operation : operation_of(q)) ||
-        (scope != NULL && !scope_authorize_body(q, scope))) {
+        !scope_authorize_body(q)) {
         return;
     }
     route = q->route;
@@ -203,8 +202,7 @@ static void dispatch(struct request *q, const struct tenant *scope)
 void request_route(struct request *q)
 {
     const struct route *route = q->route;
-    if (!role_allows(q->role, route->role) &&
-        !(q->role == ROLE_MONITOR && route_is_monitoring(route))) {
+    if (!route_is_open_to_role(route, q->role)) {
         request_error(q, 403, "UNAUTHORIZED_ROLE",
                       "the role %s is not permitted to use this endpoint",
                       role_name(q->role));
@@ -232,6 +230,6 @@ void request_route(struct request *q)
     if (q->scoped) {
         scope_authorize(q, dispatch);
     } else {
-        dispatch(q, NULL);
+        dispatch(q);
     }
 }

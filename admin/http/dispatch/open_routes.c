@@ -13,14 +13,26 @@ static const struct {
     {"/publish/bulk", HTTP_POST, SCOPE_MESSAGES},
     {"/mqtt/delayed/names/{name}", HTTP_GET | HTTP_PUT | HTTP_DELETE,
      SCOPE_MESSAGES},
-    {"/mqtt/delayed/messages", HTTP_GET, SCOPE_QUERY_TOPIC},
+    {"/mqtt/delayed/messages", HTTP_GET | HTTP_DELETE, SCOPE_TOPIC_LIST},
+    {"/mqtt/delayed/messages/{node}/{msgid}", HTTP_GET | HTTP_PUT | HTTP_DELETE,
+     SCOPE_DELAYED},
+    {"/mqtt/delayed/unmatched", HTTP_GET | HTTP_DELETE, SCOPE_TOPIC_LIST},
+    {"/mqtt/delayed/unmatched/replay", HTTP_POST, SCOPE_FILTERED},
     {"/mqtt/delayed/messages/{topic}", HTTP_DELETE, SCOPE_PATH_TOPIC},
-    {"/mqtt/retainer/messages", HTTP_GET | HTTP_DELETE, SCOPE_QUERY_TOPIC},
+    {"/mqtt/retainer/messages", HTTP_GET, SCOPE_TOPIC_LIST},
+    {"/mqtt/retainer/messages", HTTP_DELETE, SCOPE_QUERY_TOPIC},
     {"/mqtt/retainer/message/{topic}", HTTP_GET | HTTP_DELETE,
      SCOPE_PATH_TOPIC},
-    {"/history", HTTP_GET, SCOPE_QUERY_TOPIC},
+    {"/history", HTTP_GET, SCOPE_TOPIC_LIST},
+    {"/alarms", HTTP_GET, SCOPE_FILTERED},
+    {"/backlogs", HTTP_GET, SCOPE_FILTERED},
+    {"/dead_letters", HTTP_GET, SCOPE_FILTERED},
+    {"/shared_groups", HTTP_GET, SCOPE_FILTERED},
     {GROUP, HTTP_GET, SCOPE_GROUP},
     {GROUP "/messages", HTTP_GET, SCOPE_GROUP},
+    {GROUP "/messages/{job}", HTTP_DELETE, SCOPE_GROUP},
+    {GROUP "/messages/{job}/retry", HTTP_POST, SCOPE_GROUP},
+    {GROUP "/monitor", HTTP_GET, SCOPE_GROUP},
     {GROUP "/inflight", HTTP_GET, SCOPE_GROUP},
     {GROUP "/keys", HTTP_GET, SCOPE_GROUP},
     {GROUP "/pause", HTTP_POST, SCOPE_GROUP},
@@ -28,8 +40,11 @@ static const struct {
     {GROUP "/retry", HTTP_POST, SCOPE_GROUP},
     {GROUP "/dead_letters", HTTP_GET | HTTP_DELETE, SCOPE_LETTERS},
     {GROUP "/dead_letters/replay", HTTP_POST, SCOPE_LETTERS},
+    {"/streams", HTTP_GET, SCOPE_FILTERED},
+    {"/stream/{name}", HTTP_GET, SCOPE_STREAM},
     {"/stream/{name}/messages", HTTP_GET, SCOPE_STREAM},
     {"/tenant_usage", HTTP_GET, SCOPE_USAGE},
+    {"/whoami", HTTP_GET, SCOPE_SELF},
     {"/logout", HTTP_POST, SCOPE_SELF},
     {"/users/{username}/change_pwd", HTTP_POST, SCOPE_OWN_NAME},
 };
@@ -62,7 +77,7 @@ enum scope_check route_scope_check(const struct route *route)
     return SCOPE_CLOSED;
 }
 
-bool route_is_monitoring(const struct route *route)
+static bool is_monitoring(const struct route *route)
 {
     for (size_t i = 0; i < sizeof monitor_routes / sizeof *monitor_routes;
          i++) {
@@ -71,4 +86,10 @@ bool route_is_monitoring(const struct route *route)
         }
     }
     return false;
+}
+
+bool route_is_open_to_role(const struct route *route, enum role role)
+{
+    return role_allows(role, route->role) ||
+           (role == ROLE_MONITOR && is_monitoring(route));
 }

@@ -12,15 +12,18 @@ enum scope_check {
     SCOPE_OWN_NAME,    /* the login that the path names is the caller */
     SCOPE_MESSAGES,    /* each destination in the body, and no ?username= */
     SCOPE_QUERY_TOPIC, /* ?topic= */
+    SCOPE_FILTERED,    /* nothing: the handler applies visible.h */
+    SCOPE_TOPIC_LIST,  /* the same, and ?topic= if it is given */
     SCOPE_PATH_TOPIC,
+    SCOPE_DELAYED, /* the topic of the delayed message in the path */
     SCOPE_GROUP,
     SCOPE_LETTERS, /* the group, and all its dead letters */
     SCOPE_STREAM,
-    SCOPE_USAGE, /* ?name= */
+    SCOPE_USAGE, /* ?name= if it is given */
 };
 enum scope_check route_scope_check(const struct route *route);
 
-/* Is it open to the role monitor? Such a route returns no payload. */
-bool route_is_monitoring(const struct route *route);
+/* The routes that are open to the role monitor return no payload. */
+bool route_is_open_to_role(const struct route *route, enum role role);
 
 #endif

@@ -2,16 +2,16 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/dispatch/open_routes.h"
+#include "admin/http/dispatch/visible.h"
 #include "base/mem.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/groups/groups.h"
-#include "broker/state/ground/store/holdings.h"
 #include "broker/state/model/streams.h"
 #include "broker/state/model/tenants.h"
-#include "broker/state/quota/quota.h"
-#include "plugins/kit/filter.h"
+
+#include <assert.h>
 
 struct scope_job {
     struct job job;
@@ -20,20 +20,10 @@ struct scope_job {
     const char *refusal;     /* NULL: permitted */
 };
 
-static bool covers(const struct tenant *t, struct bytes filter)
-{
-    for (size_t i = 0; i < t->topic_count && filter.len > 0; i++) {
-        if (filter_covers(t->topics[i], filter)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* ---- on the cluster thread */
 
-const struct tenant *scope_of(const struct machine *m, bool by_key,
-                              struct bytes name)
+const struct tenant *tenant_of_api_login(const struct machine *m, bool by_key,
+                                         struct bytes name)
 {
     struct buf login = {0};
     buf_add_str(&login, by_key ? "key:" : "user:");
@@ -41,43 +31,30 @@ const struct tenant *scope_of(const struct machine *m, bool by_key,
     const struct tenant *t =
         tenant_of(m, (struct delayed_owner){true, buf_bytes(&login)});
     buf_close(&login);
+    return t;
+}
+
+const struct tenant *scope_of(const struct machine *m, bool by_key,
+                              struct bytes name)
+{
+    const struct tenant *t = tenant_of_api_login(m, by_key, name);
     return t != NULL && t->topic_count > 0 ? t : NULL;
 }
 
-static bool owns(const struct tenant *t, const struct holder *h)
-{
-    return holder_belongs_to(h, (struct holder_id){HOLDER_TENANT, t->name});
-}
-
-/* NULL if the tenant has no such group. */
-static const struct group *find_own_group(struct machine *m,
-                                          const struct tenant *t,
-                                          struct bytes subscription)
-{
-    struct topic_filter f;
-    if (topic_filter_parse(&f, subscription) != 0 || f.group.len == 0 ||
-        !covers(t, f.filter)) {
-        return NULL;
-    }
-    const struct group *g = groups_find(machine_groups(m), f.group, f.filter);
-    return g != NULL && owns(t, g->charge.holder) ? g : NULL;
-}
-
-/* A list outlives its group. One from below feature level 4 has no holder. */
-static bool owns_letters(struct machine *m, const struct tenant *t,
-                         const struct group *g)
-{
-    const struct lane *list = group_letters(machine_quotas(m)->lanes, g);
-    const struct holder *h = list != NULL ? lane_first_holder(list) : NULL;
-    return h == NULL || owns(t, h);
-}
-
-static bool owns_stream(const struct machine *m, const struct tenant *t,
-                        struct bytes name)
+static bool has_stream(const struct machine *m, const struct tenant *t,
+                       struct bytes name)
 {
     struct stream_info s;
-    return stream_find(m, name, &s) && bytes_equal(s.record.tenant, t->name) &&
-           covers(t, s.record.filter);
+    return stream_find(m, name, &s) && scope_has_stream(t, &s.record);
+}
+
+static bool has_delayed(struct machine *m, const struct tenant *t,
+                        struct bytes msgid)
+{
+    uint64_t id = 0;
+    struct delayed_view v;
+    return text_hex(msgid, &id) && delayed_get(machine_delayed(m), id, &v) &&
+           scope_has_topic(t, v.message.topic);
 }
 
 static const char *require(bool condition, const char *refusal)
@@ -88,12 +65,15 @@ static const char *require(bool condition, const char *refusal)
 static const char *check_group(struct machine *m, const struct tenant *t,
                                const struct request *q)
 {
-    const struct group *g = find_own_group(m, t, request_parameter(q, 0));
-    if (g == NULL) {
+    const struct bytes name = request_parameter(q, 0);
+    bool wants_letters = route_scope_check(q->route) == SCOPE_LETTERS;
+    if (wants_letters && scope_has_letters(t, m, name)) {
+        return NULL;
+    }
+    if (!scope_has_group(t, groups_named(machine_groups(m), name))) {
         return "the tenant has no such group within its topics";
     }
-    return require(route_scope_check(q->route) != SCOPE_LETTERS ||
-                       owns_letters(m, t, g),
+    return require(!wants_letters,
                    "the group has dead letters from before it belonged to the "
                    "tenant; ask an operator to replay or delete them");
 }
@@ -104,6 +84,7 @@ static const char *check_target(struct machine *m, const struct tenant *t,
     const struct bytes target = request_parameter(q, 0);
     switch (route_scope_check(q->route)) {
     case SCOPE_SELF:
+    case SCOPE_FILTERED:
         return NULL;
     case SCOPE_OWN_NAME:
         return require(bytes_equal(target, buf_bytes(&q->who)),
@@ -111,20 +92,29 @@ static const char *check_target(struct machine *m, const struct tenant *t,
     case SCOPE_MESSAGES:
         return require(query_get(&q->query, "username").p == NULL,
                        "it cannot use ?username=");
+    case SCOPE_TOPIC_LIST:
+        return require(!query_has(&q->query, "topic") ||
+                           scope_has_topic(t, query_get(&q->query, "topic")),
+                       "the topic filter reaches beyond the tenant's topics");
+    case SCOPE_DELAYED:
+        return require(has_delayed(m, t, request_parameter(q, 1)),
+                       "the tenant has no such delayed message; it may already "
+                       "be published");
     case SCOPE_QUERY_TOPIC:
-        return require(covers(t, query_get(&q->query, "topic")),
+        return require(scope_has_topic(t, query_get(&q->query, "topic")),
                        "set ?topic= to a filter within the tenant's topics");
     case SCOPE_PATH_TOPIC:
-        return require(covers(t, target),
+        return require(scope_has_topic(t, target),
                        "the topic is outside the tenant's topics");
     case SCOPE_GROUP:
     case SCOPE_LETTERS:
         return check_group(m, t, q);
     case SCOPE_STREAM:
-        return require(owns_stream(m, t, target),
+        return require(has_stream(m, t, target),
                        "the tenant has no such stream within its topics");
     case SCOPE_USAGE:
-        return require(bytes_equal(query_get(&q->query, "name"), t->name),
+        return require(!query_has(&q->query, "name") ||
+                           bytes_equal(query_get(&q->query, "name"), t->name),
                        "set ?name= to the tenant's name");
     case SCOPE_CLOSED:
         break;
@@ -148,24 +138,41 @@ static void check_run(void *owner, struct job *j)
 
 /* ---- on the admin thread */
 
+/* Returns one allocation, or NULL if the caller has no tenant. */
+static struct tenant *copy_tenant(const struct scope_job *s)
+{
+    if (s->name.len == 0) {
+        return NULL;
+    }
+    struct tenant *t = mem_alloc(sizeof *t + s->name.len + s->tenant.len);
+    uint8_t *name = (uint8_t *)(t + 1);
+    uint8_t *value = name + s->name.len;
+    (void)bytes_put(name, buf_bytes(&s->name));
+    (void)bytes_put(value, buf_bytes(&s->tenant));
+    bool valid = tenant_decode(bytes_of(value, s->tenant.len), t);
+    assert(valid);
+    t->name = bytes_of(name, s->name.len);
+    return t;
+}
+
 static void check_done(struct request *q, struct job *j)
 {
     const struct scope_job *s = (const struct scope_job *)j;
-    struct tenant t;
-    if (s->name.len == 0 || !tenant_decode(buf_bytes(&s->tenant), &t)) {
+    assert(q->scope == NULL);
+    q->scope = copy_tenant(s);
+    if (q->scope == NULL) {
         request_error(q, 403, "UNAUTHORIZED_TENANT",
                       "this login no longer belongs to a tenant with topics; "
                       "add it to one with `avocetctl tenants set`, or update "
                       "the login with scoped=false");
         return;
     }
-    t.name = buf_bytes(&s->name);
     if (s->refusal != NULL) {
         request_error(q, 403, "UNAUTHORIZED_TENANT",
                       "this login is limited to tenant \"%s\": %s",
-                      BYTES_TEXT(t.name), s->refusal);
+                      BYTES_TEXT(q->scope->name), s->refusal);
     } else {
-        s->then(q, &t);
+        s->then(q);
     }
 }
 
@@ -193,7 +200,8 @@ static bool authorize_message(struct request *q, const struct tenant *t,
     struct topic_publish parsed;
     if (topic_name_check(rest) == 0 &&
         step_parse_topic(&step, &rest) == STEP_OK &&
-        topic_publish_parse(&parsed, rest) == 0 && covers(t, parsed.topic)) {
+        topic_publish_parse(&parsed, rest) == 0 &&
+        scope_has_topic(t, parsed.topic)) {
         return true;
     }
     request_error(
@@ -203,9 +211,11 @@ static bool authorize_message(struct request *q, const struct tenant *t,
     return false;
 }
 
-bool scope_authorize_body(struct request *q, const struct tenant *t)
+bool scope_authorize_body(struct request *q)
 {
-    if (route_scope_check(q->route) != SCOPE_MESSAGES || q->body == NULL) {
+    const struct tenant *t = q->scope;
+    if (t == NULL || route_scope_check(q->route) != SCOPE_MESSAGES ||
+        q->body == NULL) {
         return true;
     }
     for (size_t i = 0; i < json_array_size(q->body); i++) {

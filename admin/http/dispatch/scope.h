@@ -13,15 +13,18 @@
 struct machine;
 struct tenant;
 
-/* The tenant that limits this login, or NULL. On the cluster thread. */
+/* The declared tenant of this login, or NULL. On the cluster thread. */
+const struct tenant *tenant_of_api_login(const struct machine *m, bool by_key,
+                                         struct bytes name);
+/* The same, but only if the tenant limits the login. */
 const struct tenant *scope_of(const struct machine *m, bool by_key,
                               struct bytes name);
 
-/* Checks the route, path and query of a limited caller. Answers 403 or calls
- * `then`; the tenant is valid during that call. */
-typedef void scope_fn(struct request *q, const struct tenant *t);
+/* Checks the route, path and query of a limited caller. Answers 403, or sets
+ * q->scope and calls `then`. */
+typedef void scope_fn(struct request *q);
 void scope_authorize(struct request *q, scope_fn *then);
 /* Checks the parsed body. Returns false after answering 403. */
-bool scope_authorize_body(struct request *q, const struct tenant *t);
+bool scope_authorize_body(struct request *q);
 
 #endif

@@ -3,6 +3,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/group_name.h"
+#include "admin/http/messages/group_walk.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/letter_ids.h"
 #include "admin/http/messages/peek.h"
@@ -47,7 +48,7 @@ void api_dead_letters_list(struct request *q)
 /* ---- GET /dead_letters: also of groups that no longer exist */
 
 struct summary {
-    struct job job;
+    struct group_walk walk;
     struct page page;
     uint64_t total;
     struct buf rows;
@@ -56,6 +57,24 @@ struct summary {
 static void summary_drop(struct job *j)
 {
     buf_close(&((struct summary *)j)->rows);
+}
+
+static void summary_put(struct summary *s, const struct lane *lane)
+{
+    buf_add_blob(&s->rows, buf_bytes(&lane->name));
+    buf_add_u64(&s->rows, lane->count);
+    buf_add_u64(&s->rows, lane->bytes);
+}
+
+/* A tenant's page cannot be found by its position among all lists. */
+static void summary_visit(struct group_walk *w, const struct lane *lane)
+{
+    struct summary *s = (struct summary *)w;
+    if (s->total >= s->page.skip && s->total - s->page.skip < s->page.limit &&
+        s->rows.len <= REQUEST_PAGE_BYTES_MAX) {
+        summary_put(s, lane);
+    }
+    s->total++;
 }
 
 static void summary_run(void *owner, struct job *j)
@@ -72,10 +91,7 @@ static void summary_run(void *owner, struct job *j)
          i < s->total && i < s->page.skip + s->page.limit &&
          s->rows.len <= REQUEST_PAGE_BYTES_MAX;
          i++) {
-        const struct lane *lane = lanes_named_next(lanes, &pos);
-        buf_add_blob(&s->rows, buf_bytes(&lane->name));
-        buf_add_u64(&s->rows, lane->count);
-        buf_add_u64(&s->rows, lane->bytes);
+        summary_put(s, lanes_named_next(lanes, &pos));
     }
 }
 
@@ -104,12 +120,21 @@ static void summary_done(struct request *q, struct job *j)
 
 void api_dead_letters_summary(struct request *q)
 {
+    static const struct group_walk_steps steps = {.visit_letters =
+                                                      summary_visit,
+                                                  .done = summary_done,
+                                                  .drop = summary_drop};
     struct page page;
-    if (request_page(q, &page)) {
-        struct summary *s = mem_zalloc(1, sizeof *s);
-        s->page = page;
-        s->job.drop = summary_drop;
-        job_cluster(q->http, q, &s->job, summary_run, summary_done);
+    if (!request_page(q, &page)) {
+        return;
+    }
+    struct summary *s = mem_zalloc(1, sizeof *s);
+    s->page = page;
+    if (q->scope != NULL) {
+        group_walk_start(q->http, q, &s->walk, &steps);
+    } else {
+        s->walk.job.drop = summary_drop;
+        job_cluster(q->http, q, &s->walk.job, summary_run, summary_done);
     }
 }
 
@@ -295,11 +320,17 @@ void api_dead_letters_change(struct request *q)
         !request_has_level(q, LETTERS_LEVEL, "managing dead letters")) {
         return;
     }
-    if (s->ids.len > 0 && q->method == HTTP_POST &&
-        !json_is_true(json_object_get(q->body, "ignore_missing"))) {
+    bool owns_list = q->scope == NULL || !letters_are_groupless(s->name);
+    bool is_strict = q->method == HTTP_POST &&
+                     !json_is_true(json_object_get(q->body, "ignore_missing"));
+    if (s->ids.len > 0 && (is_strict || !owns_list)) {
         letter_ids_require(q, s->name, buf_bytes(&s->ids), submit_change);
     } else if (s->ids.len == 0 && json_object_get(q->body, "ids") != NULL) {
         await_progress(q, 0, 0);
+    } else if (!owns_list) {
+        request_error(q, 403, "UNAUTHORIZED_TENANT",
+                      "all tenants share this list, so this login must select "
+                      "its messages: send their ids, or use --topic");
     } else {
         submit_change(q);
     }

@@ -11,6 +11,7 @@
  * cursor. Views point into the query. */
 struct delayed_filter {
     struct bytes topic, client_id, username, name; /* p NULL: any */
+    const struct tenant *scope;                    /* of the request */
     bool by_due; /* in the order of their time; else of their ids */
     uint64_t from_ms, to_ms;
     /* Where an answer ended, and how many that fit are still to be skipped:

@@ -3,6 +3,7 @@
 
 #include "admin/http/core/dates.h"
 #include "admin/http/core/node_names.h"
+#include "admin/http/dispatch/visible.h"
 #include "admin/http/walk/slice.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -73,6 +74,7 @@ bool delayed_filter_parse(struct request *q, struct delayed_filter *out)
     struct bytes sort = query_get(&q->query, "sort");
     *out = (struct delayed_filter){
         .topic = query_get(&q->query, "topic"),
+        .scope = q->scope,
         .client_id = query_get(&q->query, "clientid"),
         .username = query_get(&q->query, "username"),
         .name = query_get(&q->query, "delayed_id"),
@@ -98,7 +100,7 @@ bool delayed_filter_any(const struct delayed_filter *f)
 {
     return f->topic.p != NULL || f->client_id.p != NULL ||
            f->username.p != NULL || f->name.p != NULL || f->from_ms != 0 ||
-           f->to_ms != UINT64_MAX;
+           f->to_ms != UINT64_MAX || f->scope != NULL;
 }
 
 static bool fits(const struct delayed_filter *f, const struct delayed_view *v)
@@ -108,6 +110,7 @@ static bool fits(const struct delayed_filter *f, const struct delayed_view *v)
            (f->username.p == NULL || bytes_equal(f->username, v->username)) &&
            (f->name.p == NULL || bytes_equal(f->name, v->name) ||
             bytes_equal(f->name, delayed_short_name(v->name))) &&
+           scope_has_topic(f->scope, v->message.topic) &&
            (f->topic.p == NULL || topic_matches(f->topic, v->message.topic));
 }
 

@@ -1,6 +1,7 @@
 #include "admin/http/messages/group_walk.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/group_row.h"
 #include "broker/state/ground/groups/by_name.h"
 #include "broker/state/ground/store/lanes_named.h"
@@ -22,7 +23,9 @@ static bool visit(void *ctx, struct group *g)
         pause_at(w, g->name, g->filter);
         return false;
     }
-    w->steps->visit(w, g);
+    if (scope_has_group(w->scope, g)) {
+        w->steps->visit(w, g);
+    }
     w->slice_over = time_slice_is_over(w->slice);
     return true;
 }
@@ -40,7 +43,9 @@ static void walk_letters(struct group_walk *w)
             pause_at(w, buf_bytes(&lane->name), (struct bytes){0});
             return;
         }
-        w->steps->visit_letters(w, lane);
+        if (scope_has_letters(w->scope, w->machine, buf_bytes(&lane->name))) {
+            w->steps->visit_letters(w, lane);
+        }
         w->slice_over = time_slice_is_over(w->slice);
     }
 }
@@ -53,7 +58,7 @@ static void slice_run(void *owner, struct job *j)
     w->slice = time_slice_begin();
     w->slice_over = false;
     w->more = false;
-    if (!w->at_letters) {
+    if (!w->at_letters && w->steps->visit != NULL) {
         groups_list_from(machine_groups(w->machine), buf_bytes(&w->name),
                          buf_bytes(&w->filter), visit, w);
     }
@@ -90,6 +95,7 @@ void group_walk_start(struct http *h, struct request *q, struct group_walk *w,
                       const struct group_walk_steps *steps)
 {
     w->steps = steps;
+    w->scope = q != NULL ? q->scope : NULL;
     w->job.drop = walk_drop;
     job_cluster(h, q, &w->job, slice_run, slice_done);
 }

@@ -1,5 +1,6 @@
 /* A job that visits all shared groups by name and filter, in slices of time. A
  * group that exists throughout is visited once, and no name is visited twice.
+ * It skips what the request's caller may not see.
  * Owner: the admin thread, except where stated. */
 #ifndef ADMIN_HTTP_MESSAGES_GROUP_WALK_H
 #define ADMIN_HTTP_MESSAGES_GROUP_WALK_H
@@ -12,7 +13,8 @@
 struct group_walk;
 
 struct group_walk_steps {
-    /* On the cluster thread. Keep a group's id, never its address. */
+    /* On the cluster thread. Keep a group's id, never its address. May be NULL.
+     */
     void (*visit)(struct group_walk *w, struct group *g);
     /* Then likewise for each list of dead letters. May be NULL. */
     void (*visit_letters)(struct group_walk *w, const struct lane *lane);
@@ -28,6 +30,7 @@ struct group_walk {
     uint64_t now_ms;         /* cluster time of the latest slice */
 
     const struct group_walk_steps *steps;
+    const struct tenant *scope;
     struct buf name, filter; /* where the next slice begins */
     struct time_slice slice;
     bool slice_over, more, at_letters;

@@ -8,7 +8,6 @@
 #include "admin/http/core/routes_barrier.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
-#include "admin/http/messages/group_walk.h"
 #include "admin/http/messages/handlers.h"
 
 #include "admin/http/messages/policies.h"
@@ -61,71 +60,6 @@ static struct groups_job *groups_job_create(void)
     struct groups_job *g = mem_zalloc(1, sizeof *g);
     g->job.drop = groups_drop;
     return g;
-}
-
-/* ---- listing */
-
-struct list_job {
-    struct group_walk walk;
-    struct page page;
-    uint64_t total;
-    struct buf rows; /* group_row_put(), stored dead letters */
-};
-
-static void list_drop(struct job *j)
-{
-    buf_close(&((struct list_job *)j)->rows);
-}
-
-static uint64_t stored_letters(struct machine *m, const struct group *g)
-{
-    const struct lane *lane = group_letters(machine_lanes(m), g);
-    return lane == NULL ? 0 : lane->count;
-}
-
-static void list_visit(struct group_walk *w, struct group *g)
-{
-    struct list_job *l = (struct list_job *)w;
-    if (g->policy.stream) {
-        return; /* /streams lists those */
-    }
-    if (l->total >= l->page.skip && l->total - l->page.skip < l->page.limit &&
-        l->rows.len <= REQUEST_PAGE_BYTES_MAX) {
-        group_row_put(&l->rows, g);
-        buf_add_u64(&l->rows, stored_letters(w->machine, g));
-    }
-    l->total++;
-}
-
-static void list_done(struct request *q, struct job *j)
-{
-    const struct list_job *g = (struct list_job *)j;
-    if (!request_page_fits(q, g->rows.len)) {
-        return;
-    }
-    struct reader r = reader_of(buf_bytes(&g->rows));
-    struct group_row row;
-    json_t *rows = json_array();
-    while (group_row_next(&r, &row)) {
-        json_t *o = group_row_json(&row, g->walk.now_ms);
-        json_object_set_new(o, "dead_letters_stored",
-                            json_uint(reader_u64(&r)));
-        json_array_append_new(rows, o);
-    }
-    bool more = g->page.skip + g->page.limit < g->total;
-    request_reply(q, 200, page_render(&g->page, rows, g->total, more));
-}
-
-void api_groups_list(struct request *q)
-{
-    static const struct group_walk_steps steps = {
-        .visit = list_visit, .done = list_done, .drop = list_drop};
-    struct page page;
-    if (request_page(q, &page)) {
-        struct list_job *l = mem_zalloc(1, sizeof *l);
-        l->page = page;
-        group_walk_start(q->http, q, &l->walk, &steps);
-    }
 }
 
 /* ---- one group: the machine, then the workers of its members here */

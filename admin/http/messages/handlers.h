@@ -37,7 +37,6 @@ void api_jobs_retry(struct request *q);
 void api_jobs_delete(struct request *q);
 
 /* groups.c */
-void api_groups_list(struct request *q);
 void api_groups_get(struct request *q);
 void api_groups_configure(struct request *q);
 void api_groups_unset(struct request *q);

@@ -1,6 +1,7 @@
 /* GET /history: what happened to timers and jobs, the oldest record first. */
 #include "broker/replica/history.h"
 #include "admin/http/core/context.h"
+#include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -89,7 +90,7 @@ static bool matches(const struct query_job *s, const struct history_record *r)
             return false;
         }
     }
-    return true;
+    return scope_has_topic(s->job.request->scope, r->topic);
 }
 
 static bool add_record(struct history_search *search, uint64_t ts,

@@ -1,6 +1,8 @@
 #include "admin/http/messages/letter_filter.h"
 
 #include "admin/http/core/dates.h"
+#include "admin/http/dispatch/visible.h"
+#include "admin/http/walk/search.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/delayed.h"
@@ -11,6 +13,8 @@ bool letter_filter_parse(struct letter_filter *out, struct request *q)
         .topic = query_get(&q->query, "topic"),
         .reason = query_get(&q->query, "reason"),
         .delayed_id = query_get(&q->query, "delayed_id"),
+        .error = query_get(&q->query, "like_error"),
+        .scope = q->parameters.count == 0 ? q->scope : NULL,
         .from_ms = event_of_date(request_time(q, "gte_dead_at", 0)),
         .to_ms = event_of_date(request_time(q, "lte_dead_at", UINT64_MAX)),
     };
@@ -27,13 +31,16 @@ bool letter_filter_parse(struct letter_filter *out, struct request *q)
 bool letter_filter_is_empty(const struct letter_filter *f)
 {
     return f->topic.len == 0 && f->reason.len == 0 && f->delayed_id.len == 0 &&
-           f->from_ms == 0 && f->to_ms == UINT64_MAX;
+           f->error.len == 0 && f->scope == NULL && f->from_ms == 0 &&
+           f->to_ms == UINT64_MAX;
 }
 
 bool letter_filter_matches(const struct letter_filter *f,
                            const struct letter *letter)
 {
     return letter->dead_ms >= f->from_ms && letter->dead_ms <= f->to_ms &&
+           search_finds(f->error, letter->error) &&
+           scope_has_topic(f->scope, letter->message.topic) &&
            (f->reason.len == 0 ||
             bytes_equal_str(f->reason, letter_reason_name(letter->reason))) &&
            (f->delayed_id.len == 0 ||

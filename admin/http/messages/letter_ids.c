@@ -1,8 +1,10 @@
 #include "admin/http/messages/letter_ids.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/dispatch/visible.h"
 #include "base/mem.h"
 #include "broker/replica/backlog.h"
+#include "broker/state/routing/letters.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -12,6 +14,7 @@
 struct search {
     struct job job;
     struct bytes name;
+    const struct tenant *scope; /* only for a list that tenants share */
     void (*then)(struct request *q);
     uint64_t ids[LANE_REQUESTS_MAX]; /* in rising order */
     size_t count;
@@ -23,10 +26,19 @@ struct search {
 
 /* ---- on the cluster thread */
 
+static bool is_visible(const struct search *s, const struct lane_item *item)
+{
+    struct letter letter;
+    return s->scope == NULL ||
+           (letter_decode(&letter, (uint32_t)(s->ids[0] >> 32), item) &&
+            scope_has_topic(s->scope, letter.message.topic));
+}
+
 static bool on_record(void *ctx, const struct lane_item *item)
 {
     struct search *s = ctx;
-    s->found += item->receipt.position == (uint32_t)s->ids[s->found];
+    s->found += item->receipt.position == (uint32_t)s->ids[s->found] &&
+                is_visible(s, item);
     return s->found < s->count;
 }
 
@@ -60,7 +72,7 @@ static void search_run(void *owner, struct job *j)
         }
     }
     assert(lane != NULL);
-    if (lane->count == lane_span(lane)) { /* it has no holes */
+    if (s->scope == NULL && lane->count == lane_span(lane)) { /* no holes */
         s->found = s->count;
         job_back(j);
         return;
@@ -114,6 +126,7 @@ void letter_ids_require(struct request *q, struct bytes name, struct bytes ids,
     struct search *s = mem_zalloc(1, sizeof *s);
     struct reader in = reader_of(ids);
     s->name = name;
+    s->scope = letters_are_groupless(name) ? q->scope : NULL;
     s->then = then;
     s->count = ids.len / sizeof *s->ids;
     assert(s->count > 0 && s->count <= LANE_REQUESTS_MAX);

@@ -1,6 +1,7 @@
 /* Retained messages. */
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
+#include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
 
@@ -62,6 +63,10 @@ static struct retained_job *retained_job_create(struct bytes filter)
 static void look_at(void *ctx, const struct retained_item *item)
 {
     struct retained_job *r = ctx;
+    if (!scope_has_topic(r->job.request->scope,
+                         message_topic(item->body->message))) {
+        return;
+    }
     r->seen++;
     if (r->seen > r->page.skip + r->page.limit) {
         r->hasnext = true;
@@ -96,7 +101,7 @@ static void list_done(struct request *q, struct job *j)
     while (message_row_next(&reader, &row)) {
         json_array_append_new(rows, message_row_json(&row));
     }
-    bool filtered = query_has(&q->query, "topic");
+    bool filtered = query_has(&q->query, "topic") || q->scope != NULL;
     request_reply(q, 200,
                   page_render(&r->page, rows,
                               filtered ? PAGE_COUNT_UNKNOWN : r->total,

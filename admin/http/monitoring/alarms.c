@@ -84,8 +84,12 @@ void alarms_see(struct alarms *all, const struct findings *found)
         }
         a->looks += !a->seen;
         a->seen = true;
+        json_t *row = alarm_row_create(f);
+        if (f->object_is_gone) {
+            alarm_row_set_tenant(row, json_get_bytes(a->row, "tenant"));
+        }
         json_decref(a->row);
-        a->row = alarm_row_create(f);
+        a->row = row;
         if (a->looks <= alarm_kinds[a->kind].grace_s) {
             alarm_row_set_severity(a->row, SEVERITY_NOTICE);
         }
@@ -197,8 +201,8 @@ uint64_t alarms_revision(const struct alarms *all)
     return all->revision;
 }
 
-/* The severity, the summary's length and the causes follow a NUL, where
- * versions before 0.5.0 stop reading. */
+/* The severity, the summary's length, the tenant and the causes follow a NUL,
+ * where versions before 0.5.0 stop reading. */
 static void encode_message(struct buf *out, const struct alarm *a)
 {
     struct bytes message = json_get_bytes(a->row, "message");
@@ -208,6 +212,7 @@ static void encode_message(struct buf *out, const struct alarm *a)
     buf_add_u8(&blob, 0);
     buf_add_u8(&blob, (uint8_t)a->peak);
     buf_add_uvarint(&blob, json_get_bytes(a->row, "summary").len);
+    buf_add_blob(&blob, json_get_bytes(a->row, "tenant"));
     for (size_t i = 0; i < json_array_size(causes); i++) {
         buf_add_blob(&blob,
                      bytes_str(json_string_value(json_array_get(causes, i))));
@@ -233,6 +238,7 @@ static void decode_details(json_t *row, struct bytes message, struct reader in)
             row, "remedy",
             json_bytes(bytes_of(message.p + skip, message.len - skip)));
     }
+    alarm_row_set_tenant(row, reader_blob(&in));
     json_t *causes = json_array();
     while (!in.failed && reader_left(&in) > 0) {
         json_array_append_new(causes, json_bytes(reader_blob(&in)));

@@ -5,6 +5,8 @@
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/walk/ranking.h"
 #include "base/mem.h"
+#include "broker/state/model/tenants.h"
+#include "broker/state/quota/quota.h"
 
 #define LISTED     5U
 #define WAITING_MS 10000U /* a younger backlog is ordinary traffic */
@@ -17,6 +19,9 @@ struct survey {
     struct buf letters;         /* subscription, count, bytes */
     uint64_t groups, letter_groups;
     uint64_t late, late_ms;
+    struct {
+        uint64_t groups, waiting, inflight, dead_letters, delayed;
+    } totals;
 };
 
 static void survey_drop(struct job *j)
@@ -31,6 +36,11 @@ static void survey_group(struct group_walk *w, struct group *g)
 {
     struct survey *s = (struct survey *)w;
     uint64_t oldest_ms = group_oldest_ms(g);
+    if (!g->policy.stream) {
+        s->totals.groups++;
+        s->totals.waiting += group_depth(g);
+        s->totals.inflight += group_inflight(g);
+    }
     if (oldest_ms != 0 && oldest_ms + WAITING_MS <= w->now_ms) {
         s->groups++;
         (void)ranking_add(&s->by_size, LISTED, g->row.key,
@@ -44,6 +54,7 @@ static void survey_letters(struct group_walk *w, const struct lane *lane)
 {
     struct survey *s = (struct survey *)w;
     s->letter_groups++;
+    s->totals.dead_letters += lane->count;
     (void)ranking_add(&s->by_letters, LISTED, lane->row.key, lane->count);
 }
 
@@ -64,10 +75,21 @@ static void put_letters(struct survey *s, const struct lanes *lanes)
 static void survey_delayed(struct survey *s, const struct delayed *delayed)
 {
     uint64_t next_ms = delayed_next(delayed);
+    s->totals.delayed = delayed_count(delayed);
     if (next_ms < s->walk.now_ms && s->walk.now_ms - next_ms > LATE_MS) {
         s->late_ms = s->walk.now_ms - next_ms;
         delayed_density(delayed, next_ms, s->late_ms - LATE_MS, &s->late, 1);
     }
+}
+
+/* By publisher, because a count by topic would read every message. */
+static uint64_t count_delayed_of(const struct machine *m,
+                                 const struct tenant *t)
+{
+    const struct holdings *all = machine_quotas(m)->holdings;
+    const struct holder *h =
+        holdings_find(all, (struct holder_id){HOLDER_TENANT, t->name});
+    return h != NULL ? holdings_use(all, h, USE_DELAYED) : 0;
 }
 
 static void survey_finish(void *owner, struct job *j)
@@ -77,7 +99,11 @@ static void survey_finish(void *owner, struct job *j)
     group_walk_put_rows(&s->walk, &s->by_size, &s->largest);
     group_walk_put_rows(&s->walk, &s->by_age, &s->oldest);
     put_letters(s, machine_lanes(m));
-    survey_delayed(s, machine_delayed(m));
+    if (s->walk.scope == NULL) {
+        survey_delayed(s, machine_delayed(m));
+    } else {
+        s->totals.delayed = count_delayed_of(m, s->walk.scope);
+    }
 }
 
 static json_t *groups_json(const struct buf *rows, uint64_t now_ms)
@@ -105,6 +131,17 @@ static json_t *letters_json(const struct buf *rows)
     return list;
 }
 
+static json_t *totals_json(const struct survey *s)
+{
+    json_t *o = json_object();
+    json_object_set_new(o, "groups", json_uint(s->totals.groups));
+    json_object_set_new(o, "waiting", json_uint(s->totals.waiting));
+    json_object_set_new(o, "inflight", json_uint(s->totals.inflight));
+    json_object_set_new(o, "dead_letters", json_uint(s->totals.dead_letters));
+    json_object_set_new(o, "delayed", json_uint(s->totals.delayed));
+    return o;
+}
+
 static void survey_done(struct request *q, struct job *j)
 {
     const struct survey *s = (const struct survey *)j;
@@ -116,6 +153,7 @@ static void survey_done(struct request *q, struct job *j)
     json_object_set_new(o, "dead_letters", letters_json(&s->letters));
     json_object_set_new(o, "delayed_late", json_uint(s->late));
     json_object_set_new(o, "delayed_late_s", json_uint(s->late_ms / 1000));
+    json_object_set_new(o, "totals", totals_json(s));
     request_reply(q, 200, o);
 }
 

@@ -11,6 +11,9 @@
 
 _Static_assert(GROUP_HISTORY_MAX <= RANKING_MAX, "a ranking chooses them");
 
+#define RATE_SAMPLES  6U
+#define TREND_SAMPLES 60U
+
 enum { RECEIVED, FINISHED, DEAD_LETTERS, UNFINISHED, VALUES };
 
 static const char *const value_names[VALUES] = {[RECEIVED] = "received",
@@ -40,7 +43,8 @@ struct series {
 struct group_history {
     struct series v[GROUP_HISTORY_MAX];
     size_t count;
-    uint64_t slot; /* cluster time of the last round, in MONITOR_FINE_S */
+    struct u64map by_id; /* the series of the last round */
+    uint64_t slot;       /* cluster time of the last round, in MONITOR_FINE_S */
     /* The same, or 0 if the node has not served all the time since. Rates must
      * not include the log entries with which it has caught up. */
     uint64_t serving_slot;
@@ -63,6 +67,7 @@ void group_history_destroy(struct group_history *all)
     for (size_t i = 0; i < all->count; i++) {
         series_close(&all->v[i]);
     }
+    u64map_close(&all->by_id);
     mem_free(all);
 }
 
@@ -180,6 +185,12 @@ static void round_done(struct request *q, struct job *j)
                    all->serving_slot);
         }
     }
+    u64map_close(&all->by_id);
+    for (size_t i = 0; i < all->count; i++) {
+        if (all->v[i].slot == r->slot && all->v[i].last.id != 0) {
+            (void)u64map_put(&all->by_id, all->v[i].last.id, &all->v[i]);
+        }
+    }
     all->serving_slot = r->slot;
     all->sampling = false;
 }
@@ -201,6 +212,55 @@ void group_history_tick(struct http *h)
         all->sampling = true;
         group_walk_start(h, NULL, &r->walk, &steps);
     }
+}
+
+/* ---- trends */
+
+/* Returns the last `*count` samples or fewer, which the caller frees. */
+static struct monitor_point *read_latest(const struct series *s, size_t *count)
+{
+    struct monitor_point *points =
+        mem_alloc(MONITOR_POINTS_MAX * sizeof *points);
+    uint64_t width_s = 0;
+    *count = monitor_read(s->monitor, s->slot * MONITOR_FINE_S,
+                          (*count + 1) * MONITOR_FINE_S, points, &width_s);
+    return points;
+}
+
+struct group_rates group_history_rates(const struct http *h, uint64_t id)
+{
+    const struct series *s = u64map_get(&h->group_history->by_id, id);
+    struct group_rates rates = {0};
+    if (s == NULL) {
+        return rates;
+    }
+    size_t count = RATE_SAMPLES;
+    struct monitor_point *points = read_latest(s, &count);
+    double seconds = (double)(count * MONITOR_FINE_S);
+    for (size_t i = 0; i < count; i++) {
+        rates.received += (double)points[i].v[RECEIVED] / seconds;
+        rates.finished += (double)points[i].v[FINISHED] / seconds;
+    }
+    mem_free(points);
+    return rates;
+}
+
+json_t *group_history_trend(const struct http *h, uint64_t id)
+{
+    const struct series *s = u64map_get(&h->group_history->by_id, id);
+    if (s == NULL) {
+        return json_null();
+    }
+    size_t count = TREND_SAMPLES;
+    struct monitor_point *points = read_latest(s, &count);
+    json_t *unfinished = json_array();
+    for (size_t i = 0; i < count; i++) {
+        json_array_append_new(unfinished, json_uint(points[i].v[UNFINISHED]));
+    }
+    mem_free(points);
+    const struct group_rates rates = group_history_rates(h, id);
+    return json_pack("{s:f,s:f,s:o}", "received_rate", rates.received,
+                     "finished_rate", rates.finished, "unfinished", unfinished);
 }
 
 /* ---- storing */

@@ -18,6 +18,15 @@ void group_history_destroy(struct group_history *all);
 /* Once a second. */
 void group_history_tick(struct http *h);
 
+/* Messages per second in the last minute, by the id of a group. They are 0 if
+ * the group has no history. */
+struct group_rates {
+    double received, finished;
+};
+struct group_rates group_history_rates(const struct http *h, uint64_t id);
+/* Those rates, and the backlog of the last ten minutes; or JSON's null. */
+json_t *group_history_trend(const struct http *h, uint64_t id);
+
 void group_history_encode(const struct group_history *all, struct buf *out);
 /* Into an empty history. False if the data is malformed. */
 bool group_history_decode(struct group_history *all, struct bytes data);

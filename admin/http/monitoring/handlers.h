@@ -10,6 +10,7 @@ void api_backlogs_get(struct request *q);
 
 /* group_history.c */
 void api_group_history_get(struct request *q);
+void api_groups_list(struct request *q);
 
 /* history.c */
 void api_history_get(struct request *q);

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "broker/net/worker.h"
 #include "broker/session/system.h"
+#include "broker/state/model/tenants.h"
 
 struct watch {
     struct alarms *alarms;
@@ -145,6 +146,9 @@ static void listed(struct request *q, struct peers *p)
     }
     for (size_t i = 0; i < json_array_size(all); i++) {
         alarm_row_complete(json_array_get(all, i));
+    }
+    if (q->scope != NULL) { /* before the merge, which hides consequences */
+        all = alarm_rows_of_tenant(all, q->scope->name);
     }
     bool merged = bytes_equal_str(query_get(&q->query, "merged"), "true");
     request_reply(q, 200,

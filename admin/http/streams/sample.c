@@ -1,5 +1,6 @@
 #include "admin/http/streams/sample.h"
 
+#include "admin/http/dispatch/visible.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/groups.h"
 
@@ -39,6 +40,9 @@ static void add_stream(void *ctx, const struct stream_info *info)
 {
     struct stream_samples *all = ctx;
     if (all->only.p != NULL && !bytes_equal(all->only, info->name)) {
+        return;
+    }
+    if (!scope_has_stream(all->job.request->scope, &info->record)) {
         return;
     }
     assert(all->count <= STREAMS_MAX);

@@ -75,6 +75,11 @@ static void insert(struct tenant_usage *u, const struct tenant_usage_row *row,
 
 static bool is_wanted(const struct tenant_usage *u, struct holder_id id)
 {
+    const struct request *q = u->job.request;
+    if (q != NULL && q->scope != NULL) {
+        return holder_id_equal(
+            id, (struct holder_id){HOLDER_TENANT, q->scope->name});
+    }
     return u->name.p == NULL || bytes_equal(u->name, id.name);
 }
 

@@ -9,6 +9,7 @@
 #include "admin/http/monitoring/checks/groups.h"
 #include "admin/http/monitoring/checks/letters.h"
 #include "admin/http/monitoring/checks/mistakes.h"
+#include "admin/http/monitoring/checks/owners.h"
 #include "admin/http/monitoring/checks/resources.h"
 #include "admin/http/monitoring/checks/shares.h"
 #include "admin/http/monitoring/checks/silence.h"
@@ -25,7 +26,8 @@ struct checks {
     struct share_checks shares;
     struct silence silence;
     struct letter_reasons letters;
-    struct findings sampled; /* by the last complete sample */
+    struct findings sampled;  /* by the last complete sample */
+    struct findings resolved; /* the local findings that it has looked up */
     struct pair zone_cursor;
     bool delayed_full;
     bool sampling; /* a struct sample is on the cluster thread */
@@ -39,6 +41,7 @@ struct checks *checks_create(void)
 void checks_destroy(struct checks *c)
 {
     findings_close(&c->sampled);
+    findings_close(&c->resolved);
     share_checks_close(&c->shares);
     silence_close(&c->silence);
     resource_checks_close(&c->resources);
@@ -51,6 +54,7 @@ struct sample {
     struct group_walk walk;
     struct checks *checks;
     struct findings found;
+    struct findings local; /* of other threads, which do not know tenants */
     struct backlog_status backlog;
     struct letter_sample letters;
     bool letters_outdated; /* a read was in progress when the sample began */
@@ -88,6 +92,8 @@ static void sample_run(void *owner, struct job *j)
     delayed_alarms_sample(&s->found, m, &s->delayed_full);
     timeout_checks_sample(&s->found, m, now_ms);
     mistakes_sample_zones(&s->zones, machine_delayed(m), &s->zone_cursor);
+    owners_resolve(&s->found, m);
+    owners_resolve(&s->local, m);
 }
 
 static void sample_done(struct request *q, struct job *j)
@@ -96,6 +102,7 @@ static void sample_done(struct request *q, struct job *j)
     struct checks *c = s->checks;
     j->http->backlog = s->backlog;
     findings_move(&c->sampled, &s->found);
+    findings_move(&c->resolved, &s->local);
     if (!s->letters_outdated) {
         letter_reasons_update(&c->letters, j->http, &s->letters.tallies);
     }
@@ -107,7 +114,8 @@ static void sample_done(struct request *q, struct job *j)
     c->sampling = false;
 }
 
-static void start_sample(struct checks *c, struct http *h)
+static void start_sample(struct checks *c, struct http *h,
+                         struct findings *local)
 {
     static const struct group_walk_steps steps = {
         .visit = sample_group,
@@ -117,6 +125,7 @@ static void start_sample(struct checks *c, struct http *h)
     };
     struct sample *s = mem_zalloc(1, sizeof *s);
     s->checks = c;
+    findings_move(&s->local, local);
     s->letters.known = c->letters.tallies;
     s->letters_outdated = c->letters.reading;
     s->zone_cursor = c->zone_cursor;
@@ -130,14 +139,18 @@ void checks_run(struct checks *c, struct http *h, struct findings *out)
 {
     cluster_check(h, out);
     resources_check(&c->resources, h, out);
-    shares_check(&c->shares, h, out);
     access_checks_run(&c->access, out);
     findings_copy(out, &c->sampled);
-    discards_check(out);
-    silence_check(&c->silence, h, out);
-    mistakes_check(out);
+    struct findings local = {0};
+    shares_check(&c->shares, h, &local);
+    discards_check(&local);
+    silence_check(&c->silence, h, &local);
+    mistakes_check(&local);
+    owners_copy(&local, &c->resolved);
+    findings_copy(out, &local);
     bridges_check(&c->bridges, out);
     if (!c->sampling) {
-        start_sample(c, h);
+        start_sample(c, h, &local);
     }
+    findings_close(&local);
 }

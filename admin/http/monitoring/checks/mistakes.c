@@ -77,6 +77,15 @@ static const struct {
                    "timeout_s, or give such topics a sink of their own"},
 };
 
+/* A session that has changed its user concerns two tenants. */
+static const enum alarm_object objects[MISTAKE_KINDS] = {
+    [MISTAKE_SHORT_TIMEOUT] = OBJECT_CLIENT,
+    [MISTAKE_BLOCKED_HANDLER] = OBJECT_CLIENT,
+    [MISTAKE_QOS2_LOOP] = OBJECT_CLIENT,
+    [MISTAKE_QOS0_UNLIMITED] = OBJECT_GROUP,
+    [MISTAKE_HANGING_MESSAGE] = OBJECT_SINK,
+};
+
 void mistakes_check(struct findings *out)
 {
     for (enum mistake_kind kind = 0; kind < MISTAKE_KINDS; kind++) {
@@ -90,6 +99,8 @@ void mistakes_check(struct findings *out)
             kinds[kind].is_notice ? SEVERITY_NOTICE : SEVERITY_WARNING,
             bytes_str(kinds[kind].name), "%s \"%s\" %s", kinds[kind].subject,
             LOG_TEXT(found.subject, found.subject_len), kinds[kind].summary);
+        finding_set_object(f, objects[kind],
+                           bytes_of(found.subject, found.subject_len));
         finding_advise(f, "%s", kinds[kind].remedy);
         if (kinds[kind].command != NULL) {
             finding_command(f, "%s", kinds[kind].command);

@@ -11,6 +11,7 @@
 #define HTTP_STATUS     "the service responded with status "
 #define SQL_STATE       " (SQLSTATE "
 #define SQL_STATE_LEN   5
+#define SQL_NOT_NULL    "23502"
 #define SQL_NULL_COLUMN "null value in column \""
 
 static bool starts_with(const char *text, const char *prefix)
@@ -42,10 +43,12 @@ const char *sink_error_without_data(char out[SINK_ERROR_SIZE],
                        (int)(cause - error) + (int)strcspn(cause, ":"), error);
         return out;
     }
-    if (strlen(error) >= SINK_ERROR_SIZE - 1) { /* its end is missing */
+    /* Its end is missing. A space before the cut has been trimmed as well. */
+    if (strlen(error) >= SINK_ERROR_SIZE - 2) {
         return "the destination reported an error";
     }
-    if (state != NULL && !starts_with(cause, SQL_NULL_COLUMN)) {
+    if (state != NULL && !(starts_with(state, SQL_NOT_NULL) &&
+                           starts_with(cause, SQL_NULL_COLUMN))) {
         (void)snprintf(out, SINK_ERROR_SIZE,
                        "PostgreSQL reported SQLSTATE %.*s", SQL_STATE_LEN,
                        state);

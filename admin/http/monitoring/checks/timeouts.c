@@ -169,6 +169,10 @@ void timeout_checks_sample(struct findings *out, const struct machine *m,
         out, ALARM_TIMEOUT_OWNER, NO_SUBJECT,
         "%s could not cancel a time-out, because its name belongs to %s",
         caller, owner);
+    const struct tenant *t = tenant_of(m, pair.owner);
+    if (t != NULL && t == tenant_of(m, pair.caller)) {
+        finding_set_object(f, OBJECT_TENANT, t->name);
+    }
     struct buf command = {0};
     if (put_command(&command, m, &pair)) {
         finding_advise(f, "if both are one application, run");

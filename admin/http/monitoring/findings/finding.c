@@ -44,6 +44,7 @@ describe(struct finding *f, struct bytes subject, const char *fmt, va_list args)
 {
     if (f != NULL) {
         finding_set_label(f, LOG_TEXT(subject.p, subject.len));
+        finding_set_object(f, f->object, subject);
         put_text(&f->summary, fmt, args);
     }
 }
@@ -91,6 +92,9 @@ void findings_copy(struct findings *to, const struct findings *from)
             buf_add(&copy->remedy, f->remedy.data, f->remedy.len);
             buf_add(&copy->commands, f->commands.data, f->commands.len);
             buf_add(&copy->causes, f->causes.data, f->causes.len);
+            finding_set_object(copy, f->object, buf_bytes(&f->object_name));
+            buf_add(&copy->tenant, f->tenant.data, f->tenant.len);
+            copy->object_is_gone = f->object_is_gone;
         }
     }
 }
@@ -112,6 +116,8 @@ void findings_close(struct findings *all)
         buf_close(&f->remedy);
         buf_close(&f->commands);
         buf_close(&f->causes);
+        buf_close(&f->object_name);
+        buf_close(&f->tenant);
         mem_free(f);
     }
     *all = (struct findings){0};
@@ -122,6 +128,17 @@ void finding_set_label(struct finding *f, const char *label)
     if (f != NULL) {
         mem_free(f->name);
         f->name = name_of(f->kind, label);
+        finding_set_object(f, alarm_kinds[f->kind].object, bytes_str(label));
+    }
+}
+
+void finding_set_object(struct finding *f, enum alarm_object object,
+                        struct bytes name)
+{
+    if (f != NULL) {
+        f->object = object;
+        buf_clear(&f->object_name);
+        buf_add(&f->object_name, name.p, name.len);
     }
 }
 

@@ -24,6 +24,11 @@ struct finding {
     char *name; /* "KIND" or "KIND/SUBJECT" */
     struct buf summary, remedy;
     struct buf commands, causes; /* blobs */
+    /* checks/owners.h derives the declared tenant from the object. */
+    enum alarm_object object;
+    struct buf object_name; /* not escaped */
+    struct buf tenant;      /* empty: none */
+    bool object_is_gone;    /* so the alarm keeps its tenant */
 };
 
 /* Zero-initialised is valid, and the struct may be moved. */
@@ -55,6 +60,9 @@ void findings_close(struct findings *all);
 
 /* Sets a subject that is escaped already, such as a tenant's label. */
 void finding_set_label(struct finding *f, const char *label);
+/* Names the object that it concerns, if that is not its subject. */
+void finding_set_object(struct finding *f, enum alarm_object object,
+                        struct bytes name);
 /* Appends a step to the remedy. */
 void finding_advise(struct finding *f, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));

@@ -73,12 +73,22 @@ enum alarm_kind {
     ALARM_KINDS
 };
 
+/* The type of object that decides which tenant an alarm concerns. */
+enum alarm_object {
+    OBJECT_NONE,  /* the alarm is only for the cluster's operators */
+    OBJECT_GROUP, /* or its list of dead letters */
+    OBJECT_CLIENT,
+    OBJECT_SINK,
+    OBJECT_TENANT, /* a declared one, or an MQTT user */
+};
+
 struct alarm_kind_info {
     const char *name;
-    enum severity severity; /* unless findings_add_as() gives another */
-    unsigned limit;         /* findings of one severity on one node */
-    uint32_t lasts_ms;      /* how long an event keeps the alarm active */
-    uint32_t grace_s;       /* how long a new alarm is only a notice */
+    enum severity severity;   /* unless findings_add_as() gives another */
+    unsigned limit;           /* findings of one severity on one node */
+    uint32_t lasts_ms;        /* how long an event keeps the alarm active */
+    uint32_t grace_s;         /* how long a new alarm is only a notice */
+    enum alarm_object object; /* what its subject names */
     bool per_node;  /* each node that raises it may have its own cause */
     bool immediate; /* its check has waited, so the first finding raises it */
 };

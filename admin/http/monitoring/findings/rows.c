@@ -30,6 +30,7 @@ json_t *alarm_row_create(const struct finding *f)
     json_object_set_new(row, "remedy", json_bytes(buf_bytes(&f->remedy)));
     json_object_set_new(row, "commands", list_of(&f->commands));
     json_object_set_new(row, "caused_by", list_of(&f->causes));
+    alarm_row_set_tenant(row, buf_bytes(&f->tenant));
     json_object_set_new(row, "message",
                         json_sprintf("%s%s%s", text_of(row, "summary"),
                                      f->remedy.len > 0 ? "; " : "",
@@ -57,11 +58,11 @@ void alarm_row_complete(json_t *row)
     const char *name = text_of(row, "name");
     const char *slash = strchr(name, '/');
     json_t *defaults = json_pack(
-        "{s:s%, s:s?, s:s, s:s, s:s, s:[], s:[]}", "kind", name,
+        "{s:s%, s:s?, s:s, s:s, s:s, s:[], s:[], s:n}", "kind", name,
         strcspn(name, "/"), "subject", slash != NULL ? slash + 1 : NULL,
         "severity", severity_name(alarm_kind_of(bytes_str(name))->severity),
         "summary", text_of(row, "message"), "remedy", "", "commands",
-        "caused_by");
+        "caused_by", "tenant");
     (void)json_object_update_missing_new(row, defaults);
 }
 
@@ -73,6 +74,25 @@ enum severity alarm_row_severity(const json_t *row)
 void alarm_row_set_severity(json_t *row, enum severity severity)
 {
     json_object_set_new(row, "severity", json_string(severity_name(severity)));
+}
+
+void alarm_row_set_tenant(json_t *row, struct bytes tenant)
+{
+    json_object_set_new(row, "tenant",
+                        tenant.len > 0 ? json_bytes(tenant) : json_null());
+}
+
+json_t *alarm_rows_of_tenant(json_t *rows, struct bytes tenant)
+{
+    json_t *kept = json_array();
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        if (bytes_equal(json_get_bytes(row, "tenant"), tenant)) {
+            (void)json_array_append(kept, row);
+        }
+    }
+    json_decref(rows);
+    return kept;
 }
 
 /* ---- one row for each cause */

@@ -14,6 +14,11 @@ json_t *alarm_row_create(const struct finding *f);
 void alarm_row_complete(json_t *row);
 enum severity alarm_row_severity(const json_t *row);
 void alarm_row_set_severity(json_t *row, enum severity severity);
+/* An empty name means none. */
+void alarm_row_set_tenant(json_t *row, struct bytes tenant);
+
+/* Takes rows, and returns those that concern this tenant. */
+json_t *alarm_rows_of_tenant(json_t *rows, struct bytes tenant);
 
 /* Takes the complete rows of all nodes, and returns one for each cause, with
  * the fields `nodes` and `related`. Active alarms are sorted by severity;

@@ -1,5 +1,6 @@
 #include "admin/http/monitoring/checks/sinks.h"
 #include "admin/http/monitoring/findings/rows.h"
+#include "plugins/kit/error_line.h"
 
 #include <criterion/criterion.h>
 
@@ -40,6 +41,8 @@ Test(findings, a_sinks_error_loses_what_can_quote_a_message)
          "max_attempts (3) reached: the service responded with status 500"},
         {"invalid input syntax for type integer: \"x\" (SQLSTATE 22P02)",
          "PostgreSQL reported SQLSTATE 22P02"},
+        {"null value in column \"a\" of x (SQLSTATE P0001)",
+         "PostgreSQL reported SQLSTATE P0001"},
         {"Kafka topic x: Broker: Invalid topic", "Kafka: Invalid topic"},
         {"libpq: connection refused", "libpq: connection refused"},
     };
@@ -51,6 +54,20 @@ Test(findings, a_sinks_error_loses_what_can_quote_a_message)
     char truncated[SINK_ERROR_SIZE] = {0};
     memset(truncated, 'x', sizeof truncated - 1);
     cr_assert_null(strchr(sink_error_without_data(out, truncated), 'x'));
+}
+
+Test(findings, a_long_postgresql_error_is_hidden_wherever_it_is_cut)
+{
+    char value[281] = {0}; /* as much as a sink keeps of the server's message */
+    memset(value, '#', sizeof value - 1);
+    for (unsigned attempts = 2; attempts < 100000; attempts *= 10) {
+        char error[SINK_ERROR_SIZE];
+        char out[SINK_ERROR_SIZE];
+        (void)error_line(error,
+                         "max_attempts (%u) reached: %s (SQLSTATE 42000)",
+                         attempts, value);
+        cr_assert_null(strchr(sink_error_without_data(out, error), '#'));
+    }
 }
 
 static json_t *add_row(json_t *rows, const char *node, const char *name,

@@ -1,0 +1,14 @@
+/* Finds the declared tenant that a finding concerns. */
+#ifndef ADMIN_HTTP_MONITORING_CHECKS_OWNERS_H
+#define ADMIN_HTTP_MONITORING_CHECKS_OWNERS_H
+
+#include "admin/http/monitoring/findings/finding.h"
+
+struct machine;
+
+/* Sets the tenant of each finding. On the cluster thread. */
+void owners_resolve(struct findings *all, struct machine *m);
+/* Takes the tenants from earlier findings about the same objects. Pure. */
+void owners_copy(struct findings *to, const struct findings *resolved);
+
+#endif

@@ -1,0 +1,228 @@
+/* GET /shared_groups: searches and sorts the groups, and adds their trends. */
+#include "admin/http/dispatch/visible.h"
+#include "admin/http/messages/group_row.h"
+#include "admin/http/messages/group_walk.h"
+#include "admin/http/monitoring/group_history.h"
+#include "admin/http/monitoring/handlers.h"
+#include "admin/http/walk/search.h"
+#include "base/mem.h"
+
+#include <stdlib.h>
+
+enum sort {
+    BY_NAME,
+    BY_DEPTH,
+    BY_INFLIGHT,
+    BY_AGE,
+    BY_LETTERS,
+    BY_ONLINE,
+    BY_RECEIVED,
+    BY_FINISHED,
+    SORTS
+};
+
+static const char *const sort_names[SORTS] = {
+    [BY_NAME] = "subscription",           [BY_DEPTH] = "depth",
+    [BY_INFLIGHT] = "inflight",           [BY_AGE] = "oldest_age",
+    [BY_LETTERS] = "dead_letters_stored", [BY_ONLINE] = "online",
+    [BY_RECEIVED] = "received_rate",      [BY_FINISHED] = "finished_rate",
+};
+
+struct match {
+    uint64_t id;
+    double score;
+    uint64_t position; /* by name, which orders equal scores */
+};
+
+struct listing {
+    struct group_walk walk;
+    struct page page;
+    struct bytes like; /* points into the query */
+    enum sort sort;
+    struct buf name; /* scratch */
+    size_t total;
+    struct match *matches; /* all of them, unless the order is by name */
+    size_t match_cap;
+    uint64_t next;   /* the match to read next */
+    struct buf rows; /* group_row_put(), stored dead letters, id */
+};
+
+static void listing_drop(struct job *j)
+{
+    struct listing *l = (struct listing *)j;
+    buf_close(&l->name);
+    buf_close(&l->rows);
+    mem_free(l->matches);
+}
+
+static bool is_on_page(const struct listing *l, uint64_t position)
+{
+    return position >= l->page.skip && position < l->total &&
+           position - l->page.skip < l->page.limit &&
+           l->rows.len <= REQUEST_PAGE_BYTES_MAX;
+}
+
+/* ---- on the cluster thread */
+
+static uint64_t stored_letters(struct machine *m, const struct group *g)
+{
+    const struct lane *lane = group_letters(machine_lanes(m), g);
+    return lane == NULL ? 0 : lane->count;
+}
+
+static void put_row(struct listing *l, struct machine *m, const struct group *g)
+{
+    group_row_put(&l->rows, g);
+    buf_add_u64(&l->rows, stored_letters(m, g));
+    buf_add_u64(&l->rows, g->row.key);
+}
+
+static double score_of(const struct listing *l, const struct group *g)
+{
+    switch (l->sort) {
+    case BY_DEPTH:
+        return (double)group_depth(g);
+    case BY_INFLIGHT:
+        return (double)group_inflight(g);
+    case BY_AGE: {
+        uint64_t oldest_ms = group_oldest_ms(g);
+        return -(double)(oldest_ms != 0 ? oldest_ms : UINT64_MAX);
+    }
+    case BY_LETTERS:
+        return (double)stored_letters(l->walk.machine, g);
+    case BY_ONLINE:
+        return (double)g->online;
+    case BY_RECEIVED: /* only the admin thread knows the rates */
+    case BY_FINISHED:
+    case BY_NAME:
+    case SORTS:
+        break;
+    }
+    return 0;
+}
+
+static bool matches(struct listing *l, const struct group *g)
+{
+    if (l->like.len == 0) {
+        return true;
+    }
+    buf_clear(&l->name);
+    groups_full(&l->name, g);
+    return search_finds(l->like, buf_bytes(&l->name));
+}
+
+/* The groups of streams are in GET /streams. */
+static void visit(struct group_walk *w, struct group *g)
+{
+    struct listing *l = (struct listing *)w;
+    if (g->policy.stream || !matches(l, g)) {
+        return;
+    }
+    size_t position = l->total++;
+    if (l->sort != BY_NAME) {
+        l->matches =
+            mem_grow(l->matches, &l->match_cap, l->total, sizeof *l->matches);
+        l->matches[position] =
+            (struct match){g->row.key, score_of(l, g), position};
+    } else if (is_on_page(l, position)) {
+        put_row(l, w->machine, g);
+    }
+}
+
+/* A group may have ended, or left the caller's tenant, since the walk. */
+static void read_run(void *owner, struct job *j)
+{
+    struct listing *l = (struct listing *)j;
+    struct machine *m = replica_machine(owner);
+    const struct time_slice slice = time_slice_begin();
+    while (is_on_page(l, l->next) && !time_slice_is_over(slice)) {
+        const struct group *g =
+            groups_get(machine_groups(m), l->matches[l->next++].id);
+        if (g != NULL && scope_has_group(l->walk.scope, g)) {
+            put_row(l, m, g);
+        }
+    }
+}
+
+/* ---- on the admin thread */
+
+static void reply(struct request *q, const struct listing *l)
+{
+    if (!request_page_fits(q, l->rows.len)) {
+        return;
+    }
+    bool has_trend = bytes_equal_str(query_get(&q->query, "trend"), "true");
+    struct reader in = reader_of(buf_bytes(&l->rows));
+    struct group_row row;
+    json_t *rows = json_array();
+    while (group_row_next(&in, &row)) {
+        json_t *o = group_row_json(&row, l->walk.now_ms);
+        json_object_set_new(o, "dead_letters_stored",
+                            json_uint(reader_u64(&in)));
+        uint64_t id = reader_u64(&in);
+        if (has_trend) {
+            json_object_set_new(o, "trend", group_history_trend(q->http, id));
+        }
+        json_array_append_new(rows, o);
+    }
+    bool more = l->page.skip + l->page.limit < l->total;
+    request_reply(q, 200, page_render(&l->page, rows, l->total, more));
+}
+
+static void read_done(struct request *q, struct job *j)
+{
+    const struct listing *l = (const struct listing *)j;
+    if (is_on_page(l, l->next)) {
+        job_cluster_again(j);
+    } else {
+        reply(q, l);
+    }
+}
+
+static int highest_first(const void *left, const void *right)
+{
+    const struct match *a = left;
+    const struct match *b = right;
+    int order = (a->score < b->score) - (a->score > b->score);
+    return order != 0
+               ? order
+               : (a->position > b->position) - (a->position < b->position);
+}
+
+static void walk_done(struct request *q, struct job *j)
+{
+    struct listing *l = (struct listing *)j;
+    if (l->matches == NULL) {
+        reply(q, l);
+        return;
+    }
+    bool by_rate = l->sort == BY_RECEIVED || l->sort == BY_FINISHED;
+    for (size_t i = 0; by_rate && i < l->total; i++) {
+        const struct group_rates rates =
+            group_history_rates(q->http, l->matches[i].id);
+        l->matches[i].score =
+            l->sort == BY_RECEIVED ? rates.received : rates.finished;
+    }
+    qsort(l->matches, l->total, sizeof *l->matches, highest_first);
+    l->next = l->page.skip;
+    job_cluster(q->http, q, j, read_run, read_done);
+}
+
+void api_groups_list(struct request *q)
+{
+    static const struct group_walk_steps steps = {
+        .visit = visit, .done = walk_done, .drop = listing_drop};
+    struct page page;
+    if (!request_page(q, &page)) {
+        return;
+    }
+    struct listing *l = mem_zalloc(1, sizeof *l);
+    l->page = page;
+    l->like = query_get(&q->query, "like_subscription");
+    for (enum sort s = BY_NAME; s < SORTS; s++) {
+        if (bytes_equal_str(query_get(&q->query, "sort"), sort_names[s])) {
+            l->sort = s;
+        }
+    }
+    group_walk_start(q->http, q, &l->walk, &steps);
+}
