@@ -103,6 +103,15 @@ enum step_refusal job_request_parse(struct job_request *out, struct bytes topic,
     return refusal;
 }
 
+#define TRACE_HEAD_BYTES  1100U
+#define TRACE_TAIL_BYTES  740U
+#define TRACE_SLACK_BYTES 200U
+#define TRACE_GAP         "[...]\n"
+_Static_assert(TRACE_HEAD_BYTES + sizeof TRACE_GAP + TRACE_SLACK_BYTES +
+                       TRACE_TAIL_BYTES <=
+                   JOB_TRACE_MAX,
+               "the parts of a long trace fit");
+
 /* A client may treat one in a user property as a malformed packet. */
 static bool is_noncharacter(const uint8_t *p, size_t len)
 {
@@ -114,6 +123,19 @@ static bool is_noncharacter(const uint8_t *p, size_t len)
     return low >= 0xFFFE || (len == 3 && low >= 0xFDD0 && low <= 0xFDEF);
 }
 
+static bool is_space(uint8_t c)
+{
+    return c == ' ' || (c >= '\t' && c <= '\r');
+}
+
+/* The character at `p`, or a '?' that replaces one byte. */
+static struct bytes shown_character(const uint8_t *p, size_t left)
+{
+    size_t len = text_printable(p, left);
+    return len == 0 || is_noncharacter(p, len) ? bytes_str("?")
+                                               : bytes_of(p, len);
+}
+
 struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
                              struct bytes payload)
 {
@@ -121,15 +143,12 @@ struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
     bool space = false;
     for (size_t at = 0; at < payload.len;) {
         const uint8_t *p = payload.p + at;
-        if (*p == ' ' || (*p >= '\t' && *p <= '\r')) {
+        if (is_space(*p)) {
             space = used > 0;
             at++;
             continue;
         }
-        size_t len = text_printable(p, payload.len - at);
-        struct bytes shown = len == 0 || is_noncharacter(p, len)
-                                 ? bytes_str("?")
-                                 : bytes_of(p, len);
+        struct bytes shown = shown_character(p, payload.len - at);
         if (used + space + shown.len > JOB_ERROR_MAX) {
             break;
         }
@@ -141,6 +160,69 @@ struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
         at += shown.len;
         space = false;
     }
+    return bytes_of(out, used);
+}
+
+bool job_error_is_trace(struct bytes error)
+{
+    return error.len > 0 && memchr(error.p, '\n', error.len) != NULL;
+}
+
+/* Writes at most text.len bytes, and returns their number. */
+static size_t put_lines(uint8_t *out, struct bytes text)
+{
+    size_t used = 0;
+    for (size_t at = 0; at < text.len;) {
+        const uint8_t *p = text.p + at;
+        struct bytes shown = shown_character(p, text.len - at);
+        if (is_space(*p)) {
+            shown = *p == '\n' || *p == '\t' ? bytes_of(p, 1) : bytes_str(" ");
+        }
+        at += shown.len;
+        if (*p != '\r' || at == text.len || p[1] != '\n') {
+            memcpy(out + used, shown.p, shown.len);
+            used += shown.len;
+        }
+    }
+    return used;
+}
+
+/* The start of the line, or else of the character, that is at most
+ * TRACE_SLACK_BYTES before `at`. */
+static size_t boundary_before(struct bytes text, size_t at)
+{
+    const size_t first = at - TRACE_SLACK_BYTES;
+    const uint8_t *line = memrchr(text.p + first, '\n', TRACE_SLACK_BYTES);
+    if (line != NULL) {
+        return (size_t)(line - text.p) + 1;
+    }
+    while (at > first && (text.p[at] & 0xC0U) == 0x80U) {
+        at--;
+    }
+    return at;
+}
+
+struct bytes job_trace_clean(uint8_t out[static JOB_TRACE_MAX],
+                             struct bytes payload)
+{
+    while (payload.len > 0 && is_space(payload.p[0])) {
+        payload = bytes_of(payload.p + 1, payload.len - 1);
+    }
+    while (payload.len > 0 && is_space(payload.p[payload.len - 1])) {
+        payload.len--;
+    }
+    if (!job_error_is_trace(payload)) {
+        return job_error_clean(out, payload);
+    }
+    if (payload.len <= JOB_TRACE_MAX) {
+        return bytes_of(out, put_lines(out, payload));
+    }
+    size_t head = boundary_before(payload, TRACE_HEAD_BYTES);
+    size_t tail = boundary_before(payload, payload.len - TRACE_TAIL_BYTES);
+    size_t used = put_lines(out, bytes_of(payload.p, head));
+    used += put_lines(out + used, bytes_str(TRACE_GAP));
+    used +=
+        put_lines(out + used, bytes_of(payload.p + tail, payload.len - tail));
     return bytes_of(out, used);
 }
 

@@ -13,7 +13,8 @@
 #include "broker/mqtt/share_job.h"
 #include "broker/mqtt/step.h"
 
-#define JOB_ERROR_MAX    512U /* bytes */
+#define JOB_ERROR_MAX    512U  /* bytes */
+#define JOB_TRACE_MAX    2048U /* bytes of an error with several lines */
 #define JOB_DELAY_MAX_MS 86400000U
 
 struct job_request {
@@ -36,6 +37,12 @@ enum step_refusal job_request_parse(struct job_request *out, struct bytes topic,
  * `out`. A run of white space becomes a space, and an unsafe byte a '?'. */
 struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
                              struct bytes payload);
+/* The same, but a payload with several lines keeps them and their indentation.
+ * A long one loses its middle, because a stack trace may end with its cause. */
+struct bytes job_trace_clean(uint8_t out[static JOB_TRACE_MAX],
+                             struct bytes payload);
+/* Has it several lines? Only job_error_clean() of it suits a user property. */
+bool job_error_is_trace(struct bytes error);
 
 /* Reads the properties of a SUBSCRIBE. Returns NULL, or a reason string. */
 const char *job_options_parse(struct job_options *out, struct bytes properties);

@@ -126,6 +126,8 @@
 #define LONE_LOGIN_LEVEL 5U
 /* A declared group stays in the declared tenant of its first consumer. */
 #define TENANT_GROUPS_LEVEL 5U
+/* The error of a job keeps its lines, and may have JOB_TRACE_MAX bytes. */
+#define JOB_TRACE_LEVEL 5U
 /* No record stops a refill, and a dead letter at QoS 0 can be replayed. */
 #define REFILL_ISOLATION_LEVEL 5U
 /* A group or member that stays due holds up no other in EXPIRE. */

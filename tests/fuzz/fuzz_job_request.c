@@ -15,6 +15,12 @@ static void check_error(struct bytes payload)
     struct bytes error = job_error_clean(first, payload);
     struct bytes again = job_error_clean(second, error);
     assert(utf8_valid(error) && bytes_equal(error, again));
+    uint8_t lines[JOB_TRACE_MAX];
+    struct bytes trace = job_trace_clean(lines, payload);
+    assert(utf8_valid(trace));
+    assert(job_error_is_trace(trace) || bytes_equal(trace, error));
+    assert(payload.len > JOB_TRACE_MAX ||
+           bytes_equal(job_error_clean(second, trace), error));
 }
 
 static void check_request(struct bytes topic, struct bytes list)

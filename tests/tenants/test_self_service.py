@@ -305,9 +305,25 @@ class SearchTest(TwoTeams):
         for error in errors:
             self.fail_job(worker, "shop/jobs", error)
         letters = group("$queue/shop/jobs") + "/dead_letters"
-        self.assertEqual(self.column(letters + "?like_error=timeout", "error"), errors[1:])
+        self.assertEqual(self.column(letters + "?like_error=timeout", "error_trace"), errors[1:])
         ctl(self.node, "dead-letters", "delete", "$queue/shop/jobs", "--error", "timeout")
         wait_until(lambda: self.column(letters, "error") == errors[:1], PATIENCE_S, "one is left")
+
+    def test_a_stack_trace_survives_a_restart_and_is_one_line_elsewhere(self):
+        path = group("$queue/shop/jobs")
+        trace = "Traceback:\n" + "  File pay.py, in charge\n" * 80 + "KeyError: 'id'"
+        line = " ".join(trace.split())[:512].strip()
+        self.declare("$queue/shop/jobs", retry_min_s=600, dead_letter="shop/dead", history=True)
+        worker, reader = self.worker("shop"), self.worker("shop", "dead")
+        self.fail_job(worker, "shop/jobs", trace)
+        self.assertIn(len(line).to_bytes(2, "big") + line.encode(), reader.message().body)
+        worker.publish("$job/retry/" + self.hold_job(worker, "shop/jobs"), trace, 1)
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving()
+        self.assertEqual(self.column(path + "/messages", "error_trace"), [trace])
+        self.assertEqual(self.column(path + "/messages", "error"), [line])
+        self.assertEqual(self.column("/history?outcome=dead_letter", "error"), [line])
 
 
 if __name__ == "__main__":

@@ -143,9 +143,7 @@ static json_t *next_row(void *ctx)
                         json_string(reader_u8(in) != 0 ? "reserved" : "sent"));
     json_object_set_new(o, "age", json_uint(reader_u64(in) / 1000));
     json_object_set_new(o, "attempt", json_uint(reader_u16(in)));
-    struct bytes error = reader_blob(in);
-    json_object_set_new(o, "error",
-                        error.len > 0 ? json_bytes(error) : json_null());
+    listed_message_set_error(o, reader_blob(in));
     return o;
 }
 

@@ -3,6 +3,7 @@
 #include "admin/http/core/dates.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/walk/search.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/delayed.h"
@@ -35,11 +36,22 @@ bool letter_filter_is_empty(const struct letter_filter *f)
            f->to_ms == UINT64_MAX;
 }
 
+_Static_assert(JOB_TRACE_MAX <= SEARCH_TEXT_MAX, "a whole trace is searched");
+
+/* The text may be copied from either form of a stack trace. */
+static bool has_error(const struct letter *letter, struct bytes text)
+{
+    uint8_t line[JOB_ERROR_MAX];
+    return search_finds(text, letter->error) ||
+           (job_error_is_trace(letter->error) &&
+            search_finds(text, job_error_clean(line, letter->error)));
+}
+
 bool letter_filter_matches(const struct letter_filter *f,
                            const struct letter *letter)
 {
     return letter->dead_ms >= f->from_ms && letter->dead_ms <= f->to_ms &&
-           search_finds(f->error, letter->error) &&
+           has_error(letter, f->error) &&
            scope_has_topic(f->scope, letter->message.topic) &&
            (f->reason.len == 0 ||
             bytes_equal_str(f->reason, letter_reason_name(letter->reason))) &&

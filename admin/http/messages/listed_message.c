@@ -4,6 +4,7 @@
 #include "admin/http/core/dates.h"
 #include "base/time/calendar.h"
 #include "broker/mqtt/identity.h"
+#include "broker/mqtt/job_request.h"
 
 #define PAYLOAD_DEFAULT_MAX 16384U
 #define PAYLOAD_MAX         (1U << 20)
@@ -57,4 +58,15 @@ void listed_message_read(json_t *object, struct reader *rows,
                             form->plain ? json_bytes(payload)
                                         : json_base64(payload));
     }
+}
+
+void listed_message_set_error(json_t *o, struct bytes error)
+{
+    uint8_t line[JOB_ERROR_MAX];
+    if (job_error_is_trace(error)) {
+        json_object_set_new(o, "error_trace", json_bytes(error));
+        error = job_error_clean(line, error);
+    }
+    json_object_set_new(o, "error",
+                        error.len > 0 ? json_bytes(error) : json_null());
 }

@@ -27,5 +27,7 @@ void listed_message_put(struct buf *rows, const struct message_parts *m,
 /* Reads what that has appended, and sets its members in `object`. */
 void listed_message_read(json_t *object, struct reader *rows,
                          const struct payload_form *form);
+/* Sets `error` to one line or null, and `error_trace` if it has several. */
+void listed_message_set_error(json_t *o, struct bytes error);
 
 #endif

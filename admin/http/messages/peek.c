@@ -99,11 +99,11 @@ static bool add_record(void *ctx, const struct lane_item *item)
         buf_add_u32(&p->rows, letter.deliveries);
         buf_add_u64(&p->rows, letter.dead_ms);
         buf_add_blob(&p->rows, letter.consumer);
-        buf_add_blob(&p->rows, letter.error);
         buf_add_blob(&p->rows, timer_tag_decode(letter.message.publisher).name);
         buf_add_blob(&p->rows, letter.address);
         buf_add_blob(&p->rows, letter.publisher.client_id);
         buf_add_blob(&p->rows, letter.publisher.username);
+        buf_add_blob(&p->rows, letter.error);
     }
     return true;
 }
@@ -240,9 +240,9 @@ static json_t *next_row(void *ctx)
         set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
         set(o, "deliveries", json_uint(reader_u32(in)));
         set(o, "dead_at", json_event(reader_u64(in)));
-        static const char *const texts[] = {"last_consumer", "error",
-                                            "delayed_id",    "published_to",
-                                            "clientid",      "username"};
+        static const char *const texts[] = {"last_consumer", "delayed_id",
+                                            "published_to", "clientid",
+                                            "username"};
         for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
             struct bytes text = reader_blob(in);
             set(o, texts[i], text.len == 0 ? json_null() : json_bytes(text));
@@ -250,9 +250,8 @@ static json_t *next_row(void *ctx)
     } else {
         set(o, "retry_at", json_deadline(reader_u64(in)));
         set(o, "deliveries", json_uint(reader_u16(in)));
-        struct bytes error = reader_blob(in);
-        set(o, "error", error.len == 0 ? json_null() : json_bytes(error));
     }
+    listed_message_set_error(o, reader_blob(in));
     return o;
 }
 

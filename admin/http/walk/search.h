@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 
-#define SEARCH_TEXT_MAX 1024U /* bytes of a text that are searched */
+#define SEARCH_TEXT_MAX 2048U /* bytes of a text that are searched */
 
 /* Ignores the case of ASCII letters. Every text contains the empty string. */
 bool search_finds(struct bytes part, struct bytes text);

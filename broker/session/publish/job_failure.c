@@ -116,8 +116,10 @@ static void propose(struct publishing *w, const struct held_job *job,
 {
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
-    uint8_t error[JOB_ERROR_MAX];
-    failure.error = job_error_clean(error, p->payload);
+    uint8_t error[JOB_TRACE_MAX];
+    failure.error = s->host->level >= JOB_TRACE_LEVEL
+                        ? job_trace_clean(error, p->payload)
+                        : job_error_clean(error, p->payload);
     if (p->qos == 0) {
         job_report_failed(job, &failure);
         returns_post_now(s); /* in one command, its PUBACK would apply first */

@@ -68,7 +68,7 @@ static void read_failure(struct reader *r, struct job_failure *out)
     out->delay_ms = read_u32(r);
     out->error = reader_blob(r);
     r->failed |= action > JOB_FAIL || out->delay_ms > JOB_DELAY_MAX_MS ||
-                 out->error.len > JOB_ERROR_MAX || !utf8_valid(out->error);
+                 out->error.len > JOB_TRACE_MAX || !utf8_valid(out->error);
 }
 
 void command_report_take(struct reader *r, struct command_report *out)

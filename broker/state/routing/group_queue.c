@@ -6,6 +6,7 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
@@ -185,19 +186,28 @@ static void on_dropped(void *ctx, const struct group_entry *e,
 
 /* ---- the history */
 
+/* The history and user properties get a stack trace as one line. Below
+ * JOB_TRACE_LEVEL, neither a consumer nor a sink reports several lines. */
+static struct bytes one_line(uint8_t scratch[static JOB_ERROR_MAX],
+                             struct bytes error)
+{
+    return job_error_is_trace(error) ? job_error_clean(scratch, error) : error;
+}
+
 static void on_failed(void *ctx, const struct group_entry *e, uint64_t session,
                       enum group_failure how)
 {
     struct history_record record = {.outcome = HISTORY_RETURNED,
                                     .attempt = e->deliveries,
                                     .started_ms = e->assigned_ms};
+    uint8_t line[JOB_ERROR_MAX];
     if (how == GROUP_FAILURE_TIMED_OUT) {
         record.outcome = HISTORY_TIMED_OUT;
     } else if (how == GROUP_FAILURE_REJECTED) {
         record.outcome = HISTORY_REJECTED;
     } else if (how == GROUP_FAILURE_REPORTED) {
         record.outcome = HISTORY_REJECTED;
-        record.error = groups_last_error(e);
+        record.error = one_line(line, groups_last_error(e));
     } else {
         record.reason = bytes_str(how == GROUP_FAILURE_LOST ? "disconnected"
                                                             : "withdrawn");
@@ -337,7 +347,8 @@ static void letter_properties(struct buf *out, const struct group_entry *e,
     mark(out, LETTER_DELIVERIES, bytes_str(deliveries));
     mark(out, LETTER_REASON, bytes_str(letter_reason_name(reason)));
     if (e->error != NULL) {
-        mark(out, LETTER_ERROR, groups_last_error(e));
+        uint8_t line[JOB_ERROR_MAX];
+        mark(out, LETTER_ERROR, one_line(line, groups_last_error(e)));
     }
     buf_close(&full);
 }
@@ -418,12 +429,12 @@ static bool on_bury(void *ctx, const struct group_entry *e,
         return false;
     }
     machine_counted(m, COUNTER_SHARED_DEAD_LETTERS);
-    history_note_job(
-        m, e, cause->session,
-        (struct history_record){.outcome = HISTORY_DEAD_LETTER,
-                                .reason = bytes_str(
-                                    letter_reason_name(cause->reason)),
-                                .error = cause->error});
+    uint8_t line[JOB_ERROR_MAX];
+    history_note_job(m, e, cause->session,
+                     (struct history_record){
+                         .outcome = HISTORY_DEAD_LETTER,
+                         .reason = bytes_str(letter_reason_name(cause->reason)),
+                         .error = one_line(line, cause->error)});
     return true;
 }
 

@@ -1,6 +1,7 @@
 #include "broker/mqtt/job_request.h"
 
 #include "broker/mqtt/property.h"
+#include "broker/mqtt/topic.h"
 
 #include <criterion/criterion.h>
 #include <string.h>
@@ -71,6 +72,41 @@ Test(job_request, an_error_becomes_one_printable_line)
         buf_add_str(&list, "时");
     }
     cr_assert_eq(job_error_clean(out, buf_bytes(&list)).len, 510);
+}
+
+Test(job_request, a_trace_keeps_its_lines)
+{
+    static const char *const cases[][2] = {
+        {"\n a\r\n\tb\x1b\rc\n  超时\n", "a\n\tb? c\n  超时"},
+        {"a  b\n", "a b"},
+        {" \n", ""}};
+    uint8_t out[JOB_TRACE_MAX];
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        cr_assert(bytes_equal_str(job_trace_clean(out, bytes_str(cases[i][0])),
+                                  cases[i][1]));
+    }
+}
+
+Test(job_request, a_long_trace_loses_its_middle)
+{
+    static const char *const fillers[] = {"x", "时", "  at pay()\n"};
+    uint8_t out[JOB_TRACE_MAX];
+    for (size_t i = 0; i < sizeof fillers / sizeof *fillers; i++) {
+        buf_clear(&list);
+        buf_add_str(&list, "first\n");
+        while (list.len < JOB_TRACE_MAX + 100) {
+            buf_printf(&list, "%slast", fillers[i]);
+            struct bytes trace = job_trace_clean(out, buf_bytes(&list));
+            cr_assert(trace.len <= JOB_TRACE_MAX && utf8_valid(trace));
+            cr_assert(bytes_equal_str(bytes_of(trace.p, 6), "first\n"));
+            cr_assert(
+                bytes_equal_str(bytes_of(trace.p + trace.len - 4, 4), "last"));
+            cr_assert_null(memchr(trace.p, '?', trace.len));
+            cr_assert_eq(memchr(trace.p, '[', trace.len) != NULL,
+                         list.len > JOB_TRACE_MAX);
+            list.len -= strlen("last");
+        }
+    }
 }
 
 Test(job_request, options_are_checked_and_survive_encoding)

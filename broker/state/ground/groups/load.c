@@ -500,7 +500,7 @@ static bool history_decode(const struct groups *gs, struct reader r,
     }
     if ((out->job_flags & JOB_HAS_ERROR) != 0) {
         out->error = reader_blob(&r);
-        r.failed |= out->error.len == 0 || out->error.len > JOB_ERROR_MAX ||
+        r.failed |= out->error.len == 0 || out->error.len > JOB_TRACE_MAX ||
                     !utf8_valid(out->error);
     }
     out->seen = r;
