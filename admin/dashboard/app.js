@@ -5,13 +5,14 @@
 //   group   "watch", "messages", "work" or "tools": its part of the menu
 //   place   number: order within it
 //   icon    a name in lib/icons.js
-//   administrators  true: for others it is not there
+//   needs   the route that a login must be permitted to use, or it is not offered
 //   open(page)  fills page.root; see class Page
 //   count()     may be missing: how many things there want to be looked at,
 //               shown beside its name in the menu
 import * as api from "./lib/api.js";
 import {h, setText, show} from "./lib/dom.js";
 import {icon} from "./lib/icons.js";
+import {loadPermissions, ownTenant} from "./lib/permissions.js";
 import {chooseLanguage, language, languages, t} from "./lib/text.js";
 import {button, say, select} from "./lib/ui.js";
 import {loginPage} from "./login.js";
@@ -21,6 +22,7 @@ import {passwordDialog} from "./password.js";
 const GROUPS = ["watch", "messages", "work", "tools"];
 const FIRST = "overview";
 const COUNT_MS = 10000;
+const RETRY_MS = 3000;
 
 /* ---- an open page */
 
@@ -105,6 +107,7 @@ const stage = h("main", {id: "main"});
 let pages;  // that the user may see, by name
 let menu;
 let open;
+let retry;  // the timer of the next attempt to enter
 
 function themeButton() {
   const root = document.documentElement;
@@ -120,7 +123,7 @@ function makeMenu() {
   const groups = GROUPS.map((group) => {
     const mine =
       Object.entries(pages).filter(([, p]) => p.group === group).sort(([, a], [, b]) => a.place - b.place);
-    return h(
+    return mine.length > 0 && h(
       "div", {role: "group", "aria-label": t(`group.${group}`)},
       h("h2", {"aria-hidden": "true"}, t(`group.${group}`)),
       mine.map(
@@ -147,6 +150,7 @@ function makeMenu() {
     h("aside", {class: "side"},
       h("div", {class: "brand"}, h("img", {src: "logo.svg", alt: "", width: 28, height: 28}), "Avocet",
         opener),
+      ownTenant() && h("p", {class: "tenant"}, t("tenants.own", {name: ownTenant()})),
       nav,
       h("footer", {},
         button(
@@ -180,12 +184,12 @@ function mark(name) {
 }
 
 function route() {
-  if (!api.loggedIn()) return;
+  if (!api.loggedIn() || !stage.isConnected) return;
   const [name, ...args] = location.hash.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
-  const known = name in pages ? name : FIRST;
+  const known = [name, FIRST, ...Object.keys(pages)].find((one) => Object.hasOwn(pages, one));
   open?.close();
   const first = open === undefined;
-  open = new Page(t(`menu.${known}`), args);
+  open = new Page(t(`menu.${known}`), known === name ? args : []);
   mark(known);
   menu.close();
   show(stage, open.element);
@@ -195,9 +199,21 @@ function route() {
   countAll();
 }
 
-function enter() {
-  pages = Object.fromEntries(
-    Object.entries(allPages).filter(([, page]) => api.mayChange() || !page.administrators));
+/** The node cannot be reached, or the login has left its tenant. */
+function refuse(error) {
+  const text = error.status === 0 ? t("unreached") : error.message;
+  retry = setTimeout(enter, RETRY_MS);
+  if (document.querySelector(".refusal")?.textContent === text) return;
+  show(
+    document.body,
+    h("main", {class: "login"}, h("h1", {}, "Avocet"), h("p", {class: "notice refusal", role: "alert"}, text),
+      button(t("logout"), api.logOut)));
+}
+
+async function enter() {
+  const error = await loadPermissions(allPages).then((permitted) => void (pages = permitted), (e) => e);
+  if (!api.loggedIn()) return;
+  if (error) return refuse(error);
   menu = makeMenu();
   const skip =
     h("a", {
@@ -214,6 +230,7 @@ function enter() {
 }
 
 function leave(why) {
+  clearTimeout(retry);
   open?.close();
   open = undefined;
   show(document.body, loginPage(why, enter));

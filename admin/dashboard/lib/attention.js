@@ -3,6 +3,7 @@ import {colourOf, titleOf} from "./alarm.js";
 import * as api from "./api.js";
 import {h, setText} from "./dom.js";
 import {bounded, duration, number} from "./format.js";
+import {may, mayOpen} from "./permissions.js";
 import {t} from "./text.js";
 import {badge, code, link, section, table} from "./ui.js";
 
@@ -13,7 +14,7 @@ const GROUP_BEHIND_S = 900;  // as in the alert AvocetGroupBehind
 const SINK_GROUP = /^\$share\/\$sink\.([^/]+)\//;
 
 const pageOf = (page, name) => `${page}/${encodeURIComponent(name)}`;
-const sinksPage = () => api.mayChange() ? "sinks" : "alarms";
+const targetOf = ({to}) => mayOpen(to.split("/")[0]) ? to : "alarms";
 const age = (seconds) => duration(seconds * 1000);
 
 function causeOf(kind, subject) {
@@ -21,7 +22,8 @@ function causeOf(kind, subject) {
   if (/^(group|queue)_/.test(kind) && subject) return pageOf("groups", subject);
   if (kind === "consumer_silent" || kind === "subscriber_stalled") return pageOf("clients", subject);
   if (kind === "delayed_full" || kind === "delayed_held") return "delayed";
-  if (kind.startsWith("sink_")) return sinksPage();
+  if (kind.startsWith("sink_")) return "sinks";
+  if (kind.startsWith("tenant_")) return "tenants";
   return /^(node_|link_|cluster_|disk_|snapshot_|no_quorum|.*memory)/.test(kind) ? "nodes" : "alarms";
 }
 
@@ -103,14 +105,14 @@ const lateItems = ({delayed_late: n, delayed_late_s: seconds}) => n === 0 ? [] :
 const explains = (alarm, item) => (alarm.to === item.to && alarm.subject === item.subject) ||
   alarm.name === `sink_failing/${SINK_GROUP.exec(item.subject)?.[1]}`;
 
-/** Calls `changed` with "bad", "rust" or "good" after each refresh. */
-export function attentionPanel(page, changed) {
+/** Calls `changed` with "bad", "rust" or "good" after each refresh, and `surveyed` with GET /backlogs. */
+export function attentionPanel(page, changed, surveyed) {
   const rows = table({
     label: t("attention"),
     key: (item) => item.key,
     columns: [
       {title: t("attention.what"), kind: "whole", show: (item) => badge(item.what, item.severity ?? "rust")},
-      {title: t("name"), kind: "long", show: (item) => link(item.to, code(item.subject))},
+      {title: t("name"), kind: "long", show: (item) => link(targetOf(item), code(item.subject))},
       {title: t("alarms.message"), kind: "long", show: (item) => item.detail},
     ],
   });
@@ -130,11 +132,13 @@ export function attentionPanel(page, changed) {
     changed(state);
   });
   follow("alarms", 3, async () => alarmItems((await api.get("/alarms?merged=true&limit=1000")).data));
-  follow("backlogs", 3, async () => {
+  if (may("GET /backlogs")) follow("backlogs", 3, async () => {
     const answer = await api.get("/backlogs");
+    surveyed(answer);
     return [...lateItems(answer), ...backlogItems(answer)];
   });
-  follow("clients", 15, async () => clientItems((await api.get("/slow_subscriptions")).data));
-  if (api.mayChange()) follow("sinks", 10, async () => sinkItems((await api.get("/sinks")).data));
+  if (may("GET /slow_subscriptions"))
+    follow("clients", 15, async () => clientItems((await api.get("/slow_subscriptions")).data));
+  if (may("GET /sinks")) follow("sinks", 10, async () => sinkItems((await api.get("/sinks")).data));
   return element;
 }

@@ -129,9 +129,9 @@ export function sparkline(color, length = 40) {
   const element = svg(
     "svg", {class: "spark", viewBox: "0 0 100 24", preserveAspectRatio: "none", "aria-hidden": "true"}, line);
   const values = [];
-  function add(value) {
-    values.push(value);
-    if (values.length > length) values.shift();
+  function add(...more) {
+    values.push(...more);
+    values.splice(0, values.length - length);
     const top = Math.max(1, ...values);
     const from = length - values.length;
     line.setAttribute(

@@ -1,6 +1,8 @@
 // What pages are made of.
 import {h, put, setText, show} from "./dom.js";
 import {icon} from "./icons.js";
+import {indentJson} from "./json.js";
+import {mayOpen} from "./permissions.js";
 import {t} from "./text.js";
 
 /* ---- small things */
@@ -15,8 +17,15 @@ export const badge = (text, kind = "") => h("span", {class: `badge ${kind}`}, te
 /** A coloured dot and what it means, for those who do not see it. */
 export const dot = (kind, meaning) =>
   h("span", {class: `dot ${kind}`}, h("span", {class: "hidden"}, meaning));
-export const code = (text) => h("code", {}, text);
-export const link = (to, text, attributes = {}) => h("a", {href: `#/${to}`, ...attributes}, text);
+const BREAKABLE_MAX = 512;  // characters
+/** A topic wraps between its levels, so that an id in it stays whole. */
+export const code = (text) => h(
+  "code", {},
+  typeof text === "string" && text.length <= BREAKABLE_MAX ?
+    text.split("/").map((level, i) => i === 0 ? level : ["/", h("wbr"), level]) : text);
+/** It is plain text if the login may not open that page. */
+export const link = (to, text, attributes = {}) =>
+  mayOpen(to.split("/")[0]) ? h("a", {href: `#/${to}`, ...attributes}, text) : h("span", {}, text);
 export const empty = (text) => h("p", {class: "empty"}, text);
 
 /** Pairs of a name and a value (text or element); those without one are left out. */
@@ -217,7 +226,7 @@ export function pagedTable({limit = 50, read, updated, ...rest}) {
   const where = h("span", {role: "status"});
   const back = button("", () => go(-1), {label: t("page.back"), icon: "back", kind: "quiet"});
   const next = button("", () => go(1), {label: t("page.next"), icon: "next", kind: "quiet"});
-  const pager = h("nav", {class: "pager", "aria-label": t("page.pages")}, where, back, next);
+  const pager = h("nav", {class: "pager", "aria-label": `${t("page.pages")}: ${rest.label}`}, where, back, next);
   const element = h("div", {}, rows.element, pager);
   let page = 1;
   let asked = 0;
@@ -250,11 +259,35 @@ export function pagedTable({limit = 50, read, updated, ...rest}) {
   return {element, refresh, restart};
 }
 
+/**
+ * A pagedTable() whose columns with a `sort` field have a button for it.
+ * `read(page, limit, sort)` gets the chosen field. Numbers descend.
+ */
+export function sortedTable({columns, read, sort, ...rest}) {
+  const headOf = (column) => column.sort && button(column.title, () => {
+    sort = column.sort;
+    mark();
+    rows.restart();
+  }, {kind: "sort"});
+  const rows = pagedTable({
+    ...rest,
+    columns: columns.map((column) => ({...column, head: headOf(column)})),
+    read: (page, limit) => read(page, limit, sort),
+  });
+  const mark = () => rows.element.querySelectorAll("th").forEach((th, i) => {
+    if (columns[i].sort !== sort) th.removeAttribute("aria-sort");
+    else th.setAttribute("aria-sort", columns[i].kind === "number" ? "descending" : "ascending");
+  });
+  mark();
+  rows.element.classList.add("sorted");
+  return rows;
+}
+
 /* ---- payloads */
 
 const FORMS = {
   text: (bytes) => new TextDecoder().decode(bytes),
-  json: (bytes) => JSON.stringify(JSON.parse(new TextDecoder().decode(bytes)), null, 2),
+  json: (bytes) => indentJson(new TextDecoder().decode(bytes)),
   hex: (bytes) => [...bytes]
                     .map((b, i) => b.toString(16).padStart(2, "0") + (i % 16 === 15 ? "\n" : " "))
                     .join(""),
@@ -274,7 +307,7 @@ export const fromBase64 = (text) => Uint8Array.from(atob(text), (c) => c.charCod
 
 /** Bytes as text, JSON or hexadecimal, as fits them; the reader may choose. */
 export function payloadView(bytes) {
-  const text = h("pre", {tabindex: "0", "aria-label": t("payload")});
+  const text = h("pre", {tabindex: "0", role: "group", "aria-label": t("payload")});
   const draw = (form) => {
     try {
       show(text, FORMS[form](bytes));

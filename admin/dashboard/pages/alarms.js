@@ -2,16 +2,19 @@ import {remedyOf, severityOf, titleOf} from "../lib/alarm.js";
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {duration, when} from "../lib/format.js";
+import {may, ownTenant} from "../lib/permissions.js";
 import {t} from "../lib/text.js";
 import {attempt, button, choice, code, pagedTable} from "../lib/ui.js";
 
 const nameOf = (alarm) =>
-  h("div", {class: "alarm-name"}, titleOf(alarm), alarm.subject !== null && h("small", {}, code(alarm.subject)));
+  h("div", {class: "alarm-name"}, titleOf(alarm), alarm.subject !== null && h("small", {}, code(alarm.subject)),
+    ownTenant() === null && alarm.tenant && h("small", {}, t("tenants.own", {name: alarm.tenant})));
 
 export default {
   group: "watch",
   place: 4,
   icon: "alarms",
+  needs: "GET /alarms",
   count: async () =>
     (await api.get("/alarms?merged=true&limit=1000")).data.filter((a) => a.severity !== "notice").length,
   open(page) {
@@ -35,12 +38,13 @@ export default {
       () => attempt(() => api.remove("/alarms"), t("alarms.forgotten")).then(rows.restart));
     const show = (now) => {
       active = now;
-      forget.hidden = active || !api.mayChange();
+      forget.hidden = active || !may("DELETE /alarms");
       return rows.restart();
     };
     page.aside(
       choice(t("state"), [[true, t("alarms.now")], [false, t("alarms.before")]], active, show), forget);
     forget.hidden = true;
+    if (ownTenant() !== null) page.root.append(h("p", {class: "lead"}, t("alarms.team")));
     page.root.append(h("section", {class: "panel"}, rows.element));
     page.every(5, rows.refresh);
   },

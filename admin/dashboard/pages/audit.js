@@ -18,7 +18,7 @@ export default {
   group: "tools",
   place: 4,
   icon: "audit",
-  administrators: true,
+  needs: "GET /audit",
   open(page) {
     const rows = pagedTable({
       label: t("menu.audit"),

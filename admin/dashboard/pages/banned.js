@@ -45,6 +45,7 @@ export default {
   group: "messages",
   place: 5,
   icon: "banned",
+  needs: "GET /banned",
   open(page) {
     const rows = pagedTable({
       label: t("menu.banned"),

@@ -40,6 +40,7 @@ export default {
   group: "work",
   place: 6,
   icon: "bridges",
+  needs: "GET /bridges",
   open(page) {
     const rows = pagedTable({
       label: t("menu.bridges"),

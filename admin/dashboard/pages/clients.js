@@ -220,6 +220,7 @@ export default {
   group: "messages",
   place: 1,
   icon: "clients",
+  needs: "GET /clients",
   open(page) {
     if (page.args.length > 0) clientPage(page, page.args[0]);
     else listPage(page);

@@ -1,9 +1,11 @@
 import * as api from "../lib/api.js";
 import {h, setText, show} from "../lib/dom.js";
 import {compact, dayAndTime, duration, number, when} from "../lib/format.js";
+import {ownTenant} from "../lib/permissions.js";
+import {readPage, sparingly} from "../lib/search.js";
 import {t} from "../lib/text.js";
 import {timeline} from "../lib/timeline.js";
-import {attempt, badge, button, choice, code, confirm, dialog, facts, field, fromBase64, input, payloadView, search, select, settled, table} from "../lib/ui.js";
+import {attempt, badge, button, choice, code, confirm, dialog, facts, field, fromBase64, input, link, pagedTable, payloadView, search, select, settled, table} from "../lib/ui.js";
 
 const SPANS = [
   [600e3, "10m"], [3600e3, "1h"], [21600e3, "6h"], [86400e3, "1d"], [604800e3, "7d"], [2592000e3, "30d"],
@@ -14,6 +16,10 @@ const LISTED = 100;
 const DELAY_MAX_S = 42949669;  // the broker reads a larger number as a UNIX time
 const LONG_MS = 6 * 86400e3;  // later ones do not make the first view longer
 
+const MESSAGES = "/mqtt/delayed/messages";
+
+/** The name of an API login starts with that login and a slash. */
+const historyOf = (name, text) => link(`history/${encodeURIComponent(name.split("/").at(-1))}`, text);
 const pathOf = (message) => api.path`/mqtt/delayed/messages/${message.node}/${message.msgid}`;
 const dueOf = (message) => Date.parse(message.expected_at);
 
@@ -104,26 +110,29 @@ const pinOf = (m) => ({
 const repeats = (m) => m.delayed_cron ? `${m.delayed_cron} (${m.delayed_timezone})` :
                                         m.delayed_every && t("delayed.again", {every: duration(m.delayed_every * 1000)});
 
+/** The options of its table. */
 function messageList(refresh) {
-  return table({
+  return {
     label: t("menu.delayed"),
     none: t("delayed.none"),
     key: (m) => m.msgid,
     columns: [
       {
         title: t("delayed.remaining"),
+        kind: "whole",
         show: (m) =>
           [t("delayed.in.time", {time: duration(m.delayed_remaining * 1000)}),
            h("small", {}, dayAndTime(dueOf(m)))]
       },
       {
         title: t("topic"),
-        kind: "long",
+        kind: "long main",
         show: (m) =>
           [h("button", {type: "button", class: "text", onclick: () => attempt(() => openMessage(m, refresh))},
              code(m.topic)),
-           m.delayed_id && [" ", badge(m.delayed_id)], repeats(m) && [" ", badge(repeats(m), "blue")]]
+           repeats(m) && [" ", badge(repeats(m), "blue")]]
       },
+      {title: t("name"), kind: "long", show: (m) => m.delayed_id ? historyOf(m.delayed_id, m.delayed_id) : "–"},
       {title: t("client"), kind: "long", show: (m) => m.from_clientid || "–"},
       {title: "QoS", kind: "number", show: (m) => m.qos},
       {
@@ -136,20 +145,47 @@ function messageList(refresh) {
           ]
       },
     ],
-  });
+  };
 }
 
+/** A time-out that is not pending may have fired or been cancelled. */
+const showNone = (rows, name, otherwise) => show(
+  rows.element.querySelector(".empty"),
+  name === "" ? otherwise : [t("delayed.unnamed"), " ", historyOf(name, t("delayed.history"))]);
+
+const newButton = (refresh) =>
+  api.mayChange() && button(t("delayed.new"), () => newDialog(refresh), {kind: "primary", icon: "plus"});
+
 /* ---- the page */
+
+/** A team gets no timeline, because its columns count the messages of all tenants. */
+function teamPage(page) {
+  const topic = search(t("delayed.filter"), () => rows.restart());
+  const name = search(t("letters.name"), () => rows.restart());
+  const rows = pagedTable({
+    ...messageList(() => rows.refresh()),
+    read: (index, limit) => readPage(
+      MESSAGES, {topic: topic.value, delayed_id: name.value.trim(), sort: "due", page: index, limit}, page.signal),
+    updated: () => showNone(rows, name.value.trim(), t(topic.value ? "delayed.nomatch" : "delayed.no")),
+  });
+  page.aside(newButton(rows.refresh));
+  page.root.append(
+    h("section", {class: "panel"}, h("header", {}, h("div", {class: "filters"}, topic, name)), rows.element));
+  page.every(5, sparingly(rows.refresh));
+}
 
 export default {
   group: "work",
   place: 2,
   icon: "delayed",
+  needs: "GET /mqtt/delayed/messages",
   open(page) {
+    if (ownTenant() !== null) return teamPage(page);
     const said = h("p", {class: "lead"});
     const horizon = h("p", {class: "help"});
     const topic = search(t("delayed.filter"), () => attempt(refresh));
-    const rows = messageList(() => refresh());
+    const name = search(t("letters.name"), () => attempt(refresh));
+    const rows = table(messageList(() => refresh()));
     const counted = h("h2", {});
     const sweep = button(t("delayed.cancel.all"), () => cancelAll(), {kind: "quiet"});
     let ahead = 0;  // ms that the cluster's clock is before ours
@@ -167,8 +203,7 @@ export default {
     const spans =
       choice(t("span"), SPANS.map(([ms, name]) => [ms, t(`span.${name}`)]), undefined, (ms) => line.show(ms));
 
-    page.aside(
-      api.mayChange() && button(t("delayed.new"), () => newDialog(refresh), {kind: "primary", icon: "plus"}));
+    page.aside(newButton(refresh));
     page.root.append(
       said,
       h("section", {class: "panel"},
@@ -178,7 +213,7 @@ export default {
             button("", () => line.zoom(0.5), {label: t("timeline.in"), icon: "plus", kind: "quiet"}))),
         line.element, h("p", {class: "help", id: "timeline-help"}, t("timeline.help"))),
       h("section", {class: "panel"},
-        h("header", {}, counted, h("div", {class: "filters"}, topic, api.mayChange() && sweep)),
+        h("header", {}, counted, h("div", {class: "filters"}, topic, name, api.mayChange() && sweep)),
         rows.element, horizon));
 
 
@@ -190,14 +225,17 @@ export default {
 
     async function refresh() {
       const columns = line.columnsWanted();
+      const named = name.value.trim();  // is found at any time, not only in the view
       const [density, list] = await Promise.all([
         api.get(`/mqtt/delayed/density${api.query({
           due_from: columns.from,
           due_to: columns.from + columns.width * columns.count,
           spans: columns.count
         })}`),
-        api.get(`/mqtt/delayed/messages${api.query({...wanted(), sort: "due", limit: LISTED})}`),
+        named ? readPage(MESSAGES, {delayed_id: named, topic: topic.value, sort: "due", limit: LISTED}, page.signal) :
+                api.get(MESSAGES + api.query({...wanted(), sort: "due", limit: LISTED})),
       ]);
+      if (named !== name.value.trim()) return;
       ahead = density.now - Date.now();
       if (first && density.total > 0) {
         first = false;
@@ -208,18 +246,19 @@ export default {
       }
       seen = list.data;
       const few = !list.meta.hasnext && seen.length <= ONE_BY_ONE;
-      const alike = topic.value !== "";  // the density knows no topics
+      const alike = topic.value !== "" || named !== "";  // the density knows no topics
       line.update(
         few || alike ? seen.map(pinOf) : undefined,
         {from: density.from, width: density.width, counts: density.counts});
       rows.update(seen);
+      showNone(rows, named, t("delayed.none"));
       const inView = density.counts.reduce((a, b) => a + b, 0);
       setText(
         counted,
         list.meta.hasnext && !alike ?
           t("delayed.first", {shown: seen.length, n: compact(inView)}) :
-          t("delayed.seen", {n: number(seen.length) + (list.meta.hasnext ? "+" : "")}));
-      sweep.disabled = seen.length === 0;
+          t(named ? "delayed.named" : "delayed.seen", {n: number(seen.length) + (list.meta.hasnext ? "+" : "")}));
+      sweep.disabled = seen.length === 0 || named !== "";
       show(said, ...sentence(density));
     }
 

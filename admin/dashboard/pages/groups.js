@@ -3,166 +3,33 @@ import {meter} from "../lib/chart.js";
 import {h, show} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {endGroupDialog} from "../lib/group_end.js";
+import {groupsPanel, members} from "../lib/group_table.js";
 import {groupCharts} from "../lib/history.js";
-import {sizeColumn, topicColumn} from "../lib/messages.js";
-import {t, textOr} from "../lib/text.js";
-import {attempt, badge, button, check, code, confirm, dialog, facts, field, input, link, pagedTable, say, section, select, table} from "../lib/ui.js";
+import {errorSummary, sizeColumn, topicColumn} from "../lib/messages.js";
+import {may} from "../lib/permissions.js";
+import {policyDialog, strategyName} from "../lib/policy.js";
+import {testJobDialog} from "../lib/publish.js";
+import {t} from "../lib/text.js";
+import {attempt, badge, button, code, confirm, facts, link, pagedTable, say, section, table} from "../lib/ui.js";
 
-const STRATEGIES =
-  ["round_robin", "random", "least_inflight", "local", "sticky", "hash_topic", "hash_clientid"];
-
-const NUMBERS = [
-  "max_messages", "max_age_s", "max_deliveries", "ack_timeout_s", "retry_min_s", "retry_max_s", "grace_s",
-  "linger_s", "prefetch", "priority", "max_inflight", "max_inflight_per_key", "rate_messages", "rate_period_s"
-];
-const RANGES = {
-  prefetch: {max: 1024},
-  priority: {max: 2},
-  rate_messages: {max: 1e9},
-  rate_period_s: {min: 1, max: 86400},
-};
-const MAX_AGE_ACTIONS = ["drop", "dead_letter"];
-const OVERFLOWS = ["reject", "drop_oldest", "drop_newest"];
-
+const mayConfigure = () => may("PUT /shared_groups/{subscription}");
 const pathOf = (subscription) => api.path`/shared_groups/${subscription}`;
-const strategyName = (name) => textOr(`strategy.${name}`, name);
-const members = (g) => g.online === g.member_count ?
-  number(g.member_count) :
-  t("groups.online", {online: g.online, all: g.member_count});
 
 /* ---- the list */
 
 function listPage(page) {
-  const rows = pagedTable({
-    label: t("menu.groups"),
-    none: t("groups.none"),
-    key: (g) => g.subscription,
-    read: (number_, limit) => api.get(`/shared_groups?page=${number_}&limit=${limit}`),
-    columns: [
-      {
-        title: t("subscription"),
-        kind: "long",
-        show: (g) =>
-          [link(`groups/${encodeURIComponent(g.subscription)}`, code(g.subscription)),
-           g.durable && [" ", badge(t("durable"), "blue")], g.paused && [" ", badge(t("groups.paused"), "bad")]]
-      },
-      {title: t("strategy"), show: (g) => strategyName(g.strategy)},
-      {title: t("groups.members"), kind: "number", show: members},
-      {title: t("queue.waiting"), kind: "number", show: (g) => g.durable || g.ending ? bounded(g, "depth") : "–"},
-      {title: t("inflight"), kind: "number", show: (g) => g.durable ? number(g.inflight) : "–"},
-      {
-        title: t("groups.oldest"),
-        kind: "number",
-        show: (g) => g.unfinished > 0 ? duration(g.oldest_age * 1000) : "–"
-      },
-      {
-        title: t("groups.dead"),
-        kind: "number",
-        show: (g) => g.dead_letters_stored > 0 ?
-          link(`letters/${encodeURIComponent(g.subscription)}`, number(g.dead_letters_stored)) : "–"
-      },
-    ],
-  });
+  const rows = groupsPanel({sort: "subscription"});
   page.aside(
-    api.mayChange() &&
+    mayConfigure() &&
     button(
       t("policy.new"),
-      () => policyDialog(NEW, (name) => location.hash = `#/groups/${encodeURIComponent(name)}`),
+      () => policyDialog(undefined, (name) => location.hash = `#/groups/${encodeURIComponent(name)}`),
       {kind: "primary", icon: "plus"}));
-  page.root.append(h("p", {class: "lead"}, t("groups.about")), h("section", {class: "panel"}, rows.element));
+  page.root.append(h("p", {class: "lead"}, t("groups.about")), rows.element);
   page.every(3, rows.refresh);
 }
 
 /* ---- one group */
-
-/**
- * The group's policy; `group` has at least {subscription, policy, setting}. What
- * was not changed here stays as more general policies have it.
- */
-function policyDialog(group, done) {
-  const {policy} = group;
-  const subscription = input({value: group.subscription, required: true, placeholder: "$share/workers/jobs"});
-  const numbers = Object.fromEntries(NUMBERS.map(
-    (name) => [name, input({type: "number", min: 0, ...RANGES[name], value: policy[name], required: true})]));
-  const strategy = select(STRATEGIES.map((s) => [s, strategyName(s)]), {value: policy.strategy});
-  const overflow = select(OVERFLOWS.map((o) => [o, t(`overflow.${o}`)]), {value: policy.overflow});
-  const deadLetter = input({value: policy.dead_letter, pattern: "[^ +#]*"});
-  const declared = check(t("policy.declared"), {checked: policy.declared});
-  const onMaxAge = select(MAX_AGE_ACTIONS.map((a) => [a, t(`on_max_age.${a}`)]), {value: policy.on_max_age});
-  const jobProperties = check(t("policy.job_properties"), {checked: policy.job_properties});
-  const history = check(t("policy.history"), {checked: policy.history});
-  const ordered = check(t("policy.ordered"), {checked: policy.ordered});
-  const fair = check(t("policy.fair"), {checked: policy.fair});
-  const key = input({value: policy.key, pattern: "[^ ]*"});
-  const wanted = () => ({
-    history: history.querySelector("input").checked,
-    ordered: ordered.querySelector("input").checked,
-    fair: fair.querySelector("input").checked,
-    key: key.value,
-    on_max_age: onMaxAge.value,
-    job_properties: jobProperties.querySelector("input").checked,
-    strategy: strategy.value,
-    overflow: overflow.value,
-    dead_letter: deadLetter.value,
-    declared: declared.querySelector("input").checked,
-    ...Object.fromEntries(NUMBERS.map((name) => [name, Number(numbers[name].value)])),
-  });
-  dialog({
-    title: group.subscription || t("policy.new"),
-    wide: true,
-    body: [
-      group.subscription ? null : field(t("subscription"), subscription),
-      field(t("strategy"), strategy, t("strategy.hint")),
-      declared,
-      jobProperties,
-      history,
-      ordered,
-      fair,
-      h("div", {class: "form"}, NUMBERS.map((name) => field(t(`policy.${name}`), numbers[name])),
-        field(t("policy.overflow"), overflow), field(t("policy.on_max_age"), onMaxAge),
-        field(t("policy.dead_letter"), deadLetter), field(t("policy.key"), key)),
-      h("small", {}, t("policy.zero")),
-    ],
-    action: t("save"),
-    submit: () => {
-      const changed = Object.entries(wanted()).filter(([name, value]) => value !== policy[name]);
-      const body = {...group.setting, declared: wanted().declared, ...Object.fromEntries(changed)};
-      delete body.paused;  // the node keeps it, and it may have changed since
-      return attempt(() => api.change(pathOf(subscription.value), body), t("saved"))
-        .then((well) => well && done(subscription.value));
-    },
-  });
-}
-
-const NEW = {
-  subscription: "",
-  policy: {
-    strategy: "round_robin",
-    overflow: "reject",
-    dead_letter: "",
-    declared: true,
-    max_messages: 0,
-    max_age_s: 0,
-    max_deliveries: 0,
-    ack_timeout_s: 0,
-    retry_min_s: 0,
-    retry_max_s: 0,
-    grace_s: 0,
-    linger_s: 0,
-    prefetch: 0,
-    priority: 0,
-    max_inflight: 0,
-    max_inflight_per_key: 0,
-    ordered: false,
-    fair: false,
-    key: "",
-    rate_messages: 0,
-    rate_period_s: 1,
-    on_max_age: "drop",
-    job_properties: false,
-    history: false,
-  },
-};
 
 const drain = (group, done) => confirm(
   t("drain"), t("drain.ask", {n: group.depth_bound ? bounded(group, "depth") : group.depth}), t("drain"),
@@ -239,7 +106,7 @@ function keysPanel(subscription) {
   return {element, refresh};
 }
 
-const errorColumn = {title: t("jobs.error"), kind: "long", show: (job) => job.error ?? "–"};
+const errorColumn = {title: t("jobs.error"), kind: "long", show: (job) => errorSummary(job) ?? "–"};
 
 const heldJobs = (subscription) => pagedTable({
   label: t("jobs.held"),
@@ -317,7 +184,8 @@ function groupPage(page, subscription) {
   const retryAll = button(t("jobs.retry.all"), () => changeJobs(() => post("retry"), "retried", refresh));
   const move = button(t("groupend.move"), () => endGroupDialog(subscription, "move"));
   const remove = button(t("groupend.delete"), () => endGroupDialog(subscription, "delete"));
-  pause.hidden = resume.hidden = retryAll.hidden = move.hidden = remove.hidden = true;
+  const testJob = button(t("publish.job"), () => testJobDialog(group.topic));
+  testJob.hidden = pause.hidden = resume.hidden = retryAll.hidden = move.hidden = remove.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
   const held = heldJobs(subscription);
   const heldPanel = section(t("jobs.held"), held.element);
@@ -331,6 +199,7 @@ function groupPage(page, subscription) {
     omitted.hidden = !group.members_omitted;
     show(omitted, t("groups.omitted", {count: number(group.members_omitted ?? 0)}));
     pause.hidden = !group.durable || group.paused;
+    testJob.hidden = group.topic?.startsWith("$") ?? true;  // streams and events take no publish
     resume.hidden = !group.paused;
     retryAll.hidden = !group.retrying;
     move.hidden = remove.hidden = group.member_count !== 0 || group.policy.declared;
@@ -342,7 +211,9 @@ function groupPage(page, subscription) {
     pause,
     resume,
     retryAll,
-    button(t("policy"), () => policyDialog(group, refresh)),
+    testJob,
+  ], mayConfigure() && [
+    button(t("policy"), () => group && policyDialog(group, refresh)),
     button(t("drain"), () => drain(group, refresh)),
     move,
     remove,
@@ -358,6 +229,7 @@ export default {
   group: "work",
   place: 1,
   icon: "groups",
+  needs: "GET /shared_groups",
   open(page) {
     if (page.args.length > 0) groupPage(page, page.args[0]);
     else listPage(page);

@@ -88,6 +88,7 @@ export default {
   group: "work",
   place: 3.5,
   icon: "history",
+  needs: "GET /history",
   open(page) {
     const wanted = page.args[0] ?? "";
     const label = t("history.search");

@@ -1,6 +1,7 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {when} from "../lib/format.js";
+import {readTenants, tenantField, tenantOf} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
 import {attempt, badge, button, code, confirm, dialog, facts, field, input, select, table} from "../lib/ui.js";
 
@@ -15,12 +16,13 @@ const showSecret = (key) => dialog({
   body: [
     h("p", {}, t("keys.once")),
     facts([[t("keys.key"), code(key.api_key)], [t("keys.secret"), code(key.api_secret)]]),
-    h("pre", {class: "block"}, `curl -u '${key.api_key}:${key.api_secret}' ${api.base}api/v5/nodes`)
+    h("pre", {class: "block"}, `curl -u '${key.api_key}:${key.api_secret}' ${api.base}api/v5/whoami`)
   ],
   wide: true,
 });
 
-function newDialog(refresh) {
+/** `tenant` comes from tenantField(). */
+export function keyDialog(tenant, refresh) {
   const name = input({required: true, maxlength: 64, pattern: "[A-Za-z0-9_\\-]+"});
   const about = input({maxlength: 256});
   const role = select(ROLES.map((r) => [r, t(`role.${r}`)]), {value: "viewer"});
@@ -29,7 +31,7 @@ function newDialog(refresh) {
   dialog({
     title: t("keys.new"),
     body: [
-      field(t("name"), name, t("keys.name.hint")), field(t("keys.about"), about),
+      field(t("name"), name, t("keys.name.hint")), field(t("keys.about"), about), tenant.element,
       h("div", {class: "form"}, field(t("role"), role), field(t("keys.expires"), lifetime))
     ],
     action: t("keys.create"),
@@ -39,6 +41,7 @@ function newDialog(refresh) {
         name: name.value,
         desc: about.value,
         role: role.value,
+        tenant: tenant.value(),
         expired_at: days === 0 ? "infinity" : new Date(Date.now() + days * 86400e3).toISOString(),
       });
       showSecret(key);
@@ -57,12 +60,6 @@ function rotationButton(key, refresh) {
   return button(t(key.rotating ? "keys.retire" : "keys.rotate"), key.rotating ? retire : rotate, {kind: "quiet"});
 }
 
-async function keysWithTenants() {
-  // A node of an older version has no tenants.
-  const [keys, tenants] = await Promise.all([api.get("/api_key"), api.get("/tenants").catch(() => [])]);
-  return keys.map((key) => ({...key, tenant: tenants.find((one) => one.keys.includes(key.name))?.name ?? ""}));
-}
-
 const stateOf = (key) => key.expired ? badge(t("keys.expired"), "bad") :
   key.enable                         ? badge(t("keys.on"), "good") :
                                        badge(t("keys.off"));
@@ -71,8 +68,9 @@ export default {
   group: "tools",
   place: 2,
   icon: "keys",
-  administrators: true,
+  needs: "GET /api_key",
   open(page) {
+    let tenants = [];
     const rows = table({
       label: t("menu.keys"),
       none: t("keys.none"),
@@ -80,7 +78,7 @@ export default {
       columns: [
         {title: t("name"), kind: "long", show: (k) => [code(k.name), k.desc && h("small", {}, k.desc)]},
         {title: t("role"), show: (k) => t(`role.${k.role}`)},
-        {title: t("keys.tenant"), show: (k) => k.tenant},
+        {title: t("keys.tenant"), kind: "long", show: (k) => tenantOf(tenants, "keys", k.name)},
         {title: t("state"), show: stateOf},
         {title: t("keys.created"), show: (k) => when(k.created_at)},
         {
@@ -105,8 +103,12 @@ export default {
         },
       ],
     });
-    const refresh = async () => rows.update(await keysWithTenants());
-    page.aside(button(t("keys.new"), () => newDialog(refresh), {kind: "primary", icon: "plus"}));
+    const refresh = async () => {
+      tenants = await readTenants();
+      rows.update(await api.get("/api_key"));
+    };
+    const create = () => attempt(async () => keyDialog(tenantField(await readTenants()), refresh));
+    page.aside(button(t("keys.new"), create, {kind: "primary", icon: "plus"}));
     page.root.append(
       h("p", {class: "lead"}, t("keys.lead"), " ", h("a", {href: "api-docs"}, t("keys.docs"))),
       h("section", {class: "panel"}, rows.element));

@@ -2,7 +2,9 @@
 import * as api from "../lib/api.js";
 import {h, setText} from "../lib/dom.js";
 import {bytes, number, when} from "../lib/format.js";
-import {sizeColumn, topicColumn} from "../lib/messages.js";
+import {errorSummary, topicColumn} from "../lib/messages.js";
+import {may, ownTenant} from "../lib/permissions.js";
+import {readPage, sparingly} from "../lib/search.js";
 import {t, textOr} from "../lib/text.js";
 import {
   attempt, button, code, confirm, field, input, link, pagedTable, say, section, select, settled,
@@ -34,7 +36,8 @@ function summaryPage(page) {
   });
   page.root.append(
     h("p", {class: "lead"}, t("letters.about"),
-      [...GROUPLESS].flatMap(([name, {title}], i) => [i === 0 ? " " : ", ", linkTo(name, title())])),
+      [...GROUPLESS].filter(([, {path}]) => may(`GET ${path}`))
+        .flatMap(([name, {title}], i) => [i === 0 ? " " : ", ", linkTo(name, title())])),
     section("", rows.element));
   page.every(5, rows.refresh);
 }
@@ -44,39 +47,34 @@ function searchForm(changed) {
   const oninput = settled(changed);
   const topic = input({type: "search", placeholder: "orders/#", oninput});
   const name = input({type: "search", oninput});
+  const error = input({type: "search", oninput});
   const reason = select([["", t("letters.any")], ...REASONS.map((r) => [r, t(`letter.${r}`)])], {oninput});
   const [from, to] = [0, 1].map(() => input({type: "datetime-local", oninput}));
   const time = (control, extraMs) => control.value && new Date(Date.parse(control.value) + extraMs).toISOString();
   const values = () => ({
     topic: topic.value,
     delayed_id: name.value,
+    like_error: error.value,
     reason: reason.value,
     gte_dead_at: time(from, 0),
     lte_dead_at: time(to, 59999),  // the whole minute
   });
   const element = h("div", {class: "search", role: "search"},
-    field(t("sinks.filter"), topic), field(t("letters.name"), name), field(t("letters.reason"), reason),
+    field(t("sinks.filter"), topic), field(t("letters.error"), error),
+    field(t("letters.name"), name), field(t("letters.reason"), reason),
     field(t("letters.from"), from), field(t("letters.to"), to));
   return {element, values, isUsed: () => Object.values(values()).some(Boolean)};
 }
 
-/** One page. A long search returns it in several parts. */
-async function readPage(path, query) {
-  let {data, meta} = await api.get(path + api.query(query));
-  while (meta.hasnext && data.length < query.limit) {
-    const rest = await api.get(path + api.query({...query, cursor: meta.cursor, limit: query.limit - data.length}));
-    data = data.concat(rest.data);
-    meta = rest.meta;
-  }
-  return {data, meta};
-}
-
 async function findIds(path, filters) {
   const ids = [];
+  // A node before version 0.5.0 ignores this filter.
+  const hasError = (letter) =>
+    [letter.error, letter.error_trace].join("\n").toLowerCase().includes(filters.like_error.toLowerCase());
   let cursor;
   do {
     const {data, meta} = await api.get(path + api.query({...filters, payload: "none", limit: 10000, cursor}));
-    ids.push(...data.map((letter) => letter.id));
+    ids.push(...data.filter(hasError).map((letter) => letter.id));
     cursor = meta.cursor;
   } while (cursor);
   return ids;
@@ -118,6 +116,7 @@ function reportReplay(name, ids, {replayed: n, remaining, pending, denied = 0, a
 function lettersPage(page, name) {
   const path = GROUPLESS.get(name)?.path ?? api.path`/shared_groups/${name}/dead_letters`;
   const selected = new Set();  // ids on the page that is shown
+  const ownsList = ownTenant() === null || !GROUPLESS.has(name);
   let shown = [];
   const form = searchForm(() => rows.restart());
 
@@ -139,7 +138,7 @@ function lettersPage(page, name) {
   /** The buttons act on the selected letters, else on the search's result, else on all. */
   const scope = () => selected.size > 0 ? "selected" : form.isUsed() ? "matching" : "all";
   const inScope = (ask) => () => attempt(async () => {
-    if (scope() === "all") return ask();
+    if (scope() === "all" && ownsList) return ask();
     ask(scope() === "selected" ? [...selected] : await findIds(path, form.values()));
   });
   const replayMany = button(t("letters.replay.all"), inScope(askReplay));
@@ -181,7 +180,7 @@ function lettersPage(page, name) {
     none: t("letters.none"),
     limit: PAGE_SIZE,
     key: (letter) => letter.id,
-    read: (index, limit) => readPage(path, {...form.values(), page: index, limit}),
+    read: (index, limit) => readPage(path, {...form.values(), page: index, limit}, page.signal),
     updated: (letters) => {
       shown = letters.map((letter) => letter.id);
       for (const id of selected) if (!shown.includes(id)) selected.delete(id);
@@ -191,37 +190,38 @@ function lettersPage(page, name) {
     columns: [
       ...api.mayChange() ? [selectColumn] : [],
       topicColumn,
-      {title: t("name"), kind: "long", show: (letter) => letter.delayed_id ?? "–"},
+      {
+        title: t("name"),
+        kind: "long",
+        show: ({delayed_id: id}) => id === null ? "–" : link(`history/${encodeURIComponent(id)}`, id),
+      },
       {
         title: t("letters.reason"),
+        kind: "long main",
         show: (letter) => [
           textOr(`letter.${letter.reason}`, letter.reason),
           letter.published_to && h("small", {}, t("letters.published", letter)),
-          letter.error && h("small", {}, letter.error),
+          errorSummary(letter),
         ],
       },
-      {title: t("letters.deliveries"), kind: "number", show: (letter) => number(letter.deliveries)},
-      {title: t("letters.consumer"), show: (letter) => letter.last_consumer ?? "–"},
-      {
-        title: t("menu.history"),
-        show: ({delayed_id: id}) => id === null ? "–" : link(`history/${encodeURIComponent(id)}`, id),
-      },
+      {title: t("letters.consumer"), kind: "long", show: (letter) => h("small", {}, letter.last_consumer ?? "–")},
       {title: t("since"), show: (letter) => when(letter.dead_at)},
-      sizeColumn,
       {title: "", kind: "actions", show: actions},
     ],
   });
   page.title(link("letters", t("menu.letters")), " / ", GROUPLESS.get(name)?.title() ?? name);
   page.aside(api.mayChange() && [replayMany, removeMany]);
   page.root.append(section("", form.element), section("", rows.element));
+  const refresh = ownsList ? rows.refresh : sparingly(rows.refresh);
   // A search may read every letter, so it is not repeated.
-  page.every(5, async () => form.isUsed() || rows.refresh());
+  page.every(5, async () => form.isUsed() || refresh());
 }
 
 export default {
   group: "work",
   place: 3,
   icon: "letters",
+  needs: "GET /dead_letters",
   open(page) {
     if (page.args.length > 0) lettersPage(page, page.args[0]);
     else summaryPage(page);

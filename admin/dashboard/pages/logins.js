@@ -154,6 +154,7 @@ export default {
   group: "messages",
   place: 6,
   icon: "logins",
+  needs: "GET /authentication",
   open(page) {
     const users = userTable();
     const rules = ruleTable();

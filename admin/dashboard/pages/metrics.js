@@ -45,6 +45,7 @@ export default {
   group: "watch",
   place: 3,
   icon: "metrics",
+  needs: "GET /metrics",
   open(page) {
     const draw = () => update();
     const filter = search(t("metrics.filter"), draw);

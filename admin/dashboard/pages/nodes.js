@@ -171,6 +171,7 @@ export default {
   group: "watch",
   place: 2,
   icon: "nodes",
+  needs: "GET /listeners",
   open(page) {
     const cards = h("div", {class: "halves"});
     const listeners = listenersTable(() => refresh());

@@ -4,9 +4,12 @@ import {refusalNotice} from "../lib/capacity.js";
 import {meter, sparkline, timeChart} from "../lib/chart.js";
 import {h, setText, show} from "../lib/dom.js";
 import {bytes, compact, number, rate} from "../lib/format.js";
+import {groupsPanel} from "../lib/group_table.js";
 import {perSecond, pointsOf, spans, windowOf} from "../lib/history.js";
+import {may, ownTenant, ownTopics} from "../lib/permissions.js";
 import {t, textOr} from "../lib/text.js";
 import {badge, choice, dot, empty, link, section, table} from "../lib/ui.js";
+import {workFigures} from "../lib/work.js";
 
 const LIVE_S = 180;
 const EVERY_S = 2;
@@ -71,7 +74,7 @@ function figuresStrip() {
     ["shared_subscriptions", "groups"],
     ["topics", "topics"],
     ["retained_msg_count", "retained"],
-    ["delayed_msg_count", "delayed"],
+    ...may("GET /backlogs") ? [] : [["delayed_msg_count", "delayed"]],
   ];
   const values = wanted.map(() => h("b", {}, "–"));
   const element =
@@ -177,11 +180,29 @@ function summary(nodes, members) {
 
 /* ---- the page */
 
+function teamPage(page) {
+  const said = h("p", {class: "lead said", role: "status"});
+  const unfinished = workFigures();
+  const attention = attentionPanel(page, (state) => {
+    said.dataset.state = state;
+    setText(said, t(state === "good" ? "summary.team" : "summary.attention", {name: ownTenant()}));
+  }, unfinished.update);
+  page.aside(h("small", {class: "topics"}, t("tenants.limited", {topics: ownTopics().join(", ")})));
+  page.root.append(said, attention, unfinished.element);
+  if (!may("GET /shared_groups")) return;
+  const groups = groupsPanel({sort: "depth", limit: 10});
+  page.root.append(groups.element);
+  page.every(5, groups.refresh);
+}
+
 export default {
   group: "watch",
   place: 1,
   icon: "overview",
+  needs: "GET /alarms",
   open(page) {
+    if (ownTenant() !== null) return teamPage(page);
+    const unfinished = workFigures();
     const flow = flowPanel();
     const figures = figuresStrip();
     const nodesList = nodesPanel();
@@ -196,7 +217,7 @@ export default {
       said.dataset.state = ["bad", "rust", "good"].find((state) => state === nodes || state === work);
       setText(said, work !== "good" && nodes === "good" ? `${t("summary.attention")} ${sentence}` : sentence);
     };
-    const attention = attentionPanel(page, (work) => showWorst({work}));
+    const attention = attentionPanel(page, (work) => showWorst({work}), unfinished.update);
     let before;
     let span = 0;  // s; 0: live
 
@@ -209,7 +230,7 @@ export default {
         drawLive();
       }));
     page.root.append(
-      refusal.element, said, attention, flow.element, figures.element,
+      refusal.element, said, attention, unfinished.element, flow.element, figures.element,
       h("div", {class: "columns"}, nodesList.element, drops.element),
       histories.element);
 

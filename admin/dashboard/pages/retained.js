@@ -1,6 +1,7 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {when} from "../lib/format.js";
+import {readPage, sparingly} from "../lib/search.js";
 import {t} from "../lib/text.js";
 import {attempt, button, code, confirm, dialog, facts, fromBase64, pagedTable, payloadView, search} from "../lib/ui.js";
 
@@ -27,6 +28,7 @@ export default {
   group: "messages",
   place: 4,
   icon: "retained",
+  needs: "GET /mqtt/retainer/messages",
   open(page) {
     const filter = search(t("retained.filter"), () => rows.restart());
     const rows = pagedTable({
@@ -34,7 +36,7 @@ export default {
       none: t("retained.none"),
       key: (m) => m.topic,
       read: (number, limit) =>
-        api.get(`/mqtt/retainer/messages${api.query({page: number, limit, topic: filter.value})}`),
+        readPage("/mqtt/retainer/messages", {page: number, limit, topic: filter.value}, page.signal),
       columns: [
         {
           title: t("topic"),
@@ -56,6 +58,6 @@ export default {
     });
     page.root.append(
       h("section", {class: "panel"}, h("header", {}, h("div", {class: "filters"}, filter)), rows.element));
-    page.every(5, rows.refresh);
+    page.every(5, sparingly(rows.refresh));
   },
 };

@@ -39,6 +39,7 @@ export default {
   group: "tools",
   place: 5,
   icon: "settings",
+  needs: "GET /configs",
   open(page) {
     let all = [];
     let which = "cluster";

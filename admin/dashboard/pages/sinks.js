@@ -2,6 +2,7 @@
 import * as api from "../lib/api.js";
 import {h, show} from "../lib/dom.js";
 import {bounded, duration, number, rate, when} from "../lib/format.js";
+import {parseExactly} from "../lib/json.js";
 import {t, textOr} from "../lib/text.js";
 import {
   attempt, badge, button, check, code, confirm, dialog, field, input, link, pagedTable, say, section, select,
@@ -75,7 +76,7 @@ async function test(name, definition) {
 
 function parseObject(text, complaint) {
   try {
-    const value = JSON.parse(text.trim() || "{}");
+    const value = parseExactly(text.trim() || "{}");
     if (value?.constructor === Object) return value;
   } catch {
     // The parser's message would quote the text, which may contain a secret.
@@ -234,7 +235,7 @@ export default {
   group: "work",
   place: 4,
   icon: "sinks",
-  administrators: true,
+  needs: "GET /sinks",
   open(page) {
     const rows = pagedTable({
       label: t("menu.sinks"),

@@ -8,6 +8,7 @@ export default {
   group: "watch",
   place: 5,
   icon: "slow",
+  needs: "GET /slow_subscriptions",
   open(page) {
     const rows = pagedTable({
       label: t("menu.slow"),

@@ -3,6 +3,7 @@ import * as api from "../lib/api.js";
 import {h, show} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
+import {may} from "../lib/permissions.js";
 import {t} from "../lib/text.js";
 import {
   attempt, badge, button, code, confirm, dialog, facts, field, input, link, pagedTable, section, table,
@@ -45,7 +46,7 @@ function editDialog(stream, refresh) {
 function actions(stream, refresh) {
   const remove = () => attempt(() => api.remove(pathOf(stream.name)), t("streams.deleted")).then(refresh);
   const question = () => t("streams.delete.ask", {name: stream.name, n: number(stream.status.messages)});
-  return api.mayChange() && !stream.built_in && [
+  return may("PUT /stream/{name}") && !stream.built_in && [
     button(t("streams.edit"), () => editDialog(stream, refresh), {kind: "quiet"}),
     button(t("delete"), () => confirm(t("streams.delete"), question(), t("delete"), remove), {kind: "quiet"}),
   ];
@@ -73,7 +74,7 @@ function listPage(page) {
       {title: "", kind: "actions", show: (stream) => actions(stream, rows.restart)},
     ],
   });
-  page.aside(api.mayChange() &&
+  page.aside(may("POST /streams") &&
     button(t("streams.new"), () => editDialog(undefined, rows.restart), {kind: "primary", icon: "plus"}));
   page.root.append(h("p", {class: "lead"}, t("streams.about")), section("", rows.element));
   page.every(2, rows.refresh);
@@ -112,7 +113,8 @@ const readersTable = () => table({
     {
       title: "",
       kind: "actions",
-      show: (reader) => api.mayChange() && button(t("streams.seek"), () => seekDialog(reader), {kind: "quiet"}),
+      show: (reader) => may("POST /shared_groups/{subscription}/seek") &&
+        button(t("streams.seek"), () => seekDialog(reader), {kind: "quiet"}),
     },
   ],
 });
@@ -165,6 +167,7 @@ export default {
   group: "work",
   place: 5,
   icon: "streams",
+  needs: "GET /streams",
   open(page) {
     if (page.args.length > 0) streamPage(page, page.args[0]);
     else listPage(page);

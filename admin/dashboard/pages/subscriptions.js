@@ -9,6 +9,7 @@ export default {
   group: "messages",
   place: 2,
   icon: "subscriptions",
+  needs: "GET /subscriptions",
   open(page) {
     const restart = () => rows.restart();
     const topic = search(t("subscriptions.matching"), restart);

@@ -1,18 +1,62 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {bytes, number} from "../lib/format.js";
+import {may, ownTenant} from "../lib/permissions.js";
+import {readTenants, tenantDialog, tenantField} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
-import {table} from "../lib/ui.js";
+import {attempt, button, code, confirm, section, table} from "../lib/ui.js";
+import {keyDialog} from "./keys.js";
+import {userDialog} from "./users.js";
 
 function resource(title, field, format) {
-  const bound = (row) => row.bound[field] === null ? "" : ` / ${format(row.bound[field])}`;
-  return {title, kind: "number", show: (row) => format(row.use[field]) + bound(row)};
+  const bound = (row) => row.bound[field] === null ? "" : h("small", {}, `/ ${format(row.bound[field])}`);
+  return {title, kind: "number", show: (row) => [format(row.use[field]), bound(row)]};
+}
+
+const mayEdit = () => may("PUT /tenants/{name}");
+
+function actions(tenant, refresh) {
+  const choice = () => tenantField([tenant], tenant.name);
+  const limited = () => tenant.topics.length > 0 ? [...tenant.keys, ...tenant.api_users] : [];
+  const remove = () => confirm(
+    t("tenants.delete"),
+    [t("tenants.delete.ask", tenant), " ", limited().length > 0 && t("tenants.delete.logins", {names: limited().join(", ")})],
+    t("delete"), () => attempt(() => api.remove(api.path`/tenants/${tenant.name}`), t("tenants.deleted")).then(refresh));
+  return [
+    button(t("change"), () => tenantDialog(tenant, refresh), {kind: "quiet"}),
+    button(t("keys.new"), () => keyDialog(choice(), refresh), {kind: "quiet"}),
+    tenant.topics.length > 0 && button(t("users.new"), () => userDialog(undefined, refresh, choice()), {kind: "quiet"}),
+    button(t("delete"), remove, {kind: "quiet"}),
+  ];
+}
+
+function declaredPanel(page) {
+  const list = (key) => ({
+    title: t(`tenants.field.${key}`),
+    kind: "long",
+    show: (tenant) => tenant[key].length === 0 ? "–" : tenant[key].map((item) => h("div", {}, code(item))),
+  });
+  const rows = table({
+    label: t("tenants.declared"),
+    none: t("tenants.declared.none"),
+    key: (tenant) => tenant.name,
+    columns: [
+      {title: t("name"), kind: "long", show: (tenant) => tenant.name},
+      ...["topics", "users", "keys", "api_users"].map(list),
+      {title: "", kind: "actions", show: (tenant) => mayEdit() && actions(tenant, refresh)},
+    ],
+  });
+  const refresh = async () => rows.update(await readTenants());
+  page.aside(mayEdit() && button(t("tenants.new"), () => tenantDialog(undefined, refresh), {kind: "primary", icon: "plus"}));
+  page.every(10, refresh);
+  return section(t("tenants.declared"), rows.element);
 }
 
 export default {
   group: "watch",
   place: 6,
   icon: "users",
+  needs: "GET /tenant_usage",
   open(page) {
     const rows = table({
       label: t("menu.tenants"),
@@ -28,8 +72,9 @@ export default {
         {title: t("tenants.refusals"), kind: "number", show: (row) => number(row.refusals)},
       ],
     });
+    if (may("GET /tenants")) page.root.append(declaredPanel(page));
     page.root.append(
-      h("p", {class: "lead"}, t("tenants.about")), h("section", {class: "panel"}, rows.element));
+      h("p", {class: "lead"}, t(ownTenant() === null ? "tenants.about" : "tenants.about.own")), section("", rows.element));
     page.every(5, async () => rows.update((await api.get("/tenant_usage")).data));
   },
 };

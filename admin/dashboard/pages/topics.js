@@ -54,6 +54,7 @@ export default {
   group: "messages",
   place: 3,
   icon: "topics",
+  needs: "GET /topics",
   open(page) {
     const tree = h("ul", {class: "tree"});
     const said = h("p", {class: "lead", role: "status"});

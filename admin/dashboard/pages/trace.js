@@ -61,7 +61,7 @@ export default {
   group: "tools",
   place: 5,
   icon: "trace",
-  administrators: true,
+  needs: "GET /trace",
   open(page) {
     const change = (work) => attempt(work).then(refresh);
     const remove = (trace) => confirm(

@@ -66,6 +66,7 @@ export default {
   group: "tools",
   place: 1,
   icon: "try",
+  needs: "GET /listeners",
   open(page) {
     const log = messageLog();
     const subscribed = h("div", {class: "filters"});

@@ -1,5 +1,6 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
+import {readTenants, tenantField, tenantOf} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
 import {attempt, button, confirm, dialog, field, input, select, table} from "../lib/ui.js";
 
@@ -7,8 +8,8 @@ const ROLES = ["administrator", "viewer", "monitor", "publisher"];
 
 const pathOf = (user) => api.path`/users/${user.username}`;
 
-/** For a new user, or to change one. */
-function userDialog(user, refresh) {
+/** For a new user, or to change one. A new one needs a tenantField(). */
+export function userDialog(user, refresh, tenant) {
   const name = input({required: true, maxlength: 64, autocomplete: "off"});
   const password = input({type: "password", autocomplete: "new-password", required: true});
   const about = input({value: user?.description ?? ""});
@@ -18,14 +19,16 @@ function userDialog(user, refresh) {
     title: user?.username ?? t("users.new"),
     body: [
       user ? null : [field(t("name"), name), field(t("login.password"), password, t("password.hint"))],
+      tenant?.element,
       field(t("role"), role, t("users.roles")),
       field(t("users.about"), about),
     ],
     action: t("save"),
     submit: () =>
       attempt(
-        () => user ? api.change(pathOf(user), change()) :
-                     api.post("/users", {username: name.value, password: password.value, ...change()}),
+        () => user ?
+          api.change(pathOf(user), change()) :
+          api.post("/users", {username: name.value, password: password.value, tenant: tenant.value(), ...change()}),
         t("saved"))
         .then((well) => well && refresh()),
   });
@@ -39,8 +42,9 @@ export default {
   group: "tools",
   place: 3,
   icon: "users",
-  administrators: true,
+  needs: "GET /users",
   open(page) {
+    let tenants = [];
     const rows = table({
       label: t("menu.users"),
       key: (u) => u.username,
@@ -51,6 +55,7 @@ export default {
           show: (u) => [u.username, u.description && h("small", {}, u.description)]
         },
         {title: t("role"), show: (u) => t(`role.${u.role}`)},
+        {title: t("keys.tenant"), kind: "long", show: (u) => tenantOf(tenants, "api_users", u.username)},
         {
           title: "",
           kind: "actions",
@@ -62,8 +67,12 @@ export default {
         },
       ],
     });
-    const refresh = async () => rows.update(await api.get("/users"));
-    page.aside(button(t("users.new"), () => userDialog(undefined, refresh), {kind: "primary", icon: "plus"}));
+    const refresh = async () => {
+      tenants = await readTenants();
+      rows.update(await api.get("/users"));
+    };
+    const create = () => attempt(async () => userDialog(undefined, refresh, tenantField(await readTenants())));
+    page.aside(button(t("users.new"), create, {kind: "primary", icon: "plus"}));
     page.root.append(h("p", {class: "lead"}, t("users.lead")), h("section", {class: "panel"}, rows.element));
     page.every(10, refresh);
   },

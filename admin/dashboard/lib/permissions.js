@@ -1,0 +1,32 @@
+// What the login may use, according to GET /whoami. The node checks each request itself.
+import * as api from "./api.js";
+
+const ADMINISTRATIVE = /^GET \/(api_key|audit|sinks|trace|users)/;
+
+/** @type {{tenant: ?string, topics: string[], routes?: string[]}} */
+let caller = {tenant: null, topics: []};
+let openPages = {};
+
+/** @param {string} route as in the API's description, such as "GET /clients/{clientid}" */
+export const may = (route) =>
+  caller.routes?.includes(route) ?? (api.mayChange() || (route.startsWith("GET ") && !ADMINISTRATIVE.test(route)));
+
+/** @param {string} page */
+export const mayOpen = (page) => Object.hasOwn(openPages, page);
+
+/** The tenant that limits the login, or null. */
+export const ownTenant = () => caller.tenant;
+export const ownTopics = () => caller.topics;
+
+/**
+ * Reads the permissions, and returns those of the pages that the login may open.
+ * @param {Record<string, {needs: string}>} pages
+ */
+export async function loadPermissions(pages) {
+  caller = await api.get("/whoami").catch((error) => {
+    if (error.status !== 404) throw error;
+    return {tenant: null, topics: []};  // a node before version 0.5.0, so the role decides
+  });
+  openPages = Object.fromEntries(Object.entries(pages).filter(([, page]) => may(page.needs)));
+  return openPages;
+}

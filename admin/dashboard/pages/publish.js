@@ -1,0 +1,23 @@
+import {h} from "../lib/dom.js";
+import {ownTopics} from "../lib/permissions.js";
+import {publishForm} from "../lib/publish.js";
+import {t} from "../lib/text.js";
+import {section} from "../lib/ui.js";
+
+export default {
+  group: "tools",
+  place: 0.5,
+  icon: "plus",
+  needs: "POST /publish",
+  open(page) {
+    const {body, submit} = publishForm(ownTopics()[0] ?? "");
+    const send = h("button", {type: "submit", class: "primary"}, t("try.publish"));
+    const onsubmit = async (event) => {
+      event.preventDefault();
+      send.disabled = true;
+      await submit();
+      send.disabled = false;
+    };
+    page.root.append(section("", h("form", {class: "content", onsubmit}, body, h("div", {}, send))));
+  },
+};
