@@ -4,15 +4,19 @@
 #include "base/mem.h"
 
 #include <curl/curl.h>
+#include <openssl/err.h>
+#include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define PORT_DEFAULT   "18083"
 #define WARNING_HEADER "Avocet-Warning:"
 #define WARNINGS_MAX   100u
 #define PREFIX_SIZE    256u
 #define PATH_COPY_MAX  4096u
+#define NAMED_CAS_MAX 16 /* a system's whole list would bloat each handshake */
 
 struct transfer {
     const struct api *api;
@@ -165,6 +169,20 @@ static int on_progress(void *ctx, curl_off_t download_total,
     return 0;
 }
 
+/* Names the trusted CAs in the handshake (RFC 8446, 4.2.4). A node whose API has
+ * a public certificate then presents the one from the cluster's CA. */
+static CURLcode name_authorities(CURL *curl, void *ssl_ctx, void *cafile)
+{
+    STACK_OF(X509_NAME) *names = SSL_load_client_CA_file(cafile);
+    ERR_clear_error(); /* libcurl reports an invalid file */
+    if (sk_X509_NAME_num(names) <= NAMED_CAS_MAX) {
+        SSL_CTX_set0_CA_list(ssl_ctx, names);
+    } else {
+        sk_X509_NAME_pop_free(names, X509_NAME_free);
+    }
+    return CURLE_OK;
+}
+
 /* Trusts only --cafile, or else what OpenSSL programs trust by default. */
 static void set_trust(CURL *curl, const struct api *api)
 {
@@ -173,6 +191,11 @@ static void set_trust(CURL *curl, const struct api *api)
     const char *dir = api->cafile != NULL ? NULL : getenv("SSL_CERT_DIR");
     if (file != NULL) {
         (void)curl_easy_setopt(curl, CURLOPT_CAINFO, file);
+    }
+    struct stat st; /* a pipe can be read only once */
+    if (api->cafile != NULL && stat(file, &st) == 0 && S_ISREG(st.st_mode)) {
+        (void)curl_easy_setopt(curl, CURLOPT_SSL_CTX_FUNCTION, name_authorities);
+        (void)curl_easy_setopt(curl, CURLOPT_SSL_CTX_DATA, file);
     }
     if (dir != NULL || api->cafile != NULL) {
         (void)curl_easy_setopt(curl, CURLOPT_CAPATH, dir);

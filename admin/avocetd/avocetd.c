@@ -7,6 +7,7 @@
 #include "admin/avocetd/preflight.h"
 #include "admin/avocetd/skips.h"
 #include "admin/avocetd/user.h"
+#include "admin/http/core/node_certificate.h"
 #include "admin/http/http.h"
 #include "base/counter.h"
 #include "base/error.h"
@@ -318,7 +319,9 @@ static int write_pid_file(const char *path)
 static int open_tls(const struct config *cfg, struct ssl_ctx_st **out,
                     char *error)
 {
-    return http_tls_open(out, cfg->admin_certfile, cfg->admin_keyfile, error);
+    int rc = http_tls_open(out, cfg->admin_certfile, cfg->admin_keyfile, error);
+    node_certificate_offer(*out, cfg->cluster_certfile, cfg->cluster_keyfile);
+    return rc;
 }
 
 struct serving {
