@@ -360,7 +360,8 @@ if(TARGET avocetd AND PYTHON3)
 
   deep_only(deploy_kubernetes deploy_chart_jobs deploy_install system_detours)
   set_tests_properties(deploy_chart deploy_install deploy_kubernetes PROPERTIES TIMEOUT 800)
-  set_tests_properties(deploy_restore PROPERTIES TIMEOUT 800)
+  deep_only(deploy_new_ca deploy_host_changes)
+  set_tests_properties(deploy_restore deploy_new_ca deploy_host_changes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
   # These start from 0.2.0 or 0.3.0, which the first tier does not build.
   deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade

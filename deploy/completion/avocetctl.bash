@@ -42,6 +42,7 @@ _avocetctl()
         "audit "*) next="--page --limit" ;;
         "cluster init "*) next="--name" ;;
         "cluster install "*) next="--timeout --force" ;;
+        "cluster trust "*) next="--prune" ;;
         "cluster restore "*) next="--timeout --yes --paused --frozen" ;;
         "cluster rejoin "*) next="--timeout --yes" ;;
         "cluster join "*) next="--once --timeout" ;;
@@ -110,7 +111,7 @@ _avocetctl()
         case "${typed[*]}" in
         "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys tenants passwd certs definitions backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
-        cluster) next="status init install restore rejoin join move leave promote demote transfer confirm-time unfreeze recover" ;;
+        cluster) next="status init install export trust restore rejoin join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;
         config) next="get set reset" ;;
         listeners) next="list add remove stop start" ;;

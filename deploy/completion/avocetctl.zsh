@@ -5,7 +5,7 @@ _avocetctl_argument() {
     local typed="${words[1,CURRENT-1]}"
     case $typed in
     traces) _values 'subcommand' list start show stop remove ;;
-    cluster) _values 'subcommand' status init install restore rejoin join move leave promote demote transfer confirm-time unfreeze recover ;;
+    cluster) _values 'subcommand' status init install export trust restore rejoin join move leave promote demote transfer confirm-time unfreeze recover ;;
     evacuation) _values 'subcommand' start status stop ;;
     config) _values 'subcommand' get set reset ;;
     listeners) _values 'subcommand' list add remove stop start ;;
@@ -70,9 +70,9 @@ _avocetctl() {
         --yes'[Do not ask for confirmation]' \
         --inspect'[Only show the last log term and index]' \
         --paused'[Pause the sinks of the backup and all bridges]' \
-        --frozen'[Hold time-outs, expiry, retention and deliveries until '\''cluster unfreeze'\'']' \
+        --frozen'[Hold time-outs, expiry, retention and deliveries, and refuse messages that must be stored, until '\''cluster unfreeze'\'']' \
         --all'[Select every dead letter of the group]' \
-        --force'[Overwrite what already exists]' \
+        --force'[Replace what already exists\: a backup file, imported users and rules, or a key'\''s newer secret]' \
         --dry-run'[Report what would be imported or deleted]' \
         --discard'[Discard the messages that would otherwise be kept]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
@@ -92,7 +92,7 @@ _avocetctl() {
             traces\:"list, start, show, stop, remove"
             bench\:"Measure throughput and latency with one client pair"
             call\:"Send any request to the HTTP API"
-            cluster\:"status, init, install, restore, rejoin, join, move, leave, promote, demote, transfer, confirm-time, unfreeze, recover"
+            cluster\:"status, init, install, export, trust, restore, rejoin, join, move, leave, promote, demote, transfer, confirm-time, unfreeze, recover"
             evacuation\:"start, status, stop"
             config\:"get, set, reset"
             listeners\:"list, add, remove, stop, start"

@@ -38,23 +38,58 @@ const struct ctl_command commands_cluster[] = {
         .raw = true,
         .run = deploy_install,
         .summary = "Make this host a node, from its bundle",
-        .details = "Needs root. Writes the files in "
-                   "/etc/avocet, starts the service and creates the first MQTT "
-                   "user. BUNDLE may be - for standard input. A repeat updates "
-                   "the certificate and the list of nodes without a restart.\n"
-                   "Waits until the node serves clients: by default up to 1 "
-                   "minute, or 1 hour while it copies data. Without --timeout, "
-                   "it also succeeds if a new cluster only waits for hosts "
-                   "that are not installed yet.\n"
-                   "It refuses a host with files or data of another cluster or "
-                   "node. --force replaces those files and moves that data "
-                   "aside. No data is deleted.\n"
-                   "From the portable archive, it also installs the programs "
-                   "in /opt/avocet, the user and the units, and restarts a "
-                   "node that runs another version. Without BUNDLE it does "
-                   "only that, and waits up to 10 minutes; --force then only "
-                   "allows an older version.",
+        .details =
+            "Needs root. Writes the files in /etc/avocet, starts the service "
+            "and creates the first MQTT user of a new cluster. BUNDLE may be - "
+            "for standard input. A repeat updates the certificate and the list "
+            "of nodes without a restart.\n"
+            "Waits until the node serves clients: by default up to 1 "
+            "minute, or 1 hour while it copies data. Without --timeout, "
+            "it also succeeds if a new cluster only waits for hosts "
+            "that are not installed yet.\n"
+            "It refuses a host with files or data of another cluster or "
+            "node. --force replaces its certificates, passwords and "
+            "cluster.conf, moves that data aside, and restarts the node empty. "
+            "To keep the data with a new CA, see 'cluster export'.\n"
+            "From the portable archive, it also installs the programs in "
+            "/opt/avocet, the user and the units, and restarts a node that "
+            "runs another version. Without BUNDLE it does only that, and waits "
+            "up to 10 minutes; --force then only allows an older version.",
         .examples = "sudo avocetctl cluster install 10.0.0.1.bundle",
+    },
+    {
+        .name = "cluster export",
+        .run = deploy_export,
+        .summary = "Print what 'cluster init' needs to make a new CA",
+        .details =
+            "Use it if the directory of 'cluster init' is lost, or a key was "
+            "stolen. Needs root on any node. Prints the node ids, the "
+            "certificate's names and the two passwords. The steps keep all "
+            "data and need no restart:\n"
+            "1. Save the output as cluster.json in an empty directory on your "
+            "own machine, and run 'cluster init' there with all hosts.\n"
+            "2. Run 'cluster trust HOST.bundle' on each host, and give the "
+            "clients both CAs.\n"
+            "3. Run 'cluster install HOST.bundle' on each host.\n"
+            "4. Run 'cluster trust --prune HOST.bundle' on each host, which "
+            "removes every other CA.",
+        .examples = "sudo avocetctl cluster export >cluster.json",
+    },
+    {
+        .name = "cluster trust",
+        .arguments = "BUNDLE",
+        .options = OPTION(PRUNE),
+        .raw = true,
+        .run = deploy_trust,
+        .summary = "Let this node trust the new CA of its bundle",
+        .details =
+            "Needs root. Adds the CA to tls/ca.crt and api-ca.crt in "
+            "/etc/avocet, and reloads the node. BUNDLE may be - for standard "
+            "input. 'cluster export' has all steps of a rotation.\n"
+            "--prune removes every other CA from both files. It is refused "
+            "while this node or another running one has a certificate of such "
+            "a CA.",
+        .examples = "sudo avocetctl cluster trust 10.0.0.1.bundle",
     },
     {
         .name = "cluster restore",

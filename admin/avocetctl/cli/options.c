@@ -102,12 +102,16 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_PAUSED] = {"paused", 0, NULL, AT(paused),
                        "Pause the sinks of the backup and all bridges."},
     [OPTION_FROZEN] = {"frozen", 0, NULL, AT(frozen),
-                       "Hold time-outs, expiry, retention and deliveries until "
+                       "Hold time-outs, expiry, retention and deliveries, and "
+                       "refuse messages that must be stored, until "
                        "'cluster unfreeze'."},
     [OPTION_ALL] = {"all", 0, NULL, AT(all),
                     "Select every dead letter of the group."},
-    [OPTION_FORCE] = {"force", 0, NULL, AT(force),
-                      "Overwrite what already exists."},
+    [OPTION_FORCE] =
+        {"force", 0, NULL, AT(force),
+         "Replace what already exists: a backup file, imported users and "
+         "rules, or a key's newer secret. For cluster install: also move the "
+         "host's data aside, and restart the node empty."},
     [OPTION_DRY_RUN] =
         {"dry-run", 0, NULL, AT(dry_run),
          "Report what would be imported or deleted. Change nothing."},
@@ -127,7 +131,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                            "Iteration count of PBKDF2."},
     [OPTION_PRUNE] =
         {"prune", 0, NULL, AT(prune),
-         "Also remove the definitions that the file's sections do not list."},
+         "Also remove the definitions that the file's sections do not list. "
+         "For cluster trust: remove every CA but the bundle's."},
     [OPTION_KEEP] =
         {"keep", 0, "N", AT(keep),
          "FILE is a directory: add a backup, and keep the newest N."},

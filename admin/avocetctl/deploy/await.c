@@ -4,6 +4,7 @@
 #include "admin/avocetctl/deploy/layout.h"
 #include "admin/avocetctl/deploy/survey.h"
 #include "admin/avocetctl/deploy/system.h"
+#include "admin/avocetctl/deploy/trust.h"
 #include "admin/json/reply.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -17,6 +18,12 @@
 
 #define LOGINS "/authentication/password_based%3Abuilt_in_database/users"
 #define RULES  "/authorization/sources/built_in_database/rules/users/"
+
+/* Holds the certificate of the bundle that is founding a cluster. */
+#define FOUNDING LAYOUT_DIR "/founding"
+#define AUDIT_PAGE                                                             \
+    "/audit?limit=100" /* a node keeps more entries than this                  \
+                        */
 
 #define COPYING_LINE "this node is copying the cluster's data\n"
 
@@ -67,6 +74,54 @@ static void report_alarms(const struct api *api, struct buf *report)
     json_decref(body);
 }
 
+int await_note_founding(const struct bundle *bundle)
+{
+    return system_write(FOUNDING, bundle->certificate, 0600, SYSTEM_OWN_GROUP);
+}
+
+static bool is_founding(const struct bundle *bundle)
+{
+    char *noted = NULL;
+    bool founding = system_read(FOUNDING, &noted) == DONE && noted != NULL &&
+                    strcmp(noted, bundle->certificate) == 0;
+    mem_free(noted);
+    return founding;
+}
+
+/* Another host may have completed the founding long ago. */
+static bool may_have_removed_users(const struct api *api)
+{
+    json_t *page = NULL;
+    bool may =
+        call(api, "GET", AUDIT_PAGE, NULL, &page, NULL) != 200 ||
+        json_is_true(json_object_get(json_object_get(page, "meta"), "hasnext"));
+    json_t *rows = json_object_get(page, "data");
+    for (size_t i = 0; !may && i < json_array_size(rows); i++) {
+        const char *method = "";
+        const char *path = "";
+        (void)json_unpack(json_array_get(rows, i), "{s:s,s:{s:s}}",
+                          "http_method", &method, "http_request", "path",
+                          &path);
+        may = strcasecmp(method, "DELETE") == 0 &&
+              strstr(path, "/authentication/") != NULL;
+    }
+    json_decref(page);
+    return may;
+}
+
+/* Rules that the operator has stored for that name stay. */
+static bool ensure_first_rule(const struct api *api, struct buf *report)
+{
+    if (call(api, "GET", RULES BUNDLE_MQTT_USER, NULL, NULL, NULL) == 200) {
+        return true;
+    }
+    json_t *rules = json_pack("{s:[{s:s,s:s,s:s}]}", "rules", "permission",
+                              "allow", "action", "all", "topic", "#");
+    return call(api, "PUT", RULES BUNDLE_MQTT_USER, rules, NULL, report) /
+               100 ==
+           2;
+}
+
 /* The rule comes first, so that a repeat completes an interrupted run. */
 static bool ensure_first_user(const struct bundle *bundle,
                               const struct api *api, struct buf *report)
@@ -79,10 +134,13 @@ static bool ensure_first_user(const struct bundle *bundle,
     if (!listed || count > 0) {
         return listed;
     }
-    json_t *rules = json_pack("{s:[{s:s,s:s,s:s}]}", "rules", "permission",
-                              "allow", "action", "all", "topic", "#");
-    if (call(api, "PUT", RULES BUNDLE_MQTT_USER, rules, NULL, report) / 100 !=
-        2) {
+    if (!is_founding(bundle) || may_have_removed_users(api)) {
+        buf_add_str(report,
+                    "the cluster stores no MQTT user; 'avocetctl logins add' "
+                    "and 'avocetctl rules set' create one\n");
+        return true;
+    }
+    if (!ensure_first_rule(api, report)) {
         return false;
     }
     json_t *user = json_pack("{s:s,s:s}", "user_id", BUNDLE_MQTT_USER,
@@ -235,6 +293,9 @@ int await_node(const struct bundle *bundle, uint64_t timeout_ms)
         .observe = observe_installed, .api = &api, .bundle = bundle};
     enum progress progress = poll_node(&wait, timeout_ms);
     int rc = DONE;
+    if (progress == SERVING || progress == AWAITING_HOSTS) {
+        (void)unlink(FOUNDING); /* the last host creates the user */
+    }
     if (progress == SERVING) {
         print_usage(bundle, &api);
     } else if (progress == AWAITING_HOSTS) {
@@ -242,6 +303,7 @@ int await_node(const struct bundle *bundle, uint64_t timeout_ms)
                "nodes are installed too.\n",
                bundle->id);
     } else {
+        (void)trust_check_peers(bundle, &bundle->hosts, bundle->ca, false);
         rc = control_error("node %u is installed, but does not serve clients "
                            "yet. Check that the other nodes reach port %s of "
                            "%s, read 'journalctl -u avocet', and repeat this "

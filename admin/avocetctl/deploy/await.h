@@ -7,8 +7,13 @@
 
 #include <stdint.h>
 
+/* Records that this installation founds a cluster, so that await_node() creates
+ * the first MQTT user, even in a repeat after an interruption. Returns an exit
+ * code. */
+int await_note_founding(const struct bundle *bundle);
+
 /* Waits until the local node serves, and prints what is missing meanwhile. Then
- * creates the first MQTT user, if there is none. Returns an exit code.
+ * creates the first MQTT user of a new cluster. Returns an exit code.
  *
  * With a `timeout_ms` of 0 it waits for a minute, or an hour while the node
  * copies data. It then also succeeds if a new cluster lacks only hosts that are

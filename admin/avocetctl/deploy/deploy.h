@@ -5,8 +5,14 @@
 
 #include "admin/avocetctl/call.h"
 
+#define DEPLOY_ROTATION_ADVICE                                                 \
+    "If the directory of 'cluster init' is lost, keep the data and move the "  \
+    "cluster to a new CA, as 'avocetctl help cluster export' describes"
+
 int deploy_init(const struct control *c);
 int deploy_install(const struct control *c);
+int deploy_export(const struct control *c);
+int deploy_trust(const struct control *c);
 int deploy_restore(const struct control *c);
 int deploy_rejoin(const struct control *c);
 

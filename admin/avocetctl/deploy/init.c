@@ -13,7 +13,8 @@
 #define PASSWORD_BYTES 16U
 
 struct plan {
-    json_t *stored; /* NULL: this is the first run */
+    json_t *stored;   /* NULL: this is the first run */
+    json_t *exported; /* in `stored`: the passwords from 'cluster export' */
     struct hosts previous, hosts;
     /* For the certificates: every --name so far, and room for the hosts. */
     const char *names[CERTS_NAMES_MAX + CERTS_NODES_MAX];
@@ -54,9 +55,11 @@ static int load_plan(struct plan *plan)
                                        "program; restore it, or use an empty "
                                        "directory for a new cluster");
     }
-    if (access("tls/ca.crt", F_OK) != 0) {
-        return control_error("tls/ca.crt is missing; restore it, because the "
-                             "nodes would not accept a new CA");
+    plan->exported = json_object_get(plan->stored, "exported");
+    if (plan->exported == NULL && access("tls/ca.crt", F_OK) != 0) {
+        return control_error(
+            "tls/ca.crt is missing; restore it, because the "
+            "nodes would not accept a new CA. " DEPLOY_ROTATION_ADVICE);
     }
     const json_t *names = json_object_get(plan->stored, "names");
     for (size_t i = 0; rc == DONE && i < json_array_size(names); i++) {
@@ -154,7 +157,17 @@ static int store_plan(const struct plan *plan)
 static int obtain_password(const struct plan *plan, const char *path,
                            char **out)
 {
-    if (plan->stored == NULL && access(path, F_OK) != 0) {
+    const char *exported =
+        json_string_value(json_object_get(plan->exported, path));
+    if (exported != NULL) {
+        char *line = mem_printf("%s\n", exported);
+        int rc = system_write(path, line, 0600, SYSTEM_OWN_GROUP);
+        mem_free(line);
+        if (rc != DONE) {
+            return rc;
+        }
+    } else if ((plan->stored == NULL || plan->exported != NULL) &&
+               access(path, F_OK) != 0) {
         uint8_t random[PASSWORD_BYTES];
         char text[2 * PASSWORD_BYTES + 2];
         rand_secret(random, sizeof random);
@@ -182,6 +195,9 @@ static int issue_certificates(struct plan *plan)
         if (plan->hosts.by_id[id] != NULL) {
             rc = certs_update_node(&certs, id);
         }
+    }
+    if (rc != DONE && plan->stored != NULL && access("tls/ca.key", F_OK) != 0) {
+        (void)control_error(DEPLOY_ROTATION_ADVICE);
     }
     return rc;
 }
@@ -282,7 +298,12 @@ int deploy_init(const struct control *c)
     }
     rc = rc != DONE ? rc : assign_ids(&plan, c);
     rc = rc != DONE ? rc : write_files(&plan);
-    if (rc == DONE) {
+    if (rc == DONE && plan.exported != NULL) {
+        puts("\nCopy each bundle to its host. On each present node, run:\n"
+             "  sudo avocetctl cluster trust HOST.bundle\n"
+             "It prints the next step. Install new hosts last. Keep this "
+             "directory, and keep it secret.");
+    } else if (rc == DONE) {
         print_next_steps(c);
     }
     json_decref(plan.stored);

@@ -5,12 +5,12 @@
 #include "admin/avocetctl/deploy/archive.h"
 #include "admin/avocetctl/deploy/await.h"
 #include "admin/avocetctl/deploy/layout.h"
+#include "admin/avocetctl/deploy/node.h"
 #include "admin/avocetctl/deploy/survey.h"
 #include "admin/avocetctl/deploy/system.h"
-#include "admin/avocetctl/offline.h"
+#include "admin/avocetctl/deploy/trust.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
-#include "base/units.h"
 #include "storage/dir.h"
 
 #include <errno.h>
@@ -20,6 +20,12 @@
 /* Verifies the other nodes before the bundle's files are installed. */
 #define PENDING_CA LAYOUT_DIR "/tls/pending-ca.crt"
 
+#define FORCE_EFFECT                                                           \
+    "To give up this host's data instead, add --force. It replaces the "       \
+    "certificates, passwords and cluster.conf, moves all messages, sessions, " \
+    "users and settings of another cluster or node aside, and restarts the "   \
+    "node EMPTY"
+
 struct install {
     struct bundle bundle;
     struct layout layout;
@@ -27,25 +33,12 @@ struct install {
     bool cluster_exists; /* another host is already a member */
 };
 
-static bool has_systemd(void)
+static struct api api_of(const struct install *in, const char *cafile)
 {
-    return dir_exists("/run/systemd/system");
-}
-
-static bool systemctl(const char *verb)
-{
-    const char *argv[] = {"systemctl", "--quiet", verb, "avocet", NULL};
-    return system_run(argv, NULL);
-}
-
-static bool run_daemon(const char *action, struct buf *output)
-{
-    char *path = offline_find_daemon();
-    const char *argv[] = {path, "--config", OFFLINE_CONFIG_DEFAULT, action,
-                          NULL};
-    bool succeeded = path != NULL && system_run(argv, output);
-    mem_free(path);
-    return succeeded;
+    return (struct api){.url = LAYOUT_URL,
+                        .cafile = cafile,
+                        .user = "admin",
+                        .password = in->bundle.admin_password};
 }
 
 /* ---- checks before a host becomes a node */
@@ -75,10 +68,7 @@ static int check_host(const struct bundle *bundle)
 static int check_id_is_free(struct install *in)
 {
     const struct bundle *bundle = &in->bundle;
-    const struct api api = {.url = LAYOUT_URL,
-                            .cafile = PENDING_CA,
-                            .user = "admin",
-                            .password = bundle->admin_password};
+    const struct api api = api_of(in, PENDING_CA);
     if (system_write(PENDING_CA, bundle->ca, 0644, SYSTEM_OWN_GROUP) != DONE) {
         return FAILED;
     }
@@ -104,10 +94,13 @@ static int check_new_node(struct install *in)
         return FAILED;
     }
     if (in->layout.conflict != NULL && !in->force) {
-        return control_error("%s belongs to another cluster or node; check "
-                             "that this is the right bundle, and add --force "
-                             "to replace the file",
-                             in->layout.conflict);
+        (void)control_error("%s belongs to another cluster or node; check that "
+                            "this is the right bundle. Nothing was changed",
+                            in->layout.conflict);
+        if (!in->layout.trusts_ca) {
+            (void)control_error(DEPLOY_ROTATION_ADVICE);
+        }
+        return control_error(FORCE_EFFECT);
     }
     return check_id_is_free(in);
 }
@@ -163,8 +156,7 @@ static int decide_on_data(const struct install *in, json_t *data,
     }
     if ((used || clustered) && !in->force) {
         return control_error(
-            "%s holds messages, sessions or settings of %s. Add --force to "
-            "move them aside%s",
+            "%s holds messages, sessions or settings of %s%s. " FORCE_EFFECT,
             directory, clustered ? "another cluster or node" : "a single node",
             clustered ? ""
                       : ". To keep them, list this host first in 'avocetctl "
@@ -178,7 +170,7 @@ static int examine_data(const struct install *in, char **obsolete)
 {
     struct buf output = {0};
     json_t *data = NULL;
-    if (run_daemon("--identify", &output)) {
+    if (node_run_daemon((const char *[]){"--identify", NULL}, &output)) {
         data = json_loadb((const char *)output.data, output.len, 0, NULL);
     }
     int rc = decide_on_data(in, data, obsolete);
@@ -188,16 +180,6 @@ static int examine_data(const struct install *in, char **obsolete)
 }
 
 /* ---- files and the service */
-
-static int configure(const struct layout *layout)
-{
-    if (layout_write(layout) == DONE && run_daemon("--test-config", NULL)) {
-        return DONE;
-    }
-    layout_undo(layout);
-    return control_error("the previous files were restored; correct the error "
-                         "above, and repeat this command");
-}
 
 /* The data moves first, so that a crash cannot leave it with the new files.
  * After a failure, *intact says whether the data is back in its place. */
@@ -209,7 +191,7 @@ static int configure_empty(const struct layout *layout, const char *directory,
     if (mkdtemp(aside) == NULL) {
         rc = control_error("cannot create %s: %s", aside, strerror(errno));
     } else if (!move_stores(directory, aside, false) ||
-               configure(layout) != DONE) {
+               layout_apply(layout) != DONE) {
         rc = FAILED;
         *intact = move_stores(aside, directory, true);
         (void)rmdir(aside); /* fails unless it is empty */
@@ -223,20 +205,21 @@ static int become_node(struct install *in)
     if (check_new_node(in) != DONE) {
         return FAILED;
     }
-    bool was_running = has_systemd() && systemctl("is-active");
-    if (has_systemd() && !systemctl("stop")) {
+    bool was_running = node_has_systemd() && node_systemctl("is-active");
+    if (node_has_systemd() && !node_systemctl("stop")) {
         return control_error("cannot stop the service avocet");
     }
     char *obsolete = NULL;
     bool intact = true;
     int rc = examine_data(in, &obsolete);
+    rc = rc != DONE ? rc : layout_check_ports(&in->layout);
     if (rc == DONE) {
         rc = obsolete != NULL ? configure_empty(&in->layout, obsolete, &intact)
-                              : configure(&in->layout);
+                              : layout_apply(&in->layout);
     }
     mem_free(obsolete);
     if (rc != DONE && was_running && intact) {
-        (void)systemctl("start");
+        (void)node_systemctl("start");
     }
     return rc;
 }
@@ -245,10 +228,7 @@ static int become_node(struct install *in)
  * is a member. */
 static bool waits_for_a_cluster(const struct install *in)
 {
-    const struct api api = {.url = LAYOUT_URL,
-                            .cafile = LAYOUT_PUBLIC_CA,
-                            .user = "admin",
-                            .password = in->bundle.admin_password};
+    const struct api api = api_of(in, LAYOUT_PUBLIC_CA);
     char error[API_ERROR_SIZE];
     struct api_reply reply = {0};
     bool waits = api_call(&api, "GET", "/cluster", NULL, &reply, error) == 0 &&
@@ -258,38 +238,62 @@ static bool waits_for_a_cluster(const struct install *in)
     return waits;
 }
 
-static int start(const struct install *in)
+/* A certificate of a new CA must not cut this node off. */
+static int check_rotation(const struct install *in)
 {
-    if (!has_systemd()) {
-        puts("systemd is not running; reload the node with SIGHUP, or start it "
-             "with: runuser -u avocet -- avocetd "
-             "--config " OFFLINE_CONFIG_DEFAULT);
-        return DONE;
+    struct local_node node;
+    int rc = node_open(&node);
+    if (rc == DONE &&
+        trust_check_peers(&in->bundle, &node.hosts,
+                          in->layout.after[LAYOUT_FILE_CA], true) != DONE) {
+        rc = control_error("nothing was changed");
     }
-    bool restart = in->layout.needs_restart ||
-                   (layout_changes(&in->layout, LAYOUT_FILE_CLUSTER) &&
-                    waits_for_a_cluster(in));
-    if (!systemctl("enable") ||
-        !systemctl(restart ? "restart" : "reload-or-restart")) {
-        return control_error("the node does not start; 'journalctl -u avocet' "
-                             "shows why");
+    node_close(&node);
+    return rc;
+}
+
+static int update_node(struct install *in)
+{
+    struct layout *layout = &in->layout;
+    bool rotates = layout_changes(layout, LAYOUT_FILE_CERTIFICATE) &&
+                   strcmp(layout->after[LAYOUT_FILE_CA], in->bundle.ca) != 0;
+    if ((rotates && check_rotation(in) != DONE) ||
+        layout_apply(layout) != DONE) {
+        return FAILED;
+    }
+    if (rotates) {
+        puts("When all hosts have their new certificate, run 'sudo avocetctl "
+             "cluster trust --prune HOST.bundle' on each. It removes every CA "
+             "but the bundle's.");
+    }
+    in->cluster_exists = true;
+    if (waits_for_a_cluster(in)) {
+        const struct api api = api_of(in, LAYOUT_PUBLIC_CA);
+        json_t *cluster = survey_cluster(&in->bundle, &api);
+        in->cluster_exists = cluster != NULL;
+        json_decref(cluster);
+        layout->needs_restart |= layout_changes(layout, LAYOUT_FILE_CLUSTER);
     }
     return DONE;
 }
 
+static int start(const struct install *in)
+{
+    if (!in->cluster_exists && await_note_founding(&in->bundle) != DONE) {
+        return FAILED;
+    }
+    return node_start(in->layout.needs_restart ? "restart"
+                                               : "reload-or-restart");
+}
+
 static int install(struct install *in, uint64_t timeout_ms)
 {
-    if (geteuid() != 0) {
-        return control_error("this command changes %s and the service; run it "
-                             "with sudo",
-                             LAYOUT_DIR);
-    }
     if (archive_stage() != DONE) {
         return FAILED;
     }
     int rc = layout_init(&in->layout, &in->bundle);
     if (rc == DONE) {
-        rc = in->layout.installed ? configure(&in->layout) : become_node(in);
+        rc = in->layout.installed ? update_node(in) : become_node(in);
     }
     rc = rc != DONE ? rc : archive_activate();
     rc = rc != DONE ? rc : start(in);
@@ -299,38 +303,18 @@ static int install(struct install *in, uint64_t timeout_ms)
 
 int deploy_install(const struct control *c)
 {
-    char error[UNITS_ERROR_SIZE] = "it must be above 0";
-    uint64_t timeout_ms = 0;
-    if (c->url_given) {
-        return control_usage("this command changes this host, and does not "
-                             "accept --url");
-    }
-    if (c->timeout != NULL && (units_parse_duration(bytes_str(c->timeout), 1000,
-                                                    &timeout_ms, error) != 0 ||
-                               timeout_ms == 0)) {
-        return control_usage("invalid --timeout: %s", error);
-    }
-    if (c->count == 0) {
-        return archive_install(c->force, timeout_ms);
-    }
-    const char *path = c->words[0];
-    char *text = NULL;
-    if (system_read(path, &text) != DONE) {
-        return FAILED;
-    }
-    if (text == NULL) {
-        return control_error("%s does not exist", path);
-    }
-    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* for progress through ssh */
     struct install in = {.force = c->force};
-    json_t *object = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
-    int rc = bundle_decode(&in.bundle, object)
-                 ? install(&in, timeout_ms)
-                 : control_error("%s is not a complete bundle of this version "
-                                 "of 'avocetctl cluster init'",
-                                 path);
-    json_decref(object);
-    mem_free(text);
+    json_t *owner = NULL;
+    uint64_t timeout_ms = 0;
+    int rc = node_parse_timeout(c, &timeout_ms);
+    if (rc == DONE && c->count == 0) {
+        return c->url_given ? node_begin_command(c)
+                            : archive_install(c->force, timeout_ms);
+    }
+    rc = rc != DONE ? rc : node_read_bundle(c->words[0], &in.bundle, &owner);
+    rc = rc != DONE ? rc : node_begin_command(c);
+    rc = rc != DONE ? rc : install(&in, timeout_ms);
+    json_decref(owner);
     return rc;
 }
 

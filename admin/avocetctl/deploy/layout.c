@@ -1,19 +1,22 @@
 #include "admin/avocetctl/deploy/layout.h"
 
 #include "admin/avocetctl/call.h"
+#include "admin/avocetctl/deploy/node.h"
 #include "admin/avocetctl/deploy/survey.h"
 #include "admin/avocetctl/deploy/system.h"
 #include "admin/avocetctl/offline.h"
 #include "base/mem.h"
 
 #include <grp.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define CA          LAYOUT_DIR "/tls/ca.crt"
-#define CERTIFICATE LAYOUT_DIR "/tls/node.crt"
 #define KEY         LAYOUT_DIR "/tls/node.key"
 #define CONF_D      LAYOUT_DIR "/conf.d"
 #define MEMBER_LINE "cluster_node "
+/* As in deploy/first.conf: the empty line shows that it has no options. */
+#define LOOPBACK_LISTENER "\nlistener 1883 127.0.0.1\n\n"
 
 static const struct {
     const char *path;
@@ -21,10 +24,11 @@ static const struct {
 } files[LAYOUT_FILES] = {
     [LAYOUT_FILE_CA] = {CA, 0644},
     [LAYOUT_FILE_PUBLIC_CA] = {LAYOUT_PUBLIC_CA, 0644},
-    [LAYOUT_FILE_CERTIFICATE] = {CERTIFICATE, 0644},
+    [LAYOUT_FILE_CERTIFICATE] = {LAYOUT_CERTIFICATE, 0644},
     [LAYOUT_FILE_KEY] = {KEY, 0640},
     [LAYOUT_FILE_ADMIN_PASSWORD] = {LAYOUT_ADMIN_PASSWORD, 0640},
     [LAYOUT_FILE_MQTT_PASSWORD] = {LAYOUT_MQTT_PASSWORD, 0600},
+    [LAYOUT_FILE_MAIN] = {OFFLINE_CONFIG_DEFAULT, 0644},
     [LAYOUT_FILE_API] = {CONF_D "/api.conf", 0644},
     [LAYOUT_FILE_CLIENTS] = {CONF_D "/clients.conf", 0644},
     [LAYOUT_FILE_CLUSTER] = {CONF_D "/cluster.conf", 0644},
@@ -33,7 +37,7 @@ static const struct {
 #define API_CONF                                                               \
     "# The HTTP API, the dashboard and the health check /status.\n"            \
     "admin_listener %s:" BUNDLE_API_PORT "\n"                                  \
-    "admin_certfile " CERTIFICATE "\n"                                         \
+    "admin_certfile " LAYOUT_CERTIFICATE "\n"                                  \
     "admin_keyfile " KEY "\n"                                                  \
     "admin_password_file " LAYOUT_ADMIN_PASSWORD "\n"
 
@@ -43,7 +47,7 @@ static const struct {
     "user_database true\n"                                                     \
     "\n"                                                                       \
     "listener " BUNDLE_MQTT_PORT "\n"                                          \
-    "certfile " CERTIFICATE "\n"                                               \
+    "certfile " LAYOUT_CERTIFICATE "\n"                                        \
     "keyfile " KEY "\n"
 
 #define CLUSTER_CONF                                                           \
@@ -51,7 +55,7 @@ static const struct {
     "%s\n"                                                                     \
     "%s\n"                                                                     \
     "cluster_listener %s:" BUNDLE_PEER_PORT "\n"                               \
-    "cluster_certfile " CERTIFICATE "\n"                                       \
+    "cluster_certfile " LAYOUT_CERTIFICATE "\n"                                \
     "cluster_keyfile " KEY "\n"                                                \
     "cluster_cafile " CA "\n"
 
@@ -198,11 +202,60 @@ int layout_init(struct layout *layout, const struct bundle *bundle)
 
 bool layout_changes(const struct layout *layout, size_t file)
 {
-    return layout->before[file] == NULL ||
-           strcmp(layout->before[file], layout->after[file]) != 0;
+    return layout->after[file] != NULL &&
+           (layout->before[file] == NULL ||
+            strcmp(layout->before[file], layout->after[file]) != 0);
 }
 
-int layout_write(const struct layout *layout)
+int layout_check_ports(struct layout *layout)
+{
+    static const struct {
+        enum layout_file file;
+        const char *port;
+    } needed[] = {{LAYOUT_FILE_API, BUNDLE_API_PORT},
+                  {LAYOUT_FILE_CLIENTS, BUNDLE_MQTT_PORT},
+                  {LAYOUT_FILE_CLUSTER, BUNDLE_PEER_PORT}};
+    for (size_t i = 0; i < COUNT(needed); i++) {
+        if (layout_changes(layout, needed[i].file) &&
+            survey_port_is_busy("0.0.0.0", needed[i].port)) {
+            return control_error("another program listens on port %s, which "
+                                 "the node needs; 'sudo ss -ltnp' names it. "
+                                 "Stop or move it, and repeat this command",
+                                 needed[i].port);
+        }
+    }
+    const char *text = layout->before[LAYOUT_FILE_MAIN];
+    const char *listener = strstr(text, LOOPBACK_LISTENER);
+    if (listener != NULL && survey_port_is_busy("127.0.0.1", "1883")) {
+        puts("another program listens on port 1883, so the node's loopback "
+             "listener is turned off; clients use port " BUNDLE_MQTT_PORT);
+        layout->after[LAYOUT_FILE_MAIN] =
+            mem_printf("%.*s\n#%s", (int)(listener - text), text, listener + 1);
+    }
+    return DONE;
+}
+
+void layout_change_only_ca(struct layout *layout, const char *authorities)
+{
+    for (size_t i = 0; i < LAYOUT_FILES; i++) {
+        bool is_ca = i == LAYOUT_FILE_CA || i == LAYOUT_FILE_PUBLIC_CA;
+        mem_free(layout->after[i]);
+        layout->after[i] = is_ca ? mem_strdup(authorities) : NULL;
+    }
+}
+
+/* The operator may have closed the main file to others, to keep secrets in it.
+ */
+static mode_t mode_of(size_t file)
+{
+    struct stat st;
+    bool closed = file == LAYOUT_FILE_MAIN &&
+                  stat(files[file].path, &st) == 0 &&
+                  (st.st_mode & S_IROTH) == 0;
+    return closed ? 0640 : files[file].mode;
+}
+
+static int write_files(const struct layout *layout)
 {
     int rc = DONE;
     for (size_t i = 0; rc == DONE && i < LAYOUT_FILES; i++) {
@@ -216,7 +269,7 @@ int layout_write(const struct layout *layout)
         }
         if (rc == DONE) {
             printf("writing %s\n", files[i].path);
-            rc = system_write(files[i].path, layout->after[i], files[i].mode,
+            rc = system_write(files[i].path, layout->after[i], mode_of(i),
                               layout->group);
         }
     }
@@ -226,16 +279,27 @@ int layout_write(const struct layout *layout)
     return rc == DONE && system_run(repair, NULL) ? DONE : FAILED;
 }
 
-void layout_undo(const struct layout *layout)
+static void undo(const struct layout *layout)
 {
     for (size_t i = LAYOUT_FILES; i-- > 0;) {
         if (layout->before[i] == NULL) {
             (void)unlink(files[i].path);
         } else if (layout_changes(layout, i)) {
-            (void)system_write(files[i].path, layout->before[i], files[i].mode,
+            (void)system_write(files[i].path, layout->before[i], mode_of(i),
                                layout->group);
         }
     }
+}
+
+int layout_apply(const struct layout *layout)
+{
+    if (write_files(layout) == DONE &&
+        node_run_daemon((const char *[]){"--test-config", NULL}, NULL)) {
+        return DONE;
+    }
+    undo(layout);
+    return control_error("the previous files were restored; correct the error "
+                         "above, and repeat this command");
 }
 
 void layout_close(struct layout *layout)

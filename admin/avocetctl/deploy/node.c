@@ -43,6 +43,25 @@ int node_parse_timeout(const struct control *c, uint64_t *timeout_ms)
     return DONE;
 }
 
+int node_read_bundle(const char *path, struct bundle *bundle, json_t **owner)
+{
+    char *text = NULL;
+    *owner = NULL;
+    if (system_read(path, &text) != DONE) {
+        return FAILED;
+    }
+    if (text == NULL) {
+        return control_error("%s does not exist", path);
+    }
+    *owner = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
+    mem_free(text);
+    return bundle_decode(bundle, *owner)
+               ? DONE
+               : control_error("%s is not a complete bundle of this version "
+                               "of 'avocetctl cluster init'",
+                               path);
+}
+
 int node_open(struct local_node *node)
 {
     struct buf output = {0};

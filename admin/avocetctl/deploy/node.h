@@ -21,6 +21,8 @@ struct local_node {
 int node_begin_command(const struct control *c);
 /* The value of --timeout, or 0. */
 int node_parse_timeout(const struct control *c, uint64_t *timeout_ms);
+/* "-" is standard input. Release *owner, which has the strings, in any case. */
+int node_read_bundle(const char *path, struct bundle *bundle, json_t **owner);
 
 /* Reads the configuration. Close the node in any case. */
 int node_open(struct local_node *node);

@@ -19,8 +19,9 @@ static struct addrinfo *resolve(const char *host, const char *port, int family)
 }
 
 /* Binds if `port` is NULL, else connects. Returns 0 if any address of the host
- * works, or else UNRESOLVED or an errno value, preferably ECONNREFUSED. */
-static int try_host(const char *host, const char *port)
+ * works, or else UNRESOLVED or an errno value, preferably ECONNREFUSED. Keeps
+ * the socket in *out, unless that is NULL. */
+static int open_socket(const char *host, const char *port, int *out)
 {
     const struct timeval timeout = {.tv_sec = SURVEY_TIMEOUT_S};
     struct addrinfo *list = resolve(host, port, AF_UNSPEC);
@@ -31,17 +32,52 @@ static int try_host(const char *host, const char *port)
             continue;
         }
         (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+        (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
         int rc = port == NULL ? bind(fd, a->ai_addr, a->ai_addrlen)
                               : connect(fd, a->ai_addr, a->ai_addrlen);
         if (rc == 0 || reason != ECONNREFUSED) {
             reason = rc == 0 ? 0 : errno;
         }
-        (void)close(fd);
+        if (rc == 0 && out != NULL) {
+            *out = fd;
+        } else {
+            (void)close(fd);
+        }
     }
     if (list != NULL) {
         freeaddrinfo(list);
     }
     return reason == EINPROGRESS ? ETIMEDOUT : reason;
+}
+
+static int try_host(const char *host, const char *port)
+{
+    return open_socket(host, port, NULL);
+}
+
+int survey_connect(const char *host, const char *port)
+{
+    int fd = -1;
+    (void)open_socket(host, port, &fd);
+    return fd;
+}
+
+bool survey_port_is_busy(const char *address, const char *port)
+{
+    struct addrinfo *a = resolve(address, port, AF_UNSPEC);
+    if (a == NULL) {
+        return false;
+    }
+    const int on = 1;
+    bool busy = false;
+    int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0) {
+        (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+        busy = bind(fd, a->ai_addr, a->ai_addrlen) != 0 && errno == EADDRINUSE;
+        (void)close(fd);
+    }
+    freeaddrinfo(a);
+    return busy;
 }
 
 bool survey_is_local(const char *host)

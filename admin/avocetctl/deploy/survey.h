@@ -11,6 +11,10 @@
 /* Is one of the addresses of `host` an address of this machine? */
 bool survey_is_local(const char *host);
 bool survey_has_ipv6(const char *host);
+/* Does a program listen on this port of a local IP address? */
+bool survey_port_is_busy(const char *address, const char *port);
+/* A connected socket whose reads and writes time out, or -1. */
+int survey_connect(const char *host, const char *port);
 
 /* The other hosts, by what happens on their cluster port. */
 struct survey {

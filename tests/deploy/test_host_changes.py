@@ -1,0 +1,96 @@
+"""Other programs on a host, and what an operator changes after the installation."""
+import unittest
+
+import system_modules  # noqa: F401
+import tier
+from chart_release import wait_until
+from package_case import AWAIT_SERVING, PackageCase, as_user, manual
+
+PUBLIC_CERTIFICATE = """openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=public \\
+    -addext subjectAltName=DNS:$(hostname).test -keyout privkey.pem -out fullchain.pem 2>/dev/null
+"""
+
+
+def start_mosquitto(host, port):
+    host.run(f"systemd-run --unit=other-{port} mosquitto -p {port}\n"
+             f"timeout 60 sh -c 'until ss -ltn | grep :{port}; do sleep 0.2; done'")
+
+
+@tier.deep_only
+class HostTest(PackageCase):
+    def test_beside_mosquitto(self):
+        a = self.boot_bare("a")
+        start_mosquitto(a, 1883)
+        a.run("mosquitto_pub -q 1 -r -t who -m other")
+        self.assertRegex(self.install_package(a), "(?s)1883.*in use.*cluster install")
+        self.install_package(a)  # an upgrade
+        self.assertIn("install ok installed", a.run("dpkg -s avocet"))
+        self.assertEqual(a.run("systemctl is-enabled avocet", status=1), "disabled\n")
+        self.assertNotEqual(a.run("systemctl is-active avocet", status=3), "activating\n")
+
+        self.init("a.test")
+        start_mosquitto(a, 8883)
+        self.assertIn("listens on port 8883", self.install(a, status=1))
+        self.assertEqual(a.run("systemctl stop other-8883; ls /etc/avocet/conf.d"), "")
+        self.assertIn("port 1883", self.install(a))
+        self.store(a, "saved")
+        self.assertEqual(a.run("systemctl is-enabled avocet; mosquitto_sub -t who -C 1 -W 60"),
+                         "enabled\nother\n")
+
+        a.run("echo nonsense >/etc/avocet/conf.d/mine.conf")
+        self.assertIn("does not start after the upgrade", self.install_package(a, status=1))
+        a.run("rm /etc/avocet/conf.d/mine.conf; dpkg --no-triggers --configure avocet")
+        self.assertEqual(self.stored(a), "saved")
+
+    def test_the_node_starts_when_its_port_becomes_free(self):
+        a = self.boot("a")
+        a.run("systemctl stop avocet")
+        start_mosquitto(a, 1883)
+        a.run("systemctl start --no-block avocet")
+        wait_until(lambda: int(a.run("sleep 1; systemctl show avocet -p NRestarts --value")) > 12,
+                   "systemd keeps trying")
+        a.run("systemctl stop other-1883; " + AWAIT_SERVING)
+
+    def test_a_removed_user_stays_removed(self):
+        a, b = map(self.boot, "ab")
+        self.init("a.test", "b.test")
+        self.install(a, "--timeout 1s", status=1)
+        self.assertIn("created the MQTT user", self.install(b))
+        as_user(b, "sudo avocetctl logins remove app")
+        for host in (a, b):
+            self.assertIn("stores no MQTT user", self.install(host))
+        self.init("a.test", "b.test", "c.test")  # renews the certificates
+        for host in (self.boot("c"), a, b):
+            self.assertIn("stores no MQTT user", self.install(host))
+        self.assertNotIn("app", a.run("avocetctl logins list"))
+
+    def test_a_repeat_completes_an_interrupted_founding(self):
+        a, b = map(self.boot, "ab")
+        self.init("a.test", "b.test")
+        self.install(a)
+        a.run("systemctl stop avocet")
+        self.install(b, "--timeout 1s", status=1)
+        a.run("systemctl start avocet; " + AWAIT_SERVING)
+        self.assertIn("created the MQTT user", self.install(b))
+        self.store(b, "saved")
+
+    def test_a_public_certificate_for_the_dashboard(self):
+        a, b = self.deploy("ab")
+        recipe, = manual("guides/install.md", "Use a public certificate for the dashboard")
+        for host in (a, b):
+            as_user(host, PUBLIC_CERTIFICATE + recipe)
+            as_user(host, "curl -fsS --retry 5 --retry-all-errors --cacert fullchain.pem "
+                          "https://$(hostname).test:18083/status")
+        as_user(a, "avocetctl --url https://a.test:18083 --cafile fullchain.pem status\n"
+                   "cat fullchain.pem /etc/avocet/api-ca.crt >both.pem\n"
+                   "avocetctl --url https://a.test:18083 --cafile both.pem status")
+        as_user(a, "avocetctl --url https://b.test:18083 --cafile fullchain.pem status", status=3)
+        as_user(a, *manual("operations/backup.md", "Schedule backups"))
+        self.init("a.test", "b.test", "--name", "mqtt.test")
+        self.assertIn("Node 1 serves", self.install(a))
+        a.run("avocetctl cluster restore --yes /var/lib/avocet-backup/*.backup")
+        as_user(b, "sudo avocetctl cluster rejoin --yes a.test")
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
