@@ -278,7 +278,11 @@ const json_t *control_find_member(const json_t *cluster, const char *node)
     bool numeric = text_number(bytes_str(node), &id);
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *member = json_array_get(members, i);
-        bool named = bytes_equal_str(json_get_bytes(member, "node"), node);
+        char *twin = mem_printf("%s~%" JSON_INTEGER_FORMAT, node,
+            json_integer_value(json_object_get(member, "id")));
+        struct bytes name = json_get_bytes(member, "node");
+        bool named = bytes_equal_str(name, node) || bytes_equal_str(name, twin);
+        mem_free(twin);
         if (named && by_name != NULL) {
             (void)control_error("several nodes are named '%s'; use the ID "
                                 "that 'avocetctl cluster status' shows",

@@ -56,7 +56,7 @@ void client_filter_parse(struct client_filter *out, const struct request *r)
         .created_to_ms = request_time(r, "lte_created_at", 0),
     };
     if (out->by_node) {
-        out->node = node_by_name(r->http, query_get(q, "node"));
+        out->nodes = nodes_by_name(r->http, query_get(q, "node"));
     }
     (void)text_number(query_get(q, "proto_ver"), &out->version);
 }
@@ -103,7 +103,7 @@ static bool is_connected(const struct machine_session *s)
 bool client_filter_fits(const struct client_filter *f,
                         const struct machine_session *s)
 {
-    if (f->by_node && (f->node == 0 || f->node != s->node)) {
+    if (f->by_node && (f->nodes & CLUSTER_NODE_BIT(s->node)) == 0) {
         return false;
     }
     if (f->by_state && (f->state == CLIENT_CONNECTED) != is_connected(s)) {

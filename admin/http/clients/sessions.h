@@ -16,7 +16,7 @@ bool client_next(struct reader *r, struct machine_session *out);
 struct client_filter {
     const struct query *query; /* with by_name: has username or clientid */
     bool by_node, by_state, by_version, by_clean, by_name;
-    uint64_t node; /* 0: none that exists */
+    uint64_t nodes; /* a bit for each id */
     enum { CLIENT_CONNECTED, CLIENT_DISCONNECTED, CLIENT_IDLE } state;
     uint64_t version;
     bool clean;

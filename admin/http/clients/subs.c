@@ -105,7 +105,7 @@ const char *sub_filter_parse(struct sub_filter *out, struct http *h,
     }
     if (node.p != NULL) {
         out->by_node = true;
-        out->node = node_by_name(h, node);
+        out->nodes = nodes_by_name(h, node);
     }
     return NULL;
 }
@@ -139,7 +139,7 @@ bool sub_filter_fits(const struct sub_filter *f, const struct sub *s)
         (f->by_durable && f->durable != s->durable)) {
         return false;
     }
-    if (f->by_node && (f->node == 0 || f->node != s->node)) {
+    if (f->by_node && (f->nodes & CLUSTER_NODE_BIT(s->node)) == 0) {
         return false;
     }
     if (f->topic.p != NULL && !bytes_equal(f->topic, s->topic)) {

@@ -30,7 +30,7 @@ struct sub_filter {
     bool by_qos, by_durable, by_node;
     uint8_t qos;
     bool durable;
-    uint64_t node;
+    uint64_t nodes; /* a bit for each id */
     struct bytes topic;       /* equal */
     struct bytes match_topic; /* it matches this, or this matches it */
     struct bytes share_group;

@@ -329,7 +329,8 @@ static void walk_peers(struct request *q)
         w->asked_rows = w->asked_total = 0;
         w->asked_on = false;
         for (uint64_t id = 1; id <= CLUSTER_NODES_MAX && w->asked == 0; id++) {
-            bool wanted = !w->filter.by_node || w->filter.node == id;
+            bool wanted = !w->filter.by_node ||
+                          (w->filter.nodes & CLUSTER_NODE_BIT(id)) != 0;
             if ((w->peers & CLUSTER_NODE_BIT(id)) != 0 && wanted) {
                 w->asked = id;
             }

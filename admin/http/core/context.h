@@ -103,10 +103,11 @@ struct http {
     struct cluster_status status; /* as of the last refresh */
     struct machine_clock clock;   /* the same */
     struct node_known {
-        char name[HTTP_NODE_NAME_SIZE]; /* "": not known */
-        uint64_t asked_ms;              /* 0: never */
-        unsigned failures;              /* since its last response */
-    } nodes[CLUSTER_NODES_MAX + 1];     /* by id */
+        char name[HTTP_NODE_NAME_SIZE];       /* "": not known */
+        char unique[HTTP_NODE_NAME_SIZE + 4]; /* see node_name() */
+        uint64_t asked_ms;                    /* 0: never */
+        unsigned failures;                    /* since its last response */
+    } nodes[CLUSTER_NODES_MAX + 1];           /* by id */
 
     struct gauges now, highest;
     struct backlog_status backlog;        /* at most a second old */

@@ -15,7 +15,7 @@
 
 /* ---- names */
 
-const char *node_name(struct http *h, uint64_t node, char *scratch)
+const char *node_configured_name(struct http *h, uint64_t node, char *scratch)
 {
     if (node == http_self(h)) {
         return broker_config(h->broker)->node_name;
@@ -27,24 +27,81 @@ const char *node_name(struct http *h, uint64_t node, char *scratch)
     return scratch;
 }
 
+static const char *unique_name(struct http *h, uint64_t node, const char *name)
+{
+    char text[sizeof h->nodes[node].unique];
+    (void)snprintf(text, sizeof text, "%.*s~%u", (int)HTTP_NODE_NAME_SIZE - 1,
+                   name, (unsigned)(uint8_t)node);
+    return memcpy(h->nodes[node].unique, text, sizeof text);
+}
+
+static uint64_t members_named(struct http *h, struct bytes name)
+{
+    char scratch[32];
+    uint64_t nodes = 0;
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        uint64_t id = h->status.members[i].id;
+        if (bytes_equal_str(name, node_configured_name(h, id, scratch))) {
+            nodes |= CLUSTER_NODE_BIT(id);
+        }
+    }
+    return nodes;
+}
+
+const char *node_name(struct http *h, uint64_t node, char *scratch)
+{
+    const char *name = node_configured_name(h, node, scratch);
+    bool shared =
+        node <= CLUSTER_NODES_MAX &&
+        (members_named(h, bytes_str(name)) & ~CLUSTER_NODE_BIT(node)) != 0;
+    return shared ? unique_name(h, node, name) : name;
+}
+
 json_t *node_name_json(struct http *h, uint64_t node)
 {
     char scratch[32];
     return json_bytes(bytes_str(node_name(h, node, scratch)));
 }
 
-uint64_t node_by_name(struct http *h, struct bytes name)
+uint64_t nodes_by_name(struct http *h, struct bytes name)
 {
+    uint64_t members = members_named(h, name);
+    if (members != 0) {
+        return members;
+    }
     char scratch[32];
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
-        if (bytes_equal_str(name, node_name(h, id, scratch))) {
-            return id;
+        const char *configured = node_configured_name(h, id, scratch);
+        /* The node that forwards a request may know of a twin before this one.
+         */
+        if (bytes_equal_str(name, configured) ||
+            bytes_equal_str(name, unique_name(h, id, configured))) {
+            return CLUSTER_NODE_BIT(id);
         }
     }
     uint64_t id = 0;
     bool exists = text_number(name, &id) &&
                   (id == http_self(h) || node_member(h, id) != NULL);
-    return exists ? id : 0;
+    return exists ? CLUSTER_NODE_BIT(id) : 0;
+}
+
+uint64_t node_by_name(struct http *h, struct bytes name)
+{
+    uint64_t nodes = nodes_by_name(h, name);
+    return nodes != 0 ? (uint64_t)__builtin_ctzll(nodes) : 0;
+}
+
+bool node_check_unambiguous(struct request *q, struct bytes name)
+{
+    int count = __builtin_popcountll(members_named(q->http, name));
+    if (count > 1) {
+        request_error(
+            q, 400, "BAD_REQUEST",
+            "%d nodes are named \"%s\"; use the id that 'avocetctl cluster "
+            "status' shows, and give each node its own node_name",
+            count, BYTES_TEXT(name));
+    }
+    return count <= 1;
 }
 
 const struct cluster_member *node_member(const struct http *h, uint64_t node)
@@ -165,6 +222,9 @@ void nodes_sample(struct http *h)
 uint64_t node_of_request(struct request *q)
 {
     struct bytes name = request_parameter(q, 0);
+    if (!node_check_unambiguous(q, name)) {
+        return 0;
+    }
     uint64_t node = node_by_name(q->http, name);
     if (node == 0 || node_member(q->http, node) == NULL) {
         request_error(

@@ -7,9 +7,16 @@
 #include "broker/state/model/clock.h"
 
 /* "node<ID>" while the name is not known. */
+const char *node_configured_name(struct http *h, uint64_t node, char *scratch);
+/* The name for users: "<NAME>~<ID>" if another member has the same configured
+ * name, as on cloned hosts. */
 const char *node_name(struct http *h, uint64_t node, char *scratch);
-/* Accepts the id of a member too. 0 when there is no such node. */
+/* A bit for each node with this name, in either form, or with this id. */
+uint64_t nodes_by_name(struct http *h, struct bytes name);
+/* The first of those. 0 when there is no such node. */
 uint64_t node_by_name(struct http *h, struct bytes name);
+/* Answers 400 and returns false if several members have this name. */
+bool node_check_unambiguous(struct request *q, struct bytes name);
 json_t *node_name_json(struct http *h, uint64_t node);
 const struct cluster_member *node_member(const struct http *h, uint64_t node);
 /* Learns members and their names, then calls `then`. */
@@ -27,7 +34,7 @@ void nodes_sample(struct http *h);
  * as a failed attempt. */
 void node_learn(struct http *h, uint64_t node, const json_t *info);
 /* Resolves path parameter 0 to a member. Answers 404 and returns 0 if there is
- * no such member. */
+ * no such member, or 400 if there are several. */
 uint64_t node_of_request(struct request *q);
 const char *cluster_role_name(enum cluster_role role);
 

@@ -296,7 +296,9 @@ static bool is_selected(struct request *q, uint64_t node)
 {
     char text[32];
     if (query_allows(&q->query, "node",
-                     bytes_str(node_name(q->http, node, text)))) {
+                     bytes_str(node_name(q->http, node, text))) ||
+        query_allows(&q->query, "node",
+                     bytes_str(node_configured_name(q->http, node, text)))) {
         return true;
     }
     (void)snprintf(text, sizeof text, "%llu", (unsigned long long)node);

@@ -191,12 +191,20 @@ static json_t *stopped_json(struct http *h, uint64_t node)
 
 static void reply_info(struct request *q)
 {
+    json_t *info = info_json(q->http);
+    set(info, "node", node_name_json(q->http, http_self(q->http)));
+    request_reply(q, 200, info);
+}
+
+/* The other nodes learn the configured name from it. */
+static void reply_internal_info(struct request *q)
+{
     request_reply(q, 200, info_json(q->http));
 }
 
 void api_nodes_info(struct request *q)
 {
-    metrics_refresh(q, reply_info);
+    metrics_refresh(q, reply_internal_info);
 }
 
 void node_answer(struct request *q, void (*here)(struct request *q))
@@ -297,6 +305,10 @@ static void reply_list(struct request *q)
             row = stopped_json(h, id);
         }
         json_array_append_new(rows, row);
+    }
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        set(json_array_get(rows, i), "node",
+            node_name_json(h, h->status.members[i].id));
     }
     request_reply(q, 200, rows);
 }

@@ -178,6 +178,9 @@ void api_trace_delete(struct request *q)
 static const struct trace *wanted_trace(struct request *q)
 {
     struct bytes node = query_get(&q->query, "node");
+    if (node.p != NULL && !node_check_unambiguous(q, node)) {
+        return NULL;
+    }
     uint64_t id =
         node.p == NULL ? http_self(q->http) : node_by_name(q->http, node);
     if (id != http_self(q->http) && q->client != NULL) {

@@ -76,7 +76,7 @@ void api_cluster_get(struct request *q)
     set(o, "state_bytes", json_uint(s->holdings.state_bytes));
     set(o, "description", json_string(""));
     set(o, "nodes", nodes);
-    set(o, "self", json_bytes(bytes_str(cfg->node_name)));
+    set(o, "self", node_name_json(h, http_self(h)));
     set(o, "self_id", json_uint(http_self(h)));
     set(o, "role", json_string(cluster_role_name(s->role)));
     set(o, "leader", json_uint(s->leader));

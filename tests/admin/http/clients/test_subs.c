@@ -48,7 +48,8 @@ Test(subs, filters_choose)
     cr_assert_not(fits((struct sub_filter){.by_qos = true}, "a/b"));
     cr_assert_not(
         fits((struct sub_filter){.by_durable = true, .durable = true}, "a/b"));
-    cr_assert(fits((struct sub_filter){.by_node = true, .node = 2}, "a/b"));
+    cr_assert(
+        fits((struct sub_filter){.by_node = true, .nodes = 1U << 2}, "a/b"));
     cr_assert_not(fits((struct sub_filter){.by_node = true}, "a/b"));
     cr_assert(fits((struct sub_filter){.topic = bytes_str("a/+")}, "a/+"));
     cr_assert_not(fits((struct sub_filter){.topic = bytes_str("a/+")}, "a/b"));
