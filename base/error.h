@@ -30,8 +30,8 @@ enum error {
 
 /* Ends every message about damaged data in the data directory. */
 #define ERROR_DAMAGE_ADVICE                                                    \
-    "run avocetd --rejoin in a cluster, avocetctl salvage on a single node, "  \
-    "or restore a backup"
+    "run avocetd --rejoin in a cluster (moves the data aside), avocetctl "     \
+    "salvage on a single node, or restore a backup"
 
 /* The text of a code (0 gives "ok"); never NULL, static. */
 const char *error_text(int code);

@@ -72,9 +72,10 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
     if (rc == 0 && opt->position.len > 0 && log_start_blank(c->log)) {
         (void)snprintf(
             error, 256,
-            "%.60s/log is missing, and with it the latest data: run avocetd "
-            "--rejoin to copy it from other nodes; without other nodes, "
-            "restore a backup, or run avocetd --recover to keep what is left",
+            "%.50s/log is missing, and with it the latest data: run avocetd "
+            "--rejoin to move the rest aside and copy other nodes' data; else "
+            "restore a backup, or run avocetd --recover for a new one-node "
+            "cluster",
             opt->data_dir);
         mem_free(path);
         return ERR_CORRUPT;

@@ -383,9 +383,10 @@ static int read_stamp(MDB_txn *txn, const struct env_options *opt,
     *found = reader_u32(&r);
     if (*found < opt->version_min) {
         (void)snprintf(error, ERROR_SIZE,
-                       "%.80s was written by an older version (format %u, "
-                       "supported: %u to %u); run avocetd --rejoin to copy the "
-                       "data from the other nodes, or start that version again",
+                       "%.60s was written by an older version (format %u, "
+                       "supported: %u to %u); run avocetd --rejoin to move it "
+                       "aside and copy the other nodes' data, or start that "
+                       "version again",
                        opt->path, *found, opt->version_min, opt->version);
         return ERR_VERSION;
     }

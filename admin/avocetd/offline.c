@@ -105,7 +105,8 @@ static void print_recovered(const struct config *cfg,
     for (unsigned id = 1; id <= CLUSTER_NODES_MAX; id++) {
         if ((report->others & CLUSTER_NODE_BIT(id)) != 0) {
             printf("node %u is no longer a member; to add it again, run "
-                   "avocetd --rejoin there and start it (without cluster_node "
+                   "avocetd --rejoin there, which moves its data aside, and "
+                   "start it (without cluster_node "
                    "lines, also run avocetctl cluster join %u ADDRESS here)\n",
                    id, id);
         }

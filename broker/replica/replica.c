@@ -534,7 +534,7 @@ static int load_state(struct replica *r, struct tables_view *view,
                  r->data_dir, why);
     } else if (rc != 0) {
         snprintf(error, 256,
-                 "%.56s: %.100s; " ERROR_DAMAGE_ADVICE,
+                 "%.44s: %.94s; " ERROR_DAMAGE_ADVICE,
                  r->data_dir, why);
     }
     return rc;

@@ -146,10 +146,11 @@ static int replay_log(const struct offline_options *opt, const char *path,
     struct consensus_config members;
     if (rc == 0 && consensus_config_decode(r->at.config, &members) == 0 &&
         offline_check_gone(&members, opt->id, r->error) != 0) {
-        (void)snprintf(r->error, 256,
-                       "another member of this cluster is running: run avocetd "
-                       "--rejoin to copy the data from there, or stop all "
-                       "nodes if no other has the data");
+        (void)snprintf(
+            r->error, 256,
+            "another member of this cluster is running: run avocetd "
+            "--rejoin to move this node's data aside and copy it from there, "
+            "or stop all nodes if no other has the data");
         return ERR_DENIED;
     }
     return rc;

@@ -50,7 +50,8 @@ static void suggest_force(const struct api_reply *r)
 {
     const char *code = json_string_value(json_object_get(r->body, "code"));
     if (code != NULL && strcmp(code, "ALREADY_EXISTS") == 0) {
-        (void)control_error("use --force to replace what already exists");
+        (void)control_error("use --force to replace the password or all rules "
+                            "of every existing entry that the file names");
     }
 }
 
@@ -79,7 +80,8 @@ static void report_users(const struct control *c, const json_t *answer)
             &report,
             "the file does not say how its hashes were made; the default is "
             "SHA-256 with the salt as a prefix. Test a login, and if it fails, "
-            "import again with --force, --algorithm and --salt-position");
+            "import again with --algorithm, --salt-position and --force, which "
+            "replaces the password of every user in the file");
     }
     console_report(c,
                    json_pack("{s:I,s:I}", "users", number(answer, "total"),

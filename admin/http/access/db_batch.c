@@ -182,7 +182,8 @@ static void looked_up(struct request *q, struct job *j)
     if (l->conflict.p != NULL) {
         request_error(q, 409, "ALREADY_EXISTS",
                       "a different entry for \"%s\" already exists; nothing "
-                      "was imported; use existing=replace to overwrite it",
+                      "was imported; use existing=replace to overwrite it and "
+                      "every other entry that the import names",
                       BYTES_TEXT(l->conflict));
     } else if (b->offset < b->entries.len) {
         job_cluster_again(j);

@@ -320,7 +320,8 @@ static void rotate_read(struct request *q, struct job *j)
                !json_is_true(json_object_get(q->body, "force"))) {
         request_error(q, 409, "CONFLICT",
                       "API key \"%s\" already has two secrets; retire the older "
-                      "one, or use force to replace the newer one",
+                      "one, or use force to replace the newer one, which then "
+                      "stops working",
                       PARAMETER_TEXT(q, 0));
     } else {
         if (!is_rotating(key)) {

@@ -96,7 +96,7 @@ static void decide(struct request *q, struct job *j)
         request_error(q, 409, "CONFLICT",
                       "bridge \"%s\" has not forwarded %" PRIu64
                       " messages; restore its configuration to send them, or "
-                      "repeat the request with discard",
+                      "repeat the request with discard, which deletes them",
                       BYTES_TEXT(d->name), d->backlog);
     } else {
         submit_deletion(q, d);

@@ -107,7 +107,8 @@ static void print_crash(void)
         add_text(&line, "; nothing was salvaged. To leave out ");
         add_text(&line, watch.message != 0 ? "the message that it was handling"
                                            : "this command");
-        add_text(&line, ", run avocetd --salvage again, and add --skip ");
+        add_text(&line, " and lose it, run avocetd --salvage again, and add "
+                        "--skip ");
         add_place(&line);
     } else if (watch.path == NULL) {
         add_text(&line, "; it cannot be skipped, so restore a backup");

@@ -139,7 +139,8 @@ static void advise_on_copies(struct finding *f, const struct queue *q)
 {
     finding_advise(f,
                    "if someone subscribed only to look, its jobs are copies "
-                   "that a consumer would run again, so run avocetctl groups "
+                   "that a consumer would run again, so delete it and all its "
+                   "jobs with avocetctl groups "
                    "delete %s --discard; if a rollback has left it behind, run "
                    "avocetctl groups move %s %s",
                    SHELL_WORD(q->name), SHELL_WORD(q->name),
@@ -149,9 +150,8 @@ static void advise_on_copies(struct finding *f, const struct queue *q)
 
 static void advise_discarding(struct finding *f, const struct queue *q)
 {
-    finding_advise(
-        f,
-        "it had subscribers only at QoS 0, so if they were just looking, run");
+    finding_advise(f, "it had subscribers only at QoS 0, so if they were just "
+                      "looking, delete it and all its jobs with");
     finding_command(f, "avocetctl groups delete %s --discard",
                     SHELL_WORD(q->name));
     finding_advise(f,

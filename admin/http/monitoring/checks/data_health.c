@@ -72,7 +72,8 @@ static const char *remedy(const struct cluster_status *s, uint8_t fault)
     }
     if (!alone && s->identity == 0) { /* not all members are upgraded */
         return "a leader of version 0.4.0 or later repairs it; check the disk. "
-               "Under an older one, stop the node and run avocetd --rejoin";
+               "Under an older one, stop the node and run avocetd --rejoin, "
+               "which moves its data aside";
     }
     return alone ? "backups fail, and the node stops when it needs that data; "
                    "check the disk, stop the node and run avocetctl salvage"
@@ -105,7 +106,8 @@ static const char *log_advice(const struct cluster_status *s,
                ? "check the disk, run avocetctl backup, stop the node and run "
                  "avocetctl salvage"
                : "check the disk. While all other nodes serve, stop this one, "
-                 "run avocetd --rejoin and start it";
+                 "run avocetd --rejoin, which moves its data aside, and start "
+                 "it";
 }
 
 static void check_log(struct http *h, struct findings *out)

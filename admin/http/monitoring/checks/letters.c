@@ -28,9 +28,8 @@ void letter_alarms_advise(struct finding *f, struct bytes list,
 
 static void advise_deleting(struct finding *f, struct bytes name)
 {
-    finding_advise(
-        f,
-        "it had subscribers only at QoS 0, so if they were just looking, run");
+    finding_advise(f, "it had subscribers only at QoS 0, so if they were just "
+                      "looking, delete all its dead letters with");
     finding_command(f, "avocetctl dead-letters delete %s --all",
                     SHELL_WORD(name));
     finding_advise(f,
