@@ -20,7 +20,7 @@ LOGIN = '-V 5 -p 8883 --cafile /etc/avocet/api-ca.crt -u app -P "$(cat /etc/avoc
 MAIN_PID = "systemctl show avocet --property MainPID --value"
 AWAIT_SERVING = "timeout 90 sh -c 'until avocetctl status; do sleep 0.2; done'"
 ADD_USER = """useradd --create-home sam
-echo 'sam ALL=NOPASSWD: ALL' >/etc/sudoers.d/sam
+echo 'sam ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/sam
 echo "127.0.1.1 $(hostname)" >>/etc/hosts"""
 
 

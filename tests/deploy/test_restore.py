@@ -72,7 +72,10 @@ class RestoreTest(PackageCase):
                          "replaced-1 replaced-2\n")
 
     def test_a_refusal_stops_nothing(self):
-        a, = self.deploy("a")
+        a = self.boot("a")
+        a.run(f"systemctl stop avocet; mount -t tmpfs -o size=200m,uid=avocet,mode=700 disk {DATA}")
+        self.init("a.test")
+        self.install(a)
         self.store(a, "saved")
         as_user(a, BACK_UP + "; sudo head -c -9 BACKUP_FILE >short; echo no backup at all >text")
         self.store(a, "newer")
@@ -85,6 +88,8 @@ class RestoreTest(PackageCase):
                 (":", ":", "sudo avocetctl cluster restore --yes text", "cannot be used"),
                 ("chmod g-r /etc/avocet/tls/node.key", "chmod g+r /etc/avocet/tls/node.key",
                  RESTORE + " --yes", "node.key"),
+                (f"fallocate -l $(($(df -B1 --output=avail {DATA} | tail -1) - 2**25)) {DATA}/x",
+                 f"rm {DATA}/x", RESTORE + " --yes", "free up disk space"),
                 (f"mount --bind {DATA}/log {DATA}/log", f"umount {DATA}/log",
                  RESTORE + " --yes", "mount point")):
             a.run(fault)
@@ -96,6 +101,13 @@ class RestoreTest(PackageCase):
         a.run(f"systemctl stop avocet; echo damaged >{DATA}/state/data.mdb")
         as_user(a, "sudo cat BACKUP_FILE | sudo avocetctl cluster restore --yes -")
         self.assertEqual(self.stored(a), "saved")
+
+    def test_the_salvage_procedure_twice(self):
+        a, = self.deploy("a")
+        for value in ("first", "second"):
+            self.store(a, value)
+            as_user(a, *manual("operations/recovery.md", "Salvage a single node"))
+            self.assertEqual(self.stored(a), value)
 
 
 if __name__ == "__main__":

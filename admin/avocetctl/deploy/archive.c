@@ -1,6 +1,7 @@
 #include "admin/avocetctl/deploy/archive.h"
 
 #include "admin/avocetctl/call.h"
+#include "admin/avocetctl/deploy/node.h"
 #include "admin/avocetctl/deploy/system.h"
 #include "base/mem.h"
 
@@ -34,16 +35,21 @@ static int run_step(const char *step)
     return succeeded ? DONE : FAILED;
 }
 
-int archive_install(bool allow_downgrade, uint64_t timeout_ms)
+int archive_install(const struct control *c, uint64_t timeout_ms)
 {
     char *script = find_script();
     if (script == NULL) {
         return control_usage("BUNDLE is missing; only the avocetctl of the "
                              "portable archive installs without one");
     }
+    int rc = node_begin_command(c);
+    if (rc != DONE) {
+        mem_free(script);
+        return rc;
+    }
     char *timeout_s = mem_printf("%" PRIu64, (timeout_ms + 999) / 1000);
     const char *argv[] = {script, "install", timeout_s,
-                          allow_downgrade ? "downgrade" : NULL, NULL};
+                          c->force ? "downgrade" : NULL, NULL};
     bool succeeded = system_run(argv, NULL);
     mem_free(timeout_s);
     mem_free(script);

@@ -5,12 +5,13 @@
 #ifndef ADMIN_AVOCETCTL_DEPLOY_ARCHIVE_H
 #define ADMIN_AVOCETCTL_DEPLOY_ARCHIVE_H
 
-#include <stdbool.h>
+#include "admin/avocetctl/call.h"
+
 #include <stdint.h>
 
 /* The command without a bundle: installs or upgrades the programs, and waits
  * until the node serves. A `timeout_ms` of 0 selects the default. */
-int archive_install(bool allow_downgrade, uint64_t timeout_ms);
+int archive_install(const struct control *c, uint64_t timeout_ms);
 
 /* The two steps around the installation of a bundle. Outside an archive, they
  * do nothing. The first gives a new host the user, the units and the first

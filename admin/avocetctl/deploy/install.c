@@ -308,8 +308,7 @@ int deploy_install(const struct control *c)
     uint64_t timeout_ms = 0;
     int rc = node_parse_timeout(c, &timeout_ms);
     if (rc == DONE && c->count == 0) {
-        return c->url_given ? node_begin_command(c)
-                            : archive_install(c->force, timeout_ms);
+        return archive_install(c, timeout_ms);
     }
     rc = rc != DONE ? rc : node_read_bundle(c->words[0], &in.bundle, &owner);
     rc = rc != DONE ? rc : node_begin_command(c);
