@@ -7,7 +7,6 @@
 #include "admin/avocetd/preflight.h"
 #include "admin/avocetd/skips.h"
 #include "admin/avocetd/user.h"
-#include "admin/http/core/node_certificate.h"
 #include "admin/http/http.h"
 #include "base/counter.h"
 #include "base/error.h"

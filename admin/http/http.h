@@ -5,6 +5,7 @@
 #ifndef ADMIN_HTTP_HTTP_H
 #define ADMIN_HTTP_HTTP_H
 
+#include "admin/http/core/node_certificate.h"
 #include "admin/http/core/tls.h"
 #include "broker/broker.h"
 
