@@ -39,6 +39,8 @@ class HelpTest(unittest.TestCase):
             if on_files or "config" in command["options"] or command["name"] == "bench":
                 continue
             for example in command["examples"].splitlines():
+                if example.startswith("sudo "):  # acts on this host; see tests/deploy
+                    continue
                 words = shlex.split(re.sub(r".*avocetctl |;\s.*| <.*", "", example))
                 with self.subTest(example):
                     done = ctl(None, *words, code=3, stdin="a password\n")
