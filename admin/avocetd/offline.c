@@ -203,6 +203,7 @@ static int restore(const struct config *cfg, const struct offline_order *order,
     }
     struct restore_review review = {.freeze = order->frozen,
                                     .replaces = order->prepare,
+                                    .level_max = cfg->feature_level,
                                     .outbound.pause = order->paused};
     opt.review = restore_review_state;
     opt.review_ctx = &review;

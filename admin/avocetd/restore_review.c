@@ -39,8 +39,8 @@ static void print_forecast(const struct forecast *f, uint64_t wall_ms)
     }
 }
 
-/* False if the state does not load. */
-static bool report(struct restore_review *review, struct tables_view *view)
+/* Returns an error if the node could not start with this state. */
+static int report(struct restore_review *review, struct tables_view *view)
 {
     char error[256] = "its log position is damaged";
     struct reader meta = reader_of(tables_view_meta(view));
@@ -51,14 +51,22 @@ static bool report(struct restore_review *review, struct tables_view *view)
         forecast_make(&f, view, at.stamp_ms, wall_ms, error) != 0) {
         (void)fprintf(
             stderr, "avocetd: warning: cannot examine the backup: %s\n", error);
-        return false;
+        return ERR_CORRUPT;
     }
     print_forecast(&f, wall_ms);
     review->freeze |= f.frozen;
     review->overdue =
         !f.needs_confirmation &&
         f.delayed_due + f.sessions + f.groups + f.expired + f.trimmed > 0;
-    return true;
+    if (at.roster.level > review->level_max) {
+        (void)fprintf(stderr,
+                      "avocetd: the backup has feature level %u, but this node "
+                      "offers only %u; remove cluster_feature_level on all "
+                      "nodes, or upgrade them\n",
+                      (unsigned)at.roster.level, review->level_max);
+        return ERR_VERSION;
+    }
+    return 0;
 }
 
 int restore_review_freeze(void *unused, struct tables *state)
@@ -81,11 +89,11 @@ int restore_review_state(void *ctx, struct tables *state)
     if (rc != 0) {
         return rc;
     }
-    bool loads = report(review, view);
+    rc = report(review, view);
     tables_view_close(view);
     /* An empty directory still gets the state, so that it can be salvaged. */
-    if (!loads && review->replaces) {
-        return ERR_CORRUPT;
+    if (rc != 0 && review->replaces) {
+        return rc;
     }
     rc = review->freeze ? restore_review_freeze(NULL, state) : 0;
     return rc != 0 ? rc : outbound_review(&review->outbound, state);

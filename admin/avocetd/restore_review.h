@@ -9,6 +9,7 @@ struct restore_review {
     bool freeze;   /* also set if the backup is of a frozen cluster */
     bool overdue;  /* something fires or expires when the node starts */
     bool replaces; /* the backup is to replace the data of a working node */
+    unsigned level_max; /* the node's cluster_feature_level */
     struct outbound outbound;
 };
 

@@ -90,6 +90,8 @@ class RestoreTest(PackageCase):
                  RESTORE + " --yes", "node.key"),
                 (f"fallocate -l $(($(df -B1 --output=avail {DATA} | tail -1) - 2**25)) {DATA}/x",
                  f"rm {DATA}/x", RESTORE + " --yes", "free up disk space"),
+                ("echo cluster_feature_level 4 >/etc/avocet/conf.d/held.conf",
+                 "rm /etc/avocet/conf.d/held.conf", RESTORE + " --yes", "offers only 4"),
                 (f"mount --bind {DATA}/log {DATA}/log", f"umount {DATA}/log",
                  RESTORE + " --yes", "mount point")):
             a.run(fault)
