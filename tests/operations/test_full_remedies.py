@@ -153,6 +153,17 @@ class Remedies:
 class StoreTest(Remedies, unittest.TestCase):
     options = ["storage_map_size 16MiB"]
 
+    def test_the_alarm_names_the_limit_and_hides_its_effects(self):
+        def find(kind):
+            rows = self.node.api("/api/v5/alarms?activated=true")[1]["data"]
+            return next((row for row in rows if row["kind"] == kind), None)
+
+        self.fill(lambda n: "state/%d" % n, retain=True)
+        full = wait_until(lambda: find("disk_full"), 40, "disk_full")
+        self.assertIn("storage_map_size", full["summary"])
+        share = wait_until(lambda: find("tenant_share_high"), 40, "tenant_share_high")
+        self.assertIn("disk_full", share["caused_by"])
+
 
 @deep_only
 class ClusterTest(StoreTest):

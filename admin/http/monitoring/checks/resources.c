@@ -29,13 +29,14 @@ static void check_disk(struct resource_checks *c, struct http *h,
     if (h->status.full) {
         struct finding *f =
             findings_add(out, ALARM_DISK_FULL, NO_SUBJECT,
-                         "the disk of node %s is full, so messages that must "
-                         "be stored are refused%s",
+                         "node %s has filled its disk or its storage_map_size, "
+                         "so messages that must be stored are refused%s",
                          refusing_node(h, scratch),
                          tenant_holders_text(&c->holders, QUOTA_DISK));
-        finding_advise(f,
-                       "consume or purge backlogs, remove delayed or retained "
-                       "messages, free disk space, or raise storage_map_size");
+        finding_advise(f, "consume or purge backlogs, or remove delayed or "
+                          "retained messages");
+        finding_advise(f, "or free disk space; if the disk has space, raise "
+                          "storage_map_size and restart one node at a time");
     }
     if (disk->low ||
         disk->available < disk->capacity / 100 * DISK_LOW_PERCENT) {
@@ -99,7 +100,9 @@ static void check_memory(struct resource_checks *c, struct http *h,
                          "must be stored are refused; consumers continue%s",
                          refusing_node(h, scratch),
                          tenant_holders_text(&c->holders, QUOTA_MEMORY));
-        finding_advise(f, "raise memory_limit on that node");
+        finding_advise(f, "raise memory_limit in that node's configuration "
+                          "file and reload it, or remove retained messages "
+                          "and sessions");
     }
 }
 

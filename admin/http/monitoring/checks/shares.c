@@ -90,6 +90,10 @@ static void report(struct findings *out, const struct approach *a)
                                              : bytes_str(label));
     if (a->unit == QUOTA_BACKLOG) {
         finding_caused_by(f, ALARM_BACKLOG, NO_SUBJECT);
+    } else if (a->unit == QUOTA_DISK && !a->is_declared) {
+        finding_caused_by(f, ALARM_DISK_FULL, NO_SUBJECT);
+    } else if (a->unit == QUOTA_MEMORY && !a->is_declared) {
+        finding_caused_by(f, ALARM_MEMORY_FULL, NO_SUBJECT);
     }
     advise(f, a);
     mem_free(summary);
