@@ -52,7 +52,7 @@ static void resume(void *ctx, const struct cluster_entry *checkpoint)
 
 static bool begin_work(void *ctx, struct command_place place,
                        const struct command *c,
-                       const struct message_parts *message)
+                       const struct observed_message *message)
 {
     const struct attempt *a = ctx;
     return !skips_claim(a->skips, salvage_machine(a->state), place, c,

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "broker/replica/crash/crash.h"
 #include "broker/state/ground/command_name.h"
+#include "broker/state/stalls/stalls.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -112,9 +113,40 @@ static void put_source(json_t *o, const struct machine *m,
     }
 }
 
+static void put_timer(json_t *o, const struct delayed_view *timer)
+{
+    put(o, "name", timer->name);
+    json_object_set_new(o, "repeats", json_boolean(delayed_repeats(timer)));
+    if (timer->every_s != 0) {
+        json_object_set_new(o, "every_s", json_integer(timer->every_s));
+    }
+}
+
+/* The message, its publisher, and the receiver that loses it. */
+static void put_stored(json_t *o, const struct machine *m,
+                       const struct observed_message *message)
+{
+    put_session(o, m, message->parts->origin);
+    put(o, "clientid", message->client_id);
+    put(o, "username", message->username);
+    if (message->timer != NULL) {
+        put_timer(o, message->timer);
+    }
+    struct buf backlog = {0};
+    if (message->reader != NULL) {
+        const struct stall_key key = {STALL_READER, message->reader->row.key};
+        stall_name(m, key, &backlog);
+    } else {
+        stall_name_lane(m, message->lane, &backlog);
+    }
+    put(o, "backlog", buf_bytes(&backlog));
+    buf_close(&backlog);
+    put_message(o, message->parts);
+}
+
 bool skips_claim(struct skips *s, const struct machine *m,
                  struct command_place place, const struct command *c,
-                 const struct message_parts *message)
+                 const struct observed_message *message)
 {
     struct skip *skip = find(s, place);
     if (skip == NULL) {
@@ -124,8 +156,7 @@ bool skips_claim(struct skips *s, const struct machine *m,
     skip->found = json_pack("{s:s,s:s}", "command", format_place(place, text),
                             "type", command_name(c->type));
     if (message != NULL) {
-        put_session(skip->found, m, message->origin);
-        put_message(skip->found, message);
+        put_stored(skip->found, m, message);
         return true;
     }
     put_source(skip->found, m, c);
@@ -183,8 +214,8 @@ int skips_save(const struct skips *s, const char *directory, char *error)
 
 static void print_skip(const struct skip *skip)
 {
-    static const char *const shown[] = {"command",  "type",  "clientid",
-                                        "username", "topic", "name"};
+    static const char *const shown[] = {
+        "command", "type", "clientid", "username", "topic", "name", "backlog"};
     struct buf line = {0};
     buf_add_str(&line, "skipped:");
     for (size_t i = 0; i < sizeof shown / sizeof *shown; i++) {

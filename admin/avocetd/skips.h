@@ -27,7 +27,7 @@ bool skips_parse(struct skips *s, const char *text);
  * It is remembered then. */
 bool skips_claim(struct skips *s, const struct machine *m,
                  struct command_place place, const struct command *c,
-                 const struct message_parts *message);
+                 const struct observed_message *message);
 /* Writes SKIPS_FILE durably, unless the list is empty. ERR_NOTFOUND if the
  * replay has not met one of the commands. */
 int skips_save(const struct skips *s, const char *directory, char *error);

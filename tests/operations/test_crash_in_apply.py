@@ -119,7 +119,7 @@ class CrashTest(PlantedCase):
         self.succeeds(follow(node, UNFREEZE))
         self.assert_jobs(node, [b"good"])
 
-    def skip_message(self, command, payload):
+    def skip_message(self, command, payload, **details):
         """The leader would propose the command again, so its message must go."""
         node, = self.nodes
         self.restart_until_all_repeat()
@@ -128,6 +128,7 @@ class CrashTest(PlantedCase):
         saved, = json.loads(file.read_text())
         self.assertEqual((saved["type"], base64.b64decode(saved["payload_base64"])),
                          (command, payload))
+        self.assertEqual({name: saved.get(name) for name in details}, details)
         self.succeeds(follow(node, UNFREEZE))
 
     def test_only_the_job_that_crashes_a_refill_is_lost(self):
@@ -138,7 +139,7 @@ class CrashTest(PlantedCase):
         with contextlib.suppress(mqtt.Closed, OSError):
             worker.subscribe(QUEUE, 1)
         self.assertEqual(node.process.wait(30), -signal.SIGSEGV)
-        self.skip_message("REFILL", b"planted refill")
+        self.skip_message("REFILL", b"planted refill", backlog=QUEUE)
         self.assert_jobs(node, JOBS)
 
     def test_only_the_will_that_crashes_is_lost(self):
@@ -157,8 +158,23 @@ class CrashTest(PlantedCase):
         self.start(1)
         node, = self.nodes
         publish_all(node.mqtt, "shop", "$delayed/3/jobs", [b"first", b"planted route", b"last"])
-        self.skip_message("FIRE", b"planted route")
+        self.skip_message("FIRE", b"planted route", clientid="shop")
         self.assert_jobs(node, [b"first", b"last"])
+
+    def test_a_skipped_timeout_has_its_name_and_a_history(self):
+        self.start(1)
+        node, = self.nodes
+        timeout = ("--username", "shop", "order-17", "jobs", "planted route", "+5s", "every=1h")
+        ctl(node, "timeouts", "set", *timeout)
+        self.skip_message("FIRE", b"planted route", name="order-17", username="shop", every_s=3600)
+        self.assertRegex(ctl(node, "history", "--name", "order-17").stdout, "dropped.*skipped")
+
+    def test_a_skipped_will_names_a_client_whose_session_has_ended(self):
+        self.start(1)
+        node, = self.nodes
+        will = {"topic": "jobs", "payload": b"planted route", "qos": 1}
+        mqtt.Client(node.mqtt, "sensor-17", will=will).close()
+        self.skip_message("CLOSED", b"planted route", clientid="sensor-17")
 
     def test_only_the_message_that_crashes_a_fan_out_is_lost(self):
         self.start(1)

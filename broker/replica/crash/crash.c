@@ -251,7 +251,7 @@ void crash_begin_entry(uint64_t index)
 
 static bool begin_work(void *ctx, struct command_place place,
                        const struct command *c,
-                       const struct message_parts *message)
+                       const struct observed_message *message)
 {
     if (is_machine_thread) {
         atomic_store_explicit(&watch.type, c->type, memory_order_relaxed);

@@ -303,7 +303,9 @@ static bool restore_or_set_aside(struct machine *m, struct lane *lane,
                                  const struct lane_record *record,
                                  enum refill_action action)
 {
-    if (!observer_begin_message(m, &record->message)) {
+    const struct observed_message observed = {.parts = &record->message,
+                                              .lane = lane};
+    if (!observer_begin_message(m, &observed)) {
         return true;
     }
     bool restored = restore(m, lane, record, action);
@@ -376,7 +378,9 @@ static enum verdict replay(struct refilling *f, const struct lane *lane,
         [LETTER_REPLAYED] = RECORD_LEAVES,
         [LETTER_STAYS] = RECORD_STAYS,
         [LETTER_NO_ROOM] = RECORD_ENDS_RUN};
-    if (!observer_begin_message(f->m, &record->message)) {
+    const struct observed_message observed = {.parts = &record->message,
+                                              .lane = lane};
+    if (!observer_begin_message(f->m, &observed)) {
         return RECORD_LEAVES;
     }
     enum letter_fate fate = letters_replay(f->m, lane, record, &f->answers);

@@ -415,7 +415,9 @@ static void end_search(struct machine *m, struct group *g, uint64_t found)
 static void add_message(struct machine *m, struct group *g,
                         const struct stream_message *message)
 {
-    if (observer_begin_message(m, &message->message)) {
+    const struct observed_message observed = {.parts = &message->message,
+                                              .reader = g};
+    if (observer_begin_message(m, &observed)) {
         stream_reader_add(m, g, message);
         observer_end_message(m);
     } else {

@@ -91,7 +91,8 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
     struct fanout *f = NULL;
     while ((f = fanouts_next(m->fanouts, &slice)) != NULL) {
         const struct message_parts parts = message_parts_of(f->body->message);
-        if (!observer_begin_message(m, &parts)) {
+        const struct observed_message observed = {.parts = &parts};
+        if (!observer_begin_message(m, &observed)) {
             fanouts_remove(m->fanouts, f);
             continue;
         }

@@ -456,7 +456,15 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
         return;
     }
     const struct timeout_ending ending = timeout_ending_begin(m, v);
-    if (!observer_begin_message(m, &v->message)) {
+    const struct observed_message observed = {.parts = &v->message,
+                                              .timer = v,
+                                              .client_id = v->client_id,
+                                              .username = v->username};
+    if (!observer_begin_message(m, &observed)) {
+        history_note_timer(
+            m, v,
+            (struct history_record){.outcome = HISTORY_DROPPED,
+                                    .reason = bytes_str("skipped")});
         go_on(m, v, &ending, true);
         return;
     }

@@ -53,8 +53,10 @@ static void machine_will_publish(struct machine *m, struct body *will,
                                  struct bytes username)
 {
     const struct message_parts parts = message_parts_of(will->message);
+    const struct observed_message observed = {
+        .parts = &parts, .client_id = client_id, .username = username};
     if (machine_right_of(m, will->row.key) != RIGHT_ALLOWED ||
-        PLANTED(forget_will) || !observer_begin_message(m, &parts)) {
+        PLANTED(forget_will) || !observer_begin_message(m, &observed)) {
         machine_dropped(m, COUNTER_DELIVERY_DROPPED_DENIED, 1);
         body_unref(m->bodies, will);
         return;

@@ -8,7 +8,7 @@ void machine_observe(struct machine *m, const struct machine_observer *observer)
 }
 
 bool observer_begin_message(struct machine *m,
-                            const struct message_parts *message)
+                            const struct observed_message *message)
 {
     struct observation *o = m->observation;
     if (o == NULL) {

@@ -5,6 +5,9 @@
 
 #include "broker/state/ground/command.h"
 
+struct delayed_view;
+struct group;
+struct lane;
 struct machine;
 
 struct command_place {
@@ -13,12 +16,23 @@ struct command_place {
     uint32_t message; /* within that command, from 1; 0: the whole command */
 };
 
+/* A stored message. All but `parts` is NULL or empty where it does not apply.
+ */
+struct observed_message {
+    const struct message_parts *parts;
+    const struct lane *lane;    /* its backlog, or list of dead letters */
+    const struct group *reader; /* that copies it from a stream */
+    const struct delayed_view *timer;
+    struct bytes client_id, username; /* of its publisher */
+};
+
 struct machine_observer {
     /* `message` is NULL for the command itself. Returns false to skip the
      * command, or to discard the message. Only a salvage may do that, because
      * the replicas would differ. */
     bool (*begin)(void *ctx, struct command_place place,
-                  const struct command *c, const struct message_parts *message);
+                  const struct command *c,
+                  const struct observed_message *message);
     /* Follows each `begin` that has returned true, the inner one first. */
     void (*end)(void *ctx);
     void *ctx;
@@ -38,7 +52,7 @@ void machine_observe(struct machine *m,
 /* Apply calls these around its work on a stored message, without nesting. After
  * false, it discards the message instead, and does not call the second. */
 bool observer_begin_message(struct machine *m,
-                            const struct message_parts *message);
+                            const struct observed_message *message);
 void observer_end_message(struct machine *m);
 
 #endif
