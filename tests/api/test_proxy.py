@@ -3,6 +3,7 @@ import concurrent.futures
 import json
 import subprocess
 import threading
+import time
 import unittest
 import urllib.parse
 
@@ -97,6 +98,15 @@ class RecipeTest(ProxyCase):
         for _ in range(3):
             reply = self.proxy.call("PUT", "/sinks/s?dry_run=true", sink)
             self.assertEqual(len(reply.warnings), 1, reply)
+
+    def test_a_deleted_key_is_refused_by_the_next_node(self):
+        for name in ("first", "second", "third"):
+            key = (name, self.ok("POST", "/api_key", {"name": name})["api_secret"])
+            self.ok("GET", "/listeners", user=key)
+            started = time.monotonic()
+            self.ok("DELETE", f"/api_key/{name}")
+            if time.monotonic() - started < 0.5:  # Otherwise a node has lagged.
+                self.assertEqual(self.proxy.call("GET", "/listeners", user=key).status, 401)
 
     def test_while_nodes_restart(self):
         token, revoked = (self.ok("POST", "/login", LOGIN)["token"] for _ in range(2))

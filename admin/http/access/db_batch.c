@@ -1,6 +1,7 @@
 #include "admin/http/access/db_batch.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/routes_barrier.h"
 #include "admin/http/core/settings.h"
 #include "admin/http/core/wipe.h"
 #include "base/mem.h"
@@ -72,8 +73,9 @@ static bool next_entry(struct db_batch *b, struct bytes *name,
 /* ---- writing */
 
 /* The fields are those of EMQX's import_users. */
-static void reply(struct request *q, const struct db_batch *b)
+static void reply(struct request *q)
 {
+    const struct db_batch *b = q->state;
     request_reply(q, 200,
                   json_pack("{s:I,s:I,s:I,s:i,s:i,s:b}", "total",
                             (json_int_t)b->count, "success",
@@ -112,7 +114,7 @@ static void write_round(struct request *q)
     struct bytes value;
     size_t start = b->offset;
     if (b->written == b->count) {
-        reply(q, b);
+        routes_barrier_wait_briefly(q, reply);
         return;
     }
     if (!job_may_submit(q->http, ROUND_ENTRIES, ROUND_BYTES)) {
@@ -190,7 +192,7 @@ static void looked_up(struct request *q, struct job *j)
     } else if (!check_capacity(q, b)) {
         return;
     } else if (db_batch_is_dry_run(q)) {
-        reply(q, b);
+        reply(q);
     } else {
         b->offset = 0;
         write_round(q);

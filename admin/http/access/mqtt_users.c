@@ -6,6 +6,7 @@
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/routes_barrier.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "plugins/passwd/record.h"
@@ -81,12 +82,17 @@ static void change_close(void *state)
     buf_close(&c->hash);
 }
 
-static void changed(struct request *q, struct job *j)
+static void answer_change(struct request *q)
 {
     const struct change *c = q->state;
+    request_reply(q, q->method == HTTP_POST ? 201 : 200,
+                  user_json(c->name, c->superuser));
+}
+
+static void changed(struct request *q, struct job *j)
+{
     if (record_is_set(q, j)) {
-        request_reply(q, q->method == HTTP_POST ? 201 : 200,
-                      user_json(c->name, c->superuser));
+        routes_barrier_wait_briefly(q, answer_change);
     }
 }
 
@@ -220,7 +226,7 @@ void api_mqtt_users_update(struct request *q)
 static void deleted(struct request *q, struct job *j)
 {
     if (record_is_set(q, j)) {
-        request_no_content(q);
+        routes_barrier_wait_briefly(q, request_no_content);
     }
 }
 

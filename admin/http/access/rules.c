@@ -5,6 +5,7 @@
 #include "admin/http/access/rule_set.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/routes_barrier.h"
 #include "admin/http/dispatch/dispatch.h"
 #include "base/log.h"
 #include "plugins/kit/rights_json.h"
@@ -121,7 +122,7 @@ void api_rules_get(struct request *q)
 static void changed(struct request *q, struct job *j)
 {
     if (record_is_set(q, j)) {
-        request_no_content(q);
+        routes_barrier_wait_briefly(q, request_no_content);
     }
 }
 

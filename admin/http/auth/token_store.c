@@ -254,14 +254,6 @@ static bool awaits_commit(struct request *q, struct lookup *l)
            now_ms + ANSWER_MARGIN_MS < q->deadline_ms;
 }
 
-static void looked_up(struct request *q, struct job *j);
-
-static void look_again(struct request *q, struct job *j)
-{
-    j->done = looked_up;
-    job_cluster_again(j);
-}
-
 static void looked_up(struct request *q, struct job *j)
 {
     struct lookup *l = (struct lookup *)j;
@@ -271,7 +263,7 @@ static void looked_up(struct request *q, struct job *j)
     }
     *q->token = state_of(q->http, l);
     if (awaits_commit(q, l)) {
-        job_pause(j, POLL_MS, look_again);
+        job_cluster_poll(j, POLL_MS);
     } else {
         l->then(q);
     }

@@ -8,6 +8,7 @@
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/routes_barrier.h"
 #include "admin/http/dispatch/scope.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -127,11 +128,16 @@ static const char *take_options(json_t *user, struct bytes name,
     return password.p == NULL ? NULL : password_wrong(password);
 }
 
-static void changed(struct request *q, struct job *j)
+static void answer_change(struct request *q)
 {
     struct change *c = q->state;
+    request_reply(q, 200, user_json(buf_bytes(&c->name), c->user));
+}
+
+static void changed(struct request *q, struct job *j)
+{
     if (record_is_set(q, j)) {
-        request_reply(q, 200, user_json(buf_bytes(&c->name), c->user));
+        routes_barrier_wait_briefly(q, answer_change);
     }
 }
 
@@ -242,7 +248,7 @@ void api_users_update(struct request *q)
 static void deleted(struct request *q, struct job *j)
 {
     if (record_is_set(q, j)) {
-        request_no_content(q);
+        routes_barrier_wait_briefly(q, request_no_content);
     }
 }
 

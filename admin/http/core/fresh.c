@@ -86,14 +86,6 @@ struct start_job {
     uint64_t until_ms;
 };
 
-static void start_polled(struct request *q, struct job *j);
-
-static void start_waited(struct request *q, struct job *j)
-{
-    j->done = start_polled;
-    job_cluster_again(j);
-}
-
 static void start_polled(struct request *q, struct job *j)
 {
     const struct start_job *s = (struct start_job *)j;
@@ -104,7 +96,7 @@ static void start_polled(struct request *q, struct job *j)
         h->status.leader != 0 ||
         (h->status.last_index > 0 && now_ms - h->started_ms < START_ALONE_MS);
     if (node_is_starting(h) && expects_quorum && now_ms < s->until_ms) {
-        job_pause(j, START_POLL_MS, start_waited);
+        job_cluster_poll(j, START_POLL_MS);
     } else {
         q->next(q);
     }

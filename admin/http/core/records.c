@@ -1,6 +1,7 @@
 #include "admin/http/core/records.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/routes_barrier.h"
 #include "base/mem.h"
 
 void record_setting(struct buf *out, const char *kind, struct bytes name)
@@ -132,15 +133,19 @@ void record_answer(struct request *q, json_t *answer)
     *kept = answer;
 }
 
-void record_changed(struct request *q, struct job *j)
+static void answer_change(struct request *q)
 {
     json_t **answer = q->state;
-    if (!record_is_set(q, j)) {
-        return;
-    }
     if (answer == NULL) {
         request_no_content(q);
     } else {
         request_reply(q, 200, json_incref(*answer));
+    }
+}
+
+void record_changed(struct request *q, struct job *j)
+{
+    if (record_is_set(q, j)) {
+        routes_barrier_wait_briefly(q, answer_change);
     }
 }

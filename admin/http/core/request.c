@@ -76,7 +76,7 @@ void turn_take(struct request *q, void (*then)(struct request *q))
     }
 }
 
-static void turn_pass(struct request *q)
+void turn_pass(struct request *q)
 {
     struct http *h = q->http;
     if (q->on_turn == NULL) {
@@ -84,6 +84,7 @@ static void turn_pass(struct request *q)
     }
     bool had = h->turns.next == &q->turn;
     list_remove(&q->turn);
+    q->on_turn = NULL;
     if (had && !h->stopping && !list_empty(&h->turns)) {
         turn_begin(container_of(h->turns.next, struct request, turn));
     }

@@ -96,6 +96,8 @@ void request_destroy(struct request *q);
 /* Whoever changes what must stay consistent (users, API keys, bans) does so on
  * the leader, one after the other: calls `then` when those before are freed. */
 void turn_take(struct request *q, void (*then)(struct request *q));
+/* Ends the turn, if the request has one, before the request is freed. */
+void turn_pass(struct request *q);
 
 /* Attaches zeroed state of this size, freed with the request (after `close`, if
  * not NULL). */
