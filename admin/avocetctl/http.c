@@ -303,7 +303,7 @@ static void explain(const struct transfer *t, CURLcode code, char *error)
     switch ((int)code) {
     case CURLE_COULDNT_CONNECT:
         hint = "; check that the node is running and that --url matches its "
-               "admin_listener; for a reverse proxy, give its port, such as :443";
+               "admin_listener, or has the port of the proxy";
         break;
     case CURLE_PEER_FAILED_VERIFICATION:
     case CURLE_SSL_CACERT_BADFILE:
