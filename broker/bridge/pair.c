@@ -54,10 +54,13 @@ static void log_terms(struct pair *p)
 static void on_remote_up(struct pair *p)
 {
     struct peer *remote = &p->peers[SIDE_REMOTE];
+    remote->terms.session_present &= !p->probe_made_session;
     if (!fallback_on_accepted(&p->fallback)) {
+        p->probe_made_session = !remote->terms.session_present;
         peer_disconnect(remote);
         return;
     }
+    p->probe_made_session = false;
     log_terms(p);
     report_count(p, METRIC_CONNECTS);
     p->delay_ms = 0;
@@ -66,6 +69,7 @@ static void on_remote_up(struct pair *p)
     p->was_up = true;
     p->owes_state = remote->hello.has_will;
     resync_on_remote_up(p);
+    conflicts_on_remote_up(p);
 }
 
 /* A clean local session has subscriptions only while both sides are connected,
@@ -337,6 +341,9 @@ static void follow_leadership(struct pair *p)
         disconnect(p, SIDE_REMOTE);
         relay_close(p);
         relay_init(p);
+        pair_lock(p);
+        p->port.values = BRIDGE_VALUES_UNKNOWN;
+        pair_unlock(p);
     }
     p->leads = leads;
 }
@@ -419,6 +426,7 @@ static void step(struct pair *p)
     }
     relay_step(p);
     resync_step(p);
+    conflicts_step(p);
     if (p->owes_state && is_ready(p, SIDE_REMOTE)) {
         publish_remote_state(p);
     }

@@ -4,6 +4,7 @@
  *   relay.c    passes messages on, and handles those that cannot be forwarded
  *   overflow.c leaves incoming messages on the remote broker
  *   resync.c   retained messages and subscriptions after an outage
+ *   conflicts.c retained values that have changed on both brokers
  *   report.c   the log, the metrics and the status
  *
  * Owner: the bridge's thread, unless stated otherwise. */
@@ -93,9 +94,23 @@ struct resync {
     uint64_t known_until_ms;
     bool
         owes_two_way; /* a clean session has not sent those rules' values yet */
+    bool owes_all;    /* a new destination lacks the unchanged values */
     uint64_t answered_ms; /* by SUBACK */
     enum unsent passed;   /* by the last SUBSCRIBE */
     bool is_repeated;     /* on this connection */
+    /* Messages that were sent up to this time precede the last SUBSCRIBE.
+     * UINT64_MAX: this connection has had none. */
+    uint64_t fetch_ms;
+};
+
+struct conflicts {
+    struct u64map topics; /* struct conflict, by the local topic's hash */
+    struct list list;     /* the same */
+    size_t bytes;
+    bool is_catching_up;  /* the remote broker may still have a backlog */
+    uint64_t incoming_ms; /* the last incoming QoS 1 message */
+    uint64_t resync_ms;   /* when the subscriptions became ready */
+    uint64_t review_ms;
 };
 
 struct pair {
@@ -125,6 +140,7 @@ struct pair {
     size_t address;
     unsigned choice, choices; /* of the addresses that its name has */
     struct fallback fallback;
+    bool probe_made_session; /* the next CONNACK reports it, but it is empty */
     struct rand rand;
     char *told_down; /* the reason last logged for this outage, or NULL */
     uint64_t local_down_ms; /* since when local attempts fail; 0: they do not */
@@ -136,8 +152,14 @@ struct pair {
     struct relay relay;
     struct overflow overflow;
     struct resync resync;
+    struct conflicts conflicts;
     struct report report;
 };
+
+static inline enum side other_side(enum side side)
+{
+    return side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL;
+}
 
 static inline void pair_lock(struct pair *p)
 {
@@ -156,6 +178,11 @@ void relay_on_message(struct pair *p, enum side from,
                       const struct packet_publish *m);
 /* Sends a local retained message with a confirmation. */
 void relay_resend(struct pair *p, const struct message_parts *local);
+/* Does a rule carry a forwarded message back to the topic that it had? */
+bool relay_is_two_way(struct pair *p, enum side origin, const struct message *m,
+                      struct bytes source_topic);
+/* Publishes a forwarded message again on the side that it came from. */
+void relay_return(struct pair *p, enum side origin, const struct message *m);
 void relay_step(struct pair *p);
 /* That side's connection has ended, and it will deliver its messages again. */
 void relay_forget(struct pair *p, enum side origin);
@@ -185,7 +212,21 @@ void resync_collect(struct pair *p);
  * Sets *newer if the local value is still on its way to replace this one. */
 bool resync_is_repeat(struct pair *p, const struct message *m,
                       struct bytes remote_topic, const struct message **newer);
+enum unsent resync_unsent(struct pair *p);
 void resync_step(struct pair *p);
+
+/* ---- conflicts.c */
+
+void conflicts_init(struct pair *p);
+void conflicts_on_remote_up(struct pair *p);
+/* Call one of these two before a message is forwarded. */
+void conflicts_on_incoming(struct pair *p, const struct transfer *t,
+                           struct bytes remote_topic);
+void conflicts_on_outgoing(struct pair *p, const struct transfer *t);
+/* The remote broker has this message. It calls no sender. */
+void conflicts_on_accepted(struct pair *p, const struct transfer *t);
+void conflicts_step(struct pair *p);
+void conflicts_close(struct pair *p);
 
 /* ---- report.c */
 

@@ -16,11 +16,6 @@
 #define EVICT_MS         10000U
 #define NO_RULE          "no topic line matches it"
 
-static enum side other_side(enum side side)
-{
-    return side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL;
-}
-
 static struct transfer *transfer_of(const struct list *link)
 {
     return container_of(link, struct transfer, link);
@@ -41,6 +36,9 @@ static void finish_forwarded(struct pair *p, struct transfer *t)
         bool out = t->origin == SIDE_LOCAL;
         report_count(p, out ? METRIC_OUT : METRIC_IN);
         *(out ? &status->sent : &status->received) += 1;
+        if (out) {
+            conflicts_on_accepted(p, t);
+        }
     }
     finish(p, t);
 }
@@ -97,6 +95,7 @@ void relay_init(struct pair *p)
     list_init(&r->given_up);
     list_init(&r->burying);
     list_init(&r->early);
+    conflicts_init(p);
     for (unsigned side = 0; side < 2; side++) {
         sender_init(&p->senders[side], &p->peers[side], &events, p);
     }
@@ -231,6 +230,14 @@ static struct transfer *translate(struct pair *p, enum side from,
     return t;
 }
 
+bool relay_is_two_way(struct pair *p, enum side origin, const struct message *m,
+                      struct bytes source_topic)
+{
+    return topics_carry(&p->settings->topics, other_side(origin),
+                        message_topic(m), &p->relay.topic) != NULL &&
+           bytes_equal(buf_bytes(&p->relay.topic), source_topic);
+}
+
 static uint64_t expiry_of(const struct pair *p, const struct packet_publish *m)
 {
     if (!property_has(&m->properties, PROPERTY_MESSAGE_EXPIRY)) {
@@ -260,6 +267,23 @@ static struct transfer *receive(struct pair *p, enum side from,
     return t;
 }
 
+static void forward(struct pair *p, struct transfer *t,
+                    const struct packet_publish *m)
+{
+    if (t->origin == SIDE_LOCAL) {
+        conflicts_on_outgoing(p, t);
+    } else {
+        conflicts_on_incoming(p, t, m->topic);
+    }
+    if (m->qos > 0) {
+        sender_add(&p->senders[other_side(t->origin)], t);
+    } else if (t->origin == SIDE_LOCAL) {
+        forward_qos0(p, t);
+    } else {
+        send_qos0(p, t);
+    }
+}
+
 void relay_on_message(struct pair *p, enum side from,
                       const struct packet_publish *m)
 {
@@ -281,17 +305,22 @@ void relay_on_message(struct pair *p, enum side from,
     } else if (!out && m->qos > 0 &&
                overflow_skip(p, message_topic(t->message))) {
         transfer_destroy(t);
-    } else if (m->qos > 0) {
-        sender_add(&p->senders[other_side(from)], t);
-    } else if (out) {
-        forward_qos0(p, t);
     } else {
-        send_qos0(p, t);
+        forward(p, t, m);
     }
     if (newer != NULL) {
-        const struct message_parts parts = message_parts_of(newer);
-        sender_add(&p->senders[SIDE_LOCAL], translate(p, SIDE_REMOTE, &parts));
+        relay_return(p, SIDE_LOCAL, newer);
     }
+}
+
+void relay_return(struct pair *p, enum side origin, const struct message *m)
+{
+    const struct message_parts parts = message_parts_of(m);
+    struct transfer *t = translate(p, other_side(origin), &parts);
+    if (origin == SIDE_LOCAL) {
+        conflicts_on_incoming(p, t, parts.topic);
+    }
+    sender_add(&p->senders[origin], t);
 }
 
 void relay_resend(struct pair *p, const struct message_parts *local)
@@ -503,6 +532,7 @@ void relay_close(struct pair *p)
     forget_listed(&p->relay.early, SIDE_LOCAL);
     sender_close(&p->senders[SIDE_LOCAL]);
     sender_close(&p->senders[SIDE_REMOTE]);
+    conflicts_close(p);
     buf_close(&p->relay.topic);
     buf_close(&p->relay.properties);
     pair_lock(p);

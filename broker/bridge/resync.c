@@ -11,7 +11,10 @@
  * For those on disk, both steps are repeated once they have been sent.
  *
  * A clean local session also sends its unchanged values. Those of two-way rules
- * come last, when the remote broker's newer ones have replaced them. */
+ * come last, when the remote broker's newer ones have replaced them.
+ *
+ * A persistent one does that only for a new destination: a remote broker that
+ * has lost the bridge's session, or another remote prefix. */
 #include "base/mem.h"
 #include "broker/bridge/pair_private.h"
 
@@ -38,14 +41,31 @@ static void forget_known(struct resync *r)
     r->known = (struct u64map){0};
 }
 
+/* Call with the lock. A new local subscription brings its values by itself. */
+static void review_destination(struct pair *p, bool is_present)
+{
+    struct bridge_port *port = &p->port;
+    enum bridge_values before = port->values != BRIDGE_VALUES_UNKNOWN
+                                    ? port->values
+                                    : port->stored_values;
+    bool is_lost =
+        before == BRIDGE_VALUES_SENT && !is_present && !p->settings->clean;
+    p->resync.owes_all =
+        !port->clean && (is_lost || before == BRIDGE_VALUES_OWED);
+    port->values = p->resync.owes_all ? BRIDGE_VALUES_OWED : BRIDGE_VALUES_SENT;
+    port->review_ms = 0;
+}
+
 void resync_on_remote_up(struct pair *p)
 {
     struct resync *r = &p->resync;
     bool is_present = p->peers[SIDE_REMOTE].terms.session_present;
     r->is_repeated = false;
+    r->fetch_ms = UINT64_MAX;
     pair_lock(p);
     r->session_suffices = is_present && p->port.was_subscribed;
     p->port.subscribed = false;
+    review_destination(p, is_present);
     pair_unlock(p);
     p->subscribers[SIDE_REMOTE].requested =
         is_present && p->now_ms - r->subscribed_ms < BRIEF_OUTAGE_MS;
@@ -66,7 +86,7 @@ void resync_invalidate(struct pair *p)
 
 /* ---- the scan */
 
-static enum unsent find_unsent(struct pair *p)
+enum unsent resync_unsent(struct pair *p)
 {
     const struct sender *sender = &p->senders[SIDE_REMOTE];
     pair_lock(p);
@@ -83,7 +103,7 @@ static void begin_scan(struct pair *p)
 {
     bool can_wait =
         p->resync.session_suffices || p->subscribers[SIDE_REMOTE].requested;
-    if (!can_wait || find_unsent(p) != UNSENT_BACKLOG) {
+    if (!can_wait || resync_unsent(p) != UNSENT_BACKLOG) {
         pair_lock(p);
         p->port.scan.running = true;
         pair_unlock(p);
@@ -150,12 +170,17 @@ bool resync_is_repeat(struct pair *p, const struct message *m,
         }
     }
     if (is_equal || *newer != NULL ||
-        (r->owes_two_way && p->now_ms - r->answered_ms < REPEATS_MAX_MS)) {
+        ((r->owes_two_way || r->owes_all) &&
+         p->now_ms - r->answered_ms < REPEATS_MAX_MS)) {
         r->known_until_ms = p->now_ms + REPEATS_MS;
     }
     mem_free(digest);
+    /* Mosquitto returns the values that the bridge has just sent. Published
+     * here, they would count as remote ones, and never be sent again. */
     return is_equal &&
-           (p->peers[SIDE_REMOTE].terms.session_present || r->is_repeated);
+           (p->peers[SIDE_REMOTE].terms.session_present || r->is_repeated ||
+            (!p->settings->clean &&
+             relay_is_two_way(p, SIDE_REMOTE, m, remote_topic)));
 }
 
 /* ---- confirming a position */
@@ -207,9 +232,10 @@ static void subscribe(struct pair *p)
     struct resync *r = &p->resync;
     bool is_early = false;
     if (!r->is_repeated && !p->settings->local_clean) {
-        r->passed = find_unsent(p);
+        r->passed = resync_unsent(p);
         is_early = r->passed == UNSENT_BACKLOG && !r->session_suffices;
     }
+    r->fetch_ms = p->now_ms - (r->passed != UNSENT_NONE ? 1 : 0);
     subscriber_request(&p->subscribers[SIDE_REMOTE],
                        is_early ? RETAINED_OF_ONE_WAY_RULES : RETAINED_ALL);
     if (p->subscribers[SIDE_REMOTE].pending == 0) { /* no incoming filter */
@@ -224,12 +250,29 @@ static void repeat_if_due(struct pair *p)
     if (r->passed == UNSENT_NONE || p->now_ms < r->known_until_ms) {
         return;
     }
-    enum unsent unsent = find_unsent(p);
+    enum unsent unsent = resync_unsent(p);
     if (unsent < r->passed) {
         r->passed = unsent;
         r->is_repeated = true;
         p->subscribers[SIDE_REMOTE].requested = false;
         resync_invalidate(p);
+    }
+}
+
+/* The remote values come first. A backlog or a blocked topic must not gain
+ * another copy of the local ones with each reconnect. */
+static void send_all_if_due(struct pair *p)
+{
+    struct resync *r = &p->resync;
+    if (r->owes_all && p->now_ms >= r->known_until_ms &&
+        r->passed == UNSENT_NONE && resync_unsent(p) == UNSENT_NONE &&
+        p->senders[SIDE_REMOTE].blocked_topics == 0 &&
+        sender_is_drained(&p->senders[SIDE_LOCAL])) {
+        r->owes_all = false;
+        subscriber_request(&p->subscribers[SIDE_LOCAL], RETAINED_ALL);
+        pair_lock(p);
+        p->port.values = BRIDGE_VALUES_SENT;
+        pair_unlock(p);
     }
 }
 
@@ -268,6 +311,7 @@ static void step_subscriptions(struct pair *p)
         subscriber_remove(s, buf_bytes(&p->port.obsolete));
     }
     pair_unlock(p);
+    send_all_if_due(p);
     repeat_if_due(p);
 }
 

@@ -74,14 +74,17 @@ const struct message *sender_last_retained(const struct sender *s,
                                            struct bytes topic)
 {
     const struct sender_topic *found = find_topic(s, topic);
-    const struct message *last = NULL;
-    if (found != NULL) {
-        LIST_FOREACH_LINK (it, &found->transfers) {
-            const struct transfer *t = transfer_at(it);
-            last = t->message->retain && !t->superseded ? t->message : last;
+    if (found == NULL) {
+        return NULL;
+    }
+    for (struct list *it = found->transfers.prev; it != &found->transfers;
+         it = it->prev) {
+        const struct transfer *t = transfer_at(it);
+        if (t->message->retain && !t->superseded) {
+            return t->message;
         }
     }
-    return last;
+    return NULL;
 }
 
 static struct sender_topic *open_topic(struct sender *s, struct bytes name)

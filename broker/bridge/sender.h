@@ -48,15 +48,17 @@ struct transfer {
     const char *error; /* static; why it was given up */
     struct list link;  /* the owner's while it is in no sender */
 
+    /* The owner reads these. */
+    uint64_t sent_ms; /* the last attempt; 0: none */
+    bool superseded;  /* the broker has a newer retained value */
+
     /* Private. */
     struct sender_topic *topic;
     struct list in_topic;
-    uint64_t sent_ms;
     uint64_t ping; /* peer.pings when it was sent */
     uint16_t id;   /* it keeps its packet id until the broker answers */
     bool in_flight;
     bool was_lost;     /* a connection has ended while it was in flight */
-    bool superseded;   /* the broker has a newer retained value */
     bool overtaken;    /* by a probe */
     bool is_forgotten; /* its source will deliver it again */
     bool leaving;      /* see sender_begin_hold() */

@@ -62,6 +62,12 @@ struct bridge_scan {
     struct buf topic;
 };
 
+/* Reads single local retained messages. A missing one has an empty payload. */
+struct bridge_lookup {
+    struct buf topics;  /* from the bridge, as blobs */
+    struct buf digests; /* from the node, as in a scan */
+};
+
 /* Of one bridge. Further deletions are remembered only in its memory. */
 #define BRIDGE_DELETIONS_BYTES (256U << 10)
 
@@ -78,6 +84,13 @@ static inline uint64_t bridge_digest(struct bytes text)
     return hash_stable(0, text.p, text.len);
 }
 
+/* Does the destination have the local retained values that have not changed? */
+enum bridge_values {
+    BRIDGE_VALUES_UNKNOWN, /* the bridge has not connected yet */
+    BRIDGE_VALUES_OWED,
+    BRIDGE_VALUES_SENT,
+};
+
 struct bridge_port {
     /* From the configuration. The IDs are NULL while they are unknown. */
     const char *name, *local_id, *remote_id;
@@ -91,9 +104,11 @@ struct bridge_port {
     uint64_t confirmed; /* retained values up to this position have arrived */
     bool subscribed; /* the remote broker has answered all incoming filters */
     struct buf unsubscribed; /* a filter that it no longer has, or empty */
+    enum bridge_values values;
 
     /* From the node. */
-    uint64_t position;   /* the id of the newest stored message */
+    enum bridge_values stored_values; /* valid while `values` is unknown */
+    uint64_t position;                /* the id of the newest stored message */
     bool takes_requests; /* the session and the feature level allow them */
     bool has_lanes;      /* further topics can wait on disk */
     bool has_backlog;    /* messages wait for the window */
@@ -104,6 +119,7 @@ struct bridge_port {
 
     struct bridge_request request;
     struct bridge_scan scan;
+    struct bridge_lookup lookup;
     struct bridge_deletions deletions;
 
     uint64_t review_ms; /* when the node next stores changes; 0: at once */

@@ -65,6 +65,7 @@ void bridges_list_deletions(struct machine *m, const struct bridge_port *port,
 
 void bridges_scan(struct replica *r, struct bridge_port *port, uint64_t session,
                   const struct bridge_record *record);
+void bridges_look_up(struct machine *m, struct bridge_lookup *lookup);
 
 /* ---- retire.c */
 

@@ -102,3 +102,18 @@ void bridges_scan(struct replica *r, struct bridge_port *port, uint64_t session,
         add_deletions(r->machine, port, record->deletions);
     }
 }
+
+void bridges_look_up(struct machine *m, struct bridge_lookup *lookup)
+{
+    for (struct reader r = reader_of(buf_bytes(&lookup->topics));
+         reader_left(&r) > 0;) {
+        struct bytes topic = reader_blob(&r);
+        const struct retained_item *item =
+            retained_get(machine_retained(m), topic);
+        struct bytes payload =
+            item != NULL ? message_payload(item->body->message) : bytes_str("");
+        buf_add_u64(&lookup->digests, bridge_digest(topic));
+        buf_add_u64(&lookup->digests, bridge_digest(payload));
+    }
+    buf_clear(&lookup->topics);
+}

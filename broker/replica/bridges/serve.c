@@ -138,6 +138,45 @@ static void add_former(const struct replica_bridges *b,
     buf_clear(&port->unsubscribed);
 }
 
+static void list_destinations(const struct bridge_port *port, struct buf *out)
+{
+    for (size_t i = 0; i < port->rule_count; i++) {
+        const struct bridge_rule *rule = &port->rules[i];
+        struct bridge_filter f = {.text = bytes_str(rule->local)};
+        if (rule->out && !bridge_filter_find(buf_bytes(out), &f)) {
+            f.mark = port->values == BRIDGE_VALUES_OWED
+                         ? 0
+                         : bridge_digest(bytes_str(rule->remote));
+            bridge_filter_encode(out, &f);
+        }
+    }
+}
+
+static enum bridge_values compare_destinations(struct bytes current,
+                                               struct bytes stored)
+{
+    struct bridge_filter f;
+    for (struct reader r = reader_of(current); bridge_filter_next(&r, &f);) {
+        uint64_t wanted = f.mark;
+        if (bridge_filter_find(stored, &f) && f.mark != wanted) {
+            return BRIDGE_VALUES_OWED;
+        }
+    }
+    return stored.len > 0 ? BRIDGE_VALUES_SENT : BRIDGE_VALUES_UNKNOWN;
+}
+
+/* The stored list stays until the bridge has connected. */
+static void review_destinations(struct bridge_port *port, struct bytes stored,
+                                struct buf *out)
+{
+    list_destinations(port, out);
+    if (port->values == BRIDGE_VALUES_UNKNOWN) {
+        port->stored_values = compare_destinations(buf_bytes(out), stored);
+        buf_clear(out);
+        buf_add(out, stored.p, stored.len);
+    }
+}
+
 static void review_record(struct replica_bridges *b, struct bridge_port *port,
                           struct bytes configured,
                           const struct bridge_record *old)
@@ -149,23 +188,27 @@ static void review_record(struct replica_bridges *b, struct bridge_port *port,
     }
     struct buf filters = {0};
     struct buf deletions = {0};
+    struct buf destinations = {0};
+    review_destinations(port, old->destinations, &destinations);
     add_current(b->replica->machine, port, configured, old->filters, &filters);
     add_former(b, port, configured, old, &filters);
     bridges_list_deletions(b->replica->machine, port, old->deletions,
                            &deletions);
     buf_clear(&port->deletions.unstored);
-    const struct bridge_record record = {.absent = port->status.absent,
-                                         .refused = port->status.refused,
-                                         .local_id = bytes_str(port->local_id),
-                                         .name = bytes_str(port->name),
-                                         .state_topic =
-                                             bytes_str(port->state_topic),
-                                         .filters = buf_bytes(&filters),
-                                         .deletions = buf_bytes(&deletions)};
+    const struct bridge_record record = {
+        .absent = port->status.absent,
+        .refused = port->status.refused,
+        .local_id = bytes_str(port->local_id),
+        .name = bytes_str(port->name),
+        .state_topic = bytes_str(port->state_topic),
+        .filters = buf_bytes(&filters),
+        .deletions = buf_bytes(&deletions),
+        .destinations = buf_bytes(&destinations)};
     port->record_ticket = bridges_store(b, record.local_id, &record);
     port->review_ms = now_ms + BRIDGES_REVIEW_MS;
     buf_close(&filters);
     buf_close(&deletions);
+    buf_close(&destinations);
 }
 
 /* ---- requests */
@@ -245,6 +288,7 @@ void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
         bridges_scan(b->replica, port, session.id, &record);
     }
     review_record(b, port, buf_bytes(&local->filters), &record);
+    bridges_look_up(b->replica->machine, &port->lookup);
     serve_request(b, &port->request, &session);
     if (port->status.connected) {
         port->last_session = port->subscribed ? session.id : port->last_session;

@@ -20,6 +20,9 @@ struct bridge_record {
     struct bytes filters;     /* of bridge_filter_encode() */
     /* Likewise: deleted retained topics, each with its position as the mark. */
     struct bytes deletions;
+    /* Likewise: the outgoing filters at the last connect. The mark is a digest
+     * of the remote filter that has their retained values, or 0 if none has. */
+    struct bytes destinations;
 };
 
 struct bridge_filter {

@@ -61,6 +61,7 @@ void bridge_record_encode(struct buf *out, const struct bridge_record *record)
     buf_add_blob(out, record->state_topic);
     buf_add_blob(out, record->filters);
     buf_add_blob(out, record->deletions);
+    buf_add_blob(out, record->destinations);
 }
 
 /* A later version may append fields. */
@@ -75,6 +76,8 @@ static bool decode(struct bridge_record *out, struct bytes value)
     out->state_topic = reader_blob(&r);
     out->filters = reader_blob(&r);
     out->deletions = reader_blob(&r);
+    out->destinations =
+        reader_left(&r) > 0 ? reader_blob(&r) : (struct bytes){0};
     return !r.failed;
 }
 

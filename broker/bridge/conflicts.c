@@ -1,0 +1,259 @@
+/* Repairs two-way topics whose retained value has changed on both brokers.
+ *
+ * Two values that cross replace each other, so each broker ends with the other
+ * one's value. The bridge therefore remembers the values that may have crossed.
+ * Once the topic is idle, the value that passed last is published again on the
+ * broker that it came from. The local broker is first asked whether it needs
+ * that. On the remote one, a needless repair is only a duplicate.
+ *
+ * MQTT does not show where the remote broker's backlog ends. The bridge assumes
+ * that it ends at the first pause, or after CATCH_UP_MAX_MS. */
+#include "base/mem.h"
+#include "broker/bridge/pair_private.h"
+
+#define PAUSE_MS        2000U
+#define CATCH_UP_MAX_MS 60000U
+#define IDLE_MS         1000U
+/* Further values are not remembered, and so not repaired. */
+#define BYTES_MAX (32U << 20)
+
+struct conflict {
+    /* By the side that it came from, with the other side's topic; or NULL. */
+    struct message *values[2];
+    uint64_t passed_ms[2]; /* when it passed the remote connection */
+    uint64_t fetch_ms;     /* of a SUBSCRIBE that the remote value may answer */
+    bool awaits_lookup;    /* of the local value; both values are set */
+    bool local_is_last; /* it was acknowledged after the remote value arrived */
+    uint64_t key;
+    struct list link;
+};
+
+void conflicts_init(struct pair *p)
+{
+    p->conflicts = (struct conflicts){0};
+    list_init(&p->conflicts.list);
+}
+
+void conflicts_on_remote_up(struct pair *p)
+{
+    p->conflicts.is_catching_up = true;
+    p->conflicts.incoming_ms = p->now_ms;
+    p->conflicts.resync_ms = p->now_ms;
+}
+
+/* ---- the table */
+
+static size_t cost_of(const struct message *m)
+{
+    return m != NULL ? message_size(m) : 0;
+}
+
+static void set_value(struct conflicts *all, struct conflict *c, enum side from,
+                      struct message *m)
+{
+    if (c->values[from] != NULL) {
+        all->bytes -= cost_of(c->values[from]);
+        message_unref(c->values[from]);
+    }
+    c->awaits_lookup = false;
+    bool fits = m != NULL && all->bytes + cost_of(m) <= BYTES_MAX;
+    c->values[from] = fits ? message_ref(m) : NULL;
+    all->bytes += cost_of(c->values[from]);
+}
+
+static struct bytes local_topic_of(const struct transfer *t)
+{
+    return bytes_of(t->local_topic, t->local_topic_len);
+}
+
+/* Adds a missing entry if `may_cross` is set and it fits. */
+static struct conflict *find(struct conflicts *all, const struct transfer *t,
+                             bool may_cross)
+{
+    uint64_t key = bridge_digest(local_topic_of(t));
+    struct conflict *c = u64map_get(&all->topics, key);
+    if (c == NULL && may_cross && all->bytes < BYTES_MAX) {
+        c = mem_zalloc(1, sizeof *c);
+        c->key = key;
+        all->bytes += sizeof *c;
+        list_push_back(&all->list, &c->link);
+        (void)u64map_put(&all->topics, key, c);
+    }
+    return c;
+}
+
+static void forget(struct conflicts *all, struct conflict *c)
+{
+    set_value(all, c, SIDE_LOCAL, NULL);
+    set_value(all, c, SIDE_REMOTE, NULL);
+    all->bytes -= sizeof *c;
+    list_remove(&c->link);
+    mem_free(u64map_remove(&all->topics, c->key));
+}
+
+/* ---- messages */
+
+static bool is_behind(struct pair *p)
+{
+    return p->resync.state < RESYNC_CURRENT || resync_unsent(p) != UNSENT_NONE;
+}
+
+void conflicts_on_incoming(struct pair *p, const struct transfer *t,
+                           struct bytes remote_topic)
+{
+    struct conflicts *all = &p->conflicts;
+    all->incoming_ms = t->source != 0 ? p->now_ms : all->incoming_ms;
+    if (!t->message->retain ||
+        !relay_is_two_way(p, t->origin, t->message, remote_topic)) {
+        return;
+    }
+    struct conflict *c = find(all, t, true);
+    if (c != NULL) {
+        bool is_fetching =
+            all->is_catching_up || p->now_ms < p->resync.known_until_ms;
+        set_value(all, c, SIDE_REMOTE, t->message);
+        c->passed_ms[SIDE_REMOTE] = p->now_ms;
+        c->local_is_last = false;
+        c->fetch_ms = is_fetching ? p->resync.fetch_ms : UINT64_MAX;
+    }
+}
+
+void conflicts_on_outgoing(struct pair *p, const struct transfer *t)
+{
+    struct conflict *c =
+        t->message->retain ? find(&p->conflicts, t, false) : NULL;
+    if (c != NULL) {
+        /* The previous value must not return, even if this one is refused. */
+        set_value(&p->conflicts, c, SIDE_LOCAL, NULL);
+    }
+}
+
+void conflicts_on_accepted(struct pair *p, const struct transfer *t)
+{
+    struct conflicts *all = &p->conflicts;
+    const struct peer_terms *terms = &p->peers[SIDE_REMOTE].terms;
+    if (!t->message->retain || t->superseded || !terms->retain ||
+        !relay_is_two_way(p, t->origin, t->message, local_topic_of(t))) {
+        return;
+    }
+    uint64_t sent_ms = t->sent_ms != 0 ? t->sent_ms : p->now_ms;
+    bool may_cross = all->is_catching_up && terms->session_present &&
+                     sent_ms <= p->resync.fetch_ms;
+    struct conflict *c = find(all, t, may_cross);
+    if (c != NULL) {
+        set_value(all, c, SIDE_LOCAL, t->message);
+        c->passed_ms[SIDE_LOCAL] = sent_ms;
+        c->local_is_last = true;
+    }
+}
+
+/* ---- repairs */
+
+static bool is_idle(struct pair *p, const struct conflict *c, enum side from)
+{
+    if (c->values[from] == NULL) {
+        return true;
+    }
+    enum side to = other_side(from);
+    struct bytes topic = message_topic(c->values[from]);
+    struct buf *source = &p->relay.topic;
+    (void)topics_carry(&p->settings->topics, to, topic, source);
+    return p->now_ms >= c->passed_ms[from] + IDLE_MS &&
+           sender_last_retained(&p->senders[to], topic) == NULL &&
+           sender_last_retained(&p->senders[from], buf_bytes(source)) == NULL;
+}
+
+static void review(struct pair *p, struct conflict *c)
+{
+    const struct message *local = c->values[SIDE_LOCAL];
+    const struct message *remote = c->values[SIDE_REMOTE];
+    bool differ = local != NULL && remote != NULL &&
+                  !bytes_equal(message_payload(local), message_payload(remote));
+    /* A fetched value may be the old one that the local one has replaced. */
+    bool remote_may_win =
+        c->passed_ms[SIDE_LOCAL] <= c->passed_ms[SIDE_REMOTE] &&
+        c->passed_ms[SIDE_LOCAL] <= c->fetch_ms;
+    if (differ && !remote_may_win && c->local_is_last) {
+        c->awaits_lookup = true;
+        pair_lock(p);
+        buf_add_blob(&p->port.lookup.topics, message_topic(remote));
+        pair_unlock(p);
+        return;
+    }
+    if (differ && remote_may_win) {
+        relay_return(p, SIDE_REMOTE, remote);
+    }
+    forget(&p->conflicts, c);
+}
+
+/* The entry stays, because the repair can cross another value. */
+static void restore_local(struct pair *p, const struct conflict *c)
+{
+    /* The remote broker may then have stored the two in either order. */
+    bool was_in_flight = c->passed_ms[SIDE_LOCAL] <= c->passed_ms[SIDE_REMOTE];
+    relay_return(p, SIDE_LOCAL, c->values[SIDE_LOCAL]);
+    const struct message *returned = c->values[SIDE_REMOTE];
+    if (was_in_flight && returned != NULL) {
+        relay_return(p, SIDE_REMOTE, returned);
+    }
+}
+
+/* Restores the local values that the remote ones have in fact replaced. */
+static void collect_lookups(struct pair *p)
+{
+    pair_lock(p);
+    struct buf digests = p->port.lookup.digests;
+    p->port.lookup.digests = (struct buf){0};
+    pair_unlock(p);
+    for (struct reader r = reader_of(buf_bytes(&digests));
+         reader_left(&r) > 0;) {
+        struct conflict *c = u64map_get(&p->conflicts.topics, reader_u64(&r));
+        uint64_t stored = reader_u64(&r);
+        if (c == NULL || !c->awaits_lookup) {
+            continue;
+        }
+        if (stored == bridge_digest(message_payload(c->values[SIDE_REMOTE]))) {
+            restore_local(p, c);
+        } else {
+            forget(&p->conflicts, c);
+        }
+    }
+    buf_close(&digests);
+}
+
+void conflicts_step(struct pair *p)
+{
+    struct conflicts *all = &p->conflicts;
+    collect_lookups(p);
+    if (p->resync.state < RESYNC_CURRENT ||
+        !p->subscribers[SIDE_REMOTE].is_ready) {
+        all->incoming_ms = p->now_ms;
+        all->resync_ms = p->now_ms;
+        return;
+    }
+    all->is_catching_up &= p->now_ms - all->incoming_ms < PAUSE_MS &&
+                           p->now_ms - all->resync_ms < CATCH_UP_MAX_MS;
+    if (all->is_catching_up || p->now_ms < all->review_ms || is_behind(p)) {
+        return;
+    }
+    all->review_ms = p->now_ms + IDLE_MS;
+    LIST_FOREACH_SAFE (it, &all->list) {
+        struct conflict *c = container_of(it, struct conflict, link);
+        if (!c->awaits_lookup && is_idle(p, c, SIDE_LOCAL) &&
+            is_idle(p, c, SIDE_REMOTE)) {
+            review(p, c);
+        }
+    }
+}
+
+void conflicts_close(struct pair *p)
+{
+    LIST_FOREACH_SAFE (it, &p->conflicts.list) {
+        forget(&p->conflicts, container_of(it, struct conflict, link));
+    }
+    u64map_close(&p->conflicts.topics);
+    pair_lock(p);
+    buf_close(&p->port.lookup.topics);
+    buf_close(&p->port.lookup.digests);
+    pair_unlock(p);
+}
