@@ -239,8 +239,8 @@ const struct ctl_command commands_messages[] = {
         .arguments = "SUBSCRIPTION",
         .run = groups_unset,
         .summary = "Remove the policy that 'groups set' stored",
-        .details = "A $queue that has jobs, or has had workers, then waits for "
-                   "workers like any undeclared one. 'groups delete' ends it.",
+        .details = "A declared $queue without members is deleted if it is "
+                   "empty. With jobs, it waits like any undeclared one.",
         .examples = "avocetctl groups unset '$share/workers/jobs'",
     },
     {

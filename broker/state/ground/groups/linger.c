@@ -349,7 +349,7 @@ void groups_linger_note_job(struct group *g)
 void groups_linger_undeclare(struct groups *gs, struct group *g)
 {
     if (!group_is_unattended(g) || g->left_ms != 0 || g->stream.reads ||
-        (!g->life.had_worker && group_unfinished(g) == 0)) {
+        group_unfinished(g) == 0) {
         return;
     }
     note_worker(gs, g, gs->now_ms); /* declared jobs were meant for one */

@@ -54,8 +54,9 @@ void groups_linger_resume(struct groups *gs, struct group *g);
 void groups_linger_leave(struct groups *gs, const struct group_member *m);
 /* A job is about to be added to the group. */
 void groups_linger_note_job(struct group *g);
-/* The group's policy no longer declares it. May free other groups, but only
- * vacant ones. */
+/* The group's policy no longer declares it. A queue with jobs starts its wait;
+ * an empty one is left to be deleted. May free other groups, but only vacant
+ * ones. */
 void groups_linger_undeclare(struct groups *gs, struct group *g);
 /* The group is deleted. */
 void groups_linger_cancel(struct groups *gs, struct group *g);

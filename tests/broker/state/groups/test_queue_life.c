@@ -122,7 +122,7 @@ Test(queue_life, a_pause_stops_the_wait_and_a_resume_restarts_it)
     cr_assert_eq(read_letters(OLD), 3);
 }
 
-Test(queue_life, a_queue_that_loses_its_declaration_waits_a_week)
+Test(queue_life, only_a_queue_with_jobs_outlasts_its_declaration)
 {
     set(OLD_POLICY, "declared=true");
     set(NEW_POLICY, "declared=true");
@@ -131,7 +131,11 @@ Test(queue_life, a_queue_that_loses_its_declaration_waits_a_week)
     set(NEW_POLICY, "declared=true");
     visit(OLD);
     set(OLD_POLICY, "");
+    cr_assert_null(find(OLD), "it was empty, and its worker had left");
+    set(OLD_POLICY, "declared=true");
+    visit(OLD);
     publish_jobs(1, 3, 1);
+    set(OLD_POLICY, "");
     set(NEW_POLICY, "");
     skip_seconds(WEEK - 1);
     cr_assert_eq(read_letters(OLD) + read_letters(NEW), 0);
