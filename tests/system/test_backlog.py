@@ -4,6 +4,7 @@ import time
 import unittest
 
 import mqtt
+import tier
 from consumers import Crowd, publish_all
 from harness import Cluster, bulk_options, wait_until
 
@@ -42,6 +43,23 @@ class DefaultsTest(Base):
         consumer = self.crowd.join_group(self.nodes[2].mqtt, "absent", "absent/#", clean=False)
         self.crowd.wait(len(sent))
         self.assertEqual(consumer.got, sent)
+
+    @tier.deep_only
+    def test_one_unacknowledged_message_does_not_stop_a_long_backlog(self):
+        subscribe_and_leave(self.nodes[0], "forgetful", "long")
+        sent = payloads(70000)
+        publish_all(self.nodes[1].mqtt, "p", "long", sent, window=1000)
+        client = mqtt.Client(self.nodes[2].mqtt, "forgetful", clean=False, keepalive=0, timeout=30)
+        self.addCleanup(client.close)
+        first = client.message(ack=False)
+        for payload in sent[1:]:
+            message = client.message(30)
+            self.assertEqual(message and message.payload, payload)
+            self.assertNotEqual(message.id, first.id)
+        client = mqtt.Client(self.nodes[0].mqtt, "forgetful", clean=False, timeout=30)
+        self.addCleanup(client.close)
+        again = client.message()
+        self.assertEqual((again.id, again.payload), (first.id, sent[0]))
 
     def test_time_outs_that_are_due_together_all_arrive(self):
         port = self.nodes[0].mqtt

@@ -88,20 +88,50 @@ static bool first_straggles(const struct queue *q)
            q->handed > q->first + QUEUE_SPAN / 2 && takes_straggler(q);
 }
 
+static void make_first_straggler(struct queue *q, struct rows *rs)
+{
+    struct entry *e = *slot_of(q, q->first);
+    ring_remove(q, e);
+    rows_touch(rs, &e->row);
+    e->flags |= ENTRY_STRAGGLER;
+    add_straggler(q, e);
+}
+
 void ring_pass_stragglers(struct queue *q, struct rows *rs)
 {
     while (first_straggles(q) || holder_of_id(q, q->next) != NULL) {
         if (first_straggles(q)) {
-            struct entry *e = *slot_of(q, q->first);
-            ring_remove(q, e);
-            rows_touch(rs, &e->row);
-            e->flags |= ENTRY_STRAGGLER;
-            add_straggler(q, e);
+            make_first_straggler(q, rs);
         }
         ring_grow(q);
         q->first += q->first == q->next;
         q->next++;
     }
+}
+
+void ring_renumber_waiting(struct queue *q, struct rows *rs)
+{
+    assert(q->waiting > 0 && q->inflight <= QUEUE_STRAGGLERS_MAX);
+    while (q->handed > q->first + QUEUE_SPAN / 2) {
+        make_first_straggler(q, rs);
+    }
+    struct entry **waiting = mem_zalloc(q->waiting, sizeof(struct entry *));
+    for (size_t left = q->waiting; left > 0;) {
+        struct entry **slot = slot_of(q, --q->next);
+        if (*slot != NULL) {
+            waiting[--left] = *slot;
+            *slot = NULL;
+        }
+    }
+    assert(q->next > q->handed && q->next >= q->first);
+    for (size_t i = 0; i < q->waiting; i++) {
+        ring_pass_stragglers(q, rs);
+        ring_grow(q);
+        rows_touch(rs, &waiting[i]->row);
+        waiting[i]->seq = q->next++;
+        ring_insert(q, waiting[i]);
+    }
+    mem_free(waiting);
 }
 
 /* ---- the ring */

@@ -42,6 +42,11 @@ static inline uint64_t ring_seek(const struct queue *q, uint64_t seq)
 /* Raises q->next to a number whose packet id no straggler has. The session's
  * row is touched. */
 void ring_pass_stragglers(struct queue *q, struct rows *rs);
+/* In a long backlog, entries get their numbers before an older one turns out to
+ * straggle. This makes stragglers of the older half of the span, and renumbers
+ * the waiting entries, in order. It is linear in those, and is needed at most
+ * once in half a span. The caller touches the session's row. */
+void ring_renumber_waiting(struct queue *q, struct rows *rs);
 /* Makes room for the numbers [first, next]. */
 void ring_grow(struct queue *q);
 /* The same for an entry that is being loaded. Rows come in the order of their

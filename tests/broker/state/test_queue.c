@@ -1,5 +1,6 @@
 #include "tests/broker/state/machine_fixture.h"
 
+#include "broker/state/model/queue_ring.h"
 #include "broker/state/model/sessions.h"
 
 static struct fixture *f;
@@ -361,6 +362,45 @@ Test(queue, at_level_4_later_messages_skip_the_packet_ids_in_use)
     (void)OPEN(f, .node = 1, .conn = 2, .client = "c", .expiry_s = NEVER);
     cr_assert_eq(effects_of(f, EFFECT_DELIVER), 1);
     cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 2);
+}
+
+/* Acknowledges all of a backlog but the deliveries 1, 2 and 40,000. */
+static void consume_with_omissions(uint32_t level, unsigned count)
+{
+    f->at.level = level;
+    receiver(1, 1000, 0);
+    for (unsigned i = 0; i < count; i++) {
+        (void)send(1);
+    }
+    const struct queue *q = &session_by_id(f->m[0], s)->durable->queue;
+    for (uint64_t seq = 3; seq <= q->handed; seq++) {
+        if (seq == 1 + QUEUE_SPAN || seq == 2 + QUEUE_SPAN) {
+            cr_assert_null(entry_at(q, seq), "its packet id is in use");
+        } else if (seq != 40000) {
+            (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, seq, 1);
+        }
+    }
+    cr_assert_eq(session_of(f, "c").inflight, 3);
+}
+
+Test(queue, a_backlog_skips_the_packet_ids_in_use)
+{
+    consume_with_omissions(RENUMBER_LEVEL, 66000);
+    cr_assert_eq(session_of(f, "c").queued, 0);
+    fixture_check(f);
+}
+
+Test(queue, at_level_4_a_backlog_waits_for_a_packet_id)
+{
+    ONLY_BELOW(RENUMBER_LEVEL);
+    consume_with_omissions(PACKET_ID_SKIP_LEVEL, 66000);
+    cr_assert_eq(session_of(f, "c").queued, 66000 - 65535);
+    fixture_check(f);
+    f->at.level = RENUMBER_LEVEL;
+    (void)send(1);
+    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 65538);
+    cr_assert_eq(session_of(f, "c").inflight, 3 + 66001 - 65535);
+    fixture_check(f);
 }
 
 Test(queue, a_big_queue_of_an_ended_session_is_freed_in_slices)
