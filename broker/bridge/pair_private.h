@@ -60,7 +60,6 @@ struct relay {
     bool expects_remote;          /* a connection attempt is due */
     bool awaits_node;             /* a request is pending */
     uint64_t hold_ms;             /* the next look for crowding */
-    uint64_t evict_ms;            /* see begin_request() */
     unsigned futile_holds;        /* in a row */
     struct buf topic, properties; /* scratch */
 };

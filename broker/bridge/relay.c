@@ -13,7 +13,6 @@
  * more than that, the bridge asks rarely. */
 #define FUTILE_HOLDS_MAX 20U
 #define FUTILE_PERIOD_MS 2000U
-#define EVICT_MS         10000U
 #define NO_RULE          "no topic line matches it"
 
 static struct transfer *transfer_of(const struct list *link)
@@ -435,27 +434,18 @@ static void end_request(struct pair *p, struct bridge_request *request)
     buf_close(&request->ids);
 }
 
-/* After 65,535 further messages, the session may need the packet id of a
- * blocked one. That must then go to disk, or, if it cannot, become a dead
- * letter. */
-static void begin_request(struct pair *p, bool has_lanes, uint16_t awaited_id)
+static void begin_request(struct pair *p, bool has_lanes)
 {
     struct relay *r = &p->relay;
     struct sender *sender = &p->senders[SIDE_REMOTE];
     struct bridge_request request = {.state = BRIDGE_REQUEST_NEW};
-    if (awaited_id == 0) {
-        r->evict_ms = p->now_ms + EVICT_MS;
-    } else if (p->now_ms >= r->evict_ms) {
-        sender_evict(sender, awaited_id);
-    }
-    if ((awaited_id != 0 || sender_is_crowded(sender)) &&
-        p->now_ms >= r->hold_ms) {
+    if (sender_is_crowded(sender) && p->now_ms >= r->hold_ms) {
         r->hold_ms = p->now_ms + HOLD_PERIOD_MS;
         if (!has_lanes) {
             sender_shed(sender, p->settings->local_clean);
         }
         if (sender->has_disk) {
-            sender_begin_hold(sender, awaited_id != 0, &request.ids);
+            sender_begin_hold(sender, &request.ids);
         }
     }
     if (sender->has_disk && request.ids.len == 0) {
@@ -480,12 +470,6 @@ void relay_step(struct pair *p)
     }
     sender->has_disk = p->port.takes_requests;
     bool has_lanes = sender->has_disk && p->port.has_lanes;
-    /* Freeing it restarts the local connection, which would repeat the messages
-     * that still flow. */
-    uint16_t awaited_id =
-        sender->has_disk && sender->slow_count == sender->count
-            ? p->port.awaited_id
-            : 0;
     pair_unlock(p);
     if (has_ended) {
         end_request(p, &request);
@@ -493,7 +477,7 @@ void relay_step(struct pair *p)
     sort_given_up(p, sender->has_disk);
     p->relay.awaits_node = !has_ended && request.state != BRIDGE_REQUEST_NONE;
     if (!p->relay.awaits_node) {
-        begin_request(p, has_lanes, awaited_id);
+        begin_request(p, has_lanes);
     }
     flush_early(p);
 }

@@ -149,15 +149,12 @@ void sender_supersede(struct sender *s, struct bytes topic);
 
 bool sender_is_crowded(const struct sender *s);
 /* Appends the packet ids (two bytes each) of the transfers that should wait on
- * disk. They are not sent until sender_end_hold() lists those that do. The
- * first messages of some topics stay, unless `all` is set. */
-void sender_begin_hold(struct sender *s, bool all, struct buf *ids);
+ * disk. They are not sent until sender_end_hold() lists those that do. */
+void sender_begin_hold(struct sender *s, struct buf *ids);
 void sender_end_hold(struct sender *s, struct bytes ids);
 /* If they cannot go to disk: gives up the topics that the broker rejects. With
  * `at_any_cost`, that includes those whose destination may just be full. */
 void sender_shed(struct sender *s, bool at_any_cost);
-/* Gives up the transfer with this source, if it waits in a blocked topic. */
-void sender_evict(struct sender *s, uint16_t source);
 
 /* ---- state */
 

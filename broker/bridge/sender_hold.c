@@ -58,10 +58,9 @@ static void select_tail(struct sender_topic *topic, struct allowance *a,
     }
 }
 
-void sender_begin_hold(struct sender *s, bool all, struct buf *ids)
+void sender_begin_hold(struct sender *s, struct buf *ids)
 {
     struct allowance a = {CROWDED_COUNT / 2, CROWDED_BYTES / 2, 1};
-    a = all ? (struct allowance){0} : a;
     struct list *const lists[] = {&s->recovering, &s->blocked};
     /* The oldest blockage stays, so that its time keeps running. */
     const struct transfer *oldest = sender_blockage(s).first;
@@ -128,21 +127,6 @@ void sender_shed(struct sender *s, bool at_any_cost)
             const struct list *first = topic->transfers.next;
             sender_give_up(s, transfer_at(kept > 0 ? first->next : first),
                            topic->error);
-        }
-    }
-}
-
-void sender_evict(struct sender *s, uint16_t source)
-{
-    LIST_FOREACH_LINK (link, &s->blocked) {
-        struct sender_topic *topic =
-            container_of(link, struct sender_topic, link);
-        LIST_FOREACH_LINK (it, &topic->transfers) {
-            struct transfer *t = transfer_at(it);
-            if ((uint16_t)t->source == source && !t->in_flight) {
-                sender_give_up(s, t, topic->error);
-                return;
-            }
         }
     }
 }

@@ -113,7 +113,6 @@ struct bridge_port {
     bool has_lanes;      /* further topics can wait on disk */
     bool has_backlog;    /* messages wait for the window */
     bool has_held;       /* blocked topics wait on disk */
-    uint16_t awaited_id; /* nothing follows until this packet id is free */
     bool was_subscribed; /* `subscribed` has been true for these filters */
     struct buf obsolete; /* an incoming filter that no voter has, or empty */
 

@@ -281,7 +281,6 @@ void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
     port->has_lanes = backlog.has_lanes;
     port->has_backlog = backlog.waiting > 0;
     port->has_held = backlog.held_topics > 0;
-    port->awaited_id = backlog.awaited_id;
     bridges_collect_deletions(port, record.deletions);
     if (is_stored && b->ended >= port->record_ticket && port->scan.running &&
         port->scan.is_wanted) {

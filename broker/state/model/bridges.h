@@ -62,8 +62,6 @@ struct bridge_backlog {
     uint64_t waiting;         /* for the window, in topics that are not held */
     uint64_t held_topics, held_messages;
     bool has_lanes; /* further topics can be held */
-    /* The next message needs this packet id, which is still in use; or 0. */
-    uint16_t awaited_id;
 };
 struct bridge_backlog bridge_backlog_of(const struct machine *m,
                                         uint64_t session);

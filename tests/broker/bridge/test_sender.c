@@ -293,7 +293,7 @@ Test(sender, a_crowd_leaves_from_the_end_of_its_topic)
     add("bad", 3000);
     run(TICK_MS);
     cr_assert(sender_is_crowded(&sender));
-    sender_begin_hold(&sender, false, &ids);
+    sender_begin_hold(&sender, &ids);
     refusal = 0;
     run(10000);
     cr_assert_eq(arrivals + ids.len / 2, 3000);
@@ -301,22 +301,6 @@ Test(sender, a_crowd_leaves_from_the_end_of_its_topic)
     run(10000);
     cr_assert_eq(ends[TRANSFER_HELD], 1000);
     expect_in_order(1, 2000);
-    buf_close(&ids);
-}
-
-Test(sender, a_blocked_message_can_always_free_its_packet_id)
-{
-    struct buf ids = {0};
-    add("bad", 3);
-    run(TICK_MS);
-    sender_begin_hold(&sender, true, &ids);
-    cr_assert_eq(ids.len / 2, 3);
-    sender_end_hold(&sender, (struct bytes){0});
-    sender_evict(&sender, 1);
-    refusal = 0;
-    run(1000);
-    cr_assert_eq(ends[TRANSFER_GIVEN_UP], 1);
-    expect_in_order(2, 3);
     buf_close(&ids);
 }
 
@@ -354,7 +338,7 @@ Test(sender, every_message_ends_once_whatever_the_broker_does)
         if (rand_below(&chance, 20) == 0) {
             sender_end_hold(&sender, bytes_of(ids.data, ids.len / 2));
             buf_clear(&ids);
-            sender_begin_hold(&sender, false, &ids);
+            sender_begin_hold(&sender, &ids);
         }
     }
     sender_end_hold(&sender, (struct bytes){0});

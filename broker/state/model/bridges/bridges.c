@@ -154,9 +154,7 @@ struct bridge_backlog bridge_backlog_of(const struct machine *m,
         return (struct bridge_backlog){0};
     }
     const struct queue *q = &s->durable->queue;
-    bool lacks_id = q->waiting > 0 && q->handed + 1 >= q->first + QUEUE_SPAN;
     return (struct bridge_backlog){
-        .awaited_id = lacks_id ? command_delivery_id(q->first) : 0,
         .messages = q->inflight + queue_waiting(q) + held_count(q),
         .bytes = q->inflight_bytes + q->waiting_bytes + held_bytes(q) +
                  (q->lane != NULL ? q->lane->bytes : 0),
