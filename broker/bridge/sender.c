@@ -396,6 +396,14 @@ static bool is_final(const struct sender *s, uint8_t reason)
                      reason == REASON_PACKET_TOO_LARGE;
 }
 
+static const char *final_error(const struct sender *s, uint8_t reason)
+{
+    return s->peer->side == SIDE_LOCAL &&
+                   reason == REASON_IMPLEMENTATION_SPECIFIC
+               ? "it exceeds message_size_limit, or the node cannot process it"
+               : reason_text(reason);
+}
+
 void sender_on_puback(struct sender *s, uint16_t id, uint8_t reason)
 {
     struct transfer *t = u64map_get(&s->by_id, id);
@@ -407,7 +415,7 @@ void sender_on_puback(struct sender *s, uint16_t id, uint8_t reason)
     } else if (t->is_forgotten) {
         drop(s, t);
     } else if (is_final(s, reason)) {
-        sender_give_up(s, t, reason_text(reason));
+        sender_give_up(s, t, final_error(s, reason));
     } else {
         bool full = reason == REASON_QUOTA_EXCEEDED;
         free_id(s, t); /* [MQTT-4.4.0-2]: a retry is a new message */

@@ -121,11 +121,13 @@ static struct transfer *find_probe(const struct sender_topic *topic)
 }
 
 /* A queue with a limit in bytes accepts a small message although it is full. So
- * that proves little, and messages that can wait do. */
+ * that proves little, and messages that can wait do. Incoming ones wait in the
+ * remote session. */
 static bool is_probe_due(const struct sender *s,
                          const struct sender_topic *topic)
 {
-    bool can_wait = topic->refusal == REFUSAL_NO_ROOM && s->has_disk;
+    bool can_wait = topic->refusal == REFUSAL_NO_ROOM &&
+                    (s->has_disk || s->peer->side == SIDE_LOCAL);
     return s->peer->now_ms - topic->since_ms >=
            (can_wait ? PATIENCE_LONG_MS : PROBE_AFTER_MS);
 }

@@ -154,6 +154,32 @@ class RefusalTest(BridgeCase):
         there.subscribe("$queue/full", 1)
         self.assertEqual({int(there.message().payload) for _ in range(101)}, set(range(101)))
 
+    @tier.deep_only
+    @unittest.skipUnless(MOSQUITTO, "Mosquitto is not installed")
+    def test_incoming_messages_wait_for_a_queue_that_is_full_in_bytes(self):
+        hub = self.own(mosquitto())
+        node = self.start_bridge(hub.port, V5, "topic full in 1",
+                                 "shared_group $queue/full max_bytes=150000")
+        here, there = self.client(node.mqtt), self.client(hub.port)
+        publish_all(there, (("full", p) for p in numbers(100, 10000)))
+        self.await_status(node, state="retrying")
+        there.publish("full", "100", 1)
+        time.sleep(17)
+        self.assertEqual(len(node.api("/api/v5/mqtt/misaddressed")[1]["data"]), 0)
+        here.subscribe("$queue/full", 1)
+        self.assertEqual({int(here.message().payload) for _ in range(101)}, set(range(101)))
+
+    def test_an_incoming_message_above_the_size_limit_does_not_block_its_topic(self):
+        hub = self.start()
+        node = self.start_bridge(hub.mqtt, V5, "topic t in 1", "message_size_limit 1000")
+        here, there = self.client(node.mqtt), self.client(hub.mqtt)
+        here.subscribe("t", 1)
+        there.publish("t", bytes(1001), 1)
+        self.await_alarm(node, "messages_dropped/bridge")
+        self.assertIn("message_size_limit", status(node)["last_error"])
+        there.publish("t", bytes(1000), 1)
+        self.assertEqual(here.message().payload, bytes(1000))
+
     def check_incoming_flood(self, topic, bystanders):
         hub = self.own(mosquitto())
         node = self.start_bridge(hub.port, V5, "topic up out 1", "topic down/# in 1",

@@ -368,7 +368,9 @@ static int judge(struct publishing *w, bool *routed)
             discard_note(COUNTER_DROPPED_MESSAGE_SIZE,
                          session_client_id(w->session), 1);
         }
-        return reject(w, REASON_QUOTA_EXCEEDED);
+        /* A bridge must not mistake it for a full queue, and wait. */
+        return reject(w, w->session->own_bridge ? REASON_IMPLEMENTATION_SPECIFIC
+                                                : REASON_QUOTA_EXCEEDED);
     }
     int reason = decide_topic(w);
     if (reason == ASKED_LATER) {
