@@ -90,7 +90,7 @@ def table(rounds, base=None, with_rabbitmq=False):
     if base:
         runs["Previous release"] = lambda number: avocet_round(base, number)
     if with_rabbitmq:
-        runs["RabbitMQ " + rabbitmq.version()] = rabbitmq_round
+        runs["RabbitMQ"] = rabbitmq_round
     waits = {name: [] for name in runs}
     for number, name in itertools.product(range(rounds), runs):
         waits[name].append(list(runs[name](number)))

@@ -88,8 +88,8 @@ def order_timeouts(options):
     for title, name, nodes in (("MQTT, three nodes", "mqtt", 3), ("HTTPS, three nodes", "https", 3),
                                ("MQTT, one node", "mqtt", 1), ("BullMQ, one Redis", "bullmq", 1)):
         result = orders.measure(name, orders.parse_options(
-            ["--nodes", str(nodes), "--orders", str(scaled(100000, options))]))
-        cells = [show(result[step + key]) for step in ("schedule", "cancel")
+            ["--cancel", "--nodes", str(nodes), "--orders", str(scaled(100000, options))]))
+        cells = [show(result[step + key]) for step in ("schedule", "pay")
                  for key, show in (("_per_s", rounded), ("_cpu", duration), ("_bytes", size))]
         yield [title, *cells, duration(1000 * result["late_p50"]),
                duration(1000 * result["late_p99"]) + stolen(result)]

@@ -1,6 +1,7 @@
 """Nodes with logins and an ACL, and one request for each of many keys, sent by keyload.c."""
 import array
 import base64
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -9,6 +10,7 @@ import resource
 import ssl
 import subprocess
 import tempfile
+import time
 
 import brokers
 import zones
@@ -25,13 +27,14 @@ def basic(user):
 
 
 class Node(brokers.Node):
-    def api(self, path, method="GET", body=None, timeout=30, user=ADMIN):
+    def http_connection(self, timeout=30):
         if self.cluster.tls:
-            connection = http.client.HTTPSConnection("localhost", self.http, timeout=timeout,
-                                                     context=self.cluster.tls)
-        else:
-            connection = http.client.HTTPConnection(self.host, self.http, timeout=timeout)
-        with contextlib.closing(connection):
+            return http.client.HTTPSConnection("localhost", self.http, timeout=timeout,
+                                               context=self.cluster.tls)
+        return http.client.HTTPConnection(self.host, self.http, timeout=timeout)
+
+    def api(self, path, method="GET", body=None, timeout=30, user=ADMIN):
+        with contextlib.closing(self.http_connection(timeout)) as connection:
             connection.request(method, path, None if body is None else json.dumps(body),
                                {"Authorization": basic(user), "Content-Type": "application/json"})
             reply = connection.getresponse()
@@ -79,8 +82,12 @@ def cluster(count, program=brokers.AVOCETD, https=False, options=(), logins=True
             yield nodes
 
 
-def publish(topic, payload=b"", retain=False):
-    return mqtt.packet(mqtt.PUBLISH, 2 | retain, mqtt.text(topic) + PACKET_ID + b"\0" + payload)
+def publish(topic, payload=b"", retain=False, properties=None):
+    """`properties` are user properties, of less than 128 bytes in all."""
+    pairs = b"".join(b"\x26" + mqtt.text(name) + mqtt.text(value)
+                     for name, value in (properties or {}).items())
+    return mqtt.packet(mqtt.PUBLISH, 2 | retain,
+                       mqtt.text(topic) + PACKET_ID + bytes([len(pairs)]) + pairs + payload)
 
 
 def subscribe(topic):
@@ -124,3 +131,26 @@ def over_http(nodes, method, path, body, keys, connections=64, **options):
                f"Content-Length: {len(content)}\r\n\r\n{content}")
     return run([n.http for n in nodes.nodes], b"", request.encode(), keys, connections, 1,
                tls=nodes.tls is not None, **options)
+
+
+def in_bulk(nodes, message, keys, clock=(0, 1), connections=16, batch=100):
+    """Sends the message for each key through /publish/bulk."""
+    template = json.dumps(message)
+    messages = [template.replace(KEY, f"{key:08}").replace(TIME, str(clock[0] + key // clock[1]))
+                for key in keys]
+    bodies = iter([("[%s]" % ",".join(messages[at:at + batch])).encode()
+                   for at in range(0, len(keys), batch)])
+    headers = {"Authorization": basic(nodes.key), "Content-Type": "application/json"}
+
+    def send(number):
+        with contextlib.closing(nodes.nodes[number % len(nodes.nodes)].http_connection()) as link:
+            for body in bodies:
+                link.request("POST", "/api/v5/publish/bulk", body, headers)
+                reply = link.getresponse()
+                answer = reply.read()
+                assert reply.status < 300, (reply.status, answer[:200])
+
+    began = time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(connections) as pool:
+        list(pool.map(send, range(connections)))
+    return {"per_s": len(keys) / (time.monotonic() - began)}

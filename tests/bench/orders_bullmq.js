@@ -16,6 +16,13 @@ function cancel(queue, key) {
   return queue.remove(`order-${key}`);
 }
 
+// BullMQ has no call that does both atomically.
+async function pay(queue, key) {
+  if (await cancel(queue, key) !== 1) throw new Error(`order ${key} is not pending`);
+  await queue.add("paid", {key, payload: task.payload},
+    {jobId: `payment-${key}`, removeOnComplete: true});
+}
+
 async function forAllKeys(operation) {
   const queue = new Queue("orders", {connection});
   await queue.waitUntilReady();
@@ -42,5 +49,5 @@ async function consume() {
   return arrivals;
 }
 
-const steps = {schedule: () => forAllKeys(schedule), cancel: () => forAllKeys(cancel), consume};
-steps[task.step]().then(result => console.log(JSON.stringify(result)));
+const done = task.step === "consume" ? consume() : forAllKeys({schedule, cancel, pay}[task.step]);
+done.then(result => console.log(JSON.stringify(result)));

@@ -40,6 +40,7 @@ def totals(pids):
         for thread in os.listdir(f"/proc/{pid}/task"):
             if read(pid, f"task/{thread}/comm") == "cluster\n":
                 found["cluster_faults"] += stat(pid, f"task/{thread}/stat")[8]
+                found["cluster_cpu_s"] += TICK_S * sum(stat(pid, f"task/{thread}/stat")[10:12])
     return found
 
 

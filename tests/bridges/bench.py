@@ -12,6 +12,7 @@ import time
 import system_modules  # noqa: F401
 import brokers
 import mqtt
+import page
 from bridge_case import bridge, numbers, publish_all
 from harness import wait_until
 from twins import Avocet, mosquitto
@@ -79,14 +80,14 @@ def main():
     args = parser.parse_args()
     sites = {"Avocet": functools.partial(Avocet, program=brokers.AVOCETD), "Mosquitto": mosquitto}
     if args.before:
-        sites["Avocet before"] = functools.partial(Avocet, program=args.before)
-    print(f"{'site':28} {'topics':>6} {'messages/s':>10} {'Avocet is':>10}")
+        sites["Previous release"] = functools.partial(Avocet, program=args.before)
+    print(page.line(["Topics", *(name + ": messages/s" for name in sites)]))
     for topics in (1, 1000):
         rounds = [[measure(start, topics, args) for start in sites.values()]
                   for _ in range(args.rounds)]
         rates = [statistics.median(column) for column in zip(*rounds)]
-        for name, rate in zip(sites, rates):
-            print(f"{name:28} {topics:6} {rate:10.0f} {rates[0] / rate:9.1f}x", flush=True)
+        print(page.line([f"{topics:,}", *(f"{round(rate, -2):,.0f}" for rate in rates)]),
+              flush=True)
 
 
 if __name__ == "__main__":
