@@ -3,11 +3,11 @@
 #
 #   deploy/dependencies.sh build     what the build and the quickstart need
 #   deploy/dependencies.sh package   that, and what makes the Debian package
-#   deploy/dependencies.sh test      that, and what tests/run.sh needs (client
-#                                    libraries, Mosquitto for comparison)
-#   deploy/dependencies.sh all       that, and what the benchmark charts need
-#   deploy/dependencies.sh stacks    what tests/stacks needs in addition to "test"
-#   deploy/dependencies.sh archive   what tests/archive needs in addition to "test"
+#   deploy/dependencies.sh test      "build", and what tests/run.sh needs
+#   deploy/dependencies.sh ci        that, and what the other test tiers need (linters, a
+#                                    browser, databases, other clients, Mosquitto)
+#   deploy/dependencies.sh all       that, and what the benchmarks need
+#   deploy/dependencies.sh archive   what tests/archive needs in addition to "ci"
 #
 # "list-libraries" prints the packages of the libraries but libraft, and installs nothing.
 #
@@ -22,23 +22,22 @@ libraries=(libc6-dev libevent-dev liblmdb-dev
 build_packages=(cmake make gcc pkg-config "${libraries[@]}"
     openssl mosquitto-clients curl ca-certificates tzdata python3)
 package_packages=(dpkg-dev file)
-test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
-    iproute2 e2fsprogs mount
-    procps python3-yaml python3-jsonschema shellcheck systemd systemd-container man-db valgrind
-    python3-psycopg python3-requests python3-pip python3-venv
-    python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
-    default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
-    chromium chromium-driver python3-selenium clang libclang-rt-dev llvm
-    clang-format clang-tidy kcat restic flake8 mypy eslint)
+test_packages=(ninja-build lld libcriterion-dev libjwt-dev procps python3-jsonschema
+    python3-paho-mqtt python3-requests nodejs)
+ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml shellcheck systemd
+    systemd-container man-db valgrind python3-psycopg python3-pip python3-venv libpaho-mqtt-dev
+    node-mqtt libmqtt-client-java default-jdk-headless golang-go
+    golang-github-eclipse-paho.mqtt.golang-dev chromium chromium-driver python3-selenium clang
+    libclang-rt-dev llvm clang-format clang-tidy kcat restic flake8 mypy eslint maven python3-dev)
 # Other builds of Node.js include npm, and conflict with Debian's.
 command -v npm >/dev/null || test_packages+=(npm)
-test_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb)
+ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb)
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 
 # Debian 13 has no ClickHouse, and keeps time zone names such as US/Eastern in another package.
 if [ "$codename" = bookworm ]; then
-    test_services+=(clickhouse-server)
+    ci_services+=(clickhouse-server)
 else
     build_packages+=(tzdata-legacy)
 fi
@@ -192,16 +191,16 @@ install_stopped() {
 case "$mode" in
 build) install_missing "${build_packages[@]}" ;;
 package) install_missing "${build_packages[@]}" "${package_packages[@]}" ;;
-test)
-    install_missing "${build_packages[@]}" "${test_packages[@]}"
-    install_stopped "${test_services[@]}"
+test) install_missing "${build_packages[@]}" "${test_packages[@]}" ;;
+ci)
+    install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}"
+    install_stopped "${ci_services[@]}"
     ;;
 list-libraries) printf '%s\n' "${libraries[@]}" ;;
 archive) install_missing qemu-user-static patchelf ;;
-stacks) install_missing maven python3-dev ;;
 all)
-    install_missing "${build_packages[@]}" "${test_packages[@]}" apache2-utils
-    install_stopped "${test_services[@]}" redis-server
+    install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}" apache2-utils
+    install_stopped "${ci_services[@]}" redis-server
     ;;
-*) die "usage: $0 build|package|test|stacks|archive|all" ;;
+*) die "usage: $0 build|package|test|ci|archive|all" ;;
 esac

@@ -17,12 +17,18 @@ function(add_label label)
   set_property(TEST ${ARGN} APPEND PROPERTY LABELS ${label})
 endfunction()
 
+# first_tier(TEST...): the README's command runs these, beside the unit tests. They need neither
+# root nor the Git history, and only the packages of `deploy/dependencies.sh test`.
+function(first_tier)
+  add_label(first ${ARGN})
+endfunction()
+
 # deep_only(TEST...): only the deep tier runs these.
 function(deep_only)
   add_label(deep ${ARGN})
 endfunction()
 
-# rotate(GROUP TEST...): the first tier runs one of these, which its seed selects.
+# rotate(GROUP TEST...): the second tier runs one of these, which its seed selects.
 # The deep tier runs all.
 function(rotate group)
   add_label(rotate_${group} ${ARGN})
@@ -210,7 +216,7 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
 
-  # These download from Maven, PyPI or Go's module proxy. tests/run.sh says when they run.
+  # These download from Maven, PyPI or Go's module proxy.
   process_tests(stacks names)
   foreach(name ${names})
     add_test(NAME stacks_${name}
@@ -363,7 +369,7 @@ if(TARGET avocetd AND PYTHON3)
   deep_only(deploy_new_ca deploy_host_changes)
   set_tests_properties(deploy_restore deploy_new_ca deploy_host_changes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
-  # These start from 0.2.0 or 0.3.0, which the first tier does not build.
+  # These start from 0.2.0 or 0.3.0, which only the deep tier builds.
   deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade
             deploy_sinks_upgrade deploy_policies_upgrade deploy_keys_upgrade
             deploy_job_requests_upgrade deploy_tenants_upgrade deploy_names_upgrade
@@ -392,13 +398,19 @@ if(TARGET avocetd AND PYTHON3)
 
   rotate(clients interop_libraries interop_transports)
 
-  # The most expensive files take turns, so that the first tier keeps to its time.
+  # The four main uses: deploy three nodes, scale consumers, schedule time-outs, manage over HTTP.
+  first_tier(system_cluster system_node system_readme conformance_tcp conformance_table)
+  first_tier(system_groups system_work_queues system_durable_queues system_library_workers)
+  first_tier(system_delayed system_timeout_names system_shop system_shop_libraries)
+  first_tier(system_admin system_admin_queues system_admin_timeouts)
+  first_tier(system_month mix_short mix_coverage)
+
+  # The most expensive files take turns, so that the second tier keeps to its time.
   deep_only(system_proxy_suites)
   rotate(proxies system_proxy dashboard_proxy)
   rotate(artifacts dashboard deploy_chart deploy_files)
   rotate(releases deploy_upgrade deploy_rollback)
-  rotate(operations system_admin_operate system_cluster system_resources)
-  rotate(sessions system_clean_sessions system_delayed)
+  rotate(operations system_admin_operate system_resources)
   rotate(disks system_storage system_disk_bounds system_damaged_disks)
   rotate(loads system_broadcast system_slow_nodes system_growth system_large_lists)
   rotate(programs interop_examples interop_mosquitto_twin interop_failover)

@@ -1,50 +1,49 @@
 #!/usr/bin/env bash
 # Installs what the tests need, builds, and runs one tier of the tests:
 #
-#   tests/run.sh [STAGE...]          the first tier
-#   tests/run.sh quick               the first tier without the stage asan
-#   tests/run.sh deep [STAGE...]     the deep tier
+#   tests/run.sh [STAGE...]          the first tier: unit tests and the main uses
+#   tests/run.sh second [STAGE...]   the second tier: what CI runs in addition
+#   tests/run.sh deep [STAGE...]     the deep tier: everything, in several hours
+#
+# With --resume after the tier's name, it keeps the seed and the results of that tier's last run,
+# and runs only the tests that have not passed yet.
 #
 # CONTRIBUTING.md describes the stages. Tests read two variables:
 #
-#   AVOCET_TEST_TIER   "first" or "deep"; set by this script
+#   AVOCET_TEST_TIER   "first", "second" or "deep"; set by this script
 #   AVOCET_TEST_SEED   selects the samples and random seeds; set it to repeat a run
-#
-# The first tier runs the tests that download from Maven, PyPI or Go's module proxy only
-# with AVOCET_TEST_REGISTRIES=1. The deep tier always runs them.
 #
 # Process tests mostly wait. Work that only needs CPU time (other builds, linters,
 # the simulator) therefore runs beside them at idle priority, and its output is
 # printed when it is needed or at the end.
 #
-# Lists the skipped Python tests, and ends with one line "N passed, M failed, K skipped".
+# The last line, "N passed, M failed, K skipped", counts test cases.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-first_stages=(static unit process abuse chaos sim asan)
-deep_stages=("${first_stages[@]}" upgrade compatibility tsan planted coverage)
+tier=first
+if [[ ${1:-} == @(first|second|deep) ]]; then
+    tier=$1
+    shift
+fi
+resumes=false
+if [ "${1:-}" = --resume ]; then
+    resumes=true
+    shift
+fi
+case $tier in
+first) stages=(unit process) ;;
+second) stages=(static process abuse chaos sim asan) ;;
+deep) stages=(static unit process abuse chaos sim asan
+    upgrade compatibility tsan planted coverage) ;;
+esac
 
 usage() {
     echo "$1" >&2
-    echo "usage: $0 [quick | STAGE... | deep [STAGE...]]" >&2
-    echo "stages: ${first_stages[*]}; deep only: ${deep_stages[*]:${#first_stages[@]}}" >&2
+    echo "usage: $0 [second | deep] [--resume] [STAGE...]" >&2
+    echo "stages of the $tier tier: ${stages[*]}" >&2
     exit 2
 }
-
-tier=first
-stages=("${first_stages[@]}")
-case ${1:-} in
-deep)
-    tier=deep
-    stages=("${deep_stages[@]}")
-    shift
-    ;;
-quick)
-    [ $# -eq 1 ] || usage "quick takes no stages"
-    set -- "${first_stages[@]:0:${#first_stages[@]}-1}"
-    ;;
-all) shift ;;
-esac
 
 # wanted STAGE...: succeeds if one of the stages is selected.
 wanted() {
@@ -60,15 +59,21 @@ for stage in "$@"; do
 done
 [ $# -eq 0 ] || stages=("$@")
 
-uses_registries() { [ "$tier" = deep ] || [ "${AVOCET_TEST_REGISTRIES:-}" = 1 ]; }
-
 has_git() { [ -e .git ] && git rev-parse --verify --quiet HEAD >/dev/null 2>&1; }
 
-# The deep tier explores new seeds in every run. The first tier gives the same result for the
-# same commit, or for the same sources if there is no history.
+out=$PWD/build/test-logs/$tier
+[ -e "$out/seed" ] || resumes=false
+
+# The first tier is the same on every commit. The second gives the same result for the same commit,
+# or for the same sources if there is no history. The deep tier explores new seeds in every run.
 default_seed() {
     local digest
-    if [ "$tier" = deep ]; then
+    if $resumes; then
+        cat "$out/seed"
+        return
+    elif [ "$tier" = first ]; then
+        digest=0
+    elif [ "$tier" = deep ]; then
         digest=$(sha1sum </proc/sys/kernel/random/uuid)
     elif has_git; then
         digest=$(git rev-parse HEAD)
@@ -83,55 +88,38 @@ seed=${AVOCET_TEST_SEED:-$(default_seed)}
 [[ $seed =~ ^[1-9][0-9]{0,8}$ ]] ||
     usage "AVOCET_TEST_SEED must be a number from 1 to 999999999, not '$seed'"
 export AVOCET_TEST_TIER=$tier AVOCET_TEST_SEED=$seed
-repeat="AVOCET_TEST_SEED=$seed tests/run.sh"
-[ "$tier" = first ] || repeat+=" deep"
 
 cores=$(nproc)
 # ctest's slots. A test that mostly waits takes one; tests/CMakeLists.txt gives others more.
 slots=$((4 * cores))
-out=$PWD/build/test-logs/$tier
-rm -rf "$out"
-mkdir -p "$out"
-touch "$out"/{results,durations,skipped}
+$resumes || rm -rf "$out"
+rm -f "$out"/{built,finished}-*
+mkdir -p "$out/steps"
+echo "$seed" >"$out/seed"
 
 # ---- reporting
 
 clock() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 say() { printf '\n== %s (at %s)\n' "$*" "$(clock $SECONDS)"; }
 
-# record PASSED FAILED: adds to the totals, from any subshell.
-record() { echo "$1 $2" >>"$out/results"; }
+step_file() { echo "$out/steps/${1//[^a-zA-Z0-9]/-}"; }
 
-fail() {
-    record 0 1
-    echo "FAILED: $1"
-    echo "-- $1" >>"$out/failures"
+# expect NAME COMMAND...: counts as a failed test if the command fails, and otherwise not at all.
+expect() {
+    if "${@:2}"; then rm -f "$(step_file "$1")"; else echo "1 0 $1" >"$(step_file "$1")"; fi
 }
 
 # step NAME COMMAND...: runs a command that counts as one test. Returns its status.
+# A resumed run repeats the builds, and the steps that have failed.
 step() {
     local name=$1 began=$SECONDS status=0
     shift
+    if [[ $name != build:* ]] && grep -qs '^0 ' "$(step_file "$name")"; then return; fi
     say "$name"
     "$@" || status=$?
-    echo "$((SECONDS - began)) ${idle:+idle priority: }$name" >>"$out/durations"
-    echo "$name: $((SECONDS - began)) sec"
-    if [ $status -eq 0 ]; then record 1 0; else fail "$name"; fi
+    echo "$status $((SECONDS - began)) $name" >"$(step_file "$name")"
+    echo "$name: $((SECONDS - began)) sec, exit status $status"
     return $status
-}
-
-# Prints the name and the last lines of each test that failed in a ctest log.
-failures_in() {
-    awk -v keep=25 -v preset="$2" '
-        function flush(i) {
-            if (name == "") return
-            print "-- " name " (" preset ")"
-            for (i = (n > keep ? n - keep : 0); i < n; i++) print lines[i]
-            name = ""
-        }
-        /^ *[0-9]+\/[0-9]+ Test +#|^ +Start +[0-9]+:|^[0-9]+% tests passed/ { flush(); n = 0 }
-        /^ *[0-9]+\/[0-9]+ Test +#.*\*\*\*/ && !/\(Disabled\)/ { name = $4; next }
-        name != "" && NF { lines[n++] = $0 }' "$1"
 }
 
 # ---- building
@@ -160,12 +148,14 @@ tests_in() { ctest -N --test-dir "$@" | sed -n 's/^ *Test *#[0-9]*: //p'; }
 # tests_with LABEL DIRECTORY: prints the names of the tests that have the label.
 tests_with() { tests_in "$2" -L "^$1\$"; }
 
-# Prints the tests that the first tier leaves out: the deep ones, and all but one of each
-# rotation. See deep_only() and rotate() in tests/CMakeLists.txt.
+# left_out DIRECTORY: prints the tests that this tier does not run. See first_tier(), deep_only()
+# and rotate() in tests/CMakeLists.txt.
 left_out() {
-    local label names
+    local label names first='^(first|unit|fuzz)$'
+    [ "$tier" != first ] || tests_in "$1" -LE "$first"
+    [ "$tier" = second ] || return 0
+    tests_in "$1" -L "$first"
     tests_with deep "$1"
-    uses_registries || tests_with registries "$1"
     for label in $(ctest --test-dir "$1" --print-labels | grep -o 'rotate_.*'); do
         mapfile -t names < <(tests_with "$label" "$1")
         unset "names[seed % ${#names[@]}]"
@@ -173,36 +163,33 @@ left_out() {
     done
 }
 
-# suite NAME PRESET CTEST_OPTION...: runs ctest and adds its counts to the totals.
+# suite NAME PRESET CTEST_OPTION...: runs ctest, without the tests in $excluded.
 suite() {
-    local name=$1 preset=$2 directory summary total bad empty
+    local name=$1 preset=$2 home attempt=1 passed
     shift 2
     is_built "$preset" || return 0
     say "$name"
     # ctest keeps its state in the directory where it runs, and several run at once.
-    directory=$out/${name//[^a-zA-Z0-9]/-}
-    mkdir "$directory"
+    home=$out/suites/${name//[^a-zA-Z0-9]/-}
+    while [ -e "$home/$attempt" ]; do attempt=$((attempt + 1)); done
+    local directory=$home/$attempt
+    mkdir -p "$directory"
     echo "subdirs(\"$PWD/build/$preset/tests\")" >"$directory/CTestTestfile.cmake"
-    # asan_tests() draws its own sample, which a rotation must not empty.
-    [ "$tier" = deep ] || [ "$preset" = asan ] || set -- "$@" -E "$(left_out "$directory" | one_of)"
+    passed=$(tests/report.py passed "$home")
+    {
+        echo "set(CTEST_CUSTOM_TESTS_IGNORE $passed ${excluded:-}"
+        # asan_tests() draws its own sample, which a rotation must not empty.
+        [ "$preset" != dev ] || cat "$out/left-out"
+        echo ")"
+    } >"$directory/CTestCustom.cmake"
     ctest --test-dir "$directory" --output-on-failure "$@" 2>&1 | tee "$directory/log" |
-        grep --line-buffered -vE '^ +Start |^Internal ctest|^Test project' || true
-    summary=$(grep -E '^[0-9]+% tests passed, [0-9]+ tests failed out of [0-9]+' "$directory/log" |
-        tail -n 1) || true
-    if [ -z "$summary" ]; then
-        fail "$name: ctest ran nothing"
-        return
-    fi
-    read -r _ _ _ bad _ _ _ _ total <<<"$summary"
-    awk -f tests/skipped.awk "$directory/Testing/Temporary/LastTest.log" >"$directory/skipped"
-    sed -n "s/^test /($preset) /p" "$directory/skipped" >>"$out/skipped"
-    empty=$(grep -c '^file ' "$directory/skipped") || true
-    record $((total - bad - empty)) "$bad"
-    failures_in "$directory/log" "$preset" >>"$out/failures"
-    awk -v prefix="${idle:+idle priority: }" -v preset="$preset" '
-        /^ *[0-9]+\/[0-9]+ Test +#.* sec$/ { print $(NF - 1), prefix $4, "(" preset ")" }' \
-        "$directory/log" >>"$out/durations"
+        grep --line-buffered -vE '^ +Start |^Internal ctest|^Test project|^Ignore test' || true
+    expect "$name: ctest runs to its end" \
+        grep -qE "^[0-9]+% tests passed${passed:+|^No tests were found}" "$directory/log"
 }
+
+# output_of SUITE_DIRECTORY_NAME: prints what its tests have printed.
+output_of() { cat "$out/suites/$1"/*/Testing/Temporary/LastTest.log*; }
 
 # in_background NAME COMMAND...: runs the command at idle priority, after the previous one.
 # `finish NAME` waits for it and prints its output.
@@ -212,7 +199,6 @@ in_background() {
     local name=$1
     shift
     (
-        idle=yes
         chrt --idle --pid 0 "$BASHPID" || true
         [ -z "$previous" ] || tail --pid "$previous" -f /dev/null
         "$@" || true
@@ -226,7 +212,7 @@ finish() {
     wait "${pids[$1]}" || true
     unset "pids[$1]"
     cat "$out/$1.log"
-    [ -e "$out/finished-$1" ] || fail "$1 was interrupted"
+    expect "$1 runs to its end" test -e "$out/finished-$1"
 }
 
 # Background commands ignore Ctrl-C, so an early exit has to end them.
@@ -251,19 +237,19 @@ static_checks() {
         local -x GIT_DIR=$out/git GIT_WORK_TREE=$PWD
     fi
     step "source tree rules" tests/tidy.sh || true
-    [ "$tier" = first ] || local -x ANALYZER_MODE=deep
+    [ "$tier" = second ] || local -x ANALYZER_MODE=deep
     step "linters" tests/lint/run || true
     step "linter of the Node.js library" npm --prefix clients/node run --silent lint || true
     step "line coverage of the codec" tests/coverage.sh codec || true
 }
 
-# Sanitizers make a test several times slower, so the first tier samples: every sixth unit
+# Sanitizers make a test several times slower, so the second tier samples: every sixth unit
 # test, every third process test, and every second fuzz target.
 # asan_tests LABEL STRIDE: prints the names of the selected tests.
 asan_tests() {
     local stride=$2
-    [ "$tier" = first ] || stride=1
-    tests_with "$1" build/asan | if [ "$tier" = first ]; then
+    [ "$tier" = second ] || stride=1
+    tests_with "$1" build/asan | if [ "$tier" = second ]; then
         grep -vxFf <(tests_with deep build/asan)
     else
         cat
@@ -272,7 +258,7 @@ asan_tests() {
 
 # What the selected tests need. A unit test has a program of its own name, unless it is in Python.
 asan_targets() {
-    [ "$tier" = first ] || return 0
+    [ "$tier" = second ] || return 0
     printf '%s\n' admin/all plugins/all
     asan_tests unit 6 | sed 's/_current$//' |
         grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
@@ -292,7 +278,7 @@ address_sanitizer() {
 simulation() {
     is_built dev || return 0
     suite "simulation" dev -L '^sim$' -j "$cores"
-    grep -h '^seeds [0-9]' "$out/simulation/Testing/Temporary/LastTest.log" | sort -n -k 2 |
+    output_of simulation | grep '^seeds [0-9]' | sort -n -k 2 |
         awk -v first="$seed" 'END { print "simulated seeds " first " to " $4 }'
 }
 
@@ -307,24 +293,23 @@ has_no_race_reports() {
 }
 
 thread_sanitizer() {
-    mkdir "$out/races"
+    mkdir -p "$out/races"
     local options="log_path='$out/races/report' suppressions='$PWD/tests/race/tsan.supp'"
     local -x TSAN_OPTIONS="$options second_deadlock_stack=1 ${TSAN_OPTIONS:-}"
     suite "ThreadSanitizer" tsan -L '^(race|system|abuse)$' -j $((slots / 2))
-    step "no reports from ThreadSanitizer" has_no_race_reports || true
+    expect "no reports from ThreadSanitizer" has_no_race_reports
 }
 
 planted_bugs() {
     suite "planted bugs" planted -j "$cores" -L '^planted$'
-    grep -hE '^\w+ +(round|unit test|simulator)' "$out/planted-bugs/Testing/Temporary/LastTest.log" |
-        sort || true
+    output_of planted-bugs | grep -E '^\w+ +(round|unit test|simulator)' | sort || true
 }
 
 # The process tests that count for coverage.
 measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^other_transport$')
 
 coverage() {
-    tests/coverage.sh reset
+    [ -e "$out/suites/unit-tests-with-coverage" ] || tests/coverage.sh reset
     suite "unit tests with coverage" coverage -j $((2 * cores)) -L '^(unit|fuzz)$'
     suite "process tests with coverage" coverage -j "$slots" "${measured[@]}"
     step "line coverage by folder" tests/coverage.sh report || true
@@ -332,12 +317,14 @@ coverage() {
 
 echo "$tier tier, seed $seed; stages: ${stages[*]}"
 say "packages"
-deploy/dependencies.sh test
-if uses_registries; then deploy/dependencies.sh stacks; fi
+if [ "$tier" = first ]; then deploy/dependencies.sh test; else deploy/dependencies.sh ci; fi
 
 if wanted static unit process abuse chaos sim upgrade compatibility; then build dev || true; fi
+if is_built dev; then left_out build/dev >"$out/left-out"; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
-if wanted process; then step "build: release 0.4.0" tests/deploy/released.sh 0.4.0 || true; fi
+if [ "$tier" != first ] && wanted process; then
+    step "build: release 0.4.0" tests/deploy/released.sh 0.4.0 || true
+fi
 if [ "$tier" = deep ] && wanted process upgrade compatibility; then
     for release in 0.3.0 0.2.0; do
         step "build: release $release" tests/deploy/released.sh $release || true
@@ -357,14 +344,14 @@ if wanted static; then in_background static static_checks; fi
 if wanted sim; then in_background sim simulation; fi
 
 # The stages process, unit and abuse do not repeat the tests that have run with coverage.
-not_again=()
+not_again=
 if is_built coverage; then
     coverage
-    not_again=(-E "$(tests_in build/coverage "${measured[@]}" | one_of)")
+    not_again=$(tests_in build/coverage "${measured[@]}")
 fi
 if wanted process; then
-    suite "process tests" dev -j "$slots" -LE '^(unit|fuzz|abuse|chaos|sim|upgrade)$' \
-        "${not_again[@]}"
+    excluded=$not_again suite "process tests" dev -j "$slots" \
+        -LE '^(unit|fuzz|abuse|chaos|sim|upgrade)$'
 fi
 if ! is_built coverage; then
     if wanted unit; then suite "unit tests" dev -j $((2 * cores)) -L '^(unit|fuzz)$'; fi
@@ -381,7 +368,10 @@ if wanted upgrade; then
 fi
 if wanted compatibility && is_built dev; then
     for release in 0.4.0 0.3.0; do
-        step "process tests of release $release" tests/compatibility/run.py $release || true
+        [ -e "$out/began-$release" ] || rm -rf build/compatibility/$release/results
+        touch "$out/began-$release"
+        step "process tests of release $release" \
+            tests/compatibility/run.py $release --resume || true
     done
 fi
 if wanted tsan; then
@@ -395,27 +385,6 @@ fi
 if wanted static; then finish static; fi
 if wanted sim; then finish sim; fi
 
-say "slowest tests (all of them: ${out#"$PWD"/}/durations)"
-sort -rn -o "$out/durations" "$out/durations"
-awk '/idle priority: / { next } n++ < 20 { s = $1; $1 = ""; printf "%5.0f sec %s\n", s, $0 }' \
-    "$out/durations"
-
-if [ -s "$out/skipped" ]; then
-    say "skipped tests"
-    sort "$out/skipped"
-fi
-
-if [ -s "$out/failures" ]; then
-    say "what failed"
-    cat "$out/failures"
-fi
-
-say "result"
-times >"$out/times"
-awk -F '[ms ]' 'NR == 2 { printf "CPU time: %.0f sec\n", 60 * ($1 + $4) + $2 + $5 }' "$out/times"
-echo "to repeat with the same samples and seeds: $repeat [STAGE...]"
-awk -v skipped="$(wc -l <"$out/skipped")" '{ passed += $1; failed += $2 }
-    END {
-        printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
-        exit failed > 0
-    }' "$out/results"
+say "done; the logs are in ${out#"$PWD"/}"
+[ "$tier" = first ] || echo "to repeat this run: AVOCET_TEST_SEED=$seed tests/run.sh $tier [STAGE...]"
+tests/report.py summary "$out"

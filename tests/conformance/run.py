@@ -40,7 +40,7 @@ def main():
     total, bad = 0, {}
     with concurrent.futures.ThreadPoolExecutor(AT_A_TIME) as pool:
         for path, status, output, took in pool.map(
-                lambda p: run(p, options), paths):
+                lambda p: run(p, ["-v", *options]), paths):
             name = os.path.basename(path)[5:-3]
             ran = re.search(r"^Ran (\d+) test", output, re.M)
             number = int(ran.group(1)) if ran else 0
@@ -51,6 +51,8 @@ def main():
                 bad[name] = output
             elif options:
                 print(output)
+            else:  # for tests/report.py
+                print(*re.findall(r"^(?:Ran |OK|.* skipped ).*", output, re.M), sep="\n")
             sys.stdout.flush()
     for output in bad.values():
         print(output)

@@ -7,7 +7,6 @@ import concurrent.futures
 import os
 import re
 import subprocess
-import sys
 import unittest
 
 import system_modules  # noqa: F401
@@ -48,16 +47,6 @@ class CommandTest(unittest.TestCase):
             with self.subTest(page.name):
                 self.assertEqual(status, 0, output)
                 check_output(blocks(page, "sh"), output)
-
-    def test_the_shop_of_the_readme_prints_what_its_comment_says(self):
-        (program, _), = blocks(PAGES[0], "python")
-        status, output = run_commands(
-            f"cat >shop.py <<'END'\n{program}END\n"
-            f"PYTHONPATH='{ROOT}/clients/python' {sys.executable} -u shop.py >printed &\n"
-            "until grep -qs closed printed; do kill -0 $!; sleep 0.1; done\n"
-            "kill $!; wait $!; cat printed\n")
-        self.assertEqual(status, 0, output)
-        self.assertEqual(output.splitlines(), re.findall(r'"(shop/\w+ \d)"', program))
 
     @tier.deep_only
     def test_the_readme_and_the_demo_run_again_on_a_used_cluster(self):

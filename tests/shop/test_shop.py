@@ -86,14 +86,12 @@ class Scenarios:
         self.wait_until(lambda: self.shop.group()["unfinished"] +
                         self.dead_letters().count(("broken", "close")) == 1, "only that job stays")
 
-    @tier.deep_only
     def test_a_worker_is_killed(self):
         self.place()
         self.pay()
         self.shop.kill_a_worker()
         self.assert_one_outcome_each(ended_workers=1)
 
-    @tier.deep_only
     def test_the_leader_is_killed(self):
         leader = self.cluster.leader()
         self.place()

@@ -22,7 +22,7 @@ class Server:
 
     def __enter__(self):
         path = self.find()
-        assert path, f"{self.program} is not installed; run deploy/dependencies.sh test"
+        assert path, f"{self.program} is not installed; run deploy/dependencies.sh ci"
         with contextlib.ExitStack() as stack:
             self.dir = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
             self.port, self.second_port = free_ports(2)

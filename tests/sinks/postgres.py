@@ -17,7 +17,7 @@ PASSWORD = "pg secret'@/1"
 
 def program(name):
     found = glob.glob(f"/usr/lib/postgresql/*/bin/{name}")
-    assert found, "PostgreSQL is not installed; run deploy/dependencies.sh test"
+    assert found, "PostgreSQL is not installed; run deploy/dependencies.sh ci"
     return max(found)
 
 
@@ -102,7 +102,7 @@ class Postgres:
     def pgbouncer(self):
         """Two server connections in transaction mode. Yields the port."""
         program = shutil.which("pgbouncer", path=os.environ["PATH"] + ":/usr/sbin")
-        assert program, "PgBouncer is not installed; run deploy/dependencies.sh test"
+        assert program, "PgBouncer is not installed; run deploy/dependencies.sh ci"
         port, = free_ports(1)
         folder = pathlib.Path(self.dir)
         (folder / "users").write_text(f'"sink" "{PASSWORD}"\n')

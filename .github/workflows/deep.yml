@@ -1,0 +1,43 @@
+name: Deep tier
+
+on:
+  schedule:
+    - cron: "17 2 * * 0"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  stage:
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    strategy:
+      fail-fast: false
+      matrix:
+        stages:
+          - static sim asan
+          - unit process abuse coverage
+          - chaos upgrade planted
+          - compatibility
+          - archive
+          - tsan
+    container:
+      image: debian:12
+      # The tests make network namespaces and mount small file systems.
+      options: --privileged --init
+    steps:
+      - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade tests build the earlier releases
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2 # for an old glibc
+        if: matrix.stages == 'archive'
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bash tests/run.sh deep ${{ matrix.stages }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: ${{ matrix.stages }}
+          path: build/test-logs
