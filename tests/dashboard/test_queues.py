@@ -165,6 +165,21 @@ class QueuesTest(unittest.TestCase):
                                 "rival|Edit|Declare group|Purge|New stream|New tenant", page)
             self.assertIsNone(self.browser.find(".notice, a[href^='#/clients']"), page)
 
+    def test_a_team_finds_and_deletes_its_time_outs_without_a_subscriber(self):
+        def topics():
+            return [row["topic"] for row in self.api("/mqtt/delayed/unmatched")["data"]]
+        for team in "rival", "shop":
+            self.api("/mqtt/delayed/names/" + team, "PUT",
+                     {"topic": team + "/unheard", "payload": "x", "delay_s": "50ms"})
+        wait_until(lambda: len(topics()) == 2, SECONDS, "both have fired")
+        self.log_in("ann")
+        self.go("overview")
+        self.click(".attention a", "shop/unheard")
+        self.expect("td code", ["shop/unheard"])
+        self.click(".top button", "Delete all")
+        self.submit()
+        wait_until(lambda: topics() == ["rival/unheard"], SECONDS, "only its own is deleted")
+
     def test_each_role_is_offered_what_it_may_use(self):
         monitoring = {"overview", "alarms", "tenants"}
         for user, pages in (("vic", TEAM_PAGES), ("max", monitoring),

@@ -3,10 +3,12 @@ import unittest
 
 import system_modules  # noqa: F401
 import stored_state
+from ctl import ctl
 from stored_state import harness
-from teams import PATIENCE_S, Runaway, Shop, TeamsCase, device, send
+from teams import PATIENCE_S, Runaway, Shop, TeamsCase, connect, device, send
 
 OLD, _ = stored_state.release_below(4)
+PREVIOUS, PREVIOUS_LEVEL = stored_state.release_below(5)
 
 
 @unittest.skipUnless(OLD, "no older release is available")
@@ -32,6 +34,43 @@ class TenantsUpgradeTest(TeamsCase):
                 self.assertNotEqual(answer[0], 200)
                 return "feature level 4" in str(answer)
             harness.wait_until(refuses, PATIENCE_S, "the leader refuses the role")
+
+    @unittest.skipUnless(PREVIOUS and PREVIOUS_LEVEL == 4, "it needs release 0.4.0")
+    def test_the_tenant_of_a_declared_queue_and_stack_traces_wait_for_the_upgrade(self):
+        cluster = harness.Cluster(3)
+        for node in cluster.nodes:
+            node.program = PREVIOUS
+        self.node = self.enterContext(cluster).nodes[0]
+        path, trace = "/shared_groups/%24queue%2Fa%2Fjobs", "Error\n" + "  at pay()\n" * 99 + "end"
+        self.api("/tenants/a", "PUT", {"users": ["a"], "topics": ["a/#"]})
+        key = "k", self.api("/api_key", "POST",
+                            {"name": "k", "role": "viewer", "tenant": "a"})["api_secret"]
+        self.declare("$queue/a/jobs")
+
+        def stored_trace():
+            worker = connect(self.node, "a")
+            worker.subscribe("$queue/a/jobs", 1)
+            self.api("/publish", "POST", {"topic": "a/jobs", "payload": "x", "qos": 1})
+            worker.message(ack=False)
+            job, = self.api(path + "/inflight")["data"]
+            worker.publish("$job/fail/" + job["job_id"], trace, 1)
+            worker.disconnect()
+            return self.api(path + "/dead_letters")["data"][-1].get("error_trace")
+
+        def statuses():
+            return {node.api("/api/v5" + path, user=key)[0] for node in cluster.nodes}
+
+        self.restart()
+        self.assertIsNone(stored_trace())
+        self.assertEqual(statuses(), {403})
+        ctl(cluster.nodes[1], "dead-letters", "delete", "$queue/a/jobs", "--error", "other", code=1)
+        for self.node in cluster.nodes[1:]:
+            self.restart()
+        harness.wait_until(lambda: statuses() == {200}, PATIENCE_S, "the team has its queue")
+        self.restart()
+        self.assertEqual(statuses(), {200})
+        self.assertEqual(stored_trace(), trace)
+        self.assertEqual(self.api(path)["dead_letters_stored"], 2)
 
     def test_the_rule_is_turned_on(self):
         cluster = harness.Cluster(1, options=[

@@ -3,13 +3,15 @@ import {colourOf, titleOf} from "./alarm.js";
 import * as api from "./api.js";
 import {h, setText} from "./dom.js";
 import {bounded, duration, number} from "./format.js";
-import {may, mayOpen} from "./permissions.js";
+import {may, mayOpen, ownTenant} from "./permissions.js";
+import {readPage} from "./search.js";
 import {t} from "./text.js";
 import {badge, code, link, section, table} from "./ui.js";
 
 const ALARMS_SHOWN = 6;
 const CLIENTS_SHOWN = 3;
 const CLIENT_BEHIND_MS = 10000;
+const UNMATCHED = "/mqtt/delayed/unmatched";
 const GROUP_BEHIND_S = 900;  // as in the alert AvocetGroupBehind
 const SINK_GROUP = /^\$share\/\$sink\.([^/]+)\//;
 
@@ -102,6 +104,15 @@ const lateItems = ({delayed_late: n, delayed_late_s: seconds}) => n === 0 ? [] :
   detail: t("attention.late.detail", {n: number(n), age: age(seconds)}),
 }];
 
+/** The alarm about this list is only for operators, because all tenants share it. */
+const unmatchedItems = ({data}) => data.map((first) => ({
+  key: "unmatched",
+  what: t("menu.letters"),
+  to: pageOf("letters", "$delayed"),
+  subject: first.topic,
+  detail: t("letters.unmatched"),
+}));
+
 const explains = (alarm, item) => (alarm.to === item.to && alarm.subject === item.subject) ||
   alarm.name === `sink_failing/${SINK_GROUP.exec(item.subject)?.[1]}`;
 
@@ -117,7 +128,7 @@ export function attentionPanel(page, changed, surveyed) {
     ],
   });
   const element = h("div", {class: "attention", hidden: true}, section(t("attention"), rows.element));
-  const lists = {alarms: [], sinks: [], backlogs: [], clients: []};
+  const lists = {alarms: [], unmatched: [], sinks: [], backlogs: [], clients: []};
 
   // Each list refreshes alone, so that alarms still appear when other routes need a quorum.
   const follow = (name, seconds, read) => page.every(seconds, async () => {
@@ -140,5 +151,7 @@ export function attentionPanel(page, changed, surveyed) {
   if (may("GET /slow_subscriptions"))
     follow("clients", 15, async () => clientItems((await api.get("/slow_subscriptions")).data));
   if (may("GET /sinks")) follow("sinks", 10, async () => sinkItems((await api.get("/sinks")).data));
+  if (ownTenant() !== null && may(`GET ${UNMATCHED}`))
+    follow("unmatched", 30, async () => unmatchedItems(await readPage(UNMATCHED, {limit: 1, payload: "none"}, page.signal)));
   return element;
 }
