@@ -225,7 +225,8 @@ async function enter() {
       }
     },
       t("skip"));
-  show(document.body, skip, menu.frame, h("div", {class: "stage"}, stage));
+  const warnings = document.querySelector(".toasts");  // of the login
+  show(document.body, skip, menu.frame, h("div", {class: "stage"}, stage), warnings);
   route();
 }
 
