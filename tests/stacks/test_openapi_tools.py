@@ -72,6 +72,9 @@ class OpenApiTest(unittest.TestCase):
                 cwd=node.dir, env=env, timeout=1500)
             with self.subTest(method):
                 self.assertEqual(done.returncode, 0)
+        succeeded = set(pathlib.Path(node.dir, "succeeded").read_text().splitlines())
+        self.assertIn("GET /shared_groups/{subscription}/messages", succeeded)
+        self.assertGreater(len(succeeded), 100, "most requests must get past validation")
         self.assertEqual(node.terminate(), 0)
 
 

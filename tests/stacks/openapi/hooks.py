@@ -23,3 +23,10 @@ def before_call(context, case, kwargs):
         case.body = {**common, "type": "http", "url": SETUP["url"]}
     for name in case.body.keys() & {"address", "bind"}:
         case.body[name] = SETUP["address"]
+
+
+@schemathesis.hook
+def after_call(context, case, response):
+    if response.status_code < 300:
+        with open("succeeded", "a") as file:
+            print(case.method, case.path, file=file)
