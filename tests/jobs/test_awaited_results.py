@@ -19,16 +19,15 @@ class AwaitedResultTest(unittest.TestCase):
         shop.unsubscribe("$queue/jobs")
         for job in range(JOBS):
             shop.publish("jobs", b"%d" % job, 1)
-        self.connect()
 
-    def connect(self):
-        self.worker = mqtt.Client(self.node.mqtt, "worker")
+    def connect(self, client_id="worker", **options):
+        self.worker = mqtt.Client(self.node.mqtt, client_id, **options)
         self.worker.subscribe("$queue/jobs", 1, wait=False)
         self.held = collections.deque()
         self.most_held = 0
 
     def read(self):
-        packet = self.worker.receive(60)
+        packet = self.worker.receive()
         self.assertIsNotNone(packet, f"nothing arrives while {len(self.held)} jobs are held")
         if packet.kind == mqtt.PUBLISH:
             self.held.append(packet)
@@ -46,20 +45,22 @@ class AwaitedResultTest(unittest.TestCase):
         self.worker.ack(mqtt.PUBACK, self.held.popleft().id)
 
     def test_a_consumer_that_awaits_each_puback_never_has_more_than_ten_waiting(self):
+        self.connect("paho81234567890")
         for job in range(JOBS):
             self.collect(1)
             time.sleep(3 if job in (0, 100) else 0)
             self.finish_after_puback()
         self.assertLessEqual(self.most_held, 11)
 
-    @tier.deep_only
     def test_a_batch_writer_that_awaits_each_puback_gets_its_batches(self):
+        self.connect()
         for _ in range(JOBS // 16):
             self.collect(16)
             for _ in range(16):
                 self.finish_after_puback()
 
     def test_a_consumer_that_does_not_wait_gets_a_large_window(self):
+        self.connect()
         for _ in range(100):
             self.collect(1)
             result = mqtt.text("results") + self.worker.new_id().to_bytes(2, "big")
@@ -70,9 +71,10 @@ class AwaitedResultTest(unittest.TestCase):
 
     @tier.deep_only
     def test_a_consumer_that_hangs_in_a_long_first_job_raises_an_alarm_and_recovers(self):
-        self.collect(12)
+        self.connect(keepalive=10)
+        self.collect(20)
         self.worker.publish("results", b"done", 1, wait=False)
-        time.sleep(10)
+        time.sleep(11)
         self.worker.close()
         wait_until(lambda: "prefetch=8" in str(self.node.api("/api/v5/alarms")), 10, "the alarm")
         self.connect()
@@ -84,6 +86,16 @@ class AwaitedResultTest(unittest.TestCase):
             else:
                 self.worker.ack(mqtt.PUBACK, self.held.popleft().id)
         self.assertLessEqual(self.most_held, 11)
+
+    @tier.deep_only
+    def test_a_restarted_pool_keeps_its_window(self):
+        self.connect()
+        self.collect(20)
+        self.worker.publish("status", b"busy", 1, wait=False)
+        time.sleep(10)
+        self.worker.close()
+        self.connect()
+        self.collect(20)
 
 
 if __name__ == "__main__":

@@ -8,11 +8,23 @@
 #include "broker/session/session.h"
 
 #include <assert.h>
+#include <ctype.h>
+#include <string.h>
 
 static uint64_t client_key(const struct session *s)
 {
     struct bytes id = session_client_id(s);
     return hash_bytes(id.p, id.len);
+}
+
+/* MqttClient.generateClientId() returns "paho" and a number. Nothing else that
+ * Paho for Java sends distinguishes it from a pool or a batch writer. */
+static bool has_paho_java_id(const struct session *s)
+{
+    struct bytes id = session_client_id(s);
+    struct bytes prefix = bytes_str("paho");
+    return id.len > prefix.len && memcmp(id.p, prefix.p, prefix.len) == 0 &&
+           isdigit(id.p[prefix.len]);
 }
 
 struct consumer *consumer_get(struct session *s)
@@ -29,6 +41,11 @@ struct consumer *consumer_get(struct session *s)
     c->window.has_hung =
         !c->window.fixed && mistake_has_key(MISTAKE_BLOCKED_HANDLER,
                                             client_key(s), JOB_WINDOW_HUNG_MS);
+    if (c->window.has_hung) {
+        c->window.pause_ms = JOB_WINDOW_HUNG_MS;
+    } else if (has_paho_java_id(s)) {
+        c->window.pause_ms = JOB_WINDOW_PAUSE_MS;
+    }
     for (unsigned i = 0; i <= SHARE_PRIORITY_MAX; i++) {
         list_init(&c->ready[i]);
     }
@@ -215,9 +232,16 @@ void consumer_review(struct consumer *c)
 
 void consumer_note_hang(const struct consumer *c)
 {
-    mistake_note_repeated(MISTAKE_BLOCKED_HANDLER,
-                          session_client_id(c->session), client_key(c->session),
-                          1);
+    const struct session *s = c->session;
+    uint32_t silence_ms = (uint32_t)s->host->now_ms - c->window.silent_ms;
+    /* A blocked Paho closes its socket when it misses a PINGRESP. Any other end
+     * may be the restart of a healthy pool, which must keep its window. */
+    if (s->parted || silence_ms < s->keep_alive * 1000U) {
+        mistake_note(MISTAKE_BLOCKED_HANDLER, session_client_id(s));
+    } else {
+        mistake_note_repeated(MISTAKE_BLOCKED_HANDLER, session_client_id(s),
+                              client_key(s), 1);
+    }
 }
 
 static void free_lists(struct u64map *lists)

@@ -71,7 +71,8 @@ static inline void held_job_free(struct held_job *job)
 void job_list_retire(struct job_list *l);
 /* Recomputes what the active lists have in common. */
 void consumer_review(struct consumer *c);
-/* Raises an alarm, and limits the window of this client's next connections. */
+/* Raises an alarm. After a keep-alive time-out, also limits the window of this
+ * client's next connections. */
 void consumer_note_hang(const struct consumer *c);
 /* All jobs have been freed. */
 void consumer_destroy(struct consumer *c);

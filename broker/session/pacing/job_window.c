@@ -79,6 +79,22 @@ static bool ends_pair(const struct job_window *w)
            (w->control.floor - 1U) % JOB_WINDOW_PAIR_ACKS;
 }
 
+static void end_pause(struct job_window *w)
+{
+    w->pause_ms = 0;
+    w->has_hung = false;
+}
+
+static void advance_pause(struct job_window *w, uint32_t now_ms, bool is_full)
+{
+    if (!w->has_paused) {
+        w->has_paused = is_full;
+        w->pause_start_ms = now_ms;
+    } else if (now_ms - w->pause_start_ms >= w->pause_ms) {
+        end_pause(w);
+    }
+}
+
 void job_window_published(struct job_window *w, uint64_t now_ms,
                           enum job_publishing publishing, uint32_t in_flight,
                           bool in_order)
@@ -94,7 +110,7 @@ void job_window_published(struct job_window *w, uint64_t now_ms,
     if (w->fixed || w->reads_ahead) {
         w->awaiting = 0;
     } else if (!in_order || publishing == JOB_PUBLISH_PENDING) {
-        w->has_hung = false;
+        end_pause(w);
         w->awaiting -= (uint8_t)lesser(AWAITING_LOSS, w->awaiting);
     } else if (publishing == JOB_PUBLISHED_NOTHING || beats_round_trip) {
         w->awaiting -= (uint8_t)lesser(1, w->awaiting);
@@ -114,6 +130,9 @@ void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
     window_control_acked(c, now_ms, id, in_flight);
     if (w->fixed) {
         return;
+    }
+    if (!in_order) {
+        end_pause(w);
     }
     if (!in_order && w->fragile_window < JOB_WINDOW_CONCURRENT) {
         w->fragile_window++;
@@ -144,15 +163,15 @@ static bool may_block(const struct job_window *w, uint64_t now_ms,
                       uint64_t due_ms)
 {
     uint64_t silence_ms = (uint32_t)now_ms - w->silent_ms;
-    uint32_t pause_ms = w->has_hung ? JOB_WINDOW_HUNG_MS : JOB_WINDOW_PAUSE_MS;
-    bool pauses = !w->has_paused && silence_ms < pause_ms &&
-                  now_ms + PAUSE_MARGIN * silence_ms < due_ms;
+    bool pauses =
+        w->pause_ms != 0 && now_ms + PAUSE_MARGIN * silence_ms < due_ms;
     return pauses || w->awaiting > AWAITING_MAX / 2;
 }
 
 bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
                      uint64_t due_ms)
 {
+    advance_pause(w, (uint32_t)now_ms, in_flight >= job_window_limit(w));
     uint32_t limit = job_window_limit(w);
     uint32_t ceiling =
         lesser(may_block(w, now_ms, due_ms) ? JOB_WINDOW_UNREAD
@@ -165,8 +184,9 @@ bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
         return false;
     }
     w->silence_window = (uint16_t)lesser(limit * UINT64_C(2), ceiling);
-    w->has_paused |= w->silence_window > JOB_WINDOW_UNREAD;
-    w->has_hung &= !w->has_paused;
+    if (w->silence_window > JOB_WINDOW_UNREAD) {
+        end_pause(w);
+    }
     if (w->fragile_window < w->silence_window) {
         w->fragile_window = w->silence_window;
     }

@@ -30,12 +30,12 @@
  * then takes a round trip, so a larger window gains nothing. Paho for Java
  * stops reading when ten messages wait, and would never see that PUBACK. A
  * consumer that has shown that it reads on is not limited. Until its first job
- * ends, such a consumer looks like one that waits for a batch. So the silence
- * rule pauses at 11 jobs, once for each connection: for 20 s, or for a fifth of
- * the time until a job times out.
+ * ends, such a consumer looks like one that waits for a batch. The caller can
+ * therefore pause the silence rule at 11 jobs, if it has other evidence of
+ * Paho. The pause starts with the first full window, and is never repeated. It
+ * delays a batch by at most a fifth of the time until a job times out.
  *
- * A consumer that has hung nevertheless returns with a window of at most 8 and
- * a pause of five minutes, until it shows that it does not wait for PUBACKs.
+ * A consumer that has hung also has a window of at most 8 during the pause.
  *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
 #ifndef BROKER_SESSION_PACING_JOB_WINDOW_H
@@ -62,6 +62,8 @@ struct job_window {
     uint32_t shortest_ms;          /* job time; UINT32_MAX: none yet */
     uint32_t longest_ms;           /* job time, decaying */
     uint32_t silent_ms;            /* last send, acknowledgement or doubling */
+    uint32_t pause_ms;             /* length, set by the caller; 0: no pause */
+    uint32_t pause_start_ms;       /* valid if `has_paused` */
     uint16_t silence_window;       /* 0: silence has not raised the limit */
     uint16_t fragile_window;       /* caps the window while `fragile` */
     uint8_t concurrent_acks;       /* until the consumer counts as serial */
@@ -69,7 +71,7 @@ struct job_window {
     uint8_t acks;                  /* modulo 256 */
     uint8_t awaiting; /* evidence that it awaits PUBACKs; 0: it does not */
     bool reads_ahead; /* it has read a PUBACK behind many jobs */
-    bool has_paused;  /* silence has raised it beyond JOB_WINDOW_UNREAD */
+    bool has_paused;  /* the pause has started */
     bool has_hung;    /* on a recent connection; set by the caller */
     bool fixed;
     bool fragile; /* the latest job is; set by the caller, unless `fixed` */

@@ -317,11 +317,28 @@ Test(job_window, silence_pauses_once_and_not_until_a_time_out)
 {
     struct job_window w;
     job_window_init(&w, 0, UINT16_MAX);
-    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500 + JOB_WINDOW_PAUSE_MS);
+    w.pause_ms = JOB_WINDOW_PAUSE_MS;
+    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 100 + JOB_WINDOW_PAUSE_MS);
     w.silence_window = 0;
     cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500);
     job_window_init(&w, 0, UINT16_MAX);
+    w.pause_ms = JOB_WINDOW_PAUSE_MS;
     cr_assert_eq(wait_for_batch(&w, 11500), 1500 + 2000);
+}
+
+Test(job_window, the_limit_after_a_hang_ends_without_a_long_silence)
+{
+    struct job_window w;
+    job_window_init(&w, 0, UINT16_MAX);
+    w.has_hung = true;
+    w.pause_ms = JOB_WINDOW_HUNG_MS;
+    for (uint64_t at_ms = 0; at_ms <= JOB_WINDOW_HUNG_MS; at_ms += 10000) {
+        job_window_sent(&w, at_ms, 1, 1, 1);
+        job_window_acked(&w, at_ms, 1, 0, true);
+        cr_assert_eq(job_window_limit(&w), JOB_WINDOW_AWAITING);
+        (void)job_window_tick(&w, at_ms, JOB_WINDOW_AWAITING, UINT64_MAX);
+    }
+    cr_assert_geq(job_window_limit(&w), JOB_WINDOW_CONCURRENT);
 }
 
 Test(job_window, a_consumer_that_has_hung_still_gets_a_batch)
@@ -329,7 +346,8 @@ Test(job_window, a_consumer_that_has_hung_still_gets_a_batch)
     struct job_window w;
     job_window_init(&w, 0, UINT16_MAX);
     w.has_hung = true;
-    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500 + JOB_WINDOW_HUNG_MS);
+    w.pause_ms = JOB_WINDOW_HUNG_MS;
+    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 100 + JOB_WINDOW_HUNG_MS);
     cr_assert_not(w.has_hung);
 }
 
