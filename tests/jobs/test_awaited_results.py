@@ -38,10 +38,13 @@ class AwaitedResultTest(unittest.TestCase):
         while len(self.held) < count:
             self.read()
 
-    def finish_after_puback(self):
+    def publish_result(self):
         self.worker.publish("results", b"done", 1, wait=False)
         while self.read() != mqtt.PUBACK:
             pass
+
+    def finish_after_puback(self):
+        self.publish_result()
         self.worker.ack(mqtt.PUBACK, self.held.popleft().id)
 
     def test_a_consumer_that_awaits_each_puback_never_has_more_than_ten_waiting(self):
@@ -51,6 +54,19 @@ class AwaitedResultTest(unittest.TestCase):
             time.sleep(3 if job in (0, 100) else 0)
             self.finish_after_puback()
         self.assertLessEqual(self.most_held, 11)
+
+    def test_a_pool_that_awaits_each_puback_and_acknowledges_in_order_is_not_limited(self):
+        self.connect()
+        for _ in range(JOBS // 2):
+            self.collect(2)
+            time.sleep(0.1)
+            for _ in range(2):
+                self.publish_result()
+            for _ in range(2):
+                self.worker.ack(mqtt.PUBACK, self.held.popleft().id)
+            if self.most_held > 11:
+                break
+        self.assertGreater(self.most_held, 11)
 
     def test_a_batch_writer_that_awaits_each_puback_gets_its_batches(self):
         self.connect()

@@ -86,7 +86,8 @@ INLINED enum job_publishing publishing_of(const struct consumer *c)
 {
     const struct session *s = c->session;
     if (s->publisher->messages == c->published) {
-        return JOB_PUBLISHED_NOTHING;
+        return c->published_several ? JOB_PUBLISHED_EARLIER
+                                    : JOB_PUBLISHED_NOTHING;
     }
     return s->sent_packets == c->answered || acks_open(s) > 0 ||
                    s->out->bytes > 0
@@ -109,8 +110,11 @@ INLINED void adapt_window(struct consumer *c, const struct held_job *job)
     uint64_t now_ms = c->session->host->now_ms;
     bool in_order = c->sent.next == &job->link;
     if (c->session->publisher != NULL) {
+        /* A mix of QoS 1 and 2 is no sign of a pool. */
         job_window_published(&c->window, now_ms, publishing_of(c),
-                             consumer_in_flight(c), in_order);
+                             consumer_in_flight(c), in_order || !c->unordered);
+        c->published_several =
+            c->session->publisher->messages > c->published + 1;
         forget_publishing(c);
     }
     job_window_acked(&c->window, now_ms, job->packet_id, consumer_in_flight(c),

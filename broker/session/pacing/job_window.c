@@ -26,6 +26,7 @@
 #define AWAITING_MAX  32U
 #define AWAITING_GAIN 2U
 #define AWAITING_LOSS 3U
+#define AWAITING_POOL 24U /* outweighs the gains between two pairs */
 
 static uint32_t lesser(uint64_t a, uint32_t b)
 {
@@ -109,10 +110,13 @@ void job_window_published(struct job_window *w, uint64_t now_ms,
         publishing == JOB_PUBLISH_ANSWERED && in_flight >= JOB_WINDOW_UNREAD;
     if (w->fixed || w->reads_ahead) {
         w->awaiting = 0;
-    } else if (!in_order || publishing == JOB_PUBLISH_PENDING) {
+    } else if (!in_order ||
+               (publishing == JOB_PUBLISHED_EARLIER && beats_round_trip)) {
+        w->awaiting -= (uint8_t)lesser(AWAITING_POOL, w->awaiting);
+    } else if (publishing == JOB_PUBLISH_PENDING) {
         end_pause(w);
         w->awaiting -= (uint8_t)lesser(AWAITING_LOSS, w->awaiting);
-    } else if (publishing == JOB_PUBLISHED_NOTHING || beats_round_trip) {
+    } else if (publishing != JOB_PUBLISH_ANSWERED || beats_round_trip) {
         w->awaiting -= (uint8_t)lesser(1, w->awaiting);
     } else {
         bool is_first = w->shortest_ms == UINT32_MAX;

@@ -29,9 +29,12 @@
  * A serial consumer that awaits a PUBACK in its jobs gets at most 8. Each job
  * then takes a round trip, so a larger window gains nothing. Paho for Java
  * stops reading when ten messages wait, and would never see that PUBACK. A
- * consumer that has shown that it reads on is not limited. Until its first job
- * ends, such a consumer looks like one that waits for a batch. The caller can
- * therefore pause the silence rule at 11 jobs, if it has other evidence of
+ * consumer that has shown that it reads on is not limited. Nor is a pool, which
+ * publishes both results of a pair before it acknowledges either job, or
+ * acknowledges out of order.
+ *
+ * Until its first job ends, Paho looks as if it waited for a batch. The caller
+ * can therefore pause the silence rule at 11 jobs, if it has other evidence of
  * Paho. The pause starts with the first full window, and is never repeated. It
  * delays a batch by at most a fifth of the time until a job times out.
  *
@@ -91,8 +94,9 @@ static inline void job_window_sent(struct job_window *w, uint64_t now_ms,
 /* What the consumer has published since its previous acknowledgement. */
 enum job_publishing {
     JOB_PUBLISHED_NOTHING,
-    JOB_PUBLISH_ANSWERED, /* it may have waited for the answer */
-    JOB_PUBLISH_PENDING,  /* it cannot have read the answer yet */
+    JOB_PUBLISHED_EARLIER, /* nothing, but several messages before that one */
+    JOB_PUBLISH_ANSWERED,  /* it may have waited for the answer */
+    JOB_PUBLISH_PENDING,   /* it cannot have read the answer yet */
 };
 /* Call directly before job_window_acked(). */
 void job_window_published(struct job_window *w, uint64_t now_ms,
@@ -131,7 +135,8 @@ static inline uint32_t job_window_limit(const struct job_window *w)
     if (w->silence_window != 0) {
         return w->silence_window;
     }
-    bool withholds = job_window_is_serial(w) && window > 1 &&
+    bool withholds = (job_window_is_serial(w) || w->awaiting > 0) &&
+                     window > 1 &&
                      w->acks % JOB_WINDOW_PAIR_ACKS == JOB_WINDOW_PAIR_ACKS - 1;
     return withholds ? window - 1 : window;
 }
