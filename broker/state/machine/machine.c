@@ -108,6 +108,14 @@ struct rows *machine_rows(struct machine *m)
     return m->rows;
 }
 
+/* Those that waited for a packet id become ready, as they would in a load. */
+static void review_sessions(struct machine *m)
+{
+    LIST_FOREACH_LINK (it, &m->sessions.all) {
+        session_review(m, container_of(it, struct session, all));
+    }
+}
+
 static void enter(struct machine *m, const struct machine_at *at)
 {
     m->at = *at;
@@ -126,6 +134,9 @@ static void enter(struct machine *m, const struct machine_at *at)
         groups_begin(m->groups, at->index, at->stamp_ms);
     }
     groups_set_level(m->groups, m->level);
+    if (m->level >= RENUMBER_LEVEL) {
+        review_sessions(m);
+    }
 }
 
 void machine_level_raised(struct machine *m, const struct machine_at *at)

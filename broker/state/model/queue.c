@@ -357,6 +357,18 @@ static uint64_t next_number(const struct queue *q)
     return q->handed + 1 < q->first ? q->first : q->handed + 1;
 }
 
+static bool exceeds_span(const struct queue *q)
+{
+    return next_number(q) - q->first >= QUEUE_SPAN;
+}
+
+/* The next packet id may be in use, and renumbering cannot skip it. */
+static bool awaits_packet_id(const struct machine *m, const struct queue *q)
+{
+    return exceeds_span(q) && (machine_level(m) < RENUMBER_LEVEL ||
+                               q->inflight > QUEUE_STRAGGLERS_MAX);
+}
+
 static bool window_open(const struct machine *m, const struct session *s)
 {
     const struct queue *q = &s->durable->queue;
@@ -367,7 +379,7 @@ static bool window_open(const struct machine *m, const struct session *s)
                         ? q->inflight - q->outside < window &&
                               q->inflight_bytes < QUEUE_WINDOW_BYTES
                         : q->inflight < window;
-    return has_room && next_number(q) - q->first < QUEUE_SPAN;
+    return has_room && !awaits_packet_id(m, q);
 }
 
 bool queue_takes_any(const struct machine *m, const struct session *s)
@@ -412,33 +424,14 @@ static void drop_expired(struct machine *m, struct entry *e)
     entry_finish(m, e, 0);
 }
 
-static bool awaits_packet_id(const struct machine *m, const struct session *s)
-{
-    const struct queue *q = &s->durable->queue;
-    return q->waiting > 0 && next_number(q) - q->first >= QUEUE_SPAN &&
-           session_served(m, s);
-}
-
-/* Returns whether that lets the hand-over continue. */
-static bool skip_packet_ids(struct machine *m, struct session *s)
-{
-    struct queue *q = &s->durable->queue;
-    if (!awaits_packet_id(m, s) || machine_level(m) < RENUMBER_LEVEL ||
-        q->inflight > QUEUE_STRAGGLERS_MAX) {
-        return false;
-    }
-    session_touch(m, s);
-    ring_renumber_waiting(q, m->rows);
-    return queue_stalled(m, s);
-}
-
 /* Packet ids follow from the numbers, so one that the client never acknowledges
  * stops all others in the end, unless it becomes a straggler. Only a new
  * connection frees it. */
 static void free_packet_ids(struct machine *m, const struct session *s)
 {
     const struct queue *q = &s->durable->queue;
-    if (q->taken > 0 && awaits_packet_id(m, s) && machine_level(m) >= 2 &&
+    if (q->taken > 0 && q->waiting > 0 && awaits_packet_id(m, q) &&
+        machine_level(m) >= 2 && session_served(m, s) &&
         machine_concern(m, s->node)) {
         m->opt.events->close_connection(m->opt.ctx, s->node, s->conn,
                                         s->row.key, REASON_QUOTA_EXCEEDED);
@@ -451,7 +444,7 @@ void queue_hand_over(struct machine *m, struct session *s)
     if (queue_stalled(m, s)) {
         session_touch(m, s);
     }
-    while (queue_stalled(m, s) || skip_packet_ids(m, s)) {
+    while (queue_stalled(m, s)) {
         struct entry *e = next_waiting(q);
         prefetch_behind(q, e->seq);
         if (is_expired(m, e)) {
@@ -463,7 +456,11 @@ void queue_hand_over(struct machine *m, struct session *s)
             continue;
         }
         if (!window_open(m, s)) {
-            continue; /* numbers were passed */
+            break; /* numbers were passed */
+        }
+        if (exceeds_span(q)) {
+            ring_renumber_waiting(q, m->rows);
+            continue;
         }
         waiting_sub(q, e);
         inflight_add(q, e);

@@ -397,9 +397,35 @@ Test(queue, at_level_4_a_backlog_waits_for_a_packet_id)
     cr_assert_eq(session_of(f, "c").queued, 66000 - 65535);
     fixture_check(f);
     f->at.level = RENUMBER_LEVEL;
-    (void)send(1);
+    (void)PUBLISH(f, .topic = "other", .payload = "x", .qos = 1);
+    fixture_again(f);
+    cr_assert_eq(fixture_work(f), 1, "the upgrade ends the wait");
     cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 65538);
-    cr_assert_eq(session_of(f, "c").inflight, 3 + 66001 - 65535);
+    cr_assert_eq(session_of(f, "c").inflight, 3 + 66000 - 65535);
+    fixture_check(f);
+}
+
+/* With a limit in bytes, they are queued only while the window is open. */
+Test(queue, retained_messages_skip_the_packet_ids_in_use)
+{
+    f->at.level = RENUMBER_LEVEL;
+    struct command c = open_command(&(struct open_options){
+        .node = 1, .conn = 1, .client = "c", .expiry_s = NEVER});
+    c.open.queue_bytes_max = 1000;
+    (void)fixture_apply(f, 1, &c);
+    s = f->session;
+    (void)SUBSCRIBE(f, .node = 1, .conn = 1, .session = s, .filter = "t",
+                    .qos = 1);
+    (void)send(1);
+    for (uint64_t seq = 2; seq <= QUEUE_SPAN; seq++) {
+        (void)send(1);
+        (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, seq, 1);
+    }
+    (void)PUBLISH(f, .topic = "r", .payload = "x", .qos = 1, .retain = true);
+    (void)SUBSCRIBE(f, .node = 1, .conn = 1, .session = s, .filter = "r",
+                    .qos = 1);
+    (void)fixture_work(f);
+    cr_assert_eq(session_of(f, "c").inflight, 2);
     fixture_check(f);
 }
 
