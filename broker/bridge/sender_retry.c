@@ -120,16 +120,24 @@ static struct transfer *find_probe(const struct sender_topic *topic)
     return topic->refusal == REFUSAL_NO_ROOM ? NULL : in_turn;
 }
 
+/* Incoming messages wait for a full queue without a time limit, because
+ * $misaddressed deletes at its bound. Even a message above the queue's
+ * max_bytes passes once a consumer is idle. */
+static bool awaits_local_room(const struct sender *s,
+                              const struct sender_topic *topic)
+{
+    return s->peer->side == SIDE_LOCAL && topic->refusal == REFUSAL_NO_ROOM;
+}
+
 /* A queue with a limit in bytes accepts a small message although it is full. So
- * that proves little, and messages that can wait do. Incoming ones wait in the
- * remote session. */
+ * that proves little, and messages that can wait do. */
 static bool is_probe_due(const struct sender *s,
                          const struct sender_topic *topic)
 {
-    bool can_wait = topic->refusal == REFUSAL_NO_ROOM &&
-                    (s->has_disk || s->peer->side == SIDE_LOCAL);
-    return s->peer->now_ms - topic->since_ms >=
-           (can_wait ? PATIENCE_LONG_MS : PROBE_AFTER_MS);
+    bool can_wait = topic->refusal == REFUSAL_NO_ROOM && s->has_disk;
+    return !awaits_local_room(s, topic) &&
+           s->peer->now_ms - topic->since_ms >=
+               (can_wait ? PATIENCE_LONG_MS : PROBE_AFTER_MS);
 }
 
 static bool is_hopeless(const struct sender *s, const struct transfer *t)
@@ -140,7 +148,8 @@ static bool is_hopeless(const struct sender *s, const struct transfer *t)
         return blocked_ms >= PROBE_AFTER_MS;
     }
     bool may_be_full = topic->refusal == REFUSAL_NO_ROOM || topic->count > 1;
-    return topic->others_pass && topic->failures > 2 &&
+    return !awaits_local_room(s, topic) && topic->others_pass &&
+           topic->failures > 2 &&
            blocked_ms >= (may_be_full && s->has_disk ? PATIENCE_LONG_MS
                                                      : PATIENCE_SHORT_MS);
 }

@@ -313,10 +313,25 @@ class BridgeTest(unittest.TestCase):
         worker.subscribe("$queue/out", 1)
         self.assertEqual([worker.message().payload for _ in payloads], payloads)
 
-    def test_an_incoming_message_is_kept(self):
+    def test_an_incoming_message_waits_with_an_alarm(self):
         remote = self.start()
         node = self.bridge(remote, "topic # in 1 to/ from/", self.FULL)
-        self.refuse_and_replay(node, remote, node)
+        wait_until(lambda: "from/#" in str(remote.api("/api/v5/subscriptions")), 60, "the bridge")
+        client = self.connect(remote)
+        payloads = [b"accepted", b"refused"]
+        for payload in payloads:
+            client.publish("from/full", payload, 1)
+
+        def is_stalled():
+            client.publish("from/other", "x", 1)
+            return "bridge_stalled" in alarms(node)
+        wait_until(is_stalled, 120, "the alarm")
+        node.kill()
+        node.start()
+        node.wait_serving()
+        worker = self.connect(node)
+        worker.subscribe("$queue/to/full", 1)
+        self.assertEqual([worker.message().payload for _ in payloads], payloads)
 
     def test_a_replay_does_not_replace_a_newer_retained_message(self):
         remote = self.start("max_packet_size 2000")

@@ -158,16 +158,31 @@ class RefusalTest(BridgeCase):
     @unittest.skipUnless(MOSQUITTO, "Mosquitto is not installed")
     def test_incoming_messages_wait_for_a_queue_that_is_full_in_bytes(self):
         hub = self.own(mosquitto())
-        node = self.start_bridge(hub.port, V5, "topic full in 1",
+        node = self.start_bridge(hub.port, V5, "topic full in 1", "topic good in 1",
                                  "shared_group $queue/full max_bytes=150000")
         here, there = self.client(node.mqtt), self.client(hub.port)
         publish_all(there, (("full", p) for p in numbers(100, 10000)))
         self.await_status(node, state="retrying")
         there.publish("full", "100", 1)
-        time.sleep(17)
+        there.publish("full", "101".ljust(200000), 1)  # only an idle consumer can accept it
+        for _ in range(45):
+            there.publish("good", "passes", 1)
+            time.sleep(1)
         self.assertEqual(len(node.api("/api/v5/mqtt/misaddressed")[1]["data"]), 0)
         here.subscribe("$queue/full", 1)
-        self.assertEqual({int(here.message().payload) for _ in range(101)}, set(range(101)))
+        self.assertEqual({int(here.message().payload) for _ in range(102)}, set(range(102)))
+
+    def test_an_incoming_message_beyond_the_retained_limit_arrives_once(self):
+        hub = self.start()
+        node = self.start_bridge(hub.mqtt, V5, "topic t in 1", "max_retained_messages 1")
+        here, there = self.client(node.mqtt), self.client(hub.mqtt)
+        here.publish("other", "fills the store", 1, retain=True)
+        here.subscribe("t", 1)
+        for payload in numbers(5):
+            there.publish("t", payload, 1, retain=True)
+            self.assertEqual(here.message().payload, payload)
+        self.await_status(node, received=5)
+        self.await_alarm(node, "messages_dropped")
 
     def test_an_incoming_message_above_the_size_limit_does_not_block_its_topic(self):
         hub = self.start()

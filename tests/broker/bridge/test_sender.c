@@ -205,6 +205,28 @@ Test(sender, a_full_topic_is_given_up_after_an_hour)
     cr_assert_eq(ends[TRANSFER_GIVEN_UP], 3);
 }
 
+static unsigned refuse_large(const struct packet_publish *m, unsigned number)
+{
+    return m->payload.len > 2 ? refusal : 0;
+}
+
+Test(sender, incoming_messages_wait_for_room_without_a_time_limit)
+{
+    peer.side = SIDE_LOCAL;
+    sender.has_disk = false;
+    verdict = refuse_large;
+    add_sized("full", 500);
+    add_sized("full", 500);
+    run(1000);
+    add("full", 1);
+    run_with_bystander(4000);
+    cr_assert_eq(ends[TRANSFER_GIVEN_UP], 0);
+    cr_assert_eq(ends[TRANSFER_ACCEPTED], 4000);
+    refusal = 0;
+    run(10000);
+    expect_in_order(1, 3);
+}
+
 Test(sender, a_message_that_closes_the_connection_does_not_stop_its_topic)
 {
     verdict = refuse_first;
