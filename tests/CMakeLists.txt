@@ -335,7 +335,10 @@ if(TARGET avocetd AND PYTHON3)
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_trouble.py)
   add_test(NAME dashboard_proxy
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_behind_proxy.py)
-  set_tests_properties(dashboard dashboard_trouble dashboard_proxy PROPERTIES TIMEOUT 800 LABELS system
+  add_test(NAME dashboard_queues
+    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_queues.py)
+  set_tests_properties(dashboard dashboard_trouble dashboard_proxy dashboard_queues
+    PROPERTIES TIMEOUT 800 LABELS system
     PROCESSORS 3 ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
 
   # Every statement of the standards, over every transport.
@@ -408,6 +411,7 @@ if(TARGET avocetd AND PYTHON3)
   # The most expensive files take turns, so that the second tier keeps to its time.
   deep_only(system_proxy_suites)
   rotate(proxies system_proxy dashboard_proxy)
+  rotate(queue_pages dashboard_trouble dashboard_queues)
   rotate(artifacts dashboard deploy_chart deploy_files)
   rotate(releases deploy_upgrade deploy_rollback)
   rotate(operations system_admin_operate system_resources)
