@@ -73,7 +73,7 @@ def step(job, name, argument=None):
         case "enqueue":
             return client.enqueue(argument, [])
         case "abandoned":
-            return job.abandoned.is_set()
+            return bool(job.abandoned)
         case "until_abandoned":
             return asyncio.to_thread(job.abandoned.wait) if ASYNC else job.abandoned.wait()
         case "close":

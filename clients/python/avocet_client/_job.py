@@ -18,6 +18,13 @@ class Result(NamedTuple):
     properties: dict[str, str]
 
 
+class Flag(threading.Event):
+    """An event that is true only while it is set, so that `if job.abandoned:` works."""
+
+    def __bool__(self) -> bool:
+        return self.is_set()
+
+
 class Job:
     """One attempt at a job. A unit test can construct one, and read `result` afterwards.
 
@@ -35,7 +42,7 @@ class Job:
         self.properties = check_properties(properties)
         self.id = id
         self.attempt = attempt
-        self.abandoned = threading.Event()
+        self.abandoned: threading.Event = Flag()
         self.result: Result | None = None
         self._encode = encode
         self._decode = decode
