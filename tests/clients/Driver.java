@@ -97,6 +97,10 @@ final class Driver {
       case "connect" -> client = connect(args.get(0), options);
       case "release" -> RELEASED.complete(null);
       case "close" -> client.close();
+      case "exit" -> {
+        Runtime.getRuntime().addShutdownHook(new Thread(client::close));
+        System.exit(3);
+      }
       case "work" -> client.work(workOptions(args.get(0), options), Driver::handle);
       case "enqueue" -> {
         Message message = message(args, 0, options);

@@ -82,6 +82,7 @@ class Proxy:
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.mqtt = self.listener.getsockname()[1]
         self.muted = self.deaf = self.cutting = self.stopping = False
+        self.refusing, self.refused = False, 0  # closes new connections, and counts them
         self.peers = {}
         self.thread = threading.Thread(target=self.serve)
         self.thread.start()
@@ -90,7 +91,10 @@ class Proxy:
         while not self.stopping:
             unended = [peer for peer in self.peers if not self.held[peer] or self.held[peer][-1][1]]
             for source in select.select([self.listener, *unended], [], [], 0.02)[0]:
-                if source is self.listener:
+                if source is self.listener and self.refusing:
+                    source.accept()[0].close()
+                    self.refused += 1
+                elif source is self.listener:
                     near = source.accept()[0]
                     far = socket.create_connection(("127.0.0.1", self.node.mqtt))
                     self.peers |= {near: far, far: near}

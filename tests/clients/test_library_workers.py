@@ -75,6 +75,55 @@ class Workers:
         self.assertEqual(len(client.seen(began=self.topic)), 3)
         self.wait_for_group(member_count=0, unfinished=5, depth=5)
 
+    def closing_worker(self, node):
+        """A worker with free slots, whose close() waits for one job. Another job is queued."""
+        client = self.worker(node, concurrency=3)
+        self.enqueue(client, [WAIT, ["abandoned"]])
+        client.expect(began=self.topic)
+        closing = client.send("close")
+        wait_until(self.leaving, "it has unsubscribed")
+        mqtt.Client(self.node.mqtt).publish(self.topic, "[]", qos=1)
+        return client, closing
+
+    def leaving(self):
+        return {each["clientid"] for each in self.group()["members"] if each.get("leaving")}
+
+    def test_close_keeps_a_running_job_across_a_reconnect(self):
+        client, closing = self.closing_worker(proxy := self.proxy())
+        first = self.leaving()
+        proxy.cut()
+        wait_until(lambda: any(self.leaving() - first), "it is back, and has unsubscribed again")
+        client.call("release")
+        client.expect(id=closing)
+        self.assertIs(client.expect(ended=self.topic)["results"][1], False)
+        self.wait_for_group(member_count=0, unfinished=1)
+        self.assertEqual(len(client.seen(began=self.topic)), 1)
+
+    def disconnect_and_release(self, client, proxy):
+        proxy.refusing = True
+        proxy.cut()
+        wait_until(lambda: proxy.refused >= 4, "both connections try again")
+        client.call("release")
+        client.expect(ended=self.topic)
+
+    @tier.deep_only
+    def test_close_acknowledges_a_job_that_ended_without_a_connection(self):
+        client, closing = self.closing_worker(proxy := self.proxy())
+        self.disconnect_and_release(client, proxy)
+        proxy.refusing = False
+        client.expect(id=closing)
+        self.assertEqual(client.seen(attempt=2), [])
+        self.wait_for_group(member_count=0, unfinished=2 - len(client.seen(ended=self.topic)))
+
+    @tier.deep_only
+    def test_close_ends_although_no_node_returns(self):
+        client, closing = self.closing_worker(proxy := self.proxy())
+        self.disconnect_and_release(client, proxy)
+        client.expect(id=closing)
+        client.process.stdin.close()
+        self.assertEqual(client.process.wait(60), 0)
+        self.wait_for_group(member_count=0, unfinished=2)
+
     def test_jobs_are_kept_across_a_reconnect_however_they_end(self):
         self.group(max_deliveries=2, retry_min_s=0)
         self.group(topic=(results := self.topic + "/results"), declared=True)

@@ -7,7 +7,7 @@ import tier
 from library_case import JAVA, JAVA_FUTURES, LibraryCase
 from test_library_calls import Calls
 from test_library_features import Features
-from test_library_workers import Workers
+from test_library_workers import WAIT, Workers
 
 
 class LinterTest(unittest.TestCase):
@@ -27,6 +27,17 @@ class FuturesTest(Calls, LibraryCase):
 
 class WorkersTest(Workers, LibraryCase):
     library = JAVA
+
+    def test_a_shutdown_hook_does_not_wait_for_the_handler_that_exits(self):
+        self.group(max_deliveries=1)
+        client = self.worker(concurrency=2)
+        self.enqueue(client, [WAIT])
+        self.enqueue(client, [["exit"]])
+        self.wait_for_group(dead_letters_stored=1, unfinished=1)
+        self.assertEqual(self.errors(), ["AvocetError: the handler called System.exit()"])
+        client.send("release")
+        self.assertEqual(client.process.wait(60), 3)
+        self.wait_for_group(dead_letters_stored=1, unfinished=0)
 
 
 class FeaturesTest(Features, LibraryCase):

@@ -32,6 +32,11 @@ export class Claims {
     for (const job of this.#detached.values()) job.loseAfter(RESEND_WAIT_MS);
   }
 
+  /** The started jobs that the broker may still send again. */
+  get awaited(): Delivery[] {
+    return [...this.#detached.values()].filter((job) => !job.lost);
+  }
+
   /** Whether this is a job that has already begun or succeeded, and so must not run. */
   recognize(copy: Delivery): boolean {
     const job = this.#detached.get(copy.id);

@@ -57,6 +57,8 @@ export class Worker {
   readonly #claims = new Claims();
   readonly #idle = new Waiters();
   readonly #membership = new Semaphore(1);
+  /** It may still be subscribing. */
+  #latest?: RemoteConnection;
   /** The connection that has subscribed. */
   #member?: RemoteConnection;
   #qos0Bytes = 0;
@@ -98,42 +100,50 @@ export class Worker {
 
   async close(): Promise<void> {
     this.#closing = true;
-    this.#link.stop();
-    this.#claims.giveUp();
-    // No job follows the UNSUBACK, nor the loss of the connection.
+    if (!this.#link.current && ![...this.#jobs].some((job) => job.started)) this.#link.stop();
+    // No job follows the UNSUBACK. After a reconnect, there is another one to wait for.
     await this.#updateMembership();
-    while (this.#jobs.size > 0) await this.#idle.wait();
+    while (this.#jobs.size > 0) {
+      await this.#idle.wait();
+      await this.#updateMembership();
+      await nextIteration(); // the link adopts a connection that has just been prepared
+    }
     await this.#link.close();
   }
 
   async #prepare(connection: RemoteConnection): Promise<void> {
+    this.#latest = connection;
     void connection.ended.then(() => this.#detachAll());
     connection.onMessage = (message) => void this.#process(connection, message);
     await this.#joinOrLeave(connection);
     this.#claims.subscribed();
+    void Promise.all(this.#claims.awaited.map((job) => job.isBound()))
+      .then(() => this.#updateMembership());
   }
 
   #detachAll(): void {
     for (const job of this.#jobs) {
-      if (!job.started || !job.id || this.#closing) job.lose();
+      if (!job.started || !job.id) job.lose();
     }
     this.#claims.disconnected([...this.#jobs].filter((job) => !job.lost));
   }
 
-  get #wantsJobs(): boolean {
-    return !this.#closing && this.#overdue <= this.#concurrency;
+  /** A closing worker subscribes only to get its started jobs back. */
+  get #wantedJobs(): number {
+    if (this.#overdue > this.#concurrency) return 0;
+    return this.#closing ? this.#claims.awaited.length : this.#concurrency;
   }
 
   async #joinOrLeave(connection: RemoteConnection): Promise<void> {
-    const properties = {
-      'job-properties': 'true',
-      'job-concurrency': String(this.#concurrency),
-      'job-token': this.#claims.token,
-    };
     await this.#membership.acquire();
     try {
-      while (this.#wantsJobs !== (this.#member === connection)) {
-        const join = this.#wantsJobs;
+      while ((this.#wantedJobs > 0) !== (this.#member === connection)) {
+        const join = this.#wantedJobs > 0;
+        const properties = {
+          'job-properties': 'true',
+          'job-concurrency': String(this.#wantedJobs),
+          'job-token': this.#claims.token,
+        };
         for (const filter of this.#subscriptions) {
           const answer = await (
             join ? connection.subscribe(filter, properties) : connection.unsubscribe(filter));
@@ -147,8 +157,9 @@ export class Worker {
   }
 
   async #updateMembership(): Promise<void> {
-    const { current } = this.#link;
-    if (current) await this.#joinOrLeave(current).catch((error: Error) => current.drop(error));
+    const latest = this.#latest;
+    if (!latest || latest.error) return;
+    await this.#joinOrLeave(latest).catch((error: Error) => latest.drop(error));
   }
 
   async #process(connection: RemoteConnection, message: Received): Promise<void> {

@@ -36,6 +36,10 @@ class Claims:
         for job in self._detached.values():
             job.lose_after(RESEND_WAIT_S)
 
+    def awaited(self) -> list[Delivery]:
+        """The started jobs that the broker may still send again."""
+        return [job for job in self._detached.values() if not job.lost]
+
     def recognize(self, copy: Delivery) -> bool:
         """Whether this is a job that has already begun or succeeded, and so must not run."""
         if job := self._detached.pop(copy.id, None):

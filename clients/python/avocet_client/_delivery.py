@@ -83,7 +83,7 @@ class Delivery(Job):
         if not self.id:
             return False
         if not completed:
-            await (self._is_bound() if error is None else self._reject(error))
+            await (self.is_bound() if error is None else self._reject(error))
         self.connection.acknowledge(self.packet_id)
         return error is None and not self.lost
 
@@ -93,13 +93,13 @@ class Delivery(Job):
         self._changed.set()
         self._changed.clear()
 
-    async def _is_bound(self) -> bool:
+    async def is_bound(self) -> bool:
         while self.connection.error and not self.lost:
             await self._changed.wait()
         return not self.lost
 
     async def _send(self, message: Message) -> Answer:
-        while await self._is_bound():
+        while await self.is_bound():
             connection = self.connection
             with contextlib.suppress(UnavailableError, UnknownOutcomeError):
                 answer = await connection.publish(message)

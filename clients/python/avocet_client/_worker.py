@@ -1,6 +1,7 @@
 """Runs the jobs of some groups. Handlers never run on the network thread, which owns the rest."""
 import asyncio
 import functools
+from collections.abc import Coroutine
 
 from ._claims import Claims
 from ._connection import FAILURE, Connection, Message
@@ -44,6 +45,7 @@ class Worker:
         self._in_time = self._overdue = 0  # running handlers
         self._watchers: set[asyncio.Task[None]] = set()
         self._membership = asyncio.Lock()
+        self._latest: Connection | None = None  # it may still be subscribing
         self._member: Connection | None = None  # the connection that has subscribed
         self._closing = False
 
@@ -53,30 +55,47 @@ class Worker:
 
     async def close(self) -> None:
         self._closing = True
-        self.link.stop()
-        self._claims.give_up()
-        # No job follows the UNSUBACK, nor the loss of the connection.
+        if not self.link.current and self._waiting.issuperset(self._jobs):
+            self.link.stop()
+        # No job follows the UNSUBACK. After a reconnect, there is another one to wait for.
         await self._update_membership()
         while self._jobs:
             await asyncio.wait(self._jobs.values())
+            await self._update_membership()
         await self.link.close()
         self._pool.close()
 
     async def _prepare(self, connection: Connection) -> None:
+        self._latest = connection
         connection.on_message = functools.partial(self._accept, connection)
         connection.on_end = self._detach_all
         self._extend(connection)
         await self._join_or_leave(connection)
         self._claims.subscribed()
+        if self._claims.awaited():
+            self._watch(self._watch_claims())
 
-    def _wants_jobs(self) -> bool:
-        return not self._closing and self._overdue <= self._concurrency
+    def _watch(self, coroutine: Coroutine[None, None, None]) -> None:
+        watcher = asyncio.create_task(coroutine)
+        self._watchers.add(watcher)
+        watcher.add_done_callback(self._watchers.discard)
+
+    async def _watch_claims(self) -> None:
+        for job in self._claims.awaited():
+            await job.is_bound()
+        await self._update_membership()
+
+    def _wanted_jobs(self) -> int:
+        """A closing worker subscribes only to get its started jobs back."""
+        if self._overdue > self._concurrency:
+            return 0
+        return len(self._claims.awaited()) if self._closing else self._concurrency
 
     async def _join_or_leave(self, connection: Connection) -> None:
-        properties = {"job-properties": "true", "job-concurrency": str(self._concurrency),
-                      "job-token": self._claims.token}
         async with self._membership:
-            while (join := self._wants_jobs()) != (self._member is connection):
+            while (join := self._wanted_jobs() > 0) != (self._member is connection):
+                properties = {"job-properties": "true", "job-token": self._claims.token,
+                              "job-concurrency": str(self._wanted_jobs())}
                 for subscription in self._subscriptions:
                     answer = await (connection.subscribe(subscription, properties) if join
                                     else connection.unsubscribe(subscription))
@@ -85,7 +104,7 @@ class Worker:
                 self._member = connection if join else None
 
     async def _update_membership(self) -> None:
-        if connection := self.link.current:
+        if (connection := self._latest) and not connection.error:
             try:
                 await self._join_or_leave(connection)
             except AvocetError as error:
@@ -103,12 +122,13 @@ class Worker:
         log.error("%s stops: %s", self._name, why)
         self.link.stop()
         connection.drop(AvocetError(why))
+        self._claims.give_up()
 
     def _detach_all(self) -> None:
         for job, task in self._jobs.items():
             if job in self._waiting:
                 task.cancel()
-            if job in self._waiting or self._closing or not job.id:
+            if job in self._waiting or not job.id:
                 job.lose()
         self._claims.disconnected(
             [job for job, task in self._jobs.items() if not job.lost and not task.done()])
@@ -161,9 +181,7 @@ class Worker:
         job.expire()
         invocation.cancel()
         self._overdue += 1
-        watcher = asyncio.create_task(self._watch_overdue(running))
-        self._watchers.add(watcher)
-        watcher.add_done_callback(self._watchers.discard)
+        self._watch(self._watch_overdue(running))
         if self._overdue == self._concurrency + 1:
             log.error("%s pauses: %d handlers are running past their time limit",
                       self._name, self._overdue)

@@ -2,6 +2,7 @@ package avocet.client;
 
 import java.util.ArrayDeque;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
@@ -54,6 +55,11 @@ final class Claims {
 
   void subscribed() {
     detached.values().forEach(delivery -> delivery.loseAfter(RESEND_WAIT_MS));
+  }
+
+  /** Returns the started jobs that the broker may still send again. */
+  List<Delivery> awaited() {
+    return detached.values().stream().filter(delivery -> !delivery.isLost()).toList();
   }
 
   /** Returns whether this is a job that has already begun or succeeded, and so must not run. */

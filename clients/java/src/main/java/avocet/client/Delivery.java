@@ -114,7 +114,7 @@ final class Delivery {
     changed = new CompletableFuture<>();
   }
 
-  private CompletableFuture<Void> boundOrLost() {
+  CompletableFuture<Void> boundOrLost() {
     return lost || !connection.ended().isDone()
         ? Futures.done() : changed.thenComposeAsync(ignored -> boundOrLost(), network);
   }

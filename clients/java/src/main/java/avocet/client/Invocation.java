@@ -1,5 +1,6 @@
 package avocet.client;
 
+import java.util.Arrays;
 import java.util.concurrent.CompletableFuture;
 
 /** One call of a handler, which another thread can interrupt. */
@@ -41,6 +42,18 @@ final class Invocation implements Runnable {
     if (thread != null) {
       thread.interrupt();
     }
+  }
+
+  /** System.exit() never returns, and it waits for the shutdown hook that closes the client. */
+  synchronized void failIfExiting() {
+    if (thread != null && Arrays.stream(thread.getStackTrace()).anyMatch(Invocation::isExit)) {
+      ended.complete(new AvocetException("the handler called System.exit()"));
+    }
+  }
+
+  private static boolean isExit(StackTraceElement frame) {
+    return frame.getClassName().equals(Runtime.class.getName())
+        && frame.getMethodName().equals("exit");
   }
 
   private synchronized void enter() throws InterruptedException {

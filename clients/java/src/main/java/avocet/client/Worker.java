@@ -4,6 +4,7 @@ import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
@@ -21,6 +22,7 @@ import java.util.concurrent.TimeUnit;
 final class Worker {
   private static final System.Logger LOG = System.getLogger(Worker.class.getPackageName());
   private static final long EXTEND_INTERVAL_MS = 300; // ack_timeout_s can be set to 1 s at any time
+  private static final long EXIT_CHECK_INTERVAL_MS = 1000;
   private static final long QOS0_BYTES_MAX = 16 << 20; // the broker's window does not limit these
   /** A handler that is overdue for so long no longer counts, or one job could stop all workers. */
   private static final long HUNG_AFTER_MS = 300_000;
@@ -35,12 +37,13 @@ final class Worker {
   private final Queue<Delivery> waiting = new ArrayDeque<>();
   /** The jobs that have a slot. Those of a lost connection keep it until they end. */
   private final Set<Delivery> active = new HashSet<>();
+  private final Set<Invocation> inTime = new HashSet<>(); // running handlers that are not overdue
   private CompletableFuture<Void> membership = Futures.done(); // the last change; never fails
   private CompletableFuture<Void> drained; // once close() has unsubscribed
   private CompletableFuture<Void> closed;
+  private Connection latest; // it may still be subscribing
   private Connection member; // the connection that has subscribed
   private long qos0Bytes;
-  private int inTime; // running handlers that are not overdue
   private int overdue;
 
   Worker(Settings settings, Network network, WorkOptions options, Handler handler) {
@@ -51,6 +54,8 @@ final class Worker {
     link = new Link(settings, network, this::prepare, () -> {
       claims.subscribed();
       updateMembership();
+      Futures.all(claims.awaited().stream().map(Delivery::boundOrLost).toList())
+          .thenRun(this::updateMembership);
       dispatch();
     });
     threads = new HandlerPool(network);
@@ -63,24 +68,35 @@ final class Worker {
   CompletableFuture<Void> close() {
     if (closed == null) {
       closed = new CompletableFuture<>();
-      link.stop();
-      claims.giveUp();
-      // No job follows the UNSUBACK, nor the loss of the connection.
-      Futures.forward(updateMembership()
-          .thenCompose(ignored -> drain())
+      if (link.current() == null && active.isEmpty()) {
+        link.stop();
+      }
+      // Stack traces of many threads would hold up the network thread.
+      network.repeatUntil(closed, EXIT_CHECK_INTERVAL_MS, () -> {
+        List<Invocation> running = List.copyOf(inTime);
+        Futures.CALLBACKS.execute(() -> running.forEach(Invocation::failIfExiting));
+      });
+      Futures.forward(drain()
           .thenCompose(ignored -> link.close())
           .thenRun(threads::shutdown), closed);
     }
     return closed;
   }
 
+  /** No job follows the UNSUBACK. After a reconnect, there is another one to wait for. */
   private CompletableFuture<Void> drain() {
-    drained = new CompletableFuture<>();
-    dispatch();
-    return drained;
+    return updateMembership().thenCompose(ignored -> {
+      boolean preparing = link.current() == null && latest != null && !latest.ended().isDone();
+      if (isIdle() && !preparing) {
+        return Futures.done();
+      }
+      drained = new CompletableFuture<>();
+      return drained.thenCompose(idle -> drain());
+    });
   }
 
   private CompletableFuture<Void> prepare(Connection connection) {
+    latest = connection;
     connection.onMessage((packet, packetId) -> accept(connection, packet, packetId));
     connection.ended().thenRun(this::detachAll);
     network.repeatUntil(connection.ended(), EXTEND_INTERVAL_MS, () -> {
@@ -105,13 +121,15 @@ final class Worker {
   }
 
   private CompletableFuture<Void> joinOrLeave(Connection connection) {
-    boolean join = closed == null && overdue <= options.concurrency;
+    // A closing worker subscribes only to get its started jobs back.
+    int wanted = closed == null ? options.concurrency : claims.awaited().size();
+    boolean join = wanted > 0 && overdue <= options.concurrency;
     if (join == (member == connection)) {
       return Futures.done();
     }
     member = join ? connection : null;
     var properties = Map.of("job-properties", "true", "job-token", claims.token(),
-        "job-concurrency", Integer.toString(options.concurrency));
+        "job-concurrency", Integer.toString(wanted));
     var requests = new ArrayList<CompletableFuture<?>>();
     for (String filter : options.subscriptions()) {
       requests.add(join
@@ -123,9 +141,6 @@ final class Worker {
 
   private void detachAll() {
     claims.disconnected(active);
-    if (closed != null) {
-      claims.giveUp();
-    }
     waiting.forEach(delivery -> qos0Bytes -= delivery.qos0Bytes);
     waiting.clear();
     dispatch();
@@ -177,15 +192,15 @@ final class Worker {
 
   /** Completes with the job's error or null, when the handler ends or at its time limit. */
   private CompletableFuture<Throwable> run(Job job) {
-    if (inTime + overdue >= 2 * options.concurrency) { // the job came before the UNSUBACK
+    if (inTime.size() + overdue >= 2 * options.concurrency) { // the job came before the UNSUBACK
       return CompletableFuture.completedFuture(
           new AvocetException("too many handlers are running past their time limit"));
     }
     var invocation = new Invocation(handler, job);
     var outcome = new CompletableFuture<Throwable>();
-    inTime++;
+    inTime.add(invocation);
     Future<?> limit = network.after(options.limitMs, () -> {
-      inTime--;
+      inTime.remove(invocation);
       job.end();
       job.abandon();
       watchOverdue(invocation);
@@ -195,7 +210,7 @@ final class Worker {
     });
     invocation.ended().thenAcceptAsync(error -> {
       if (limit.cancel(false)) {
-        inTime--;
+        inTime.remove(invocation);
         outcome.complete(error);
       }
     }, network);
