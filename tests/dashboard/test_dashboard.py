@@ -573,7 +573,7 @@ class DashboardTest(unittest.TestCase):
 
         service.answer = lambda request: (422, b"")
         publisher.publish("shop/<b>", "bad", 1)
-        self.click("td a", "1")
+        self.click("td a[href^='#/letters']", "1")
         self.wait("td[data-label=Reason]", "status 422")
         self.click(".top button", "Delete all")
         self.click("dialog button", "Delete")
