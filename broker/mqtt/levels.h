@@ -134,6 +134,8 @@
 #define TIMER_ISOLATION_LEVEL 5U
 /* A session's waiting messages skip the packet ids that are in use too. */
 #define RENUMBER_LEVEL 5U
+/* A closed connection's report does not stop its session's next connection. */
+#define STALE_UNSENT_LEVEL 5U
 /* No group refuses a message after its routing has begun. */
 #define ADMITTED_JOB_LEVEL 5U
 /* An ordered group with prefetch=1 assigns one job of a key at a time. */

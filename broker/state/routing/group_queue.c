@@ -518,6 +518,12 @@ static void return_one(struct machine *m, struct group_entry *e,
     }
     bool again = e->member != NULL && e->member->durable &&
                  e->member->session == f->session;
+    /* The end of its connection returns the entry as well. If that came first,
+     * this report would close the window of the next connection. */
+    if (again && f->why == COMMAND_ACK_GROUP_UNSENT &&
+        machine_level(m) >= STALE_UNSENT_LEVEL) {
+        return;
+    }
     if (again && queue_take_back(m, e->row.key) == GROUP_RETURN_NOT) {
         return;
     }

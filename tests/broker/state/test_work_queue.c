@@ -370,6 +370,30 @@ Test(work_queue, a_member_that_has_left_may_still_settle_its_qos_2_messages)
     cr_assert_eq(read_letters(GROUP), 0);
 }
 
+Test(work_queue, a_late_report_does_not_stop_a_resumed_member_at_qos_0)
+{
+    set_policy("declared=true");
+    consumers[0].answer = hang;
+    join(0, 0, true);
+    publish_jobs(1, 1, 1);
+    settle();
+    uint64_t entry = 0;
+    for (size_t i = 0; i < pending_count; i++) {
+        entry = pending[i].kind == EFFECT_GROUP_DELIVER ? pending[i].n : entry;
+    }
+    cr_assert_neq(entry, 0);
+    leave(0);
+    join(0, 0, true);
+    settle();
+    /* The old connection's worker has found it closed. */
+    (void)fixture_ack(f, 1, COMMAND_ACK_GROUP_UNSENT, 0, entry,
+                      consumers[0].session);
+    consumers[0].answer = NULL;
+    publish_jobs(2, 2, 1);
+    pass_seconds(2);
+    cr_assert_eq(jobs[2].deliveries, HAS_LEVEL(STALE_UNSENT_LEVEL) ? 1 : 0);
+}
+
 /* ---- clean sessions and delayed messages */
 
 Test(work_queue, a_group_lingers_after_its_last_member)
