@@ -4,7 +4,10 @@
 #include "base/mem.h"
 
 #include <assert.h>
+#include <stdint.h>
+#include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #define SLAB_BLOCKS 128u
 #define SLAB_SIZE   ((size_t)SLAB_BLOCKS * PAGES_BLOCK)
@@ -35,11 +38,29 @@ void *pages_take(struct pages *p)
     return p->unused[--p->unused_count];
 }
 
+/* On arm64 a page can have 16 or 64 KiB, and then holds other blocks too. It
+ * can be released only when all its bytes are zero. */
+static void release_block(char *block)
+{
+    size_t page_bytes = (size_t)getpagesize();
+    char *start = block;
+    size_t bytes = PAGES_BLOCK;
+    if (page_bytes > PAGES_BLOCK) {
+        memset(block, 0, PAGES_BLOCK);
+        start -= (uintptr_t)block % page_bytes;
+        bytes = page_bytes;
+        if (start[0] != 0 || memcmp(start, start + 1, bytes - 1) != 0) {
+            return;
+        }
+    }
+    int rc = madvise(start, bytes, MADV_DONTNEED);
+    assert(rc == 0);
+}
+
 void pages_give(struct pages *p, void *block)
 {
     assert(p->unused_count < p->slab_count * SLAB_BLOCKS);
-    int rc = madvise(block, PAGES_BLOCK, MADV_DONTNEED);
-    assert(rc == 0);
+    release_block(block);
     p->unused[p->unused_count++] = block;
 }
 
