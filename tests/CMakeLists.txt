@@ -109,6 +109,9 @@ function(unit_test file)
   # Criterion reports a leak but exits with 0: the pattern catches it.
   set_tests_properties(${runs} PROPERTIES TIMEOUT 120 LABELS unit
     FAIL_REGULAR_EXPRESSION "ERROR: [A-Za-z]+Sanitizer|runtime error:")
+  if(CMAKE_CROSSCOMPILING) # they run under an emulator
+    set_tests_properties(${runs} PROPERTIES TIMEOUT 1800)
+  endif()
 endfunction()
 
 if(NOT SANITIZE MATCHES "thread")

@@ -35,7 +35,7 @@ case $tier in
 first) stages=(unit process) ;;
 second) stages=(static process abuse chaos sim asan) ;;
 deep) stages=(static unit process abuse chaos sim asan
-    upgrade compatibility tsan planted coverage) ;;
+    upgrade compatibility archive tsan planted coverage) ;;
 esac
 
 usage() {
@@ -305,6 +305,16 @@ planted_bugs() {
     output_of planted-bugs | grep -E '^\w+ +(round|unit test|simulator)' | sort || true
 }
 
+portable_archives() {
+    local file
+    step "build: portable archives" deploy/archive.sh x86_64 arm64 || return 0
+    step "systems for the archives" tests/archive/prepare.sh || return 0
+    for file in tests/archive/test_*.py; do
+        step "$file" /usr/bin/python3 "$file" || true
+    done
+    step "state machine on arm64" tests/archive/state_machine.sh || true
+}
+
 # The process tests that count for coverage.
 measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^other_transport$')
 
@@ -319,10 +329,10 @@ echo "$tier tier, seed $seed; stages: ${stages[*]}"
 say "packages"
 if [ "$tier" = first ]; then deploy/dependencies.sh test; else deploy/dependencies.sh ci; fi
 
-if wanted static unit process abuse chaos sim upgrade compatibility; then build dev || true; fi
+if wanted static unit process abuse chaos sim upgrade compatibility archive; then build dev || true; fi
 if is_built dev; then left_out build/dev >"$out/left-out"; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
-if [ "$tier" != first ] && wanted process; then
+if [ "$tier" != first ] && wanted process archive; then
     step "build: release 0.4.0" tests/deploy/released.sh 0.4.0 || true
 fi
 if [ "$tier" = deep ] && wanted process upgrade compatibility; then
@@ -374,6 +384,7 @@ if wanted compatibility && is_built dev; then
             tests/compatibility/run.py $release --resume || true
     done
 fi
+if wanted archive && is_built dev; then portable_archives; fi
 if wanted tsan; then
     finish tsan
     if is_built tsan; then thread_sanitizer; fi

@@ -63,7 +63,7 @@ check_glibc() {
 }
 
 add_licenses_and_versions() {
-    local package row='%-20s %-28s %-8s %s\n'
+    local package row='%-24s %-32s %-8s %s\n'
     mkdir licenses
     cp -rL /usr/share/common-licenses licenses
     cat >VERSIONS <<END

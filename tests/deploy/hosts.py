@@ -14,12 +14,12 @@ AVAILABLE = os.geteuid() == 0 and all(map(shutil.which, ("systemd-nspawn", "ip")
 NAMES = ("a", "b", "c", "d", "e")
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 
-# $1 is an empty directory, and $2 the content of /etc/hosts. The host boots to basic.target,
-# without the services and timers that are enabled on this machine.
+# $1 is an empty directory, $2 the content of /etc/hosts, and $3 the root to copy. The host boots
+# to basic.target, without the services and timers that are enabled on this machine.
 BOOT = r"""
 mount --mkdir -t tmpfs tmpfs /run/systemd/nspawn
 mount -t tmpfs tmpfs "$1"; cd "$1"; mkdir upper work root
-mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work root
+mount -t overlay overlay -o lowerdir="$3",upperdir=upper,workdir=work root
 rm -rf root/etc/{avocet,hosts,hostname,fstab,machine-id,systemd/system/*} root/var/lib/avocet \
     root/etc/resolv.conf root/usr/sbin/policy-rc.d
 touch root/etc/machine-id
@@ -28,7 +28,7 @@ for unit in timers.target systemd-{tmpfiles-setup,binfmt,sysctl,modules-load}.se
 done
 printf %s "$2" >root/etc/hosts
 exec systemd-nspawn --quiet --register=no --console=pipe --link-journal=no --directory=root \
-    --resolv-conf=off "${@:3}" --boot systemd.unit=basic.target
+    --resolv-conf=off "${@:4}" --boot systemd.unit=basic.target
 """
 
 
@@ -80,7 +80,7 @@ class Network(contextlib.ExitStack):
             ip("-n", namespace, "link", "set", device, "up")
         return namespace
 
-    def boot(self, name):
+    def boot(self, name, system="/"):
         namespace = self.connect(name)
         options = [f"--machine={namespace}", f"--hostname={name}",
                    f"--network-namespace-path=/run/netns/{namespace}"]
@@ -96,8 +96,8 @@ class Network(contextlib.ExitStack):
         names = "127.0.0.1 localhost\n" + "".join(f"{address_of(n)} {n}.test\n" for n in NAMES)
         directory = self.enter_context(tempfile.TemporaryDirectory(prefix=namespace))
         process = subprocess.Popen(["unshare", "--mount", "bash", "-ec", script, "boot", directory,
-                                    names, *options], env=ENVIRONMENT, stdin=subprocess.DEVNULL,
-                                   stdout=subprocess.DEVNULL)
+                                    names, system, *options], env=ENVIRONMENT,
+                                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
         self.callback(process.wait, 60)
         self.callback(process.terminate)
 
