@@ -10,7 +10,7 @@
 set -euo pipefail
 umask 022
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
-exec >&2 # avocetctl discards standard output
+exec 3>&1 >&2 # standard output goes to avocetctl, not to the user
 
 die() { printf 'avocetctl: %s\n' "$*"; exit 1; }
 
@@ -102,7 +102,7 @@ stage() {
         die "this host has Avocet $installed, and this archive has the older $version. 'cluster install --force', without a bundle, restarts the node with $version and keeps its configuration and data"
     copy_version
     if [ -z "$installed" ]; then
-        if has_systemd; then systemctl --quiet unmask avocet; fi # 'apt remove' masks it
+        [ ! -L /etc/systemd/system/avocet.service ] || systemctl unmask avocet # after 'apt remove'
         switch_to "$target"
     elif [ ! $current -ef "$target" ]; then
         "$target/libexec/avocet/preinst" upgrade "$installed"
@@ -176,7 +176,10 @@ installed=
 [ ! -e $current ] || installed=$(version_in $current)
 
 case ${1:-} in
-stage) stage ;;
+stage)
+    stage
+    printf %s "$target/bin/avocetd" >&3
+    ;;
 activate) activate ;;
 install)
     stage "${3:-}"

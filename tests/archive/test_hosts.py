@@ -45,7 +45,7 @@ def previous_release():
             patchelf --force-rpath --set-rpath '$ORIGIN/../lib' bin/avocetd
             sed -i '1s/ [^ ]*/ 0.4.0/' VERSIONS
             sums=$(cut -c 67- SHA256SUMS | xargs sha256sum); echo "$sums" >SHA256SUMS
-            tar -cz -C .. avocet"""], cwd=tree, timeout=300)
+            tar -c -I "gzip -1" -C .. avocet"""], cwd=tree, timeout=300)
 
 
 class HostsTest(PackageCase):
@@ -159,6 +159,14 @@ class HostsTest(PackageCase):
         self.assertIn("apt remove avocet", host.run(install, status=1))
         host.run(f"dpkg --no-triggers --remove avocet; {install}; systemctl is-enabled avocet")
         self.assertEqual(host.run("mosquitto_sub -t kept -C 1 -W 60"), "yes\n")
+
+    def test_a_node_with_a_plugin_gets_its_bundle_from_a_private_directory(self):
+        host = self.boot_with("a", self.archive)
+        as_user(host, commands("Upgrade") + "new/bin/avocetctl cluster init a.test")
+        host.run("printf 'plugin webhook\\nplugin_opt_url http://127.0.0.1:1900/\\n' "
+                 ">/etc/avocet/conf.d/webhook.conf")
+        as_user(host, "sudo new/bin/avocetctl cluster install a.test.bundle")
+        host.run(f"grep /opt/avocet/.*/webhook.so /proc/$({MAIN_PID})/maps")
 
     def test_the_quickstart_needs_no_package(self):
         output = as_user(self.boot_with("a", self.archive), commands("Try it") + """

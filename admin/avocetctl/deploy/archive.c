@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+static struct buf staged_daemon; /* the path that the script has printed */
+
 /* NULL outside an archive. The caller frees it. */
 static char *find_script(void)
 {
@@ -26,11 +28,11 @@ static char *find_script(void)
     return path;
 }
 
-static int run_step(const char *step)
+static int run_step(const char *step, struct buf *output)
 {
     char *script = find_script();
     const char *argv[] = {script, step, NULL};
-    bool succeeded = script == NULL || system_run(argv, NULL);
+    bool succeeded = script == NULL || system_run(argv, output);
     mem_free(script);
     return succeeded ? DONE : FAILED;
 }
@@ -58,10 +60,18 @@ int archive_install(const struct control *c, uint64_t timeout_ms)
 
 int archive_stage(void)
 {
-    return run_step("stage");
+    return run_step("stage", &staged_daemon);
 }
 
 int archive_activate(void)
 {
-    return run_step("activate");
+    return run_step("activate", NULL);
+}
+
+char *archive_staged_daemon(void)
+{
+    return staged_daemon.len == 0
+               ? NULL
+               : mem_printf("%.*s", (int)staged_daemon.len,
+                            (const char *)staged_daemon.data);
 }

@@ -1,6 +1,6 @@
 /* The part of `avocetctl cluster install` that replaces the Debian package when
  * the program runs from the portable archive. The archive's own script,
- * deploy/archive/install.sh, changes the host. Each function returns an exit
+ * deploy/archive/install.sh, changes the host. Each step returns an exit
  * code, and has printed its error. */
 #ifndef ADMIN_AVOCETCTL_DEPLOY_ARCHIVE_H
 #define ADMIN_AVOCETCTL_DEPLOY_ARCHIVE_H
@@ -19,5 +19,10 @@ int archive_install(const struct control *c, uint64_t timeout_ms);
  * this version, and restarts a node that runs another one. */
 int archive_stage(void);
 int archive_activate(void);
+
+/* The copy of avocetd that archive_stage() has made, or NULL. The service's
+ * user can read its plugins, unlike those in a home directory. The caller frees
+ * the path. */
+char *archive_staged_daemon(void);
 
 #endif

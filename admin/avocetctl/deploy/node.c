@@ -1,5 +1,6 @@
 #include "admin/avocetctl/deploy/node.h"
 
+#include "admin/avocetctl/deploy/archive.h"
 #include "admin/avocetctl/deploy/layout.h"
 #include "admin/avocetctl/deploy/system.h"
 #include "admin/avocetctl/offline.h"
@@ -110,7 +111,8 @@ int node_use_own_api(struct api *api, char **password)
 
 bool node_run_daemon(const char *const *words, struct buf *output)
 {
-    char *path = offline_find_daemon();
+    char *path = archive_staged_daemon();
+    path = path != NULL ? path : offline_find_daemon();
     const char *argv[3 + NODE_WORDS_MAX + 1] = {path, "--config",
                                                 OFFLINE_CONFIG_DEFAULT};
     for (size_t i = 0; words[i] != NULL; i++) {
