@@ -69,9 +69,9 @@ class HostsTest(PackageCase):
             self.addCleanup(service.kill)
         return pathlib.Path(log.name)
 
-    def assert_sink_delivers(self, host, log, order):
-        self.assertEqual(as_user(host, f"{PUBLISH} -h b.test -t orders/{order}/close -m late"), "")
-        wait_until(lambda: order in log.read_text(), f"the sink delivers {order}")
+    def assert_sink_delivers(self, host, log, text):
+        self.assertEqual(as_user(host, f"{PUBLISH} -h b.test -t orders/1/close -m {text}"), "")
+        wait_until(lambda: text in log.read_text(), f"the sink delivers {text}")
 
     def assert_loads_only_glibc_from(self, host):
         loaded = re.findall(r" /usr/\S+/(\S+?)\.so", host.run(f"cat /proc/$({MAIN_PID})/maps"))
