@@ -55,6 +55,16 @@ class AwaitedResultTest(unittest.TestCase):
             self.finish_after_puback()
         self.assertLessEqual(self.most_held, 11)
 
+    def test_paho_is_not_taken_for_a_pool_if_its_jobs_publish_several_results_or_none(self):
+        self.connect("paho81234567890")
+        for results in (1, 2, 0, 3, 0) * 12:
+            self.collect(1)
+            for _ in range(results):
+                time.sleep(0.05)
+                self.publish_result()
+            self.worker.ack(mqtt.PUBACK, self.held.popleft().id)
+        self.assertLessEqual(self.most_held, 11)
+
     def test_a_pool_that_awaits_each_puback_and_acknowledges_in_order_is_not_limited(self):
         self.connect()
         for _ in range(JOBS // 2):

@@ -41,9 +41,10 @@ struct consumer *consumer_get(struct session *s)
     c->window.has_hung =
         !c->window.fixed && mistake_has_key(MISTAKE_BLOCKED_HANDLER,
                                             client_key(s), JOB_WINDOW_HUNG_MS);
+    c->likely_paho = c->window.has_hung || has_paho_java_id(s);
     if (c->window.has_hung) {
         c->window.pause_ms = JOB_WINDOW_HUNG_MS;
-    } else if (has_paho_java_id(s)) {
+    } else if (c->likely_paho) {
         c->window.pause_ms = JOB_WINDOW_PAUSE_MS;
     }
     for (unsigned i = 0; i <= SHARE_PRIORITY_MAX; i++) {

@@ -86,8 +86,9 @@ INLINED enum job_publishing publishing_of(const struct consumer *c)
 {
     const struct session *s = c->session;
     if (s->publisher->messages == c->published) {
-        return c->published_several ? JOB_PUBLISHED_EARLIER
-                                    : JOB_PUBLISHED_NOTHING;
+        /* A serial handler with several results or none looks like a pool. */
+        return c->published_several && !c->likely_paho ? JOB_PUBLISHED_EARLIER
+                                                       : JOB_PUBLISHED_NOTHING;
     }
     return s->sent_packets == c->answered || acks_open(s) > 0 ||
                    s->out->bytes > 0

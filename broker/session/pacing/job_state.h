@@ -111,6 +111,7 @@ struct consumer {
     uint32_t stray_pubcomps;     /* for packet ids that were not in flight */
     uint16_t prefetch_max;       /* of the active lists */
     bool adaptive;               /* an active list has no prefetch */
+    bool likely_paho;            /* by its client id, or by a recent hang */
     bool published_several;      /* between its last two acknowledgements */
     bool unordered;         /* it has acknowledged a job before an older one */
     bool transient_stalled; /* until it has worked off its reservations */
