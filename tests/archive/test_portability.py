@@ -83,7 +83,8 @@ class Systems(stored_state.Checks):
         return pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
     def cluster_on(self, *systems, options=()):
-        cluster = harness.Cluster(len(systems), options=options)
+        # Under qemu-user, mapping a file at the default size fails with ENOMEM.
+        cluster = harness.Cluster(len(systems), options=[*options, "storage_map_size 8GiB"])
         for node, system in zip(cluster.nodes, systems):
             node.program = system.daemon
         return cluster
