@@ -9,6 +9,7 @@ import ssl
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 
 import system_modules  # noqa: F401
@@ -176,11 +177,13 @@ class MixedTest(Systems):
         cluster = self.enterContext(self.cluster_on(self.arm, self.x86, self.x86,
                                                     options=stored_state.OPTIONS))
         arm, x86, _ = cluster.nodes
+        self.lead(cluster, x86)  # requests that hash a password can time out under emulation
         stored_state.populate(x86, stored_state.NEW_LEVEL)
         audit = Audit([node.mqtt for node in cluster.nodes], 4, 4, 4, rate=50)
         audit.start()
         for node in (arm, x86):
             self.lead(cluster, node)
+            time.sleep(2)  # traffic under this leader
             node.kill()
             cluster.leader(60)
             node.start()
