@@ -284,7 +284,7 @@ static bool answer_at_once(struct http *h, struct evhttp_request *client)
         return true;
     }
     const char *path = path_of(h, client);
-    if (path[0] == '\0') {
+    if (path[0] == '\0' && full_path_of(client)[0] != '\0') {
         redirect_to_directory(client);
         return true;
     }
