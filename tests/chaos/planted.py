@@ -124,6 +124,8 @@ def run_mix(run, directory, name):
                  AVOCETD=built(run, "admin", "avocetd")),
         capture_output=True, text=True)
     found = re.search(r"seed .* FAILED: (%s): .{,100}" % MIXES[name], done.stdout)
+    if not found:  # another violation may have ended the runs
+        print(done.stdout[-2000:], flush=True)
     return found[0] if found else ""
 
 
