@@ -172,6 +172,17 @@ class RefusalTest(BridgeCase):
         here.subscribe("$queue/full", 1)
         self.assertEqual({int(here.message().payload) for _ in range(102)}, set(range(102)))
 
+    def test_incoming_messages_wait_for_the_only_session_while_it_is_full(self):
+        hub = self.start()
+        node = self.start_bridge(hub.mqtt, V5, "topic t in 1", "max_queued_messages 5")
+        offline = self.client(node.mqtt, "offline", clean=False, version=4)
+        offline.subscribe("t", 1)
+        offline.disconnect()
+        publish_all(self.client(hub.mqtt), (("t", payload) for payload in numbers(15)))
+        self.await_status(node, state="retrying")
+        back = self.client(node.mqtt, "offline", clean=False, version=4)
+        self.assertEqual({back.message().payload for _ in range(15)}, set(numbers(15)))
+
     def test_an_incoming_message_beyond_the_retained_limit_arrives_once(self):
         hub = self.start()
         node = self.start_bridge(hub.mqtt, V5, "topic t in 1", "max_retained_messages 1")

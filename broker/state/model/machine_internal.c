@@ -22,6 +22,7 @@ void machine_result_resolve(struct machine_result *r, bool matched, bool missed)
         r->reason = REASON_SUCCESS;
     } else if (missed && r->on_miss == MACHINE_MISS_REFUSE) {
         r->reason = REASON_QUOTA_EXCEEDED;
+        r->only_full = true;
     } else {
         r->missed = missed && r->on_miss == MACHINE_MISS_RELEASE;
     }
