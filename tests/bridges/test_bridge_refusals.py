@@ -173,12 +173,22 @@ class RefusalTest(BridgeCase):
         self.assertEqual({int(here.message().payload) for _ in range(102)}, set(range(102)))
 
     def test_incoming_messages_wait_for_the_only_session_while_it_is_full(self):
+        self.check_full_session(retain=False)
+
+    def test_incoming_messages_wait_for_a_full_session_beyond_the_retained_limit(self):
+        self.check_full_session(retain=True)
+
+    def check_full_session(self, retain):
         hub = self.start()
-        node = self.start_bridge(hub.mqtt, V5, "topic t in 1", "max_queued_messages 5")
+        node = self.start_bridge(hub.mqtt, V5, "topic t in 1", "max_queued_messages 5",
+                                 "max_retained_messages 1")
+        self.client(node.mqtt).publish("other", "fills the store", 1, retain=True)
         offline = self.client(node.mqtt, "offline", clean=False, version=4)
         offline.subscribe("t", 1)
         offline.disconnect()
-        publish_all(self.client(hub.mqtt), (("t", payload) for payload in numbers(15)))
+        there = self.client(hub.mqtt)
+        for payload in numbers(15):
+            there.publish("t", payload, 1, retain=retain)
         self.await_status(node, state="retrying")
         back = self.client(node.mqtt, "offline", clean=False, version=4)
         self.assertEqual({back.message().payload for _ in range(15)}, set(numbers(15)))

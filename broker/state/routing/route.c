@@ -311,9 +311,10 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     uint64_t now_on_disk = lanes_totals(m->lanes)->queued;
     charge(m, plan, now_on_disk > on_disk ? now_on_disk - on_disk : 0);
     bool local = m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
+    bool received = r->matched || r->streamed || local;
     struct route_result result = {
-        .reason = r->reason, .routed = true, .missed = r->missed};
-    if (r->reason == REASON_SUCCESS && !r->matched && !r->streamed && !local) {
+        .reason = r->reason, .routed = true, .missed = r->missed, .only_full = r->missed && !received && !plan->deferred};
+    if (r->reason == REASON_SUCCESS && !received) {
         result.reason = REASON_NO_MATCHING_SUBSCRIBERS;
     }
     if (plan->deferred) {
