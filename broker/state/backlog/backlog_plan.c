@@ -239,6 +239,7 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
     uint32_t records = 0;
     size_t looks = 0;
     letters_review_space(m, now_ms);
+    streams_review_space(m);
     /* A look may wake further lanes, which join the end of the list. */
     struct list *awake = lanes_awake(m->lanes, now_ms);
     for (struct list *it = awake->next; it != awake; it = it->next) {

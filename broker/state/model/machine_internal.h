@@ -179,6 +179,7 @@ struct machine {
     uint64_t last_reader, copy_credit, copy_paced_until_ms;
     bool readers_are_starved;
     struct ticket tickets[TICKETS_MAX];
+    bool streams_need_review; /* see streams_review_space() */
     /* See letters_review_space(). */
     uint64_t letters_scan_ms, letters_threshold;
     uint64_t letters_cap, spared_letters_cap;

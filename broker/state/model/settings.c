@@ -192,6 +192,7 @@ static void limits_review(struct machine *m)
     m->id_skip = id_skip_total(m);
     dedup_set_window(m->dedup, limit(m, "dedup_window"));
     ended_set_limit(m->ended, ended_limit(m));
+    m->streams_need_review = true;
     backlog_review_limits(m);
     settings_review_quotas(m);
 }

@@ -477,6 +477,33 @@ uint64_t stream_cutoff_ms(const struct machine *m, const struct lane *lane,
                : 0;
 }
 
+static void wake_stream(struct machine *m, struct bytes name)
+{
+    const struct group *stream = stream_group(m, name);
+    if (stream != NULL && stream->stream.lane != NULL) {
+        lane_wake(stream->stream.lane);
+    }
+}
+
+static bool wake_by_setting(void *m, struct bytes setting, struct bytes value)
+{
+    struct bytes name;
+    if (stream_name_of_setting(setting, &name)) {
+        wake_stream(m, name);
+    }
+    return true;
+}
+
+void streams_review_space(struct machine *m)
+{
+    if (m->streams_need_review) {
+        m->streams_need_review = false;
+        wake_stream(m, bytes_str(STREAM_HISTORY));
+        wake_stream(m, bytes_str(STREAM_HISTORY_RESERVE));
+        machine_settings_list(m, bytes_str(STREAM_SETTING), wake_by_setting, m);
+    }
+}
+
 /* ---- records: the note has `ts`, and the origin except in the history */
 
 struct lane_record stream_message_record(const struct stream_message *message,

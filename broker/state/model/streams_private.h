@@ -41,6 +41,9 @@ bool stream_can_hold(const struct machine *m, const struct group *stream,
 uint64_t stream_excess_bytes(const struct machine *m, const struct lane *lane);
 uint64_t stream_cutoff_ms(const struct machine *m, const struct lane *lane,
                           uint64_t now_ms);
+/* For the leader: wakes the lanes of all streams if a setting has changed,
+ * because their limits follow from the disk's bound and from each other. */
+void streams_review_space(struct machine *m);
 /* The record's note is appended to `note`. */
 struct lane_record stream_message_record(const struct stream_message *message,
                                          struct buf *note);

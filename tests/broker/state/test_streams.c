@@ -512,6 +512,19 @@ Test(streams, a_full_disk_refuses_publishers_until_retention_frees_it)
     expect_received(100, 100);
 }
 
+Test(streams, retention_follows_a_lower_disk_bound_at_once)
+{
+    cr_assert(define(DAY_MS, 4096));
+    publish_jobs(0, 39, 1);
+    (void)fixture_setting(f, "queue_disk_scale", "400");
+    pass_seconds(3);
+    cr_assert_eq(info().messages, 40);
+    (void)fixture_setting(f, "queue_disk_max", "8192");
+    (void)fixture_refill(f);
+    cr_assert_lt(info().messages, 40);
+    cr_assert_eq(publish_job(40, "t/a", 1, 0).reason, REASON_SUCCESS);
+}
+
 Test(streams, a_replay_yields_to_a_queue_while_that_drains_fast)
 {
     set_policy("declared=true");
