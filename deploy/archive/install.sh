@@ -23,7 +23,8 @@ default_timeout_s=600
 
 declare -A links=(
     [/usr/bin/avocetctl]=bin/avocetctl
-    [/usr/sbin/avocetd]=bin/avocetd
+    [/usr/bin/avocetd]=bin/avocetd  # the path in the archive's unit
+    [/usr/sbin/avocetd]=bin/avocetd # the path of the Debian package
     [/usr/share/doc/avocet]=docs
     [/usr/include/avocet]=include/avocet
 )
