@@ -1,4 +1,5 @@
 """An upgraded cluster has no shares until its operator turns them on. Old data then counts."""
+import contextlib
 import unittest
 
 import system_modules  # noqa: F401
@@ -36,13 +37,13 @@ class TenantsUpgradeTest(TeamsCase):
             harness.wait_until(refuses, PATIENCE_S, "the leader refuses the role")
 
     @unittest.skipUnless(PREVIOUS and PREVIOUS_LEVEL == 4, "it needs release 0.4.0")
-    def test_the_tenant_of_a_declared_queue_and_stack_traces_wait_for_the_upgrade(self):
-        cluster = harness.Cluster(3)
+    def test_a_declared_queue_stays_outside_a_tenant_and_stack_traces_wait(self):
+        cluster = harness.Cluster(3, options=["max_queue_head_messages 1"])
         for node in cluster.nodes:
             node.program = PREVIOUS
         self.node = self.enterContext(cluster).nodes[0]
         path, trace = "/shared_groups/%24queue%2Fa%2Fjobs", "Error\n" + "  at pay()\n" * 99 + "end"
-        self.api("/tenants/a", "PUT", {"users": ["a"], "topics": ["a/#"]})
+        self.api("/tenants/a", "PUT", {"users": ["a"], "topics": ["a/#"], "max_disk": "1MB"})
         key = "k", self.api("/api_key", "POST",
                             {"name": "k", "role": "viewer", "tenant": "a"})["api_secret"]
         self.declare("$queue/a/jobs")
@@ -60,17 +61,33 @@ class TenantsUpgradeTest(TeamsCase):
         def statuses():
             return {node.api("/api/v5" + path, user=key)[0] for node in cluster.nodes}
 
+        def publish():
+            self.api("/publish", "POST", {"topic": "a/big", "payload": "x" * 100_000, "qos": 1})
+
+        self.declare("$queue/a/big")
+        consumer = connect(self.node, "a")
+        consumer.subscribe("$queue/a/big", 1)
+        consumer.disconnect()
+        for _ in range(100):
+            publish()
         self.restart()
         self.assertIsNone(stored_trace())
         self.assertEqual(statuses(), {403})
         ctl(cluster.nodes[1], "dead-letters", "delete", "$queue/a/jobs", "--error", "other", code=1)
         for self.node in cluster.nodes[1:]:
             self.restart()
-        harness.wait_until(lambda: statuses() == {200}, PATIENCE_S, "the team has its queue")
+        harness.wait_until(lambda: stored_trace() == trace, PATIENCE_S, "the level has risen")
+        publish()  # The backlog exceeds the tenant's limit.
+        ctl(self.node, "groups", "set", "$queue/a/big", "ack_timeout_s=1m")
+        self.restart()
+        publish()
+        self.assertEqual(statuses(), {403})
+
+        self.enterContext(contextlib.closing(connect(self.node, "a"))).subscribe("$queue/a/jobs", 1)
+        ctl(self.node, "groups", "unset", "$queue/a/jobs")
+        self.declare("$queue/a/jobs")
         self.restart()
         self.assertEqual(statuses(), {200})
-        self.assertEqual(stored_trace(), trace)
-        self.assertEqual(self.api(path)["dead_letters_stored"], 2)
 
     def test_the_rule_is_turned_on(self):
         cluster = harness.Cluster(1, options=[

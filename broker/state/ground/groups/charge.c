@@ -28,7 +28,7 @@ static void set_counted(struct group *g, bool counted)
 static bool stays_with_creator(const struct group *g)
 {
     return g->groups->level >= TENANT_GROUPS_LEVEL && !g->policy.sink &&
-           !g->policy.stream &&
+           !g->policy.stream && !g->charge.standalone &&
            holder_id_of(holder_tenant(g->charge.creator)).kind == HOLDER_TENANT;
 }
 
@@ -72,6 +72,18 @@ void group_charge_review(struct group *g)
         move_lanes(g);
     }
     holdings_release(holdings_of(g), old);
+}
+
+void groups_mark_standalone(struct groups *gs)
+{
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while ((g = groups_next(gs, &cursor)) != NULL) {
+        if (g->policy.declared && g->charge.creator != NULL) {
+            rows_touch(gs->rows, &g->row);
+            g->charge.standalone = true;
+        }
+    }
 }
 
 void groups_review_tenants(struct groups *gs)

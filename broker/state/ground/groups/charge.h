@@ -19,11 +19,16 @@ struct group_charge {
     struct holder *holder;  /* of its lanes; a reference */
     bool counted;
     bool has_other_tenant; /* one has joined besides the creator's; stored */
+    bool standalone;       /* see groups_mark_standalone(); stored */
 };
 
 /* The user has joined through the log. The first one becomes the creator. Does
  * nothing below feature level 4. */
 void group_note_consumer(struct group *g, struct holder_id user);
+/* Call when the level reaches TENANT_GROUPS_LEVEL. A group that has been a
+ * tenant of its own remains one while it is declared, because its backlog may
+ * exceed the limits of its creator's tenant. */
+void groups_mark_standalone(struct groups *gs);
 /* Call after holdings_regroup(). Linear in the groups. */
 void groups_review_tenants(struct groups *gs);
 /* Does its creator pay for a backlog that another tenant has consumed? A purge

@@ -97,6 +97,9 @@ void groups_set_level(struct groups *gs, uint32_t level)
     if (gs->level < QUEUE_LIFE_LEVEL && level >= QUEUE_LIFE_LEVEL) {
         groups_linger_upgrade(gs);
     }
+    if (gs->level < TENANT_GROUPS_LEVEL && level >= TENANT_GROUPS_LEVEL) {
+        groups_mark_standalone(gs);
+    }
     gs->level = level;
     if (!rises) {
         return;
@@ -396,6 +399,10 @@ void groups_review_policy(struct groups *gs, struct group *g)
 {
     bool was_declared = g->policy.declared;
     groups_take_policy(gs, g);
+    if (g->charge.standalone && !g->policy.declared) {
+        rows_touch(gs->rows, &g->row);
+        g->charge.standalone = false;
+    }
     if (was_declared && !g->policy.declared) {
         groups_linger_undeclare(gs, g);
     }

@@ -45,6 +45,7 @@
 #define GROUP_TAG_CREATOR  100u /* the same: group.charge.creator */
 #define GROUP_TAG_TENANTS  104u /* the same: group.charge.has_other_tenant */
 #define GROUP_TAG_LIFE     112u /* the same: group.life; level 5 */
+#define GROUP_TAG_ALONE    116u /* the same: group.charge.standalone; level 5 */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -180,6 +181,9 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     if (g->charge.has_other_tenant) {
         buf_add_u8(out, GROUP_TAG_TENANTS);
     }
+    if (g->charge.standalone) {
+        buf_add_u8(out, GROUP_TAG_ALONE);
+    }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
@@ -306,6 +310,10 @@ static void rotors_take(struct reader *r, struct group *g,
             g->charge.has_other_tenant = true;
             continue;
         }
+        if (node == GROUP_TAG_ALONE) {
+            g->charge.standalone = true;
+            continue;
+        }
         if (node == GROUP_TAG_KEEPS) {
             g->keeps_backlog = true;
             continue;
@@ -374,6 +382,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->rotors = rotors.rotors;
     g->charge.creator = holdings_acquire(rows_holdings(gs->rows), creator);
     g->charge.has_other_tenant = rotors.charge.has_other_tenant;
+    g->charge.standalone = rotors.charge.standalone;
     g->gate = rotors.gate;
     g->last_key = rotors.last_key;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
