@@ -113,7 +113,8 @@ static void not_found(struct request *q)
               "reverse proxy must not decode it, so nginx needs a proxy_pass "
               "without a path"
             : "begin the path with /api/v5; if a reverse proxy adds a path "
-              "prefix, set admin_public_url";
+              "prefix, set admin_public_url, and otherwise remove the prefix "
+              "from the URL";
     request_error(q, 404, "NOT_FOUND",
                   "no endpoint at \"%s\"; see /api-docs, and %s",
                   BYTES_TEXT(buf_bytes(&q->path)), advice);

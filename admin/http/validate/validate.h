@@ -19,6 +19,7 @@
  *              "x-aliases"      {alias: declared name}
  *              "x-unsupported"  {names without a unit, separated by spaces:
  *                               what to do instead}; covers their variants
+ *              "x-misplaced"    {exact name: the field that must contain it}
  *   property   "x-not-null"     null is an error, because the default is unsafe
  *              "x-numeric"      a boolean that may also be the number 0 or 1
  *              "x-serialize"    any JSON value is converted to its text

@@ -278,6 +278,13 @@ static bool check_undeclared(struct context *c, const json_t *schema,
         return validate_fail(c->out, "unsupported field \"%s\": %s", PATH(c),
                              advice);
     }
+    const char *parent = json_string_value(
+        json_object_get(json_object_get(schema, "x-misplaced"), name));
+    if (parent != NULL && !is_blank_or_zero(value)) {
+        return validate_fail(c->out,
+                             "unsupported field \"%s\": put it inside %s",
+                             PATH(c), parent);
+    }
     if (meant != NULL) {
         return validate_fail(c->out, "unknown field \"%s\"; did you mean %s?",
                              PATH(c), meant);

@@ -178,23 +178,19 @@ Test(validate, a_message_field_that_would_have_no_effect_is_refused)
 {
     static const char *const routes[] = {"POST /publish", "POST /publish/bulk",
                                          "PUT /mqtt/delayed/names/{name}"};
-    static const char *const refused[] = {"qoss",
-                                          "qso",
-                                          "qos_level",
-                                          "mqttQos",
-                                          "isRetained",
-                                          "retain_flag",
-                                          "delay_ms",
-                                          "DelaySeconds",
-                                          "x-delay",
-                                          "deliverAt",
-                                          "ttl_s",
-                                          "contentType",
-                                          "idempotency_key",
-                                          "priority"};
-    static const char *const harmless[] = {
-        "timestamp", "ts",  "id",         "request_id",       "source", "os",
-        "pos",       "top", "created_at", "timezone_of_user", "level"};
+    static const char *const refused[] = {
+        "qoss",        "qso",      "qos_level",    "mqttQos", "isRetained",
+        "retain_flag", "delay_ms", "DelaySeconds", "x-delay", "deliverAt"};
+    static const char *const harmless[] = {"timestamp",   "ts",
+                                           "id",          "request_id",
+                                           "source",      "os",
+                                           "pos",         "top",
+                                           "created_at",  "timezone_of_user",
+                                           "level",       "ttl",
+                                           "ttl_s",       "priority",
+                                           "headers",     "reply_to",
+                                           "contentType", "idempotency_key",
+                                           "max_retries"};
     for (size_t r = 0; r < sizeof routes / sizeof *routes; r++) {
         for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
             cr_expect_not(accepts_field(routes[r], refused[i], 1), "%s",
@@ -207,6 +203,7 @@ Test(validate, a_message_field_that_would_have_no_effect_is_refused)
         }
     }
     cr_expect(accepts_field("POST /publish", "delay_s", 0));
+    cr_expect_not(accepts_field("POST /publish", "content_type", 1));
     cr_expect_not(accepts_field("POST /cluster/transfer", "node_id", 2));
     cr_expect_not(accepts_field("POST /banned", "duration_s", 60));
     cr_expect_not(accepts_field("GET /clients", "clientid", 7));
