@@ -173,6 +173,16 @@ class RoutesTest(TwoTeams):
             self.assertEqual(self.call(path + "/dead_letters")[0], 200 if team == "shop" else 403)
         self.assertEqual(self.column("/dead_letters", "subscription"), ["$queue/shop/jobs"])
 
+    def test_the_alarms_of_one_team_do_not_displace_those_of_another(self):
+        for team, queue in [("rival", n) for n in range(70)] + [("shop", "jobs")]:
+            worker = self.worker(team, queue)
+            self.fail_job(worker, f"{team}/{queue}")
+            self.api(group(f"$queue/{team}/{queue}"), "PUT", {})
+            worker.subscribe(f"$queue/{team}/{queue}", 0)
+        self.await_alarm("dead_letters", "further groups")
+        wanted = {"dead_letters/$queue/shop/jobs", "group_qos0/$queue/shop/jobs"}
+        wait_until(lambda: set(self.column("/alarms", "name")) == wanted, PATIENCE_S, "its alarms")
+
 
 class ClusterTest(TwoTeams):
     NODES = 3

@@ -284,6 +284,10 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
     } else if (s->tallies.count < LETTER_LISTS_MAX) {
         report_group(out, m, lane,
                      letter_tallies_add(&s->tallies, &s->known, lane));
+    } else if (findings_have_reserve(
+                   out, ALARM_DEAD_LETTERS,
+                   alarm_kinds[ALARM_DEAD_LETTERS].severity)) {
+        report_group(out, m, lane, (struct letter_counts){0});
     } else {
         s->unnamed_lists++;
     }

@@ -35,6 +35,16 @@ static struct owner owner_of_group(struct machine *m, struct bytes name)
                         : (struct owner){0};
 }
 
+struct bytes owners_of_group(const struct group *g)
+{
+    return owner_of_holder(g->charge.holder).tenant;
+}
+
+struct bytes owners_of_letters(struct machine *m, struct bytes list)
+{
+    return owner_of_group(m, list).tenant;
+}
+
 static struct owner owner_of(struct machine *m, const struct finding *f)
 {
     const struct bytes name = buf_bytes(&f->object_name);

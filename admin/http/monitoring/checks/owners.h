@@ -4,7 +4,13 @@
 
 #include "admin/http/monitoring/findings/finding.h"
 
+struct group;
 struct machine;
+
+/* The declared tenant of a group, or of a list of dead letters: a view, which
+ * is empty if there is none. On the cluster thread. */
+struct bytes owners_of_group(const struct group *g);
+struct bytes owners_of_letters(struct machine *m, struct bytes list);
 
 /* Sets the tenant of each finding. On the cluster thread. */
 void owners_resolve(struct findings *all, struct machine *m);

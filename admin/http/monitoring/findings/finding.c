@@ -23,17 +23,37 @@ static char *name_of(enum alarm_kind kind, const char *label)
                       label[0] != '\0' ? "/" : "", label);
 }
 
+bool findings_have_reserve(const struct findings *all, enum alarm_kind kind,
+                           enum severity severity)
+{
+    if (all->tenant.len == 0 ||
+        all->reserved[kind][severity] == FINDINGS_RESERVED_MAX) {
+        return false;
+    }
+    unsigned left = FINDINGS_RESERVED_PER_TENANT;
+    for (const struct finding *f = all->first; f != NULL && left > 0;
+         f = f->next) {
+        left -= f->kind == kind && f->severity == severity &&
+                bytes_equal(buf_bytes(&f->tenant), all->tenant);
+    }
+    return left > 0;
+}
+
 static struct finding *append(struct findings *all, enum alarm_kind kind,
                               enum severity severity)
 {
     assert((unsigned)kind < ALARM_KINDS && (unsigned)severity < SEVERITIES);
-    if (all->counts[kind][severity] == alarm_kinds[kind].limit) {
+    if (findings_have_reserve(all, kind, severity)) {
+        all->reserved[kind][severity]++;
+    } else if (all->counts[kind][severity] < alarm_kinds[kind].limit) {
+        all->counts[kind][severity]++;
+    } else {
         return NULL;
     }
-    all->counts[kind][severity]++;
     struct finding *f = mem_zalloc(1, sizeof *f);
     f->kind = kind;
     f->severity = severity;
+    buf_add(&f->tenant, all->tenant.p, all->tenant.len);
     *(all->last != NULL ? &all->last->next : &all->first) = f;
     all->last = f;
     return f;
@@ -85,7 +105,9 @@ void findings_add_error(struct findings *all, enum alarm_kind kind,
 void findings_copy(struct findings *to, const struct findings *from)
 {
     for (const struct finding *f = from->first; f != NULL; f = f->next) {
+        to->tenant = buf_bytes(&f->tenant);
         struct finding *copy = append(to, f->kind, f->severity);
+        to->tenant = (struct bytes){0};
         if (copy != NULL) {
             copy->name = mem_strdup(f->name);
             buf_add(&copy->summary, f->summary.data, f->summary.len);
@@ -93,7 +115,6 @@ void findings_copy(struct findings *to, const struct findings *from)
             buf_add(&copy->commands, f->commands.data, f->commands.len);
             buf_add(&copy->causes, f->causes.data, f->causes.len);
             finding_set_object(copy, f->object, buf_bytes(&f->object_name));
-            buf_add(&copy->tenant, f->tenant.data, f->tenant.len);
             copy->object_is_gone = f->object_is_gone;
         }
     }

@@ -14,6 +14,11 @@
 #define FINDING_TEXT_SIZE 1536U /* a longer summary or step is truncated */
 #define SHELL_WORD_SIZE   512U
 
+/* A tenant's first findings of a kind and severity do not count towards the
+ * kind's limit, so that another tenant's cannot displace them. */
+#define FINDINGS_RESERVED_PER_TENANT 2U
+#define FINDINGS_RESERVED_MAX        128U /* for all tenants together */
+
 #define NO_SUBJECT ((struct bytes){0})
 
 struct finding {
@@ -35,7 +40,15 @@ struct finding {
 struct findings {
     struct finding *first, *last;
     uint16_t counts[ALARM_KINDS][SEVERITIES];
+    uint16_t reserved[ALARM_KINDS][SEVERITIES];
+    /* A caller that knows the declared tenant of the next findings sets this
+     * view, and clears it afterwards. */
+    struct bytes tenant;
 };
+
+/* Has `all->tenant` a reserved place left? */
+bool findings_have_reserve(const struct findings *all, enum alarm_kind kind,
+                           enum severity severity);
 
 /* Adds a finding with a short summary. `subject` is the unescaped name of a
  * group, client or node, or NO_SUBJECT. Of several findings with one name, the
