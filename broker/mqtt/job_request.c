@@ -163,6 +163,19 @@ struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
     return bytes_of(out, used);
 }
 
+struct bytes job_error_line(uint8_t out[static JOB_ERROR_MAX],
+                            struct bytes error)
+{
+    const uint8_t *mark = error.len == 0
+                              ? NULL
+                              : memmem(error.p, error.len, JOB_FRAMES_MARK,
+                                       strlen(JOB_FRAMES_MARK));
+    if (mark != NULL) {
+        error.len = (size_t)(mark - error.p);
+    }
+    return job_error_clean(out, error);
+}
+
 bool job_error_is_trace(struct bytes error)
 {
     return error.len > 0 && memchr(error.p, '\n', error.len) != NULL;

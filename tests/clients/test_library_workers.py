@@ -45,6 +45,16 @@ class Workers:
                                          "PermanentError: the payload is not valid JSON"])
         self.assertEqual(self.errors("/messages"), ["RetryError: later"])
         self.assertIn("no such <b>user", client.errors())
+        letter, = self.group("/dead_letters?like_error=no%20such")["data"]
+        self.assertRegex(letter["error_trace"], r"\n +(at|File) .*[Dd]river\.(py|js|java)")
+
+    def test_a_stack_trace_that_exceeds_a_limit_is_left_out(self):
+        for limit in "message_size_limit 60", "max_packet_size 200":
+            with harness.Cluster(1, options=[limit]) as cluster:
+                self.node, = cluster.nodes
+                self.enqueue(self.worker(), [["fail", "no user"]])
+                self.wait_for_group(dead_letters_stored=1)
+                self.assertEqual(self.errors(), ["PermanentError: no user"])
 
     def test_a_job_is_completed_only_with_its_result(self):
         results = self.topic + "/results"

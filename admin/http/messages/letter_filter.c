@@ -44,7 +44,7 @@ static bool has_error(const struct letter *letter, struct bytes text)
     uint8_t line[JOB_ERROR_MAX];
     return search_finds(text, letter->error) ||
            (job_error_is_trace(letter->error) &&
-            search_finds(text, job_error_clean(line, letter->error)));
+            search_finds(text, job_error_line(line, letter->error)));
 }
 
 bool letter_filter_matches(const struct letter_filter *f,

@@ -65,7 +65,7 @@ void listed_message_set_error(json_t *o, struct bytes error)
     uint8_t line[JOB_ERROR_MAX];
     if (job_error_is_trace(error)) {
         json_object_set_new(o, "error_trace", json_bytes(error));
-        error = job_error_clean(line, error);
+        error = job_error_line(line, error);
     }
     json_object_set_new(o, "error",
                         error.len > 0 ? json_bytes(error) : json_null());

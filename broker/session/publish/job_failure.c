@@ -119,7 +119,7 @@ static void propose(struct publishing *w, const struct held_job *job,
     uint8_t error[JOB_TRACE_MAX];
     failure.error = s->host->level >= JOB_TRACE_LEVEL
                         ? job_trace_clean(error, p->payload)
-                        : job_error_clean(error, p->payload);
+                        : job_error_line(error, p->payload);
     if (p->qos == 0) {
         job_report_failed(job, &failure);
         returns_post_now(s); /* in one command, its PUBACK would apply first */

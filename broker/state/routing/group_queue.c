@@ -191,7 +191,7 @@ static void on_dropped(void *ctx, const struct group_entry *e,
 static struct bytes one_line(uint8_t scratch[static JOB_ERROR_MAX],
                              struct bytes error)
 {
-    return job_error_is_trace(error) ? job_error_clean(scratch, error) : error;
+    return job_error_is_trace(error) ? job_error_line(scratch, error) : error;
 }
 
 static void on_failed(void *ctx, const struct group_entry *e, uint64_t session,

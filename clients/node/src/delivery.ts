@@ -10,6 +10,8 @@ import { Waiters } from './waiting';
 
 const ERROR_LENGTH_MAX = 512;
 const CAUSES_MAX = 4;
+const FRAMES_MAX = 40;
+const FRAMES_MARK = '\n--- stack trace ---\n';
 
 /** An error and its causes. The message of an AvocetError is the whole reason. Never throws. */
 function describe(error: unknown, causes = CAUSES_MAX): string {
@@ -20,6 +22,17 @@ function describe(error: unknown, causes = CAUSES_MAX): string {
     return `${String(error)}; caused by ${describe(cause, causes - 1)}`;
   } catch {
     return 'unprintable error';
+  }
+}
+
+/** Where the error was created, or ''. Never throws. */
+function framesOf(error: unknown): string {
+  try {
+    if (!(error instanceof Error) || error instanceof RetryError) return '';
+    const lines = error.stack?.match(/^ {4}at .{1,512}/gm);
+    return lines ? FRAMES_MARK + lines.slice(0, FRAMES_MAX).join('\n') : '';
+  } catch {
+    return '';
   }
 }
 
@@ -93,14 +106,16 @@ export class Delivery extends BaseJob {
   async reject(error: unknown): Promise<void> {
     if (await this.end()?.then(() => true, () => false) || !this.id) return;
     const topic = `$job/${error instanceof PermanentError ? 'fail' : 'retry'}/${this.id}`;
-    const answer = await this.#send({
+    const report = (frames: string): Promise<Answer> => this.#send({
       topic,
-      payload: Buffer.from(describe(error).slice(0, ERROR_LENGTH_MAX)),
+      payload: Buffer.from(describe(error).slice(0, ERROR_LENGTH_MAX) + frames),
       properties: {
         'job-attempt': String(this.attempt),
         ...error instanceof RetryError && { 'job-delay-ms': String(error.delay) },
       },
     });
+    let answer = await report(framesOf(error));
+    if ([Code.TooLarge, Code.Quota].includes(answer.code)) answer = await report('');
     if (answer.code >= Code.Failure) throw refusal(topic, answer);
   }
 

@@ -1,9 +1,10 @@
 """A job that the broker has sent, and its way back. Owner: the network thread."""
 import asyncio
 import contextlib
+import traceback
 from concurrent.futures import Future
 
-from ._connection import FAILURE, Answer, Connection, Message
+from ._connection import FAILURE, QUOTA, TOO_LARGE, Answer, Connection, Message
 from ._job import Job, Result
 from ._link import Settings, log
 from ._values import BROKER_PROPERTY
@@ -11,6 +12,8 @@ from .errors import AvocetError, PermanentError, RetryError, UnavailableError, U
 
 ERROR_LENGTH_MAX = 512
 CAUSES_MAX = 4
+FRAMES_MAX = 40
+FRAMES_MARK = "\n--- stack trace ---\n"
 
 # Job id, attempt, and a mark of the message: a restored cluster uses job ids again.
 Identity = tuple[str | None, int, str | int]
@@ -26,6 +29,15 @@ def _describe(error: BaseException, causes: int = CAUSES_MAX) -> str:
     if cause is None or causes == 0 or isinstance(error, AvocetError):
         return text
     return f"{text}; caused by {_describe(cause, causes - 1)}"
+
+
+def _frames(error: BaseException) -> str:
+    """Where the error was raised. It reads no source file, because that could block."""
+    lines = [f'  File "{frame.f_code.co_filename}", line {line}, in {frame.f_code.co_name}'
+             for frame, line in traceback.walk_tb(error.__traceback__)]
+    if len(lines) > FRAMES_MAX:
+        lines[FRAMES_MAX // 2:-FRAMES_MAX // 2] = ["[...]"]
+    return FRAMES_MARK + "\n".join(lines) if lines else ""
 
 
 class Delivery(Job):
@@ -127,6 +139,9 @@ class Delivery(Job):
         properties = {"job-attempt": str(self.attempt)}
         if isinstance(error, RetryError) and error.delay_ms is not None:
             properties["job-delay-ms"] = str(error.delay_ms)
-        answer = await self._send(Message(topic, payload, properties))
+        frames = b"" if isinstance(error, RetryError) else _frames(error).encode(errors="replace")
+        answer = await self._send(Message(topic, payload + frames, properties))
+        if frames and answer.code in (TOO_LARGE, QUOTA):
+            answer = await self._send(Message(topic, payload, properties))
         if answer.code >= FAILURE:
             raise answer.refusal(topic)

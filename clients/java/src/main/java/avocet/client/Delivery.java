@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.function.Function;
+import java.util.stream.Collectors;
 
 /**
  * A job that the broker has sent. When its connection ends, it is either rebound to the next one,
@@ -20,6 +21,8 @@ final class Delivery {
   private static final System.Logger LOG = System.getLogger(Delivery.class.getPackageName());
   private static final int ERROR_LENGTH_MAX = 512;
   private static final int CAUSES_MAX = 4;
+  private static final int FRAMES_MAX = 40;
+  private static final String FRAMES_MARK = "\n--- stack trace ---\n";
 
   /** It has a mark of the message, because a restored cluster uses job ids again. */
   record Identity(String jobId, int attempt, String mark) {}
@@ -173,14 +176,26 @@ final class Delivery {
     if (error instanceof RetryException retry) {
       properties.put("job-delay-ms", Long.toString(retry.delay().toMillis()));
     }
-    byte[] payload = text.substring(0, Math.min(text.length(), ERROR_LENGTH_MAX)).getBytes(UTF_8);
-    return send(new Packet(topic, payload, properties))
-        .thenAccept(answer -> answer.requireSuccess(topic));
+    int frames = text.indexOf(FRAMES_MARK); // They may exceed a size limit of the node.
+    return send(new Packet(topic, text.getBytes(UTF_8), properties))
+        .thenAccept(answer -> answer.requireSuccess(topic))
+        .exceptionallyCompose(failure -> frames < 0
+            ? CompletableFuture.failedFuture(failure) : reject(error, text.substring(0, frames)));
   }
 
   private String logAndDescribe(Throwable error) {
     LOG.log(Level.ERROR, job + " failed", error);
-    return describe(error, CAUSES_MAX);
+    String text = describe(error, CAUSES_MAX);
+    return text.substring(0, Math.min(text.length(), ERROR_LENGTH_MAX)) + framesOf(error);
+  }
+
+  private static String framesOf(Throwable error) {
+    StackTraceElement[] frames = error.getStackTrace();
+    if (frames.length == 0 || error instanceof RetryException) {
+      return "";
+    }
+    return Arrays.stream(frames).limit(FRAMES_MAX).map(frame -> "  at " + frame)
+        .collect(Collectors.joining("\n", FRAMES_MARK, ""));
   }
 
   /** An error and its causes. The message of an AvocetException is the whole reason. */
