@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Runs a release's own process tests, from the Git history, against this build. See README.md."""
 import argparse
+import concurrent.futures
 import fnmatch
 import json
 import os
@@ -9,6 +10,7 @@ import re
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 import system_modules  # noqa: F401
@@ -22,6 +24,8 @@ BUILD = pathlib.Path(AVOCETD).resolve().parents[1]
 # The suites that use the broker as programs and operators do, the most telling ones first.
 SUITES = ("jobs", "tenants", "api", "shop", "clients", "streams", "sinks", "system", "operations",
           "interop", "logins", "plugins/postgresql", "conformance", "abuse")
+# These need spare CPU time, so they run when the other files have ended.
+ALONE = ("system/test_large_messages.py",)
 TIMEOUT_S = 1200
 NO_TESTS = 5  # the exit status of unittest from Python 3.12 on
 WHOLE_FILE = "(the whole file)"
@@ -66,6 +70,7 @@ class Checkout:
     def __init__(self, release):
         self.home = ROOT / "build/compatibility" / release
         self.source = self.home / "source"
+        self.stopping = threading.Event()
         link = self.source / "build/dev"
         if not link.is_symlink():
             link.parent.mkdir(parents=True, exist_ok=True)
@@ -97,10 +102,13 @@ class Checkout:
                 [sys.executable, LAUNCHER, self.source / "tests" / file, "-v", *cases],
                 cwd=self.source, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
                 process_group=0) as test:
+            deadline = time.monotonic() + TIMEOUT_S
             try:
-                test.wait(TIMEOUT_S)
-            except subprocess.TimeoutExpired:
-                return {WHOLE_FILE}
+                while test.poll() is None:
+                    if self.stopping.wait(0.2):
+                        raise InterruptedError(file)
+                    if time.monotonic() > deadline:
+                        return {WHOLE_FILE}
             finally:
                 if test.poll() is None:
                     os.killpg(test.pid, signal.SIGKILL)  # with its nodes
@@ -149,6 +157,8 @@ def main():
     parser.add_argument("release", choices=[name for name, r in RELEASES.items() if r.level >= 3])
     parser.add_argument("patterns", nargs="*", default=["*"], metavar="PATTERN",
                         help="only these files, such as 'jobs/*'")
+    parser.add_argument("--jobs", type=int, default=2 * os.cpu_count(),
+                        help="files that run at the same time (default: %(default)s)")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--resume", action="store_true",
                       help="skip the files whose stored result is as expected")
@@ -166,12 +176,21 @@ def main():
     if not args.resume and not args.report:
         for file in files:
             checkout.result_path(file).unlink(missing_ok=True)
-    passed = 0
-    for file in files:
+
+    def outcome(file):
         expected, stored = differences.get(file, set()), checkout.result(file)
         if not args.report and (stored is None or complaints(set(stored["failed"]), expected)):
             checkout.run(file, expected)
-        passed += report(file, checkout.result(file), expected)
+        return file, checkout.result(file), expected
+
+    pool = concurrent.futures.ThreadPoolExecutor(args.jobs)
+    try:
+        together = pool.map(outcome, (file for file in files if file not in ALONE))
+        passed = sum(report(*result) for result in together)
+        passed += sum(report(*outcome(file)) for file in files if file in ALONE)
+    finally:
+        checkout.stopping.set()
+        pool.shutdown(cancel_futures=True)
     print(f"{passed} of {len(files)} files are as expected; logs: {checkout.home}/results")
     return 0 if passed == len(files) else 1
 
