@@ -62,6 +62,11 @@ def skips_in(output):
     return skips + [("a test", "no reason was printed; run it with -v")] * unlisted
 
 
+def all_skips_in(output):
+    """Also those of tests/support/skip.h, which Criterion does not count as tested."""
+    return skips_in(output) + re.findall(r"\[SKIPPED\] (\w+): (.*)", output)
+
+
 def count(result):
     """Returns the numbers of passed and of failed cases."""
     output = result.output
@@ -81,7 +86,8 @@ def section(title, lines):
 
 def summary(tiers):
     results = [result for tier in tiers for result in tier_results(tier)]
-    skips = [f"{r.name} {case}: {reason}" for r in results for case, reason in skips_in(r.output)]
+    skips = [f"{r.name} {case}: {reason}"
+             for r in results for case, reason in all_skips_in(r.output)]
     skipped = [line for line in skips if DEEP_REASON not in line]
     counts = list(map(count, results))
     passed, failed = sum(c[0] for c in counts), sum(c[1] for c in counts)

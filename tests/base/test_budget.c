@@ -1,6 +1,7 @@
 #include "base/budget.h"
 
 #include "base/log.h"
+#include "tests/support/skip.h"
 
 #include <criterion/criterion.h>
 #include <dlfcn.h>
@@ -72,7 +73,7 @@ Test(budget, tightness_has_hysteresis)
 Test(budget, untouched_address_space_counts_under_a_data_rlimit)
 {
     if (dlsym(RTLD_DEFAULT, "__asan_init") != NULL) {
-        cr_skip_test("AddressSanitizer's shadow memory exceeds any such limit");
+        SKIP_TEST("AddressSanitizer's shadow memory exceeds any such limit");
     }
     void *probe = map(512 * MIB, MAP_PRIVATE | MAP_ANONYMOUS, -1);
     cr_assert_lt(used_now(), 400 * MIB);

@@ -59,6 +59,13 @@ class Skips(unittest.TestCase):
             "see CONTRIBUTING.md.",
             "1 passed, 0 failed, 3 skipped"]))
 
+    def test_a_skipped_unit_test_is_counted_once(self):
+        output = self.directory / "unit.py"
+        output.write_text('print("[SKIPPED] listens: no IPv6 here")\n'
+                          'print("[====] Synthesis: Tested: 2 | Passing: 2 | Failing: 0")\n')
+        self.assertEqual(self.attempt(1, unit=output)[1][-3:], [
+            "unit (all) listens: no IPv6 here", "", "2 passed, 0 failed, 1 skipped"])
+
     def test_a_resumed_run_keeps_what_has_passed(self):
         status, lines = self.attempt(1, good="-V", bad="missing.py")
         self.assertEqual((status, lines[-1]), (1, "1 passed, 1 failed, 0 skipped"))

@@ -1,4 +1,5 @@
 #include "tests/broker/net/connection_fixture.h"
+#include "tests/support/skip.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -120,7 +121,7 @@ Test(connection, the_oldest_beginner_makes_room_for_a_new_one)
     struct rlimit files;
     getrlimit(RLIMIT_NOFILE, &files);
     if (files.rlim_cur < 2 * N + 100) {
-        cr_skip_test("too few descriptors");
+        SKIP_TEST("too few descriptors");
     }
     fds[0] = open_one(NULL);
     first = newest;

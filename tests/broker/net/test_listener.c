@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "tests/broker/net/worker_fixture.h"
 #include "tests/broker/transport/tls_fixture.h"
+#include "tests/support/skip.h"
 
 #include <fcntl.h>
 #include <netinet/tcp.h>
@@ -352,7 +353,7 @@ Test(listener, families_are_those_asked_for)
     cr_assert_eq(reachable_with("127.0.0.1", 0), 1);
     cr_assert_eq(reachable_with("localhost", 4), 1);
     if (!has_v6) {
-        cr_skip_test("no IPv6 here");
+        SKIP_TEST("no IPv6 here");
     }
     cr_assert_eq(reachable_with("::1", 0), 2);
     cr_assert_eq(reachable_with("::1", 6), 2);

@@ -1,4 +1,5 @@
 #include "tests/broker/net/worker_fixture.h"
+#include "tests/support/skip.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -292,7 +293,7 @@ Test(worker, running_out_of_descriptors_pauses_accepting)
         }
         close(late);
         close(served);
-        cr_skip_test("descriptors do not run out");
+        SKIP_TEST("descriptors do not run out");
     }
     struct sockaddr_in a = {.sin_family = AF_INET,
                             .sin_port = htons(l.port),

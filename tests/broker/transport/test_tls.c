@@ -1,5 +1,6 @@
 /* TLS: handshakes that succeed and fail, and bytes over it. */
 #include "tests/broker/transport/tls_server.h"
+#include "tests/support/skip.h"
 
 #include <malloc.h>
 
@@ -320,7 +321,7 @@ Test(tls, handshakes_count_for_what_beginners_may_keep)
     struct rlimit files;
     getrlimit(RLIMIT_NOFILE, &files);
     if (files.rlim_cur < 2 * N + 100) {
-        cr_skip_test("too few descriptors");
+        SKIP_TEST("too few descriptors");
     }
     for (int i = 0; i < N; i++) {
         fds[i] = dial();

@@ -10,6 +10,7 @@
 #include "cluster/snapshot/snapshots.h"
 #include "storage/snapshot.h"
 #include "tests/storage/scratch.h"
+#include "tests/support/skip.h"
 
 #include <event2/event.h>
 #include <netinet/in.h>
@@ -469,7 +470,7 @@ Test(snapshot_stream, a_confirmation_may_take_two_minutes, .timeout = 200)
 {
     const char *tier = getenv("AVOCET_TEST_TIER");
     if (tier == NULL || strcmp(tier, "deep") != 0) {
-        cr_skip_test("deep tier only");
+        SKIP_TEST("only in the deep tier");
     }
     static char ignored[1 << 20];
     uint64_t began_ms = clock_mono_ms();
