@@ -294,6 +294,7 @@ static int create_mdb(struct env *e, const struct env_options *opt)
     return rc != 0 ? rc : mdb_env_open(e->mdb, opt->path, flags, 0600);
 }
 
+/* Returns LMDB's error code. */
 static int open_mdb(struct env *e, const struct env_options *opt)
 {
     int rc = create_mdb(e, opt);
@@ -304,7 +305,7 @@ static int open_mdb(struct env *e, const struct env_options *opt)
         rc = create_mdb(e, opt);
         descriptors_borrow_end();
     }
-    return rc != 0 ? env_error(rc) : fill_short_file(e->mdb);
+    return rc;
 }
 
 /* LMDB syncs its file, but not the entries that lead to it. */
@@ -446,6 +447,15 @@ static int open_steps(struct env *e, const struct env_options *opt, char *error)
     }
     (void)unlinkat(e->lock_fd, ENV_COPY_FILE, 0);
     rc = open_mdb(e, opt);
+    if (rc == ENOMEM) {
+        (void)snprintf(error, ERROR_SIZE,
+                       "%.100s: cannot map %zu MiB: out of address space; "
+                       "lower storage_map_size, or raise the limit on virtual "
+                       "memory (ulimit -v, LimitAS)",
+                       opt->path, env_fit_map(opt->map_bytes) >> 20);
+        return ERR_IO;
+    }
+    rc = rc != 0 ? env_error(rc) : fill_short_file(e->mdb);
     rc = rc != 0 ? rc : sync_entries(opt);
     struct stat st = {0};
     rc = rc != 0 || stat(e->file, &st) == 0 ? rc : dir_error(errno);

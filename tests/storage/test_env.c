@@ -1,9 +1,11 @@
 #include "base/error.h"
+#include "base/io/file.h"
 #include "storage/env_lmdb.h"
 #include "tests/storage/scratch.h"
 
 #include <errno.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 
@@ -37,6 +39,31 @@ Test(env, a_missing_parent_is_an_error_with_a_sentence)
     struct env_options opt = scratch_options("no/such", "log");
     cr_assert_eq(open_and_close(&opt), ERR_IO);
     cr_assert_not_null(strstr(error_line, opt.path));
+}
+
+Test(env, a_lack_of_address_space_is_not_blamed_on_the_disk)
+{
+    struct env_options opt = scratch_options("e", "log");
+    opt.map_bytes = (size_t)1 << 30;
+    cr_assert_neq(mmap(NULL, 8 * opt.map_bytes, PROT_NONE,
+                       MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0),
+                  MAP_FAILED);
+    struct buf pages = {0};
+    cr_assert_eq(file_read(&pages, "/proc/self/statm", 256), 0);
+    buf_add_u8(&pages, 0);
+    struct rlimit before;
+    cr_assert_eq(getrlimit(RLIMIT_AS, &before), 0);
+    struct rlimit tight = before;
+    tight.rlim_cur =
+        strtoul((char *)pages.data, NULL, 10) * (size_t)getpagesize() +
+        opt.map_bytes / 2;
+    buf_close(&pages);
+    cr_assert_eq(setrlimit(RLIMIT_AS, &tight), 0);
+    int rc = open_and_close(&opt);
+    cr_assert_eq(setrlimit(RLIMIT_AS, &before), 0);
+    cr_assert_eq(rc, ERR_IO);
+    cr_assert_not_null(strstr(error_line, "storage_map_size"), "%s",
+                       error_line);
 }
 
 Test(env, the_other_kind_is_refused)
