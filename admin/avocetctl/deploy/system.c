@@ -1,6 +1,7 @@
 #include "admin/avocetctl/deploy/system.h"
 
 #include "admin/avocetctl/call.h"
+#include "base/io/file.h"
 #include "base/mem.h"
 #include "storage/dir.h"
 
@@ -12,28 +13,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define CHUNK_BYTES  4096U
 #define PASSWORD_MAX 255U /* bytes that avocetd reads */
-
-/* Closes `fd`. Returns 0 or an errno value. */
-static int drain(int fd, struct buf *out)
-{
-    ssize_t n = 1;
-    while (n > 0 && out->len <= SYSTEM_FILE_MAX) {
-        n = read(fd, buf_reserve(out, CHUNK_BYTES), CHUNK_BYTES);
-        out->len += n > 0 ? (size_t)n : 0;
-    }
-    int reason = n < 0 ? errno : 0;
-    (void)close(fd);
-    return n > 0 ? EFBIG : reason;
-}
 
 int system_read(const char *path, char **out)
 {
     struct buf text = {0};
-    int fd = strcmp(path, "-") == 0 ? dup(STDIN_FILENO)
-                                    : open(path, O_RDONLY | O_CLOEXEC);
-    int reason = fd < 0 ? errno : drain(fd, &text);
+    int reason = strcmp(path, "-") == 0
+                     ? file_read_fd(&text, STDIN_FILENO, SYSTEM_FILE_MAX)
+                     : file_read(&text, path, SYSTEM_FILE_MAX);
     *out = NULL;
     if (reason == 0) {
         buf_add_u8(&text, 0);
@@ -101,12 +88,15 @@ bool system_run(const char *const *argv, struct buf *output)
     (void)close(ends[1]);
 
     struct buf discarded = {0};
-    bool complete = drain(ends[0], output != NULL ? output : &discarded) == 0;
+    bool complete = file_read_fd(output != NULL ? output : &discarded, ends[0],
+                                 SYSTEM_FILE_MAX) == 0;
+    (void)close(ends[0]);
     buf_close(&discarded);
     if (reason != 0) {
         (void)control_error("cannot run %s: %s", argv[0], strerror(reason));
         return false;
     }
     int status = 0;
-    return waitpid(pid, &status, 0) == pid && status == 0 && complete;
+    return TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) == pid && status == 0 &&
+           complete;
 }
