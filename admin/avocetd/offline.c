@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define PIECE_BYTES (1u << 20)
@@ -256,7 +257,10 @@ static int identify(const struct config *cfg, const struct offline_order *order,
                     char *error)
 {
     struct offline_options opt = options_of(cfg);
-    return daemon_identify(&opt, error);
+    /* As root, LMDB would write through any link that the owner has made. */
+    int rc = daemon_return_stores(cfg->data_dir, cfg->data_dir);
+    rc = rc != 0 ? rc : daemon_become_owner(cfg->data_dir);
+    return rc != 0 ? rc : daemon_identify(&opt, error);
 }
 
 static int describe(const struct config *cfg, const struct offline_order *order,
@@ -303,7 +307,7 @@ bool daemon_parse_prepare(struct offline_order *order, const char *value)
     return true;
 }
 
-bool daemon_complete_replacement(const struct config *cfg)
+static bool complete_replacement(const struct config *cfg)
 {
     char error[256] = "";
     if (replace_complete(cfg->data_dir, error) != 0) {
@@ -311,6 +315,28 @@ bool daemon_complete_replacement(const struct config *cfg)
         return false;
     }
     return true;
+}
+
+bool daemon_complete_replacement(const struct config *cfg)
+{
+    if (geteuid() != 0 || !replace_is_pending(cfg->data_dir)) {
+        return complete_replacement(cfg);
+    }
+    /* Root would move any directory that the owner has linked to. This process
+     * may still need root, so a child becomes the owner. */
+    pid_t child = fork();
+    if (child == 0) {
+        bool completed = daemon_become_owner(cfg->data_dir) == 0 &&
+                         complete_replacement(cfg);
+        _exit(completed ? 0 : 1);
+    }
+    int status = 0;
+    if (child < 0 || waitpid(child, &status, 0) != child) {
+        fprintf(stderr, "avocetd: cannot replace the data in %s: %s\n",
+                cfg->data_dir, strerror(errno));
+        return false;
+    }
+    return status == 0;
 }
 
 int daemon_offline(const struct config *cfg, const struct offline_order *order)

@@ -148,6 +148,14 @@ int replace_commit(const char *data_dir, char **kept, char *error)
     return rc;
 }
 
+bool replace_is_pending(const char *data_dir)
+{
+    char *committed = mem_printf("%s/" COMMITTED, data_dir);
+    bool pending = dir_exists(committed);
+    mem_free(committed);
+    return pending;
+}
+
 static int exchange(const char *data_dir, const char *committed, char *error)
 {
     char *fresh = mem_printf("%s" NEW, committed);

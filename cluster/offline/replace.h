@@ -26,7 +26,10 @@ void replace_cancel(const char *data_dir);
 /* ERR_BUSY while the node runs. *kept is the future path of the old data; free
  * it in any case. */
 int replace_commit(const char *data_dir, char **kept, char *error);
-/* Call it before the data is opened. Does nothing without a commit. */
+/* Has a commit not been completed yet? */
+bool replace_is_pending(const char *data_dir);
+/* Call it before the data is opened, as the owner of `data_dir`. Does nothing
+ * without a commit. */
 int replace_complete(const char *data_dir, char *error);
 
 #endif
