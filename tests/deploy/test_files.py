@@ -302,6 +302,9 @@ class ScriptTest(Files):
         self.assertEqual(preinst("upgrade", "0.4.0"), "")
         self.assertEqual(preinst("upgrade", "0.3.0"), "")
         self.assertIn("back up", preinst("upgrade", "0.2.0", cancelled=True))
+        (config.parent / "conf.d").mkdir()
+        config.rename(config.parent / "conf.d/held.conf")
+        self.assertEqual(preinst("upgrade", "0.4.0"), "")
 
     def test_the_upgrade_warning_knows_the_highest_level(self):
         previous, = table("deploy/debian/preinst", r"PREVIOUS_LEVEL=(\d+)")

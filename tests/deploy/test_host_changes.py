@@ -4,7 +4,7 @@ import unittest
 import system_modules  # noqa: F401
 import tier
 from chart_release import wait_until
-from package_case import AWAIT_SERVING, PackageCase, as_user, manual
+from package_case import AWAIT_SERVING, MAIN_PID, PackageCase, as_user, manual
 
 PUBLIC_CERTIFICATE = """openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=public \\
     -addext subjectAltName=DNS:$(hostname).test -keyout privkey.pem -out fullchain.pem 2>/dev/null
@@ -39,8 +39,14 @@ class HostTest(PackageCase):
 
         a.run("echo nonsense >/etc/avocet/conf.d/mine.conf")
         self.assertIn("does not start after the upgrade", self.install_package(a, status=1))
+        self.assertIn("does not start after the upgrade",
+                      a.run("dpkg --no-triggers --configure avocet", status=1))
         a.run("rm /etc/avocet/conf.d/mine.conf; dpkg --no-triggers --configure avocet")
         self.assertEqual(self.stored(a), "saved")
+
+        pid = a.run(MAIN_PID)  # after Ctrl-C at the warning of the next version's preinst
+        a.run("DPKG_MAINTSCRIPT_PACKAGE=avocet /var/lib/dpkg/info/avocet.postinst abort-upgrade 9")
+        self.assertEqual(a.run(MAIN_PID), pid)
 
     def test_the_node_starts_when_its_port_becomes_free(self):
         a = self.boot("a")
@@ -88,6 +94,7 @@ class HostTest(PackageCase):
         as_user(a, *manual("operations/backup.md", "Schedule backups"))
         self.init("a.test", "b.test", "--name", "mqtt.test")
         self.assertIn("Node 1 serves", self.install(a))
+        b.run("systemctl stop avocet")
         a.run("avocetctl cluster restore --yes /var/lib/avocet-backup/*.backup")
         as_user(b, "sudo avocetctl cluster rejoin --yes a.test")
 
