@@ -101,14 +101,23 @@ static json_t *host_json(const char *address)
 int daemon_describe(const struct config *cfg, char *error)
 {
     json_t *hosts = json_object();
+    json_t *peers = json_array();
     for (size_t i = 0; i < cfg->member_count; i++) {
         char id[16];
         (void)snprintf(id, sizeof id, "%u", (unsigned)cfg->members[i].id);
-        json_object_set_new(hosts, id, host_json(cfg->members[i].address));
+        const char *address = cfg->members[i].address;
+        const char *colon = strrchr(address, ':');
+        json_object_set_new(hosts, id, host_json(address));
+        if (cfg->members[i].id != cfg->node_id && colon != NULL) {
+            json_array_append_new(peers, json_pack("{s:o,s:s}", "host",
+                                                   host_json(address), "port",
+                                                   colon + 1));
+        }
     }
-    return print_answer(json_pack("{s:s,s:I,s:b,s:o}", "directory",
-                                  cfg->data_dir, "node_id",
-                                  (json_int_t)cfg->node_id, "api",
-                                  cfg->admin_listener != NULL, "hosts", hosts),
-                        error);
+    return print_answer(
+        json_pack("{s:s,s:I,s:b,s:o,s:o,s:I}", "directory", cfg->data_dir,
+                  "node_id", (json_int_t)cfg->node_id, "api",
+                  cfg->admin_listener != NULL, "hosts", hosts, "peers", peers,
+                  "level", (json_int_t)cfg->feature_level),
+        error);
 }

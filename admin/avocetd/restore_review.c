@@ -103,7 +103,8 @@ void restore_review_advise(const struct restore_review *review,
                            const struct config *cfg)
 {
     if (review->freeze) {
-        puts(RESTORE_FROZEN_TEXT);
+        printf("%s" RESTORE_FROZEN_TEXT "\n",
+               review->replaces ? "after the restore, " : "");
     } else if (review->overdue) {
         printf("what is overdue fires or expires as soon as this node starts; "
                "to reconcile first, %srestore with --frozen, which also holds "

@@ -43,7 +43,7 @@ _avocetctl()
         "cluster init "*) next="--name" ;;
         "cluster install "*) next="--timeout --force" ;;
         "cluster trust "*) next="--prune" ;;
-        "cluster restore "*) next="--timeout --yes --paused --frozen" ;;
+        "cluster restore "*) next="--timeout --yes --paused --frozen --force" ;;
         "cluster rejoin "*) next="--timeout --yes" ;;
         "cluster join "*) next="--once --timeout" ;;
         "cluster move "*) next="--once --timeout" ;;

@@ -9,11 +9,19 @@ import tier
 from chart_release import PROGRAMS
 from ctl import ctl
 from harness import Cluster
-from package_case import MAIN_PID, PackageCase, as_user, manual
+from hosts import address_of
+from package_case import AWAIT_SERVING, MAIN_PID, PackageCase, as_user, manual
 
 RESTORE, REJOIN = manual("operations/backup.md", "Restore")
 BACK_UP = "sudo avocetctl backup BACKUP_FILE"
 DATA = "/var/lib/avocet"
+HELD = "/etc/avocet/conf.d/held.conf"
+# Starts a restore in its own process group, $pid. It waits for its backup until fd 3 is closed.
+STALLED_RESTORE = f"""cd $(mktemp -d); mkfifo backup
+setsid env --default-signal avocetctl cluster restore --yes - <backup & pid=$!
+exec 3>backup
+timeout 60 sh -c 'until [ -d {DATA}/prepared/new ]; do sleep 0.1; done'
+"""
 
 
 class InterruptionTest(unittest.TestCase):
@@ -48,12 +56,12 @@ class RestoreTest(PackageCase):
         self.store(a, "saved")
         as_user(a, BACK_UP)
         self.store(a, "newer")
-        as_user(a, RESTORE + " --yes")
+        as_user(a, RESTORE + " --yes --force")
         as_user(a, "sudo avocetctl cluster rejoin b.test --yes")  # undoes it
         self.assertEqual(self.stored(a), "newer")
 
         for _ in range(2):
-            self.assertIn("On e.test, run: " + REJOIN, as_user(a, RESTORE + " --yes"))
+            self.assertIn("On e.test, run: " + REJOIN, as_user(a, RESTORE + " --yes --force"))
             self.assertIn(REJOIN, as_user(b, RESTORE + " --yes", status=1))
             self.assertIn("on the other hosts", as_user(a, REJOIN + " --yes", status=1))
             as_user(b, REJOIN + " --yes")
@@ -70,6 +78,64 @@ class RestoreTest(PackageCase):
             self.store(b, "newer")
         self.assertEqual(b.run(f"cd {DATA}; echo repl*; find log state repl* ! -user avocet"),
                          "replaced-1 replaced-2\n")
+
+    def test_no_other_node_acknowledges_messages_after_a_restore(self):
+        a, b, c = nodes = self.deploy("abc")
+        self.store(a, "saved")
+        as_user(a, BACK_UP)
+        self.store(a, "newer")
+        before = a.run(f"{MAIN_PID}; echo {DATA}/*rep*")
+        for host, running in ((b, "b.test, c.test"), (c, "c.test")):
+            self.assertRegex(as_user(a, RESTORE + " --yes", status=1),
+                             f"(?s)complete and usable.*running on {running};.*systemctl stop")
+            self.assertEqual(a.run(f"{MAIN_PID}; echo {DATA}/*rep*"), before)
+            host.run("systemctl stop avocet")
+        as_user(a, RESTORE + " --yes")
+
+        b.run(f"echo cluster_feature_level 4 >{HELD}")
+        self.assertIn("offers only 4", as_user(b, REJOIN + " --yes", status=1))
+        self.assertEqual(b.run(f"rm {HELD}; find {DATA} -name '*rep*' -type d"), "")
+        for host in (b, c):
+            as_user(host, REJOIN + " --yes")
+        as_user(a, "sudo avocetctl cluster unfreeze")
+        self.assertEqual([self.stored(host) for host in nodes], ["saved"] * 3)
+
+    def test_a_repeated_rejoin_keeps_the_data_that_the_quorum_needs(self):
+        a, b = self.deploy("ab")
+        self.store(a, "saved")
+        # Without an API on loopback, the node cannot tell avocetctl that it is a member.
+        b.run(f"sed -i s/0.0.0.0/{address_of('b')}/ /etc/avocet/conf.d/api.conf\n"
+              "systemctl restart avocet")
+        self.assert_voters(a, "a.test", "b.test")
+        a.run(AWAIT_SERVING)
+        self.assertIn("no quorum without", as_user(b, REJOIN + " --yes --timeout 20s", status=1))
+        self.assertEqual(self.stored(a), "saved")
+
+    def test_an_interrupted_restore(self):
+        a, = self.deploy("a")
+        as_user(a, BACK_UP)
+        before = a.run(f"{MAIN_PID}; echo {DATA}/*rep*")
+        for name in ("INT", "HUP"):
+            with self.subTest(name):
+                a.run(STALLED_RESTORE + f"kill -{name} -$pid; wait $pid", status=None)
+                self.assertEqual(a.run(f"{MAIN_PID}; echo {DATA}/*rep*"), before)
+            a.run(f"rm -rf {DATA}/prepared")
+        # Its avocetd survives, and would write into the directory of the second restore.
+        self.assertIn("is changing this host", a.run(
+            STALLED_RESTORE + f"kill -KILL $pid; wait; cd ~sam; {RESTORE} --yes", status=1))
+
+    def test_root_does_not_follow_links_in_the_data_directory(self):
+        a = self.boot("a")
+        self.init("a.test")
+        a.run("systemctl stop avocet; mkdir -p /srv/own/log; echo kept >/srv/own/file")
+        with self.subTest("a store"):
+            a.run(f"runuser -u avocet -- ln -sf /srv/own/file {DATA}/log/lock.mdb")
+            self.install(a, status=1)
+            self.assertEqual(a.run("wc -c </srv/own/file"), "5\n")
+        a.run(f"systemctl stop avocet; cd {DATA}\n"
+              "runuser -u avocet -- sh -c 'mkdir replacing; ln -s /srv/own replacing/new'")
+        a.run("avocetctl cluster export", status=None)
+        self.assertEqual(a.run("ls /srv/own"), "file\nlog\n")
 
     def test_a_refusal_stops_nothing(self):
         a = self.boot("a")
@@ -90,8 +156,8 @@ class RestoreTest(PackageCase):
                  RESTORE + " --yes", "node.key"),
                 (f"fallocate -l $(($(df -B1 --output=avail {DATA} | tail -1) - 2**25)) {DATA}/x",
                  f"rm {DATA}/x", RESTORE + " --yes", "free up disk space"),
-                ("echo cluster_feature_level 4 >/etc/avocet/conf.d/held.conf",
-                 "rm /etc/avocet/conf.d/held.conf", RESTORE + " --yes", "offers only 4"),
+                (f"echo cluster_feature_level 4 >{HELD}", f"rm {HELD}",
+                 RESTORE + " --yes", "offers only 4"),
                 (f"mount --bind {DATA}/log {DATA}/log", f"umount {DATA}/log",
                  RESTORE + " --yes", "mount point")):
             a.run(fault)

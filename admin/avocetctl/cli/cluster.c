@@ -94,8 +94,8 @@ const struct ctl_command commands_cluster[] = {
     {
         .name = "cluster restore",
         .arguments = "FILE",
-        .options =
-            OPTION(YES) | OPTION(FROZEN) | OPTION(PAUSED) | OPTION(TIMEOUT),
+        .options = OPTION(YES) | OPTION(FROZEN) | OPTION(PAUSED) |
+                   OPTION(FORCE) | OPTION(TIMEOUT),
         .raw = true,
         .run = deploy_restore,
         .summary = "Replace the cluster's data with a backup",
@@ -106,7 +106,10 @@ const struct ctl_command commands_cluster[] = {
             "still runs, and reports what would fire or expire. After a "
             "confirmation, it restarts the node as a new cluster with that "
             "data. The previous data moves to replaced-N in the data "
-            "directory. A repeat returns to the backup again.",
+            "directory. A repeat returns to the backup again.\n"
+            "It is refused while another node runs. With --force, the other "
+            "nodes may keep running; the messages that they acknowledge until "
+            "they rejoin are lost.",
         .examples = "sudo avocetctl cluster restore --frozen avocet.backup",
     },
     {
@@ -116,8 +119,9 @@ const struct ctl_command commands_cluster[] = {
         .run = deploy_rejoin,
         .summary = "Join the cluster that was restored on another host",
         .details =
-            "Needs root. Checks that HOST has a quorum, and that its data fits "
-            "on this disk. After a confirmation, it moves this node's data to "
+            "Needs root. Checks that HOST has a quorum, that this node offers "
+            "its feature level, and that its data fits on this disk. "
+            "After a confirmation, it moves this node's data to "
             "replaced-N in the data directory, restarts the node, and waits "
             "until it has copied the data of HOST.\n"
             "Changes nothing if the node already runs in that cluster.",

@@ -111,7 +111,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
         {"force", 0, NULL, AT(force),
          "Replace what already exists: a backup file, imported users and "
          "rules, or a key's newer secret. For cluster install: also move the "
-         "host's data aside, and restart the node empty."},
+         "host's data aside, and restart the node empty. For cluster restore: "
+         "continue while other nodes run, and lose what they acknowledge."},
     [OPTION_DRY_RUN] =
         {"dry-run", 0, NULL, AT(dry_run),
          "Report what would be imported or deleted. Change nothing."},

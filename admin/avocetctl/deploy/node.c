@@ -10,6 +10,7 @@
 #include "storage/dir.h"
 
 #include <assert.h>
+#include <fcntl.h>
 #include <unistd.h>
 
 int node_begin_command(const struct control *c)
@@ -27,6 +28,10 @@ int node_begin_command(const struct control *c)
     if (dir_lock(LAYOUT_DIR "/tls", &lock) == ERR_BUSY) {
         return control_error("another 'avocetctl cluster' command is changing "
                              "this host; wait until it has ended");
+    }
+    if (lock >= 0) {
+        /* A child that outlives this process still changes the host. */
+        (void)fcntl(lock, F_SETFD, 0);
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0); /* for progress through ssh */
     return DONE;
@@ -75,9 +80,10 @@ int node_open(struct local_node *node)
     int id = 0;
     int has_api = 0;
     json_t *hosts = NULL;
-    if (json_unpack(node->description, "{s:s,s:i,s:b,s:o}", "directory",
+    if (json_unpack(node->description, "{s:s,s:i,s:b,s:o,s:o,s:i}", "directory",
                     &node->directory, "node_id", &id, "api", &has_api, "hosts",
-                    &hosts) != 0) {
+                    &hosts, "peers", &node->peers, "level",
+                    &node->level) != 0) {
         return control_error("cannot read " OFFLINE_CONFIG_DEFAULT
                              "; correct the error above, or on a new host run "
                              "'avocetctl cluster install' first");

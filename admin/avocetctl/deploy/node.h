@@ -14,10 +14,12 @@ struct local_node {
     unsigned id;
     bool has_api;
     struct hosts hosts; /* of its cluster_node lines; may be empty */
+    json_t *peers;      /* the "host" and "port" of each other node in them */
+    int level;          /* the highest feature level that it offers */
 };
 
 /* Checks that root runs the command, without --url, and that no other such
- * command runs. Holds that lock until the process ends. */
+ * command runs. Holds that lock until the process and its children end. */
 int node_begin_command(const struct control *c);
 /* The value of --timeout, or 0. */
 int node_parse_timeout(const struct control *c, uint64_t *timeout_ms);

@@ -28,9 +28,49 @@ static bool agree_on(const json_t *a, const json_t *b, const char *field)
     return json_equal(json_object_get(a, field), json_object_get(b, field));
 }
 
+/* Without SA_RESTART, a signal also ends the wait for a confirmation. */
+static void handle_interruptions(void (*handler)(int))
+{
+    static const int signals[] = {SIGHUP, SIGINT, SIGPIPE};
+    const struct sigaction action = {.sa_handler = handler};
+    for (size_t i = 0; i < COUNT(signals); i++) {
+        struct sigaction old;
+        if (sigaction(signals[i], NULL, &old) == 0 &&
+            old.sa_handler != SIG_IGN) { /* as under nohup */
+            (void)sigaction(signals[i], &action, NULL);
+        }
+    }
+}
+
+static volatile sig_atomic_t interrupted;
+
+static void on_interruption(int number)
+{
+    interrupted = 1;
+}
+
+/* `order` makes avocetd write the new data. finish_replacing() must follow, and
+ * does so even after Ctrl-C or a lost ssh connection. */
+static int begin_replacing(const char *const *order)
+{
+    handle_interruptions(on_interruption);
+    struct buf report = {0};
+    bool prepared =
+        node_run_daemon((const char *[]){"--test-config", NULL}, NULL) &&
+        !interrupted && node_run_daemon(order, &report);
+    if (report.len > 0) {
+        (void)fwrite(report.data, 1, report.len, stdout);
+    }
+    buf_close(&report);
+    return prepared ? DONE : control_error(UNCHANGED);
+}
+
 static int confirm(const struct control *c, const struct local_node *node,
                    const char *source)
 {
+    if (interrupted) {
+        return control_error("interrupted; " UNCHANGED);
+    }
     printf("This restarts node %u with the data of %s. Its present messages, "
            "sessions, users and settings are moved aside within %s, and are no "
            "longer served.\n",
@@ -46,8 +86,6 @@ static int confirm(const struct control *c, const struct local_node *node,
 
 static int exchange(const struct local_node *node)
 {
-    /* A lost ssh connection must not leave the node stopped. */
-    (void)signal(SIGHUP, SIG_IGN);
     bool was_running = node_has_systemd() && node_systemctl("is-active");
     if (node_has_systemd() && !node_systemctl("stop")) {
         return control_error("cannot stop the service avocet");
@@ -67,27 +105,26 @@ static int exchange(const struct local_node *node)
         rc = control_error("%s", error);
     }
     mem_free(kept);
-    (void)signal(SIGHUP, SIG_DFL);
     return rc;
 }
 
-/* `prepare` makes avocetd write the new data. */
-static int replace_data(const struct control *c, const struct local_node *node,
-                        const char *const *prepare, const char *source)
+/* Restarts the node with the new data if `rc` is DONE and the operator agrees.
+ * Otherwise deletes the new data, which can fill most of the disk. */
+static int finish_replacing(const struct control *c,
+                            const struct local_node *node, const char *source,
+                            int rc)
 {
-    struct buf report = {0};
-    bool prepared =
-        node_run_daemon((const char *[]){"--test-config", NULL}, NULL) &&
-        node_run_daemon(prepare, &report);
-    if (report.len > 0) {
-        (void)fwrite(report.data, 1, report.len, stdout);
-    }
-    buf_close(&report);
-    int rc = prepared ? confirm(c, node, source) : control_error(UNCHANGED);
+    rc = rc != DONE ? rc : confirm(c, node, source);
+    /* A signal must not leave the node stopped. Children inherit this. */
+    void (*on_hangup)(int) = signal(SIGHUP, SIG_IGN);
+    void (*on_interrupt)(int) = signal(SIGINT, SIG_IGN);
     rc = rc != DONE ? rc : exchange(node);
     if (rc != DONE) {
         (void)node_run_daemon((const char *[]){"--prepare=cancel", NULL}, NULL);
     }
+    (void)signal(SIGHUP, on_hangup);
+    (void)signal(SIGINT, on_interrupt);
+    handle_interruptions(SIG_DFL);
     return rc;
 }
 
@@ -115,6 +152,35 @@ static int check_only_restore(const struct control *c,
     return rc;
 }
 
+/* The cluster port needs no credentials, and is open without a quorum too. */
+static int check_peers_stopped(const struct local_node *node)
+{
+    struct buf running = {0};
+    for (size_t i = 0; i < json_array_size(node->peers); i++) {
+        const json_t *peer = json_array_get(node->peers, i);
+        const char *host = json_string_value(json_object_get(peer, "host"));
+        int fd = survey_connect(
+            host, json_string_value(json_object_get(peer, "port")));
+        if (fd >= 0) {
+            (void)close(fd);
+            buf_printf(&running, "%s%s", running.len > 0 ? ", " : "", host);
+        }
+    }
+    int rc = DONE;
+    if (running.len > 0) {
+        rc = control_error(
+            "the old cluster is still running on %.*s; " UNCHANGED ". Run "
+            "'sudo systemctl stop avocet' there, and repeat this command. Or "
+            "add --force to replace this node's data anyway: until they "
+            "rejoin, those "
+            "nodes can still fire time-outs, and acknowledge messages that are "
+            "then LOST",
+            (int)running.len, (const char *)running.data);
+    }
+    buf_close(&running);
+    return rc;
+}
+
 /* Names the hosts that are not members of the local node's cluster. */
 static void print_next_steps(const struct local_node *node,
                              const json_t *cluster, const char *source)
@@ -129,8 +195,8 @@ static void print_next_steps(const struct local_node *node,
         }
     }
     if (!complete) {
-        puts("Until then, those hosts can still serve the old data. Messages "
-             "that they accept do not reach this cluster.");
+        puts("Until then, keep their nodes stopped. They have the old data, "
+             "and messages that they accept do not reach this cluster.");
     } else if (json_is_true(json_object_get(cluster, "frozen"))) {
         puts("The cluster is frozen. Reconcile it (operations/backup.md), and "
              "then run: sudo avocetctl cluster unfreeze");
@@ -150,7 +216,12 @@ static int restore(const struct control *c, const struct local_node *node,
         prepare[count] = "--paused";
     }
     int rc = check_only_restore(c, node);
-    rc = rc != DONE ? rc : replace_data(c, node, prepare, "the backup");
+    if (rc == DONE) {
+        /* The backup is checked before the operator has to stop any node. */
+        rc = begin_replacing(prepare);
+        rc = rc != DONE || c->force ? rc : check_peers_stopped(node);
+        rc = finish_replacing(c, node, "the backup", rc);
+    }
     mem_free(order);
     if (rc == DONE && node->has_api) {
         rc = await_serving(&c->api, node->id, NULL, timeout_ms);
@@ -186,6 +257,13 @@ static int check_source(const struct local_node *node, const char *host,
         return control_error("%s runs an older version; upgrade it first",
                              host);
     }
+    int level = (int)json_integer_value(json_object_get(source, "level"));
+    if (level > node->level) {
+        return control_error("%s has feature level %d, but this node offers "
+                             "only %d; remove cluster_feature_level here, or "
+                             "upgrade this node. Nothing was changed",
+                             host, level, node->level);
+    }
     return DONE;
 }
 
@@ -200,6 +278,32 @@ static int check_space(const struct local_node *node, const json_t *source)
         return control_error("%s needs %s of free space for the copy, beside "
                              "its present data; " UNCHANGED,
                              node->directory, units_format_size(needed, size));
+    }
+    return DONE;
+}
+
+/* A voter that loses its data cannot vote until it has a copy again. */
+static int check_quorum_remains(const struct local_node *node, const char *host,
+                                const json_t *source)
+{
+    unsigned voters = 0;
+    unsigned remaining = 0;
+    for (unsigned id = 1; id <= CERTS_NODES_MAX; id++) {
+        const json_t *member = survey_member(source, id);
+        if (json_is_true(json_object_get(member, "voter"))) {
+            voters++;
+            remaining +=
+                id != node->id && json_is_true(json_object_get(member, "live"));
+        }
+    }
+    const json_t *self = survey_member(source, node->id);
+    if (json_is_true(json_object_get(self, "voter")) &&
+        remaining <= voters / 2) {
+        return control_error(
+            "this node is already a voter in the cluster of "
+            "%s, which has no quorum without its data; " UNCHANGED
+            ". Start this node if it is stopped",
+            host);
     }
     return DONE;
 }
@@ -229,9 +333,11 @@ static int start_copy(const struct control *c, const struct local_node *node,
     char *order =
         mem_printf("--prepare=%" JSON_INTEGER_FORMAT,
                    json_integer_value(json_object_get(source, "origin")));
-    int rc = check_space(node, source);
+    int rc = check_quorum_remains(node, host, source);
+    rc = rc != DONE ? rc : check_space(node, source);
     if (rc == DONE) {
-        rc = replace_data(c, node, (const char *[]){order, NULL}, host);
+        rc = begin_replacing((const char *[]){order, NULL});
+        rc = finish_replacing(c, node, host, rc);
     }
     mem_free(order);
     return rc;
