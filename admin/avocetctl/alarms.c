@@ -30,6 +30,11 @@ static void print_remedy(const json_t *row)
 {
     const char *rest = json_string_value(json_object_get(row, "remedy"));
     const json_t *commands = json_object_get(row, "commands");
+    const char *tenant = json_string_value(json_object_get(row, "tenant"));
+    if (tenant != NULL) {
+        printf("  tenant:");
+        print_indented(1, bytes_str(tenant));
+    }
     if (rest == NULL) {
         return;
     }

@@ -203,6 +203,7 @@ class ClusterTest(TwoTeams):
         wait_until(lambda: wanted <= set(self.column("/alarms?merged=true", "name")), PATIENCE_S,
                    "the team's alarms")
         self.await_alarm("consumer_silent/rival-jobs", "")
+        self.assertRegex(ctl(self.node, "alarms").stdout, "/rival-jobs .*\n  tenant: rival\n")
         self.assertNotRegex(json.dumps(self.call("/alarms")), "rival|card-4711")
         raiser.terminate()
         raiser.start()
