@@ -68,8 +68,6 @@ static void warn_once(const char *text)
 
 int control_check(const struct control *c, const struct api_reply *r)
 {
-    const char *message =
-        json_string_value(json_object_get(r->body, "message"));
     for (size_t i = 0; i < json_array_size(r->warnings); i++) {
         warn_once(json_string_value(json_array_get(r->warnings, i)));
     }
@@ -79,7 +77,7 @@ int control_check(const struct control *c, const struct api_reply *r)
     }
     if (r->status >= 300) {
         return control_error("%s (HTTP %d)",
-                             message != NULL ? message : "request rejected",
+                             api_error_text(r->status, r->body),
                              r->status);
     }
     return DONE;

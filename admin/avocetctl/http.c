@@ -419,14 +419,25 @@ int api_download(const struct api *api, const char *path,
         rc = API_UNREACHABLE;
     } else if (t.status != 200) {
         json_t *body = parse_body(&t);
-        const char *why = json_string_value(json_object_get(body, "message"));
         (void)snprintf(error, API_ERROR_SIZE, "%s (HTTP %ld)",
-                       why != NULL ? why : "request rejected", t.status);
+                       api_error_text((int)t.status, body), t.status);
         json_decref(body);
         rc = API_REFUSED;
     }
     transfer_close(&t);
     return rc;
+}
+
+const char *api_error_text(int status, const json_t *body)
+{
+    const char *message = json_string_value(json_object_get(body, "message"));
+    if (message != NULL) {
+        return message;
+    }
+    return status == 502 || status == 504
+               ? "the proxy got no answer from a node, so the outcome is "
+                 "unknown; check it before you repeat a change"
+               : "request rejected";
 }
 
 void api_reply_close(struct api_reply *r)

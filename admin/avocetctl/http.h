@@ -42,6 +42,8 @@ int api_call(const struct api *api, const char *method, const char *path,
 /* Like api_call(), but POSTs `data` with the given media type. */
 int api_upload(const struct api *api, const char *path, const char *type,
                struct bytes data, struct api_reply *out, char *error);
+/* Describes an error response. `body` may be NULL, and must outlive the text. */
+const char *api_error_text(int status, const json_t *body);
 void api_reply_close(struct api_reply *r);
 
 /* Sends a POST and streams the response body to `take` until that returns
