@@ -49,16 +49,52 @@ int config_reset(const struct control *c)
 }
 
 /* ---- listeners */
+
+/* Moves the argument node=NODE, if any, from `values` into the query. */
+static char *path_on_node(const char *path, json_t *values)
+{
+    const char *node = json_string_value(json_object_get(values, "node"));
+    char *query = node != NULL ? control_path("?node=", node, "") : NULL;
+    char *whole = mem_printf("%s%s", path, query != NULL ? query : "");
+    mem_free(query);
+    (void)json_object_del(values, "node");
+    return whole;
+}
+
+static int change_listener(const struct control *c, const char *method,
+                           const char *action)
+{
+    json_t *values = values_object(c->words + 1, c->count - 1, "node");
+    if (values == NULL) {
+        return USAGE;
+    }
+    char *listener = control_path("/listeners/", c->words[0], action);
+    char *path = path_on_node(listener, values);
+    int rc = control_change(c, method, path, NULL);
+    mem_free(path);
+    mem_free(listener);
+    json_decref(values);
+    return rc;
+}
+
 int listeners_list(const struct control *c)
 {
     static const struct column columns[] = {
         {"LISTENER", "id"},           {"ADDRESS", "bind"},
         {"RUNNING", "running"},       {"CONNECTIONS", "current_connections"},
-        {"LIMIT", "max_connections"}, {"SOURCE", "source"}};
+        {"LIMIT", "max_connections"}, {"SOURCE", "source"},
+        {"NODE", "node"}};
     struct api_reply r;
     size_t i;
     json_t *row;
-    int rc = control_call(c, "GET", "/listeners", NULL, &r);
+    json_t *values = values_object(c->words, c->count, "node");
+    if (values == NULL) {
+        return USAGE;
+    }
+    char *path = path_on_node("/listeners", values);
+    int rc = control_call(c, "GET", path, NULL, &r);
+    mem_free(path);
+    json_decref(values);
     json_array_foreach(c->json ? NULL : r.body, i, row)
     {
         (void)json_object_update(row, json_object_get(row, "status"));
@@ -78,7 +114,7 @@ int listeners_add(const struct control *c)
                              "is tcp, ssl, ws or wss",
                              c->words[0]);
     }
-    json_t *body = values_object(c->words + 2, c->count - 2, "max_connections");
+    json_t *body = values_object(c->words + 2, c->count - 2, "max_connections node");
     if (body == NULL ||
         !values_number(body, "max_connections", "max_connections")) {
         json_decref(body);
@@ -88,22 +124,25 @@ int listeners_add(const struct control *c)
         body, "type", json_stringn(c->words[0], (size_t)(colon - c->words[0])));
     json_object_set_new(body, "name", json_string(colon + 1));
     json_object_set_new(body, "bind", json_string(c->words[1]));
-    return control_change(c, "POST", "/listeners", body);
+    char *path = path_on_node("/listeners", body);
+    int rc = control_change(c, "POST", path, body);
+    mem_free(path);
+    return rc;
 }
 
 int listeners_remove(const struct control *c)
 {
-    return control_call_named(c, "DELETE", "/listeners/", "");
+    return change_listener(c, "DELETE", "");
 }
 
 int listeners_start(const struct control *c)
 {
-    return control_call_named(c, "POST", "/listeners/", "/start");
+    return change_listener(c, "POST", "/start");
 }
 
 int listeners_stop(const struct control *c)
 {
-    return control_call_named(c, "POST", "/listeners/", "/stop");
+    return change_listener(c, "POST", "/stop");
 }
 
 /* ---- evacuation */

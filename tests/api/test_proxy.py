@@ -10,7 +10,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 from bridge_case import reload
 from ctl import ctl
-from harness import AVOCETD, Cluster, PASSWORD, make_certificates, wait_until
+from harness import AVOCETD, Cluster, PASSWORD, free_ports, make_certificates, wait_until
 from nginx import Nginx, request
 
 LOGIN = {"username": "admin", "password": PASSWORD}
@@ -60,6 +60,25 @@ class RecipeTest(ProxyCase):
         self.check_groups_with_avocetctl()
         for group in GROUPS:
             self.assertEqual(self.ok("POST", path_of(group) + "/pause")["subscription"], group)
+
+    def test_listeners_change_on_the_named_node(self):
+        def running():
+            return [sum(row["status"]["running"] for row in node.api("/api/v5/listeners")[1])
+                    for node in self.cluster.nodes]
+
+        port, = free_ports(1)
+        name = self.ok("GET", "/nodes/2")["node"]
+        for words, count in ((("add", "tcp:extra", f"127.0.0.1:{port}"), 2),
+                             (("stop", "tcp:default"), 1), (("start", "tcp:default"), 2),
+                             (("remove", "tcp:extra"), 1)):
+            self.ctl("listeners", *words, f"node={name}")
+            self.assertEqual(running(), [1, count, 1], words)
+        for _ in range(3):
+            self.assertIn(name, self.ctl("listeners", "list", "node=2").stdout)
+        self.refused(404, 'node "9" not found', "POST", "/listeners/tcp:default/stop?node=9")
+        empty = self.proxy.call("POST", "/listeners/tcp:default/stop?node=")
+        self.assertIn(empty.status, (400, 404))
+        self.assertEqual(running(), [1, 1, 1])
 
     def test_a_backup(self):
         self.ctl("backup", str(self.proxy.dir / "backup"))
@@ -156,6 +175,10 @@ class PlainProxyTest(ProxyCase):
         self.refused(404, "proxy_pass", "GET", path_of("$queue/jobs"))
         self.assertIn("arrived as", self.ctl("clients", "kick", "a/../b", code=1).stderr)
         self.refused(400, "arrived as", "GET", "/nodes", headers={"Avocet-Path": "/api/v5/users"})
+
+    def test_an_error_of_the_proxy_is_not_called_a_rejection(self):
+        self.node.kill()
+        self.assertIn("outcome is unknown", self.ctl("publish", "jobs", "1", code=1).stderr)
 
     def test_each_missing_option_is_named(self):
         browser = {"Origin": self.proxy.origin}

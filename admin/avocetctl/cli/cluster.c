@@ -293,15 +293,18 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "listeners list",
+        .arguments = "[node=NODE]",
         .run = listeners_list,
-        .summary = "List the listeners of this node",
+        .summary = "List the listeners of a node",
+        .details = "NODE is a name or an ID. Without it, each 'listeners' "
+                   "command applies to the node that receives the request.",
         .examples = "avocetctl listeners list",
     },
     {
         .name = "listeners add",
-        .arguments = "TYPE:NAME ADDRESS:PORT [max_connections=N]",
+        .arguments = "TYPE:NAME ADDRESS:PORT [max_connections=N] [node=NODE]",
         .run = listeners_add,
-        .summary = "Open another listener on this node",
+        .summary = "Open another listener on a node",
         .details = "TYPE is tcp, ssl, ws or wss. The listener survives "
                    "restarts. Its other settings are copied from the first "
                    "network listener in the configuration file, or for ssl and "
@@ -311,7 +314,7 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "listeners remove",
-        .arguments = "TYPE:NAME",
+        .arguments = "TYPE:NAME [node=NODE]",
         .run = listeners_remove,
         .summary = "Remove a listener that 'listeners add' opened",
         .details = "Existing connections stay open.",
@@ -319,18 +322,18 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "listeners stop",
-        .arguments = "TYPE:NAME",
+        .arguments = "TYPE:NAME [node=NODE]",
         .run = listeners_stop,
         .summary = "Reject new connections on a listener",
         .details = "Lasts until 'listeners start' or a restart of the node.",
-        .examples = "avocetctl listeners stop tcp:default",
+        .examples = "avocetctl listeners stop tcp:default node=2",
     },
     {
         .name = "listeners start",
-        .arguments = "TYPE:NAME",
+        .arguments = "TYPE:NAME [node=NODE]",
         .run = listeners_start,
         .summary = "Accept connections on a stopped listener again",
-        .examples = "avocetctl listeners start tcp:default",
+        .examples = "avocetctl listeners start tcp:default node=2",
     },
     {0},
 };

@@ -221,7 +221,11 @@ void nodes_sample(struct http *h)
 
 uint64_t node_of_request(struct request *q)
 {
-    struct bytes name = request_parameter(q, 0);
+    return node_resolve(q, request_parameter(q, 0));
+}
+
+uint64_t node_resolve(struct request *q, struct bytes name)
+{
     if (!node_check_unambiguous(q, name)) {
         return 0;
     }

@@ -36,6 +36,8 @@ void node_learn(struct http *h, uint64_t node, const json_t *info);
 /* Resolves path parameter 0 to a member. Answers 404 and returns 0 if there is
  * no such member, or 400 if there are several. */
 uint64_t node_of_request(struct request *q);
+/* The same for any name or id. */
+uint64_t node_resolve(struct request *q, struct bytes name);
 const char *cluster_role_name(enum cluster_role role);
 
 /* Reads the cluster status: pass status_run() to job_cluster(). */

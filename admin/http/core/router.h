@@ -47,6 +47,7 @@ enum route_flags {
     ROUTE_DATABASE = 128,  /* has an effect only with user_database true */
     ROUTE_METRICS = 256,   /* admin_prometheus_anonymous makes it public */
     ROUTE_UNAUDITED = 512, /* application traffic, as is ROUTE_LARGE */
+    ROUTE_NODE = 1024,     /* ?node= selects the node that answers */
 };
 
 struct route {

@@ -163,6 +163,16 @@ static void to_leader(struct request *q)
     }
 }
 
+static void to_named_node(struct request *q)
+{
+    uint64_t node = node_resolve(q, query_get(&q->query, "node"));
+    if (node == http_self(q->http)) {
+        q->route->handler(q);
+    } else if (node != 0) {
+        peers_forward(q, node);
+    }
+}
+
 /* What was waited for may have changed the members. */
 static void caught_up(struct request *q)
 {
@@ -190,6 +200,9 @@ static void dispatch(struct request *q)
     }
     if ((route->flags & ROUTE_LEADER) != 0) {
         nodes_refresh(q, to_leader);
+    } else if ((route->flags & ROUTE_NODE) != 0 && q->client != NULL &&
+               query_has(&q->query, "node")) {
+        nodes_refresh(q, to_named_node);
     } else if ((route->flags & ROUTE_FRESH) != 0) {
         nodes_refresh(q, to_fresh);
     } else if ((route->flags & ROUTE_MEMBERS) != 0) {
