@@ -23,6 +23,7 @@ const GROUPS = ["watch", "messages", "work", "tools"];
 const FIRST = "overview";
 const COUNT_MS = 10000;
 const RETRY_MS = 3000;
+const SERVICE_CHECK_S = 5;
 
 /* ---- an open page */
 
@@ -194,6 +195,8 @@ function route() {
   menu.close();
   show(stage, open.element);
   pages[known].open(open);
+  // A team does not see the cluster's alarms.
+  if (ownTenant() !== null) open.every(SERVICE_CHECK_S, api.checkService);
   scrollTo(0, 0);
   if (!first) open.focus();
   countAll();

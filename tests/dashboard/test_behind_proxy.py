@@ -6,6 +6,7 @@ from bridge_case import reload
 from browser import Browser, Keys
 from harness import Cluster, PASSWORD, wait_until
 from nginx import Nginx
+from selenium.webdriver.support.ui import Select
 
 GROUP = "%24queue%2F%2Fjobs"
 
@@ -67,6 +68,42 @@ class BehindProxyTest(unittest.TestCase):
         self.wait("input[name=password]")
         for _ in nodes:
             self.assertEqual(self.proxy.call("GET", "/nodes", token=token).status, 401)
+
+    def test_stop_closes_the_listener_of_the_chosen_node(self):
+        nodes = self.enterContext(Cluster(3, options=self.proxy.options)).nodes
+        self.proxy.start(nodes)
+        self.driver.get(f"{self.proxy.url}/#/nodes")
+        self.log_in()
+        for count, node in enumerate(nodes, 1):
+            listener, = node.api("/api/v5/listeners")[1]
+            Select(self.wait("main select", listener["node"])).select_by_value(listener["node"])
+            self.wait("td", listener["bind"])
+            self.wait("td button", "Stop").click()
+            self.wait("dialog", listener["node"])
+            self.wait("dialog button", "Stop").click()
+            self.wait("td button", "Start")
+            self.assertEqual([n.api("/api/v5/listeners")[1][0]["status"]["running"] for n in nodes],
+                             [False] * count + [True] * (3 - count))
+        nodes[2].kill()
+        self.wait("main p", "The other nodes serve its sessions")
+        wait_until(lambda: not self.browser.find("td", listener["bind"]), 60, "no outdated row")
+
+    def test_a_team_learns_of_an_outage(self):
+        nodes = self.enterContext(Cluster(3, options=self.proxy.options)).nodes
+        self.proxy.start(nodes)
+        user = {"username": "ann", "password": PASSWORD, "role": "administrator", "tenant": "shop"}
+        for call in (("PUT", "/tenants/shop", {"topics": ["shop/#"]}), ("POST", "/users", user)):
+            wait_until(lambda: self.proxy.call(*call).status < 300, 30, call[1])
+        self.driver.get(f"{self.proxy.url}/#/publish")
+        self.wait("input[name=username]").clear()
+        self.wait("input[name=username]").send_keys("ann")
+        self.log_in()
+        for node in nodes[1:]:
+            node.kill()
+        self.wait("[role=alert]", "(no_quorum)")
+        nodes[0].kill()
+        self.wait("main input").send_keys("1", Keys.ENTER)
+        self.wait(".toast", "(HTTP 502 from the proxy). The outcome is unknown")
 
     def test_behind_a_plain_proxy_the_page_names_each_missing_option(self):
         node, = self.enterContext(Cluster()).nodes

@@ -1,4 +1,5 @@
 // The cluster's HTTP API. All tabs of the browser share the token from POST /login.
+import {t} from "./text.js";
 
 /** The dashboard's URL, with a reverse proxy's path prefix and a trailing slash. */
 export const base = new URL("..", import.meta.url);
@@ -9,6 +10,9 @@ const PATH_HEADER_MAX = 4096;
 const ATTEMPTS = 4;
 
 export class ApiError extends Error {
+  /** Whether the request may have changed something. */
+  uncertain = false;
+
   constructor(status, code, message) {
     super(message);
     this.status = status;
@@ -68,6 +72,15 @@ function request(method, path, body, signal) {
   });
 }
 
+/** A node's errors are JSON. Any other error page comes from a proxy. */
+function parseError(status, text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new ApiError(status, "PROXY", t("proxy.error", {status: String(status)}));
+  }
+}
+
 async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_MS) {
   try {
     const answer = await request(method, path, body, AbortSignal.timeout(timeoutMs));
@@ -75,13 +88,12 @@ async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_
     const warning = answer.headers.get("Avocet-Warning");
     // Deferred, because a login replaces the whole page.
     if (warning !== null && answer.ok && method !== "GET") setTimeout(() => warned?.(warning));
-    return {
-      status: answer.status,
-      ok: answer.ok,
-      json: text === "" ? null : (answer.ok ? parse : JSON.parse)(text)
-    };
+    const {status, ok} = answer;
+    if (!ok) return {status, ok, json: parseError(status, text)};
+    return {status, ok, json: text === "" ? null : parse(text)};
   } catch (error) {
-    throw new ApiError(0, "NOT_REACHED", error.message);
+    const refused = error instanceof ApiError && error.status < 500;
+    throw Object.assign(new ApiError(0, "NOT_REACHED", error.message), {uncertain: method !== "GET" && !refused});
   }
 }
 
@@ -124,8 +136,21 @@ export async function postForBlob(where) {
   const answer = await request("POST", where);
   if (answer.ok) return answer.blob();
   if (answer.status === 401) end("expired");
-  const {code, message} = await answer.json();
+  const {code, message} = parseError(answer.status, await answer.text());
   throw new ApiError(answer.status, code, message);
+}
+
+/** Fails if the node that answers cannot store messages. Any login may ask this. */
+export async function checkService() {
+  const {json} = await send("GET", "/status?format=json");
+  if (json?.broker_status === undefined) return;
+  const cause = [
+    !["started", "evacuated"].includes(json.broker_status) && json.broker_status,
+    json.frozen && "frozen",
+    json.storage === "full" && "storage full",
+    json.memory === "full" && "memory full",
+  ].find(Boolean);
+  if (cause) throw new ApiError(503, "NOT_SERVING", t("outage", {node: json.node_name, cause}));
 }
 
 /** Why the node refuses requests from this page's address; undefined if it accepts them. */

@@ -110,7 +110,7 @@ export async function attempt(work, done) {
     if (done) say(done, "good");
     return true;
   } catch (error) {
-    say(t("failed", {reason: error.message}), "bad");
+    say(t(error.uncertain ? "uncertain" : "failed", {reason: error.message}), "bad");
     return false;
   }
 }

@@ -92,23 +92,26 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
 }
 
 const act = (listener, action, refresh) =>
-  attempt(() => api.post(api.path`/listeners/${listener.id}/${action}`, {}), t(`listener.${action}.done`))
+  attempt(
+    () => api.post(api.path`/listeners/${listener.id}/${action}?node=${listener.node}`, {}),
+    t(`listener.${action}.done`))
     .then(refresh);
 
-function addListener(refresh) {
+function addListener(node, refresh) {
   const name = input({required: true, maxlength: 24, pattern: "[A-Za-z0-9_.@\\-]+"});
   const bind = input({required: true});
   const type = select(TYPES.map((one) => [one, one]), {value: "tcp"});
   dialog({
     title: t("listener.add"),
     body: [
-      h("p", {}, t("listener.add.about")),
+      h("p", {}, t("listener.add.about", {node})),
       h("div", {class: "form"}, field(t("type"), type), field(t("name"), name)),
       field(t("address"), bind, t("listener.add.bind.hint")),
     ],
     action: t("listener.add"),
     submit: () => attempt(
-                    () => api.post("/listeners", {type: type.value, name: name.value, bind: bind.value}),
+                    () => api.post(
+                      api.path`/listeners?node=${node}`, {type: type.value, name: name.value, bind: bind.value}),
                     t("listener.add.done"))
                     .then((good) => {
                       refresh();
@@ -118,9 +121,10 @@ function addListener(refresh) {
 }
 
 const removeListener = (listener, refresh) => confirm(
-  t("listener.remove"), t("listener.remove.ask", {name: listener.name}), t("listener.remove"),
+  t("listener.remove"), t("listener.remove.ask", listener), t("listener.remove"),
   () =>
-    attempt(() => api.remove(api.path`/listeners/${listener.id}`), t("listener.remove.done")).then(refresh));
+    attempt(() => api.remove(api.path`/listeners/${listener.id}?node=${listener.node}`), t("listener.remove.done"))
+      .then(refresh));
 
 function switchOf(listener, refresh) {
   if (!api.mayChange()) return null;
@@ -129,14 +133,14 @@ function switchOf(listener, refresh) {
   return button(
     t("listener.stop"),
     () => confirm(
-      t("listener.stop"), t("listener.stop.ask", {name: listener.name}), t("listener.stop"),
+      t("listener.stop"), t("listener.stop.ask", listener), t("listener.stop"),
       () => act(listener, "stop", refresh)));
 }
 
 function listenersTable(refresh) {
   const rows = table({
     label: t("listeners"),
-    key: (l) => l.id + l.bind,
+    key: (l) => l.node + l.id + l.bind,
     columns: [
       {title: t("name"), show: (l) => l.name},
       {title: t("type"), show: (l) => badge(l.type)},
@@ -173,19 +177,22 @@ export default {
   icon: "nodes",
   needs: "GET /listeners",
   open(page) {
+    const reload = () => attempt(refreshListeners);
     const cards = h("div", {class: "halves"});
-    const listeners = listenersTable(() => refresh());
+    const listeners = listenersTable(reload);
     const about = h("p", {class: "lead"});
-    const title = h("span");
+    // Behind a load balancer, each request reaches another node, so requests name theirs.
+    const chosen = select([], {"aria-label": t("node"), onchange: reload});
     const refusal = refusalNotice();
     const backlog = h("div");
     const backup = h("p", {class: "quiet"});
     page.root.append(
-      refusal.element, about, backup, cards, section(t("backlog"), backlog), section(title, listeners.element));
+      refusal.element, about, backup, cards, section(t("backlog"), backlog),
+      h("section", {class: "panel"}, h("header", {}, h("h2", {}, t("listeners")), chosen), listeners.element));
     page.aside(api.mayChange() && [
       button(t("backup"), backupDialog),
       button(t("member.add"), () => addNodeDialog(() => refresh()), {icon: "plus"}),
-      button(t("listener.add"), () => addListener(() => refresh()), {icon: "plus"}),
+      button(t("listener.add"), () => addListener(chosen.value, reload), {icon: "plus"}),
     ]);
     let drawn;
     /** Cards stay as they are while something in them has the focus. */
@@ -194,12 +201,29 @@ export default {
       return refresh();
     };
 
+    /** Offers the running nodes, and keeps the choice while it is among them. */
+    function offer(nodes, self) {
+      const names = nodes.filter((n) => n.node_status === "running").map((n) => n.node);
+      if (String(names) === String([...chosen.options].map((option) => option.value))) return;
+      const kept = names.includes(chosen.value) ? chosen.value : self;
+      show(chosen, names.map((value) => h("option", {value, selected: value === kept}, value)));
+    }
+
+    async function refreshListeners() {
+      const node = chosen.value;
+      const rows = await api.get(`/listeners${api.query({node})}`).catch((error) => {
+        listeners.update([]);
+        if (error.status !== 404) throw error;
+        return [];  // the node has just been removed
+      });
+      if (node === chosen.value) listeners.update(rows);
+    }
+
     async function refresh() {
-      const [nodes, cluster, here, {evacuations}] =
-        await Promise.all(["/nodes", "/cluster", "/listeners", "/load_rebalance/global_status"].map(api.get));
+      const [nodes, cluster, {evacuations}] =
+        await Promise.all(["/nodes", "/cluster", "/load_rebalance/global_status"].map(api.get));
       const newest = Math.max(...nodes.map((n) => n.commit_index ?? 0));
-      show(title, t("listeners.of", {node: cluster.self}));
-      listeners.update(here);
+      offer(nodes, cluster.self);
       refusal.update(cluster);
       show(backlog, facts(backlogFacts(nodes.find((n) => n.node_id === cluster.self_id) ?? {})));
       show(about, tolerance(cluster) + (cluster.frozen ? ` ${t("cluster.frozen")}` : ""));
@@ -213,7 +237,7 @@ export default {
             n, cluster.members.find((m) => m.id === n.node_id), newest - n.applied_index,
             evacuations.find((e) => e.node === n.node), cluster.members.length === 1, acted)));
     }
-    page.every(2, refresh);
+    page.every(2, () => refresh().then(refreshListeners));
     page.every(10, async () => {
       const {verified_at: at} = await api.get("/data/export/verified");
       show(backup, at ? t("backup.last", {time: when(at)}) : t("backup.none"));

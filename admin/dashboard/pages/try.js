@@ -209,7 +209,7 @@ export default {
     online(false);
     addressHere().then((address) => {
       url.value ||= address;
-      if (address === "") log.note(t("try.nolistener"), "bad");
+      if (address === "") log.note(t(location.protocol === "https:" ? "try.nolistener.tls" : "try.nolistener"), "bad");
     });
     page.signal.addEventListener("abort", () => client?.close());
   },
