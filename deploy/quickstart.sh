@@ -403,12 +403,14 @@ demo() {
     fi
 
     say ""
-    say "Next steps (docs/start/getting-started.md):"
-    say "   eval \"\$(deploy/quickstart.sh env)\"; avocetctl cluster status"
+    local script
+    printf -v script %q "$0"
+    say "Next steps ($(realpath -m --relative-base=. "$root/docs/start/getting-started.md")):"
+    say "   eval \"\$($script env)\"; avocetctl cluster status"
     say "   mosquitto_sub -p $(mqtt_port 3) -t hello -C 1 &"
     say "   mosquitto_pub -p $(mqtt_port 1) -q 1 -t '\$delayed/10/hello' -m 'ten seconds later'"
-    say "   deploy/quickstart.sh kill 2; deploy/quickstart.sh status; deploy/quickstart.sh start 2"
-    say "   deploy/quickstart.sh stop"
+    say "   $script kill 2; $script status; $script start 2"
+    say "   $script stop"
     say "Dashboard: http://127.0.0.1:$(http_port 1) (user admin, password in $home/admin-password)"
 }
 

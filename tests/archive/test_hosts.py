@@ -21,12 +21,19 @@ PUBLISH, SUBSCRIBE = CLIENT % "pub", CLIENT % "sub" + " -W 60"
 
 
 def commands(heading):
-    """The guide's commands, for a user whose files no other user can read."""
-    return f"umask 077\n{manual('guides/archive.md', heading)[0]}\n"
+    """A section's last commands, for a user whose files no other user can read."""
+    return f"umask 077\n{manual('guides/archive.md', heading)[-1]}\n"
 
 
 def upload(host, archive):
     as_user(host, "rm -rf avocet new; cat >avocet-0.tar.gz", archive)
+
+
+def advice(output, word):
+    """The printed commands that match `word`."""
+    lines = re.findall(f"^  +(.*(?:{word}).*)", output, re.M)
+    assert lines, f"no command with {word} in:\n{output}"
+    return "\n".join(lines)
 
 
 def running_version(host):
@@ -109,12 +116,51 @@ class HostsTest(PackageCase):
         as_user(a, "sudo avocetctl backup saved")
         consume = f"{SUBSCRIBE} -t '$queue/jobs' -C 3"
         self.assertEqual(as_user(c, consume), "a\nb\nc\n")
+        for host in (b, c):
+            as_user(host, "sudo systemctl stop avocet")
         as_user(a, "sudo avocetctl cluster restore --yes saved")
         for host in (b, c):
             as_user(host, "sudo avocetctl cluster rejoin --yes a.test")
         self.assertEqual(as_user(c, consume), "a\nb\nc\n")
         self.assert_sink_delivers(c, log, "restored")
         self.assert_voters(c, "a.test", "b.test", "c.test")
+
+    def test_the_printed_commands_work_on_a_bare_host(self):
+        host = self.boot_with("a", self.archive)
+        planned = as_user(host, """mkdir 'my tools'; tar -xf avocet-0.tar.gz -C 'my tools'
+            my*/*/bin/avocetctl cluster init a.test; mv a.test.bundle HOST.bundle""")
+        installed = as_user(host, advice(planned, "tar -xf|bin/avocetctl") + "; rm -r avocet")
+        for output in (planned, installed):
+            self.assertEqual(as_user(host, advice(output, "mosquitto_pub")), "")
+        as_user(host, "sudo systemctl reload avocet")
+        as_user(host, manual("operations/backup.md", "Schedule backups")[0])
+        host.run("ls /var/lib/avocet-backup/*.backup")
+
+    def test_a_dead_node_is_replaced_after_the_ca_is_lost(self):
+        a, b, c, d = [self.boot_with(name, self.archive) for name in "abcd"]
+        init, install = manual("guides/archive.md", "Install a cluster")
+
+        def send_bundle(host):
+            bundle = a.run(f"cat ~sam/cluster/{host.name}.test.bundle").encode()
+            as_user(host, "cat >a.test.bundle", bundle)
+
+        as_user(a, init)
+        for host in (a, b, c):
+            send_bundle(host)
+            as_user(host, install)
+        self.assertEqual(as_user(c, f"{PUBLISH} -r -t kept -m yes"), "")
+        c.run("systemctl stop avocet")
+        as_user(a, """cd cluster; rm -r ./*; sudo avocetctl cluster export >cluster.json
+            avocetctl cluster init a.test b.test d.test""")
+        for host in (a, b, d):
+            send_bundle(host)
+        for step in ("trust", "install", "trust --prune"):
+            for host in (a, b):
+                self.assertNotIn("c.test does not answer",
+                                 as_user(host, f"sudo avocetctl cluster {step} a.test.bundle"))
+        as_user(d, install)
+        self.assert_voters(d, "a.test", "b.test", "d.test")
+        self.assertEqual(as_user(d, f"{SUBSCRIBE} -t kept -C 1"), "yes\n")
 
     def test_a_failed_installation_leaves_the_node_running(self):
         host = self.boot_with("a", self.archive)
@@ -169,12 +215,13 @@ class HostsTest(PackageCase):
         host.run(f"grep /opt/avocet/.*/webhook.so /proc/$({MAIN_PID})/maps")
 
     def test_the_quickstart_needs_no_package(self):
-        output = as_user(self.boot_with("a", self.archive), commands("Try it") + """
+        host = self.boot_with("a", self.archive)
+        output = as_user(host, commands("Try it") + """
             avocetctl cluster status
             mosquitto_pub -p 8884 --cafile "$(avocet/deploy/quickstart.sh cafile)" -q 1 -t a -n
-            avocet/deploy/quickstart.sh stop""")
+            """)
         self.assertIn("20 distinct", output)
-        self.assertIn("Node 3 stopped", output)
+        self.assertIn("Node 3 stopped", as_user(host, advice(output, "sh env|sh stop")))
 
 
 if __name__ == "__main__":

@@ -13,24 +13,24 @@
 
 static struct buf staged_daemon; /* the path that the script has printed */
 
-/* NULL outside an archive. The caller frees it. */
-static char *find_script(void)
+#define SCRIPT "libexec/avocet/install.sh"
+
+char *archive_path(const char *name)
 {
     char self[PATH_MAX];
     if (realpath("/proc/self/exe", self) == NULL) {
         return NULL;
     }
-    char *path = mem_printf("%s/../libexec/avocet/install.sh", dirname(self));
-    if (access(path, F_OK) != 0) {
-        mem_free(path);
-        return NULL;
-    }
-    return path;
+    const char *root = dirname(dirname(self));
+    char *script = mem_printf("%s/" SCRIPT, root);
+    bool is_archive = access(script, F_OK) == 0;
+    mem_free(script);
+    return is_archive ? mem_printf("%s/%s", root, name) : NULL;
 }
 
 static int run_step(const char *step, struct buf *output)
 {
-    char *script = find_script();
+    char *script = archive_path(SCRIPT);
     const char *argv[] = {script, step, NULL};
     bool succeeded = script == NULL || system_run(argv, output);
     mem_free(script);
@@ -39,7 +39,7 @@ static int run_step(const char *step, struct buf *output)
 
 int archive_install(const struct control *c, uint64_t timeout_ms)
 {
-    char *script = find_script();
+    char *script = archive_path(SCRIPT);
     if (script == NULL) {
         return control_usage("BUNDLE is missing; only the avocetctl of the "
                              "portable archive installs without one");

@@ -9,6 +9,15 @@
 
 #include <stdint.h>
 
+/* The MQTT client within an archive, and on a host that has installed one. It
+ * is not on the PATH, where the host may have its own. */
+#define ARCHIVE_CLIENT           "bin/mosquitto_pub"
+#define ARCHIVE_INSTALLED_CLIENT "/opt/avocet/current/" ARCHIVE_CLIENT
+
+/* The absolute path of `name` in the archive from which this program runs, or
+ * NULL outside an archive. The caller frees it. */
+char *archive_path(const char *name);
+
 /* The command without a bundle: installs or upgrades the programs, and waits
  * until the node serves. A `timeout_ms` of 0 selects the default. */
 int archive_install(const struct control *c, uint64_t timeout_ms);

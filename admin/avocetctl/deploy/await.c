@@ -1,6 +1,7 @@
 #include "admin/avocetctl/deploy/await.h"
 
 #include "admin/avocetctl/call.h"
+#include "admin/avocetctl/deploy/archive.h"
 #include "admin/avocetctl/deploy/layout.h"
 #include "admin/avocetctl/deploy/survey.h"
 #include "admin/avocetctl/deploy/system.h"
@@ -269,8 +270,11 @@ static void print_usage(const struct bundle *bundle, const struct api *api)
                  error) == 0 &&
         reply.status == 200 && json_array_size(reply.warnings) == 0) {
         printf("Publish from this host:\n"
-               "  mosquitto_pub -h %s -p %s --cafile %s -u %s "
+               "  %s -h %s -p %s --cafile %s -u %s "
                "-P \"$(%scat %s)\" -q 1 -t hello -m world\n",
+               access(ARCHIVE_INSTALLED_CLIENT, X_OK) == 0
+                   ? ARCHIVE_INSTALLED_CLIENT
+                   : "mosquitto_pub",
                host, BUNDLE_MQTT_PORT, LAYOUT_PUBLIC_CA, BUNDLE_MQTT_USER,
                getenv("SUDO_USER") != NULL ? "sudo " : "",
                LAYOUT_MQTT_PASSWORD);

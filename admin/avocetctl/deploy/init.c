@@ -2,6 +2,7 @@
  * and the passwords, so that a later run can add and replace hosts. */
 #include "admin/avocetctl/deploy/deploy.h"
 
+#include "admin/avocetctl/deploy/archive.h"
 #include "admin/avocetctl/deploy/bundle.h"
 #include "admin/avocetctl/deploy/system.h"
 #include "base/mem.h"
@@ -272,15 +273,26 @@ static int write_files(struct plan *plan)
 
 static void print_next_steps(const struct control *c)
 {
-    printf("\nCopy each bundle to its host, and run there:\n"
-           "  sudo avocetctl cluster install HOST.bundle\n"
-           "Then publish from this directory:\n"
-           "  mosquitto_pub -h %s -p " BUNDLE_MQTT_PORT " --cafile tls/ca.crt "
+    char *client = archive_path(ARCHIVE_CLIENT);
+    puts("\nCopy each bundle to its host, and run there:\n"
+         "  sudo avocetctl cluster install HOST.bundle");
+    if (client != NULL) {
+        puts("If a host does not have Avocet yet, copy the archive too, and "
+             "run instead:\n"
+             "  mkdir avocet && tar -xf avocet-*.tar.gz --strip-components=1 "
+             "-C avocet\n"
+             "  sudo avocet/bin/avocetctl cluster install HOST.bundle");
+    }
+    const char *quote = client != NULL ? "'" : "";
+    printf("Then publish from this directory:\n"
+           "  %s%s%s -h %s -p " BUNDLE_MQTT_PORT " --cafile tls/ca.crt "
            "-u " BUNDLE_MQTT_USER " -P \"$(cat mqtt-password)\" -q 1 -t hello "
            "-m world\n"
            "Keep this directory secret. You need it to add or replace a node, "
            "and to renew certificates.\n",
+           quote, client != NULL ? client : "mosquitto_pub", quote,
            c->words[0]);
+    mem_free(client);
     if (c->count % 2 == 0) {
         (void)control_error("warning: %d voters tolerate no more failures than "
                             "%d; use an odd number",

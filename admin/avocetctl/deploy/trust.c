@@ -119,8 +119,13 @@ int trust_check_peers(const struct bundle *bundle, const struct hosts *hosts,
     int rc = DONE;
     for (unsigned id = 1; id <= CERTS_NODES_MAX; id++) {
         const char *host = hosts->by_id[id];
-        if (host != NULL && id != bundle->id &&
-            report(host, ask(ctx, host), warn) != DONE) {
+        if (host == NULL || id == bundle->id) {
+            continue;
+        }
+        /* A replaced or removed host has no new bundle, and must stay off. */
+        const char *listed = bundle->hosts.by_id[id];
+        bool stays = listed != NULL && strcmp(listed, host) == 0;
+        if (report(host, ask(ctx, host), warn && stays) != DONE) {
             rc = FAILED;
         }
     }
