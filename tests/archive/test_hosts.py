@@ -18,6 +18,13 @@ ARCHITECTURE = os.uname().machine.replace("aarch64", "arm64")
 CLIENT = ("/opt/avocet/current/bin/mosquitto_%s -V 5 -q 1 -p 8883 --cafile /etc/avocet/api-ca.crt "
           '-u app -P "$(sudo cat /etc/avocet/mqtt-password)"')
 PUBLISH, SUBSCRIBE = CLIENT % "pub", CLIENT % "sub" + " -W 60"
+# As on a busy host, the node reads its files after 'systemctl reload' has returned.
+SLOW_RELOAD = """install -D -m 644 /dev/stdin /etc/systemd/system/avocet.service.d/slow.conf <<'END'
+[Service]
+ExecReload=
+ExecReload=/bin/sh -c '(sleep 1; kill -HUP "$MAINPID") &'
+END
+systemctl daemon-reload"""
 
 
 def commands(heading):
@@ -154,6 +161,7 @@ class HostsTest(PackageCase):
             avocetctl cluster init a.test b.test d.test""")
         for host in (a, b, d):
             send_bundle(host)
+        b.run(SLOW_RELOAD)
         for step in ("trust", "install", "trust --prune"):
             for host in (a, b):
                 self.assertNotIn("c.test does not answer",

@@ -2,6 +2,7 @@
 
 #include "admin/avocetctl/call.h"
 #include "admin/avocetctl/deploy/survey.h"
+#include "base/clock.h"
 
 #include <arpa/inet.h>
 #include <openssl/err.h>
@@ -9,6 +10,8 @@
 #include <openssl/x509v3.h>
 #include <signal.h>
 #include <unistd.h>
+
+#define RELOAD_WAIT_MS 5000U
 
 enum verdict { ACCEPTS, REJECTS, UNTRUSTED, EXPIRED, SILENT };
 
@@ -82,6 +85,20 @@ static enum verdict ask(SSL_CTX *ctx, const char *host)
     return verdict;
 }
 
+/* 'systemctl reload' can return before the node has read its files, so a host
+ * that has just taken its step may still use the previous ones. */
+static enum verdict ask_until(SSL_CTX *ctx, const char *host,
+                              uint64_t deadline_ms)
+{
+    enum verdict verdict = ask(ctx, host);
+    while ((verdict == REJECTS || verdict == UNTRUSTED) &&
+           clock_mono_ms() < deadline_ms) {
+        (void)sleep(1);
+        verdict = ask(ctx, host);
+    }
+    return verdict;
+}
+
 static int report(const char *host, enum verdict verdict, bool warn)
 {
     if (verdict == REJECTS) {
@@ -116,6 +133,7 @@ int trust_check_peers(const struct bundle *bundle, const struct hosts *hosts,
     SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
     (void)SSL_CTX_set_options(ctx, SSL_OP_IGNORE_UNEXPECTED_EOF);
     (void)signal(SIGPIPE, SIG_IGN);
+    uint64_t deadline_ms = clock_mono_ms() + RELOAD_WAIT_MS;
     int rc = DONE;
     for (unsigned id = 1; id <= CERTS_NODES_MAX; id++) {
         const char *host = hosts->by_id[id];
@@ -125,7 +143,8 @@ int trust_check_peers(const struct bundle *bundle, const struct hosts *hosts,
         /* A replaced or removed host has no new bundle, and must stay off. */
         const char *listed = bundle->hosts.by_id[id];
         bool stays = listed != NULL && strcmp(listed, host) == 0;
-        if (report(host, ask(ctx, host), warn && stays) != DONE) {
+        enum verdict verdict = ask_until(ctx, host, deadline_ms);
+        if (report(host, verdict, warn && stays) != DONE) {
             rc = FAILED;
         }
     }

@@ -9,7 +9,8 @@
  * (PEM), connect to the other `hosts`? Prints the missing step for each host
  * where it could not, and then returns FAILED. A host that is down or has an
  * expired certificate is no obstacle, because it is cut off anyway and can take
- * its steps later; `warn` prints a warning for it. */
+ * its steps later; `warn` prints a warning for it, if the bundle lists it.
+ * Waits for up to 5 s before it reports a missing step. */
 int trust_check_peers(const struct bundle *bundle, const struct hosts *hosts,
                       const char *authorities, bool warn);
 
