@@ -73,7 +73,8 @@ int control_check(const struct control *c, const struct api_reply *r)
     }
     if (r->status == 401 && c->api.password == NULL) {
         return control_error("the node requires a password; set "
-                             "AVOCET_ADMIN_PASSWORD or use --password-file");
+                             "AVOCET_ADMIN_PASSWORD or use --password-file. "
+                             "On a host with a bundle, use sudo instead");
     }
     if (r->status >= 300) {
         return control_error("%s (HTTP %d)",

@@ -139,6 +139,7 @@ class HostsTest(PackageCase):
         installed = as_user(host, advice(planned, "tar -xf|bin/avocetctl") + "; rm -r avocet")
         for output in (planned, installed):
             self.assertEqual(as_user(host, advice(output, "mosquitto_pub")), "")
+        self.assertIn("sudo", as_user(host, "avocetctl cluster status", status=1))
         as_user(host, "sudo systemctl reload avocet")
         as_user(host, manual("operations/backup.md", "Schedule backups")[0])
         host.run("ls /var/lib/avocet-backup/*.backup")
