@@ -313,8 +313,8 @@ class SearchTest(TwoTeams):
     def test_dead_letters_are_searched_by_error(self):
         worker = self.worker("shop")
         errors = ["KeyError: 'id'", "Traceback:\n  pay()\nTimeoutError"]
-        for error in errors:
-            self.fail_job(worker, "shop/jobs", error)
+        self.fail_job(worker, "shop/jobs", errors[0] + "\n--- stack trace ---\n  at listOnTimeout")
+        self.fail_job(worker, "shop/jobs", errors[1])
         letters = group("$queue/shop/jobs") + "/dead_letters"
         self.assertEqual(self.column(letters + "?like_error=timeout", "error_trace"), errors[1:])
         ctl(self.node, "dead-letters", "delete", "$queue/shop/jobs", "--error", "timeout")

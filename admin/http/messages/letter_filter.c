@@ -8,6 +8,8 @@
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/delayed.h"
 
+#include <string.h>
+
 bool letter_filter_parse(struct letter_filter *out, struct request *q)
 {
     *out = (struct letter_filter){
@@ -38,13 +40,24 @@ bool letter_filter_is_empty(const struct letter_filter *f)
 
 _Static_assert(JOB_TRACE_MAX <= SEARCH_TEXT_MAX, "a whole trace is searched");
 
-/* The text may be copied from either form of a stack trace. */
+/* Frames would match common words, such as "file" or "timeout", and so select
+ * unrelated letters for deletion. */
+static struct bytes without_frames(struct bytes error)
+{
+    const uint8_t *mark =
+        memmem(error.p, error.len, JOB_FRAMES_MARK, strlen(JOB_FRAMES_MARK));
+    return mark != NULL ? bytes_of(error.p, (size_t)(mark - error.p)) : error;
+}
+
+/* The text may be copied from either form of an error with several lines. */
 static bool has_error(const struct letter *letter, struct bytes text)
 {
     uint8_t line[JOB_ERROR_MAX];
-    return search_finds(text, letter->error) ||
-           (job_error_is_trace(letter->error) &&
-            search_finds(text, job_error_line(line, letter->error)));
+    if (!job_error_is_trace(letter->error)) {
+        return search_finds(text, letter->error);
+    }
+    return search_finds(text, without_frames(letter->error)) ||
+           search_finds(text, job_error_line(line, letter->error));
 }
 
 bool letter_filter_matches(const struct letter_filter *f,
