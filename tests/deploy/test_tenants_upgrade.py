@@ -72,6 +72,9 @@ class TenantsUpgradeTest(TeamsCase):
             publish()
         self.restart()
         self.assertIsNone(stored_trace())
+        self.assertEqual(self.api("/listeners?node=2&type=ws"), [])
+        self.assertEqual(self.api("/listeners/tcp:default/start?node=2", "POST")["bind"],
+                         f"{cluster.nodes[1].host}:{cluster.nodes[1].mqtt}")
         self.assertEqual(statuses(), {403})
         ctl(cluster.nodes[1], "dead-letters", "delete", "$queue/a/jobs", "--error", "other", code=1)
         for self.node in cluster.nodes[1:]:
