@@ -28,33 +28,16 @@ static int complain(const char *what, const char *file)
 
 /* ---- the password */
 
-bool passwd_read_line(FILE *in, char *out)
+/* A line without its end; false when there is none or it is too long. */
+static bool read_line(FILE *in, char *out)
 {
-    uint8_t raw[2 * PASSWD_SIZE + 2];
-    size_t size = 0;
-    int c = 0;
-    while (size < sizeof raw && (c = getc(in)) != EOF) {
-        raw[size++] = (uint8_t)c;
-        /* UTF-16 begins with 0xFE or 0xFF, and has this byte in characters. */
-        if (c == '\n' && raw[0] < 0xFE) {
-            break;
-        }
+    if (fgets(out, PASSWD_SIZE, in) == NULL) {
+        return false;
     }
-    struct buf text = {0};
-    (void)buf_reserve(&text, 2 * sizeof raw); /* so that it can be wiped */
-    (void)text_decode_file(&text, bytes_of(raw, size));
-    buf_add_u8(&text, 0);
-    size_t len = strcspn((const char *)text.data, "\n");
-    bool whole = text.data[len] == '\n' || feof(in) != 0;
-    bool valid = size > 0 && whole && len < PASSWD_SIZE - 1;
-    if (valid) {
-        memcpy(out, text.data, len);
-        out[len] = '\0';
-    }
-    explicit_bzero(raw, sizeof raw);
-    explicit_bzero(text.data, text.cap);
-    buf_close(&text);
-    return valid;
+    size_t len = strcspn(out, "\r\n");
+    bool whole = out[len] != '\0' || feof(in) != 0;
+    out[len] = '\0';
+    return whole;
 }
 
 /* Signals wait meanwhile, so that none leaves the terminal without echo. */
@@ -76,7 +59,7 @@ static bool ask(FILE *terminal, const char *prompt, char *out)
     (void)sigprocmask(SIG_BLOCK, &waiting, &mask);
     (void)fputs(prompt, terminal);
     bool read = tcsetattr(fileno(terminal), TCSAFLUSH, &silent) == 0 &&
-                passwd_read_line(terminal, out);
+                read_line(terminal, out);
     (void)tcsetattr(fileno(terminal), TCSAFLUSH, &before);
     (void)fputc('\n', terminal);
     (void)sigprocmask(SIG_SETMASK, &mask, NULL);
@@ -109,7 +92,7 @@ int passwd_read(char *out)
     const char *wrong = NULL;
     if (isatty(STDIN_FILENO)) {
         wrong = ask_twice(out);
-    } else if (!passwd_read_line(stdin, out)) {
+    } else if (!read_line(stdin, out)) {
         wrong = "expected the password on standard input, as one line of "
                 "at most 1022 bytes";
     }

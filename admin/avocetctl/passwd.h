@@ -5,7 +5,6 @@
 #define ADMIN_AVOCETCTL_PASSWD_H
 
 #include <stdbool.h>
-#include <stdio.h>
 
 struct passwd_edit {
     bool create; /* a new file; one that exists is replaced */
@@ -23,8 +22,5 @@ int passwd_edit(const struct passwd_edit *e);
 
 /* Only the asking: into out[PASSWD_SIZE]. An exit status. */
 int passwd_read(char *out);
-/* Reads a line without its end into out[PASSWD_SIZE], decoded as by
- * text_decode_file(). False if there is none, or if it exceeds 1022 bytes. */
-bool passwd_read_line(FILE *in, char *out);
 
 #endif

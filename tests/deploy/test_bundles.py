@@ -35,12 +35,6 @@ class BundleTest(unittest.TestCase):
         self.call("openssl", "verify", "-CAfile", "tls/ca.crt", *options,
                   stdin=bundle["certificate"])
 
-    def test_a_password_file_loses_its_byte_order_mark(self):
-        for encoding in "utf-8-sig", "utf-16":
-            (self.dir / "admin-password").write_text(f"secret-{encoding}\r\n", encoding)
-            self.init("a.test", "b.test", "c.test")
-            self.assertIn(f"secret-{encoding}", self.bundles()["a.test"].values())
-
     def test_a_bundle_has_all_names_and_only_its_own_key(self):
         self.init("a.test", "192.0.2.2", "2001:db8::3", "--name", "mqtt.test")
         self.assertEqual(self.ids(), {"a.test": 1, "192.0.2.2": 2, "2001:db8::3": 3})

@@ -1,5 +1,4 @@
 """avocetctl as a person uses it: help, mistakes, readable output, times."""
-import base64
 import json
 import pathlib
 import re
@@ -104,23 +103,6 @@ class HttpTest(unittest.TestCase):
         done = ctl(self.serve(answer), "nodes", "--json")
         self.assertEqual(json.loads(done.stdout), [{"node": "n"}])
         self.assertEqual(done.stderr, "avocetctl: warning: not enforced\n")
-
-    def test_a_password_as_editors_save_it(self):
-        sent = []
-
-        def answer(request):
-            sent.append(base64.b64decode(request.headers["Authorization"].split()[1]).decode())
-            return 200, []
-        node = self.serve(answer)
-        file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "password")
-        for encoding in "utf-8", "utf-16-le", "utf-16-be":
-            for end in "", "\r\n" + "a comment " * 500:
-                # In UTF-16, this character contains the byte of a line feed.
-                file.write_bytes(("\ufeffsecret-上-1" + end).encode(encoding))
-                ctl(node, "--password-file", file, "nodes")
-                self.assertEqual(sent.pop(), "admin:secret-上-1", encoding)
-        done = ctl(None, "passwd", "--create", file, "ann", stdin="\ufeff\n", code=1)
-        self.assertIn("the password is empty", done.stderr)
 
     def test_a_proxy_is_used_only_on_request(self):
         node = self.serve(lambda request: (200, []))

@@ -2,13 +2,14 @@
 #include "admin/avocetctl/cli/commands.h"
 #include "admin/avocetctl/cli/help.h"
 #include "admin/avocetctl/deploy/deploy.h"
-#include "admin/avocetctl/passwd.h"
 #include "base/tls/ca_store.h"
 
 #include <errno.h>
 #include <locale.h>
 #include <stdio.h>
 #include <string.h>
+
+#define PASSWORD_SIZE 1024
 
 static int read_password(const char *path, char *out)
 {
@@ -17,12 +18,13 @@ static int read_password(const char *path, char *out)
         (void)control_error("cannot read %s: %s", path, strerror(errno));
         return USAGE;
     }
-    bool read = passwd_read_line(f, out);
+    bool read = fgets(out, PASSWORD_SIZE, f) != NULL;
     (void)fclose(f);
     if (!read) {
         (void)control_error("%s does not contain a password", path);
         return USAGE;
     }
+    out[strcspn(out, "\r\n")] = '\0';
     return DONE;
 }
 
@@ -55,7 +57,7 @@ static int run(int argc, char **argv, char *password)
 
 int main(int argc, char **argv)
 {
-    char password[PASSWD_SIZE] = {0};
+    char password[PASSWORD_SIZE] = {0};
     /* MQTT strings are UTF-8, and tables need the width of their characters. */
     (void)setlocale(LC_CTYPE, "C.UTF-8");
     ca_store_locate();

@@ -3,7 +3,6 @@
 #include "admin/avocetctl/call.h"
 #include "base/io/file.h"
 #include "base/mem.h"
-#include "base/text.h"
 #include "storage/dir.h"
 
 #include <errno.h>
@@ -16,14 +15,13 @@
 
 #define PASSWORD_MAX 255U /* bytes that avocetd reads */
 
-static int read_file(const char *path, char **out, size_t *size)
+int system_read(const char *path, char **out)
 {
     struct buf text = {0};
     int reason = strcmp(path, "-") == 0
                      ? file_read_fd(&text, STDIN_FILENO, SYSTEM_FILE_MAX)
                      : file_read(&text, path, SYSTEM_FILE_MAX);
     *out = NULL;
-    *size = text.len;
     if (reason == 0) {
         buf_add_u8(&text, 0);
         *out = (char *)text.data;
@@ -35,24 +33,10 @@ static int read_file(const char *path, char **out, size_t *size)
                : control_error("cannot read %s: %s", path, strerror(reason));
 }
 
-int system_read(const char *path, char **out)
-{
-    size_t size = 0;
-    return read_file(path, out, &size);
-}
-
 int system_read_password(const char *path, char **out)
 {
-    size_t size = 0;
-    if (read_file(path, out, &size) != DONE) {
+    if (system_read(path, out) != DONE) {
         return FAILED;
-    }
-    if (*out != NULL) { /* as avocetd reads it */
-        struct buf text = {0};
-        (void)text_decode_file(&text, bytes_of(*out, size));
-        buf_add_u8(&text, 0);
-        mem_free(*out);
-        *out = (char *)text.data;
     }
     size_t length = *out != NULL ? strcspn(*out, "\r\n") : 0;
     if (length == 0 || length > PASSWORD_MAX) {
