@@ -147,8 +147,8 @@ struct membership {
 };
 
 /* How a member gets it, but for the packet id. */
-static struct delivery delivery_to(const struct publication *p,
-                                   const struct membership *m)
+static inline __attribute__((always_inline)) struct delivery
+delivery_to(const struct publication *p, const struct membership *m)
 {
     return (struct delivery){
         .ids = &m->subscription_id,
@@ -261,9 +261,9 @@ static void give_worker(struct session_host *h, struct publication *p,
 }
 
 /* To a member on this node. */
-static enum given give_here(struct session_host *h, struct publication *p,
-                            uint64_t group, const struct router_member *to,
-                            enum reach reach)
+static inline __attribute__((always_inline)) enum given
+give_here(struct session_host *h, struct publication *p, uint64_t group,
+          const struct router_member *to, enum reach reach)
 {
     unsigned worker = EXCHANGE_CONN_WORKER(to->conn);
     if (worker != h->worker && reach == HERE) {
@@ -306,9 +306,10 @@ static enum given give_elsewhere(struct session_host *h, struct publication *p,
     return GIVEN;
 }
 
-static enum given give_to(struct session_host *h, struct publication *p,
-                          const struct router_group *g,
-                          const struct router_member *to, const struct way *way)
+static inline __attribute__((always_inline)) enum given
+give_to(struct session_host *h, struct publication *p,
+        const struct router_group *g, const struct router_member *to,
+        const struct way *way)
 {
     return to->node == h->self_node ? give_here(h, p, g->id, to, way->reach)
                                     : give_elsewhere(h, p, g, to, way);
@@ -334,8 +335,9 @@ static enum given give_any(struct session_host *h, struct publication *p,
 
 /* As the machine has it. The publisher is known where it is connected; for what
  * is passed on later, by the number of its session. */
-static uint64_t key_of(const struct publication *p,
-                       const struct router_group *g, const struct session *from)
+static inline __attribute__((always_inline)) uint64_t
+key_of(const struct publication *p, const struct router_group *g,
+       const struct session *from)
 {
     if (g->strategy == SHARE_HASH_TOPIC) {
         return share_key_of_message(buf_bytes(&g->key), p->topic,
@@ -408,8 +410,9 @@ static bool give_substitute(struct session_host *h, struct publication *p,
  * packet id beyond its connection, and only the machine knows of it then. True:
  * it has this message now, which was on its way since the group was transient.
  */
-static bool give_machine(struct session_host *h, struct publication *p,
-                         const struct router_group *g)
+static inline __attribute__((always_inline)) bool
+give_machine(struct session_host *h, struct publication *p,
+             const struct router_group *g)
 {
     if (!g->durable || p->qos == 0) {
         return false;
@@ -423,8 +426,9 @@ static bool give_machine(struct session_host *h, struct publication *p,
 }
 
 /* One message to one member, picked over the cluster. */
-static bool give_one(struct session_host *h, struct publication *p,
-                     const struct router_group *g, const struct way *way)
+static inline __attribute__((always_inline)) bool
+give_one(struct session_host *h, struct publication *p,
+         const struct router_group *g, const struct way *way)
 {
     if (give_machine(h, p, g)) {
         return true;
@@ -471,11 +475,9 @@ static bool give_one(struct session_host *h, struct publication *p,
     return result == GIVEN;
 }
 
-__attribute__((flatten)) bool shared_route(struct session_host *h,
-                                           struct publication *p,
-                                           const struct router_match *match,
-                                           struct session *from,
-                                           const uint32_t *slot)
+bool shared_route(struct session_host *h, struct publication *p,
+                  const struct router_match *match, struct session *from,
+                  const uint32_t *slot)
 {
     const struct way way = {.from = from, .slot = slot};
     bool found = false;
