@@ -110,7 +110,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct route_result r =
         machine_route_new(m, msg, result->id, &context, whole);
     result->routed = r.routed;
-    result->only_full = r.only_full;
+    result->received = r.received;
     if (p->delayed && !r.routed) {
         history_rewind(m, mark);
     } else if (p->delayed) {

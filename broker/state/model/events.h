@@ -167,6 +167,7 @@ struct machine_result {
     uint8_t reason; /* 0x00, 0x10, 0x90, 0x92 (unknown id), 0x97 (over a limit:
                        refused, or `routed` all the same) */
     bool routed;    /* PUBLISH: whatever the reason, receivers got it */
+    bool received;  /* PUBLISH: a receiver had it before any fan-out */
     bool only_full; /* PUBLISH: only full queues matched */
     bool missed;    /* PUBLISH, 5.0: only full queues matched, but the packet id
                        is stored. Release it, and then refuse the message. */

@@ -15,6 +15,7 @@ uint64_t machine_dedup_max(const struct machine *m)
 
 void machine_result_resolve(struct machine_result *r, bool matched, bool missed)
 {
+    r->only_full = missed && !matched && !r->received;
     if (r->reason != REASON_NO_MATCHING_SUBSCRIBERS) {
         return;
     }
@@ -22,7 +23,6 @@ void machine_result_resolve(struct machine_result *r, bool matched, bool missed)
         r->reason = REASON_SUCCESS;
     } else if (missed && r->on_miss == MACHINE_MISS_REFUSE) {
         r->reason = REASON_QUOTA_EXCEEDED;
-        r->only_full = true;
     } else {
         r->missed = missed && r->on_miss == MACHINE_MISS_RELEASE;
     }

@@ -312,8 +312,10 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     charge(m, plan, now_on_disk > on_disk ? now_on_disk - on_disk : 0);
     bool local = m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
     bool received = r->matched || r->streamed || local;
-    struct route_result result = {
-        .reason = r->reason, .routed = true, .missed = r->missed, .only_full = r->missed && !received && !plan->deferred};
+    struct route_result result = {.reason = r->reason,
+                                  .routed = true,
+                                  .missed = r->missed,
+                                  .received = received};
     if (r->reason == REASON_SUCCESS && !received) {
         result.reason = REASON_NO_MATCHING_SUBSCRIBERS;
     }

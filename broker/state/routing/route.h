@@ -34,7 +34,7 @@ struct route_result {
     uint8_t reason;        /* for the publisher */
     bool routed;           /* false: refused as a whole */
     bool missed;           /* a queue was at its bound */
-    bool only_full;        /* and there was no other receiver */
+    bool received;         /* a receiver has it already */
     bool lacks_group;      /* refused because of `needs_group` */
     uint32_t fanout_bytes; /* see struct machine_result */
 };
