@@ -81,6 +81,15 @@ static inline void libraft_expire_election_timer(struct raft *r)
     }
 }
 
+/* Makes a candidate's next election begin with a pre-vote. Call it directly
+ * before the timeout that starts that election. */
+static inline void libraft_return_to_pre_vote(struct raft *r)
+{
+    assert(raft_state(r) == RAFT_CANDIDATE);
+    r->candidate_state.in_pre_vote = true;
+    r->candidate_state.disrupt_leader = false;
+}
+
 static inline void libraft_disable_tracing(struct raft *r)
 {
     r->tracer = NULL;

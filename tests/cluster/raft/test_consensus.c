@@ -489,6 +489,28 @@ Test(consensus, a_candidate_yields_to_one_with_a_longer_log)
     all_destroy();
 }
 
+Test(consensus, a_candidate_that_is_cut_off_raises_its_term_only_once)
+{
+    all_create(3);
+    cr_assert(elect(1, 5000));
+    pump(200);
+    uint64_t term = consensus_term(peers[2].raft);
+    isolate(1);
+    pump(2 * ELECTION);
+    peers[2].timer = true;
+    for (int ms = 0; ms < 20 && consensus_term(peers[2].raft) == term; ms++) {
+        pump(1);
+    }
+    isolate(2);
+    pump(10 * ELECTION);
+    cr_assert_eq(consensus_role(peers[2].raft), CLUSTER_CANDIDATE);
+    cr_assert_eq(consensus_term(peers[2].raft), term + 1);
+    link_set(2, 3, true);
+    pump(2 * ELECTION + 20);
+    cr_assert_eq(consensus_role(peers[2].raft), CLUSTER_LEADER);
+    all_destroy();
+}
+
 Test(consensus, the_announcement_of_a_commit_is_not_answered)
 {
     all_create(3);
