@@ -92,14 +92,13 @@ void replica_backlog_measure(struct replica *r)
 
 static void ask_measure(struct replica *r)
 {
-    struct backlog_status status;
-    backlog_status(r->machine, &status);
+    uint64_t disk_max = backlog_disk_max(r->machine);
     uint64_t now = lanes_totals(machine_lanes(r->machine))->disk_bytes;
     uint64_t then = r->measured_disk_bytes;
     uint64_t change =
         backlog_page_bytes(r->machine, now > then ? now - then : then - now);
-    if (status.disk_max != 0 && change >= MEASURE_BYTES_MIN &&
-        change >= status.disk_max / MEASURE_DIVISOR) {
+    if (disk_max != 0 && change >= MEASURE_BYTES_MIN &&
+        change >= disk_max / MEASURE_DIVISOR) {
         r->measured_disk_bytes = now;
         checkpoint_ask(r->checkpoint);
     }
@@ -117,9 +116,7 @@ static uint64_t page_space(const struct replica *r)
 /* In percent of the limit. */
 static uint64_t page_load(const struct replica *r)
 {
-    struct backlog_status status;
-    backlog_status(r->machine, &status);
-    uint64_t max = status.memory_max / PAGES_MEMORY_DIVISOR;
+    uint64_t max = backlog_memory_max(r->machine) / PAGES_MEMORY_DIVISOR;
     max = max > PAGES_BEHIND_MIN ? max : PAGES_BEHIND_MIN;
     max = max < PAGES_BEHIND_MAX ? max : PAGES_BEHIND_MAX;
     max = max < page_space(r) ? max : page_space(r);
@@ -185,10 +182,9 @@ bool replica_backlog_needs_checkpoint(struct replica *r)
 /* Two generations are in memory at a time, one of them in three copies. */
 static uint64_t dirty_max(const struct replica *r)
 {
-    struct backlog_status status;
-    backlog_status(r->machine, &status);
-    return status.memory_max < BACKLOG_MEMORY_DEFAULT / 2 ? DIRTY_CHECKPOINT
-                                                          : DIRTY_BEHIND;
+    return backlog_memory_max(r->machine) < BACKLOG_MEMORY_DEFAULT / 2
+               ? DIRTY_CHECKPOINT
+               : DIRTY_BEHIND;
 }
 
 unsigned replica_backlog_load(struct replica *r)

@@ -37,7 +37,7 @@ struct lanes *machine_lanes(struct machine *m)
 
 /* ---- memory */
 
-static uint64_t memory_max(const struct machine *m)
+uint64_t backlog_memory_max(const struct machine *m)
 {
     uint64_t max = m->limits.queue_memory_max;
     return max != 0 ? max : BACKLOG_MEMORY_DEFAULT;
@@ -54,18 +54,18 @@ static uint64_t memory_used(const struct machine *m)
 
 uint64_t backlog_key_lanes_max(const struct machine *m)
 {
-    return memory_max(m) / 4 / LANE_SIDE_BYTES;
+    return backlog_memory_max(m) / 4 / LANE_SIDE_BYTES;
 }
 
 static bool memory_is_ample(const struct machine *m)
 {
-    return memory_used(m) <= memory_max(m) / 2;
+    return memory_used(m) <= backlog_memory_max(m) / 2;
 }
 
 bool backlog_wants_shelving(const struct machine *m)
 {
     return machine_level(m) >= LANES_LEVEL &&
-           memory_used(m) > memory_max(m) / 8 * 5;
+           memory_used(m) > backlog_memory_max(m) / 8 * 5;
 }
 
 uint64_t backlog_fanouts_max(const struct machine *m, enum fanout_source source)
@@ -74,7 +74,7 @@ uint64_t backlog_fanouts_max(const struct machine *m, enum fanout_source source)
         [FANOUT_OF_PUBLISHER] = 8,
         [FANOUT_OF_DELAYED] = 16,
         [FANOUT_OF_WILL_OR_LETTER] = 4};
-    return memory_max(m) / divisors[source];
+    return backlog_memory_max(m) / divisors[source];
 }
 
 bool backlog_fanouts_are_full(const struct machine *m,
@@ -106,13 +106,13 @@ bool backlog_reserves_will(const struct machine *m, const struct session *s)
 {
     return backlog_disk_is_full(m) &&
            fanouts_bytes(m->fanouts, FANOUT_OF_WILL_OR_LETTER) <=
-               memory_max(m) / 8 * 3 &&
+               backlog_memory_max(m) / 8 * 3 &&
            reads_from_disk(s);
 }
 
 void backlog_review_limits(struct machine *m)
 {
-    uint64_t bytes = memory_max(m) / 8 * 3;
+    uint64_t bytes = backlog_memory_max(m) / 8 * 3;
     uint64_t disk = m->limits.queue_disk_max / BUFFER_DISK_DIVISOR;
     lanes_set_buffer_limit(m->lanes, disk != 0 && disk < bytes ? disk : bytes);
 }
@@ -127,13 +127,13 @@ static struct head_size capped(const struct machine *m, struct head_size size)
 
 static struct head_size tight_size(const struct machine *m)
 {
-    return memory_used(m) <= memory_max(m) ? small_head : minimal_head;
+    return memory_used(m) <= backlog_memory_max(m) ? small_head : minimal_head;
 }
 
 /* The size up to which new messages go straight to a head. */
 static struct head_size append_size(const struct machine *m, bool served)
 {
-    if (!served && memory_used(m) > memory_max(m) / 4) {
+    if (!served && memory_used(m) > backlog_memory_max(m) / 4) {
         return (struct head_size){0};
     }
     return capped(m, memory_is_ample(m) ? large_head : tight_size(m));
@@ -178,8 +178,9 @@ struct head_size backlog_group_base_size(const struct machine *m,
 struct head_size backlog_group_lookahead_size(const struct machine *m,
                                               const struct group *g)
 {
-    return memory_used(m) <= memory_max(m) ? capped(m, large_head)
-                                           : backlog_group_base_size(m, g);
+    return memory_used(m) <= backlog_memory_max(m)
+               ? capped(m, large_head)
+               : backlog_group_base_size(m, g);
 }
 
 struct head_size backlog_group_refill_size(const struct machine *m,
@@ -233,7 +234,7 @@ struct head_size backlog_session_head(const struct machine *m,
 {
     const struct queue *q = &s->durable->queue;
     struct head_size head = {q->waiting, q->waiting_bytes};
-    if (memory_used(m) > memory_max(m)) {
+    if (memory_used(m) > backlog_memory_max(m)) {
         /* Large windows of many clients must not exceed the bound either. */
         head.count += q->inflight / 2;
         head.bytes +=
@@ -247,8 +248,9 @@ struct head_size backlog_group_head(const struct machine *m,
 {
     struct head_size head = {group_head_count(g), g->waiting_bytes};
     /* The same for many members. One that hangs does not stop the others. */
-    if (memory_used(m) > memory_max(m) &&
-        g->assigned_bytes > memory_max(m) / 2 + GROUP_MEMBER_WINDOW_BYTES) {
+    if (memory_used(m) > backlog_memory_max(m) &&
+        g->assigned_bytes >
+            backlog_memory_max(m) / 2 + GROUP_MEMBER_WINDOW_BYTES) {
         head.bytes += g->assigned_bytes;
     }
     return head;
@@ -287,6 +289,11 @@ uint16_t backlog_scale_of(const struct machine *m, struct lanes_footprint f)
                                     SCALE_STEP);
 }
 
+uint64_t backlog_disk_max(const struct machine *m)
+{
+    return m->limits.queue_disk_max;
+}
+
 bool backlog_disk_is_full(const struct machine *m)
 {
     return quota_disk_is_at(m->quotas, 100);
@@ -297,7 +304,7 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
     const struct lanes_totals *totals = lanes_totals(m->lanes);
     const struct ended_usage ended = ended_usage(m->ended, m->at.stamp_ms);
     *out = (struct backlog_status){.memory_bytes = memory_used(m),
-                                   .memory_max = memory_max(m),
+                                   .memory_max = backlog_memory_max(m),
                                    .disk_bytes = quota_disk_use(m->quotas),
                                    .disk_max = m->limits.queue_disk_max,
                                    .disk_messages = totals->queued,
@@ -317,7 +324,7 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
 void backlog_append(struct machine *m, struct lane *lane,
                     const struct lane_record *record)
 {
-    if (lanes_totals(m->lanes)->pinned_bytes > memory_max(m) / 8) {
+    if (lanes_totals(m->lanes)->pinned_bytes > backlog_memory_max(m) / 8) {
         lane_unpin(lane);
     }
     lane_append(lane, record);

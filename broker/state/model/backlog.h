@@ -53,6 +53,9 @@ struct backlog_status {
     uint64_t ended_names, ended_max, ended_horizon_s; /* see ground/ended.h */
 };
 void backlog_status(const struct machine *m, struct backlog_status *out);
+/* Its two bounds alone, in bytes, for callers that run in every iteration. */
+uint64_t backlog_memory_max(const struct machine *m);
+uint64_t backlog_disk_max(const struct machine *m);
 /* From so many side lanes on, further keys share the lanes of their buckets. */
 uint64_t backlog_key_lanes_max(const struct machine *m);
 /* True while the lanes are at queue_disk_max. */
