@@ -248,6 +248,18 @@ Test(fanout, the_result_follows_from_the_receivers)
     cr_assert(r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS);
 }
 
+Test(fanout, full_queues_are_reported_also_at_the_retained_limit)
+{
+    struct machine_result r = {.reason = REASON_QUOTA_EXCEEDED};
+    machine_result_resolve(&r, false, true);
+    cr_assert(r.only_full);
+    machine_result_resolve(&r, true, true);
+    cr_assert_not(r.only_full);
+    r.received = true;
+    machine_result_resolve(&r, false, true);
+    cr_assert_not(r.only_full);
+}
+
 /* A cluster of one keeps the subscriptions of clean sessions out of the log. */
 static void set_unlogged_interest(bool add)
 {
