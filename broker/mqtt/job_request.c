@@ -104,10 +104,11 @@ enum step_refusal job_request_parse(struct job_request *out, struct bytes topic,
 }
 
 #define TRACE_HEAD_BYTES  1100U
-#define TRACE_TAIL_BYTES  740U
+#define TRACE_TAIL_BYTES  720U
 #define TRACE_SLACK_BYTES 200U
 #define TRACE_GAP         "[...]\n"
-_Static_assert(TRACE_HEAD_BYTES + sizeof TRACE_GAP + TRACE_SLACK_BYTES +
+#define TRACE_GAP_MARKED  "[...]" JOB_FRAMES_MARK
+_Static_assert(TRACE_HEAD_BYTES + sizeof TRACE_GAP_MARKED + TRACE_SLACK_BYTES +
                        TRACE_TAIL_BYTES <=
                    JOB_TRACE_MAX,
                "the parts of a long trace fit");
@@ -215,6 +216,17 @@ static size_t boundary_before(struct bytes text, size_t at)
     return at;
 }
 
+/* The text that replaces the bytes from `head` up to `tail`. It keeps the mark,
+ * because a search for an error ends there. */
+static const char *gap_between(struct bytes text, size_t head, size_t tail)
+{
+    const size_t len = strlen(JOB_FRAMES_MARK);
+    const uint8_t *mark = memmem(text.p, text.len, JOB_FRAMES_MARK, len);
+    bool is_cut =
+        mark != NULL && mark + len > text.p + head && mark + 1 < text.p + tail;
+    return is_cut ? TRACE_GAP_MARKED : TRACE_GAP;
+}
+
 struct bytes job_trace_clean(uint8_t out[static JOB_TRACE_MAX],
                              struct bytes payload)
 {
@@ -233,7 +245,7 @@ struct bytes job_trace_clean(uint8_t out[static JOB_TRACE_MAX],
     size_t head = boundary_before(payload, TRACE_HEAD_BYTES);
     size_t tail = boundary_before(payload, payload.len - TRACE_TAIL_BYTES);
     size_t used = put_lines(out, bytes_of(payload.p, head));
-    used += put_lines(out + used, bytes_str(TRACE_GAP));
+    used += put_lines(out + used, bytes_str(gap_between(payload, head, tail)));
     used +=
         put_lines(out + used, bytes_of(payload.p + tail, payload.len - tail));
     return bytes_of(out, used);

@@ -149,3 +149,21 @@ Test(job_request, a_claim_is_encoded_with_the_other_options)
     cr_assert(reader_done(&r));
     cr_assert(options.claim == 7 && options.concurrency == 1024);
 }
+
+Test(job_request, a_shortened_trace_keeps_the_mark_before_its_frames)
+{
+    static const char mark[] = JOB_FRAMES_MARK;
+    uint8_t payload[2 * JOB_TRACE_MAX];
+    uint8_t out[JOB_TRACE_MAX];
+    for (size_t at = 1; at + sizeof mark < sizeof payload; at++) {
+        memset(payload, 'e', at);
+        memset(payload + at, 'F', sizeof payload - at);
+        memcpy(payload + at, mark, sizeof mark - 1);
+        struct bytes trace =
+            job_trace_clean(out, bytes_of(payload, sizeof payload));
+        const uint8_t *found =
+            memmem(trace.p, trace.len, mark, sizeof mark - 1);
+        cr_assert_not_null(found, "the mark at %zu", at);
+        cr_assert_null(memchr(trace.p, 'F', (size_t)(found - trace.p)));
+    }
+}
