@@ -140,7 +140,7 @@ class ConsumerTest(unittest.TestCase):
 
     def optional_java(self, name, variable):
         if not os.environ.get(variable):
-            self.skipTest(variable + " does not hold the library's class path")
+            self.skipTest("only in the deep tier, where tests/stacks sets " + variable)
         return self.java(name, ":".join(
             map(os.path.abspath, os.environ[variable].split(":"))))
 
