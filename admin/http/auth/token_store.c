@@ -27,6 +27,7 @@ struct token_store {
     json_t *used, *revoked; /* id: time; the oldest first */
     uint64_t revocations;
     uint64_t sweep_at_ms; /* boot time */
+    uint64_t swept_ms;    /* the date of the last sweep */
     size_t added;         /* since the last sweep */
     size_t writes;        /* in flight */
     bool admin_reset;     /* until the next sweep */
@@ -324,6 +325,12 @@ static bool next_listed(const struct http *h, struct reader *in,
     return true;
 }
 
+static bool may_be_in_use(const struct token_state *s, uint64_t date_ms)
+{
+    return s->stored &&
+           token_idle_ms(s, date_ms) < AUTH_TOKEN_MS + 2 * TOKEN_REFRESH_MS;
+}
+
 /* Stores this node's last use, or deletes the token and returns false. */
 static bool maintain(struct http *h, struct listed *token, uint64_t now_ms)
 {
@@ -342,9 +349,10 @@ static bool maintain(struct http *h, struct listed *token, uint64_t now_ms)
                             bytes_of(value, sizeof value));
     }
     s->used_ms = used_ms > s->used_ms ? used_ms : s->used_ms;
-    /* Another node may know of a later use. */
-    bool alive = s->stored && token_idle_ms(s, now_ms) <
-                                  AUTH_TOKEN_MS + 2 * TOKEN_REFRESH_MS;
+    /* Another node may know of a later use. After an outage, it needs one sweep
+     * to store that. */
+    bool alive =
+        may_be_in_use(s, now_ms) || may_be_in_use(s, h->tokens->swept_ms);
     if (!alive && h->status.role == CLUSTER_LEADER) {
         (void)delete_token(h, token->id);
     }
@@ -400,6 +408,7 @@ static void sweep(struct request *q, struct job *j)
     buf_close(&alive);
     h->tokens->admin_reset = false;
     h->tokens->added = 0;
+    h->tokens->swept_ms = now_ms;
     auth_tokens_each(h->auth, clock_boot_ms(), write_pending, h);
 }
 
