@@ -106,6 +106,8 @@ class ApiTest(DurationCase):
         def has_first_sample(query):
             return any(row["time_stamp"] / 1000 <= began
                        for row in call(self.node, "GET", "monitor" + query))
+        # A week's chart has only whole half hours, so the sample must be near the start of one.
+        self.advance_to((self.clock.now() // HOUR + 2) * HOUR - 5 * MINUTE)
         self.clock.advance(10 * MINUTE, step=5 * MINUTE)
         self.clock.advance(20, step=10)
         began = self.clock.now()
