@@ -164,8 +164,7 @@ struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
     return bytes_of(out, used);
 }
 
-struct bytes job_error_line(uint8_t out[static JOB_ERROR_MAX],
-                            struct bytes error)
+struct bytes job_error_without_frames(struct bytes error)
 {
     const uint8_t *mark = error.len == 0
                               ? NULL
@@ -174,7 +173,13 @@ struct bytes job_error_line(uint8_t out[static JOB_ERROR_MAX],
     if (mark != NULL) {
         error.len = (size_t)(mark - error.p);
     }
-    return job_error_clean(out, error);
+    return error;
+}
+
+struct bytes job_error_line(uint8_t out[static JOB_ERROR_MAX],
+                            struct bytes error)
+{
+    return job_error_clean(out, job_error_without_frames(error));
 }
 
 bool job_error_is_trace(struct bytes error)
@@ -220,10 +225,8 @@ static size_t boundary_before(struct bytes text, size_t at)
  * because a search for an error ends there. */
 static const char *gap_between(struct bytes text, size_t head, size_t tail)
 {
-    const size_t len = strlen(JOB_FRAMES_MARK);
-    const uint8_t *mark = memmem(text.p, text.len, JOB_FRAMES_MARK, len);
-    bool is_cut =
-        mark != NULL && mark + len > text.p + head && mark + 1 < text.p + tail;
+    size_t mark = job_error_without_frames(text).len;
+    bool is_cut = mark + strlen(JOB_FRAMES_MARK) > head && mark + 1 < tail;
     return is_cut ? TRACE_GAP_MARKED : TRACE_GAP;
 }
 

@@ -41,8 +41,10 @@ struct bytes job_error_clean(uint8_t out[static JOB_ERROR_MAX],
  * A long one loses its middle, because a stack trace may end with its cause. */
 struct bytes job_trace_clean(uint8_t out[static JOB_TRACE_MAX],
                              struct bytes payload);
-/* job_error_clean() of the text before JOB_FRAMES_MARK, or of all of it. */
+/* A view of the text before JOB_FRAMES_MARK, or of all of it. */
 #define JOB_FRAMES_MARK "\n--- stack trace ---\n"
+struct bytes job_error_without_frames(struct bytes error);
+/* job_error_clean() of that view. */
 struct bytes job_error_line(uint8_t out[static JOB_ERROR_MAX],
                             struct bytes error);
 /* Has it several lines? Only job_error_line() of it suits a user property. */

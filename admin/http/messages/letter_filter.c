@@ -40,23 +40,16 @@ bool letter_filter_is_empty(const struct letter_filter *f)
 
 _Static_assert(JOB_TRACE_MAX <= SEARCH_TEXT_MAX, "a whole trace is searched");
 
-/* Frames would match common words, such as "file" or "timeout", and so select
+/* The text may be copied from either form of an error with several lines.
+ * Frames would match common words, such as "file" or "timeout", and so select
  * unrelated letters for deletion. */
-static struct bytes without_frames(struct bytes error)
-{
-    const uint8_t *mark =
-        memmem(error.p, error.len, JOB_FRAMES_MARK, strlen(JOB_FRAMES_MARK));
-    return mark != NULL ? bytes_of(error.p, (size_t)(mark - error.p)) : error;
-}
-
-/* The text may be copied from either form of an error with several lines. */
 static bool has_error(const struct letter *letter, struct bytes text)
 {
     uint8_t line[JOB_ERROR_MAX];
     if (!job_error_is_trace(letter->error)) {
         return search_finds(text, letter->error);
     }
-    return search_finds(text, without_frames(letter->error)) ||
+    return search_finds(text, job_error_without_frames(letter->error)) ||
            search_finds(text, job_error_line(line, letter->error));
 }
 
