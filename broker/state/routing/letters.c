@@ -224,17 +224,14 @@ static struct share_policy policy_of(const struct machine *m,
  * same way. */
 static void review_threshold(struct machine *m)
 {
-    struct backlog_status status;
-    backlog_status(m, &status);
-    uint64_t share = status.disk_max == 0
-                         ? UINT64_MAX
-                         : status.disk_max / 100 * LETTERS_DISK_SHARE;
+    uint64_t bound = backlog_disk_max(m);
+    uint64_t used = quota_disk_use(m->quotas);
+    uint64_t share = bound == 0 ? UINT64_MAX : bound / 100 * LETTERS_DISK_SHARE;
     uint64_t before = m->letters_threshold;
     /* Trimming rounds up. If the size followed that too, each new dead letter
      * would displace more than one. */
-    bool stays = before != 0 &&
-                 before - before / THRESHOLD_STEP_DIVISOR < status.disk_bytes;
-    uint64_t kept = stays ? before : status.disk_bytes;
+    bool stays = before != 0 && before - before / THRESHOLD_STEP_DIVISOR < used;
+    uint64_t kept = stays ? before : used;
     m->letters_threshold = share > kept ? share : kept;
 }
 
