@@ -70,9 +70,9 @@ void election_start_if_due(struct consensus *c)
         c->lost.stand_at = 0;
         libraft_expire_election_timer(&c->raft);
     }
-    /* H8: libraft repeats a lost election without a pre-vote. A loser that does
-     * not hear the winner would raise its term, and depose the winner whenever
-     * their link returns. */
+    /* H8: libraft repeats a lost election without a pre-vote. A loser that is
+     * cut off from the winner would raise its term, and depose the winner
+     * whenever their link returns. */
     if (libraft_state(&c->raft) == RAFT_CANDIDATE &&
         c->now >= raft_timeout(&c->raft)) {
         libraft_return_to_pre_vote(&c->raft);
