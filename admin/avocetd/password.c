@@ -1,7 +1,6 @@
 #include "admin/avocetd/password.h"
 
 #include "base/error.h"
-#include "base/io/file.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
@@ -15,35 +14,35 @@
 #include <string.h>
 #include <unistd.h>
 
-#define MADE_LENGTH    20u
-#define FILE_MAX_BYTES (1U << 20)
+#define MADE_LENGTH 20u
 
 int daemon_read_password(const char *path, char *out, char *error)
 {
-    /* Neither buffer moves, so both can be wiped. */
-    struct buf raw = {0};
-    struct buf text = {0};
-    (void)buf_reserve(&raw, FILE_MAX_BYTES + 1);
-    int failure = file_read(&raw, path, FILE_MAX_BYTES);
-    const char *reason =
-        failure != 0 ? strerror(failure) : "its first line is empty";
-    (void)buf_reserve(&text, 2 * raw.len + 1);
-    if (failure == 0) { /* only the first line must be well-formed */
-        (void)text_decode_file(&text, buf_bytes(&raw));
+    uint8_t raw[4 * DAEMON_PASSWORD_SIZE];
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    /* Not up to the end of the file: it may be a pipe that stays open. */
+    ssize_t n = fd < 0 ? -1 : TEMP_FAILURE_RETRY(read(fd, raw, sizeof raw));
+    const char *reason = n < 0 ? strerror(errno) : "its first line is empty";
+    if (fd >= 0) {
+        (void)close(fd); /* read only */
     }
+    struct buf text = {0};
+    (void)buf_reserve(&text,
+                      2 * sizeof raw); /* never moves, so it can be wiped */
+    /* Only the first line matters, and the read may end inside a character. */
+    (void)text_decode_file(&text, bytes_of(raw, n < 0 ? 0 : (size_t)n));
     buf_add_u8(&text, 0);
     const char *line = (const char *)text.data;
     (void)snprintf(out, DAEMON_PASSWORD_SIZE, "%.*s", (int)strcspn(line, "\n"),
                    line);
-    explicit_bzero(raw.data, raw.len);
+    explicit_bzero(raw, sizeof raw);
     explicit_bzero(text.data, text.cap);
-    buf_close(&raw);
     buf_close(&text);
     if (out[0] == '\0') {
         (void)snprintf(error, 256,
                        "cannot read the administrator password from %s: %s",
                        path, reason);
-        return failure != 0 ? ERR_IO : ERR_INVALID;
+        return n < 0 ? ERR_IO : ERR_INVALID;
     }
     return 0;
 }

@@ -113,6 +113,14 @@ class AdminPasswordTest(unittest.TestCase):
                 status, _ = cluster.nodes[0].api("/api/v5/nodes", user=("admin", "from-the-file-1"))
         self.assertEqual(status, 200)
 
+    def test_the_file_may_be_a_pipe_that_stays_open(self):
+        path = self.enterContext(tempfile.TemporaryDirectory()) + "/pipe"
+        os.mkfifo(path, 0o600)
+        self.enterContext(open(path, "r+b", buffering=0)).write(b"from-the-pipe-1\n")
+        with Cluster(1, options=["admin_password_file " + path]) as cluster:
+            status, _ = cluster.nodes[0].api("/api/v5/nodes", user=("admin", "from-the-pipe-1"))
+        self.assertEqual(status, 200)
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)
