@@ -15,7 +15,8 @@ import sys
 DEEP_REASON = "only in the deep tier"
 FAILURE_LINES = 25
 SLOWEST = 10
-VERDICT = re.compile(r"^ *\d+/\d+ Test +#\d+: (\S+) \.*\s*(.*?) +([\d.]+) sec$", re.M)
+# From 100 seconds on, no space need precede the time: "SegFault100.01 sec".
+VERDICT = re.compile(r"^ *\d+/\d+ Test +#\d+: (\S+) \.*\s*(.*?) *([\d.]+) sec$", re.M)
 Result = collections.namedtuple("Result", "name passed seconds output")
 
 
@@ -23,9 +24,13 @@ def read(path):
     return path.read_text(errors="replace") if path.exists() else ""
 
 
+def attempts(suite):
+    return sorted(suite.glob("[0-9]*"), key=lambda path: int(path.name))
+
+
 def suite_results(suite):
     results = {}
-    for attempt in sorted(suite.glob("[0-9]*"), key=lambda path: int(path.name)):
+    for attempt in attempts(suite):
         # An interrupted ctest leaves the log with a suffix.
         log = "".join(map(read, attempt.glob("Testing/Temporary/LastTest.log*")))
         outputs = dict(re.findall(r"^\d+/\d+ Test: (\S+)\n.*?^-{58}\n(.*?)<end of output>", log,
@@ -37,9 +42,21 @@ def suite_results(suite):
     return results.values()
 
 
+def is_complete(suite, results):
+    """Whether the last ctest ran to its end, and `results` has every failure that it counted."""
+    log = "".join(read(attempt / "log") for attempt in attempts(suite)[-1:])
+    if totals := re.findall(r"^\d+% tests passed, (\d+) tests failed", log, re.M):
+        return int(totals[-1]) <= sum(not r.passed for r in results)
+    # A resumed run may have nothing left to do.
+    return bool(results and re.search("^No tests were found", log, re.M))
+
+
 def tier_results(tier):
     for suite in sorted(tier.glob("suites/*")):
-        for result in suite_results(suite):
+        results = list(suite_results(suite))
+        if not is_complete(suite, results):
+            results.append(Result("ctest", False, 0, f"results are missing; see {suite}"))
+        for result in results:
             yield result._replace(name=f"{result.name} ({suite.name})")
     for step in sorted(tier.glob("steps/*")):
         status, seconds, name = read(step).strip().split(" ", 2)

@@ -116,6 +116,7 @@ step() {
     shift
     if [[ $name != build:* ]] && grep -qs '^0 ' "$(step_file "$name")"; then return; fi
     say "$name"
+    expect "$name" false # in case it is interrupted
     "$@" || status=$?
     echo "$status $((SECONDS - began)) $name" >"$(step_file "$name")"
     echo "$name: $((SECONDS - began)) sec, exit status $status"
@@ -184,8 +185,6 @@ suite() {
     } >"$directory/CTestCustom.cmake"
     ctest --test-dir "$directory" --output-on-failure "$@" 2>&1 | tee "$directory/log" |
         grep --line-buffered -vE '^ +Start |^Internal ctest|^Test project|^Ignore test' || true
-    expect "$name: ctest runs to its end" \
-        grep -qE "^[0-9]+% tests passed${passed:+|^No tests were found}" "$directory/log"
 }
 
 # output_of SUITE_DIRECTORY_NAME: prints what its tests have printed.
@@ -326,6 +325,7 @@ coverage() {
 }
 
 echo "$tier tier, seed $seed; stages: ${stages[*]}"
+expect "the $tier tier runs to its end" false
 say "packages"
 if [ "$tier" = first ]; then deploy/dependencies.sh test; else deploy/dependencies.sh ci; fi
 
@@ -396,6 +396,7 @@ fi
 if wanted static; then finish static; fi
 if wanted sim; then finish sim; fi
 
+expect "the $tier tier runs to its end" true
 say "done; the logs are in ${out#"$PWD"/}"
 [ "$tier" = first ] || echo "to repeat this run: AVOCET_TEST_SEED=$seed tests/run.sh $tier [STAGE...]"
 tests/report.py summary "$out"
