@@ -414,7 +414,6 @@ if(TARGET avocetd AND PYTHON3)
   # The most expensive files take turns, so that the second tier keeps to its time.
   deep_only(system_proxy_suites)
   rotate(proxies system_proxy dashboard_proxy)
-  rotate(queue_pages dashboard_trouble dashboard_queues)
   rotate(artifacts dashboard deploy_chart deploy_files)
   rotate(releases deploy_upgrade deploy_rollback)
   rotate(operations system_admin_operate system_resources)
