@@ -32,10 +32,14 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build the earlier releases
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2 # for an old glibc
-        if: matrix.stages == 'archive'
+      - uses: mamba-org/setup-micromamba@v2 # for an old glibc, Helm and Kubernetes
+        if: matrix.stages == 'archive' || contains(matrix.stages, 'process')
+      - if: contains(matrix.stages, 'process')
+        run: >-
+          micromamba create --yes --prefix "$PWD/build/kubernetes" --channel conda-forge
+          kubernetes-helm kubernetes-client kubernetes-server etcd
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: bash tests/run.sh deep ${{ matrix.stages }}
+      - run: PATH=$PATH:$PWD/build/kubernetes/bin bash tests/run.sh deep ${{ matrix.stages }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
