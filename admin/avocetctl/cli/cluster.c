@@ -282,7 +282,7 @@ const struct ctl_command commands_cluster[] = {
                    "Limits, rates and log_type can be set this way.",
         .examples =
             "avocetctl config set max_packet_size=1MB\n"
-            "avocetctl config set max_keepalive=120 log_type=error,warning",
+            "avocetctl config set max_keepalive=120 max_inflight_messages=64",
     },
     {
         .name = "config reset",
