@@ -15,9 +15,9 @@ struct config;
  * sentence in the log. */
 int daemon_find_password(const struct config *cfg, char *out, bool *made);
 
-/* Reads the first line of a file of up to 1 MiB into `out`
- * (DAEMON_PASSWORD_SIZE). Returns 0, ERR_IO, or ERR_INVALID if that line is
- * empty; with a message in `error` (256 bytes). */
+/* Reads the first line of a file into `out` (DAEMON_PASSWORD_SIZE). Returns 0,
+ * ERR_IO, or ERR_INVALID if that line is empty; with a message in `error` (256
+ * bytes). */
 int daemon_read_password(const char *path, char *out, char *error);
 
 #endif
