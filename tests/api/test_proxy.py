@@ -1,5 +1,6 @@
 """The API and avocetctl through nginx, with TLS, a path prefix and round robin."""
 import concurrent.futures
+import http.client
 import json
 import subprocess
 import threading
@@ -199,6 +200,17 @@ class PlainProxyTest(ProxyCase):
             for _ in range(5):
                 self.refused(401, "expired", "GET", "/nodes", user=(name, key["api_secret"]))
         self.ok("POST", "/login", LOGIN)
+
+    def test_guesses_do_not_lock_out_the_addresses_that_a_user_has_used(self):
+        def status(host, password=PASSWORD):
+            connection = http.client.HTTPConnection(
+                "127.0.0.1", self.node.http, timeout=30, source_address=(f"127.0.0.{host}", 0))
+            return request(connection, "GET", "/api/v5/nodes", user=("admin", password)).status
+
+        self.assertEqual([status(2), status(3)], [200, 200])
+        for host in range(10, 30):
+            self.assertEqual(status(host, f"guess-{host}"), 401)
+        self.assertEqual([status(2), status(3), status(4)], [200, 200, 403])
 
     def test_invalid_options_are_named(self):
         for line in ("admin_public_url ops.example.com", "admin_trusted_proxies nginx"):

@@ -314,6 +314,7 @@ static void found(struct request *q, struct job *j)
     take_user(h, c);
     if (c->account.role != ROLE_NONE &&
         auth_is_known(h->auth, buf_bytes(&c->hash), buf_bytes(&c->secret))) {
+        auth_note_address(h->auth, request_address(q), buf_bytes(&c->name));
         c->what.then(q, &c->account);
     } else if (q->again == NULL) {
         /* It may have been made on another node a moment ago. */

@@ -244,6 +244,12 @@ void auth_note_right(struct auth *a, struct bytes address, struct bytes user)
     if (g != NULL) {
         *g = (struct guesser){0};
     }
+    auth_note_address(a, address, user);
+}
+
+void auth_note_address(struct auth *a, struct bytes address, struct bytes user)
+{
+    uint64_t who = who_of(USER_FROM_ADDRESS, address, user);
     if (!is_friend(a, who)) {
         a->friends[a->friend_next++ % AUTH_FRIENDS_MAX] = who;
     }

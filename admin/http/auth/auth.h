@@ -45,6 +45,9 @@ void auth_note_wrong(struct auth *a, struct bytes address, struct bytes user,
                      struct bytes secret, uint64_t now_ms);
 /* Forgives what was wrong before, from this address. */
 void auth_note_right(struct auth *a, struct bytes address, struct bytes user);
+/* Only exempts this address from the limit on the user's failed logins. For a
+ * cached password: a polling script must not reset its neighbours' failures. */
+void auth_note_address(struct auth *a, struct bytes address, struct bytes user);
 
 /* ---- passwords that were right: a keyed hash recognises them, so that scripts
  * do not pay for argon2id with every request. `record` is the stored hash. */
