@@ -1,5 +1,6 @@
 #include "broker/replica/history.h"
 
+#include "base/clock.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/backlog.h"
@@ -7,7 +8,7 @@
 
 /* Records of one slice, which the cluster thread checks in about 0.5 ms. */
 #define SLICE_RECORDS 1024U
-#define RETRY_MS      100U
+#define RECHECK_MS    100U
 
 /* ---- searching */
 
@@ -117,34 +118,40 @@ static void slice_indexed(void *ctx, int status, bool more, uint32_t next)
     if (status == 0) {
         (void)index_up_to(r, next);
     } else {
-        r->index_due_ms = replica_now_ms(r) + RETRY_MS;
+        r->index_due_ms = clock_boot_ms() + RECHECK_MS;
     }
     r->indexed_lane = 0;
 }
 
-static void index_lane(struct replica *r, const struct lane *lane)
+/* Starts to read a slice that the index lacks. Returns false if it is whole. */
+static bool index_lane(struct replica *r, const struct lane *lane)
 {
-    if (lane == NULL || r->indexed_lane != 0) {
-        return;
+    if (lane == NULL) {
+        return false;
     }
     uint32_t next = history_index_of(r->machine, lane)->next;
-    if (next != lane->back && replica_now_ms(r) >= r->index_due_ms) {
-        r->indexed_lane = (uint32_t)lane->row.key;
-        const struct lane_listing listing = {.lane = r->indexed_lane,
-                                             .from = next,
-                                             .span = SLICE_RECORDS,
-                                             .item = index_record,
-                                             .done = slice_indexed,
-                                             .ctx = r};
-        replica_list_lane(r, &listing);
+    if (next == lane->back) {
+        return false;
     }
+    r->indexed_lane = (uint32_t)lane->row.key;
+    const struct lane_listing listing = {.lane = r->indexed_lane,
+                                         .from = next,
+                                         .span = SLICE_RECORDS,
+                                         .item = index_record,
+                                         .done = slice_indexed,
+                                         .ctx = r};
+    replica_list_lane(r, &listing);
+    return true;
 }
 
 void replica_history_step(struct replica *r)
 {
-    const struct lane *lane = history_lane(r->machine);
-    if (lane != NULL) {
-        index_lane(r, lane);
-        index_lane(r, history_reserve_lane(r->machine));
+    uint64_t now_ms = clock_boot_ms();
+    if (r->indexed_lane != 0 || now_ms < r->index_due_ms) {
+        return;
+    }
+    if (!index_lane(r, history_lane(r->machine)) &&
+        !index_lane(r, history_reserve_lane(r->machine))) {
+        r->index_due_ms = now_ms + RECHECK_MS;
     }
 }

@@ -118,7 +118,7 @@ struct replica {
     unsigned refills_in_flight; /* reads and proposals of the current round */
     unsigned listings;
     uint32_t indexed_lane; /* of a read for the history's index; 0: none */
-    uint64_t index_due_ms; /* cluster time of the next one, after a failure */
+    uint64_t index_due_ms; /* boot time of the next check of the index */
     uint64_t refill_due_ms; /* cluster time of the next round, if it is paced */
     uint64_t bounds_due_ms; /* cluster time of the next look at the bounds */
     struct cluster_stores reviewed_stores; /* as of the last look */
