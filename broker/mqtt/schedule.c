@@ -2,10 +2,15 @@
 
 #include "base/units.h"
 
+#include <assert.h>
 #include <string.h>
 
 #define DIGITS_MAX      10u
+#define MS_DIGITS_MAX   12u
 #define PROPERTY_PREFIX "delayed-"
+
+static_assert(TOPIC_DELAY_MAX_MS <= 999999999999u,
+              "every delay can be written in milliseconds");
 
 enum word {
     WORD_ID,
@@ -43,10 +48,10 @@ bool schedule_id_valid(struct bytes id)
 }
 
 /* 0 when it is no number from 1 to max. */
-static uint64_t parse_number(struct bytes s, uint64_t max)
+static uint64_t parse_number(struct bytes s, size_t digits_max, uint64_t max)
 {
     uint64_t n = 0;
-    if (s.len > DIGITS_MAX) {
+    if (s.len > digits_max) {
         return 0;
     }
     for (size_t i = 0; i < s.len; i++) {
@@ -77,12 +82,13 @@ bool schedule_parse_duration(struct bytes text, uint64_t *out_ms)
         uint64_t unit = digits.len == text.len
                             ? 1000
                             : units_duration_factor(read_range(&r, 'a', 'z'));
-        if (digits.len == 0 || digits.len > DIGITS_MAX || unit == 0 ||
+        size_t digits_max = unit == 1 ? MS_DIGITS_MAX : DIGITS_MAX;
+        if (digits.len == 0 || digits.len > digits_max || unit == 0 ||
             unit >= previous) {
             return false;
         }
-        /* Ten digits of every unit up to weeks add up to less than 2^63. */
-        *out_ms += parse_number(digits, UINT64_MAX) * unit;
+        /* The largest numbers of all units add up to less than 2^63. */
+        *out_ms += parse_number(digits, digits_max, UINT64_MAX) * unit;
         previous = unit;
     }
     return text.len > 0;
@@ -110,7 +116,7 @@ static bool take_id(struct topic_publish *out, struct bytes id)
 /* What is not known yet is 0. */
 static bool take_u32(uint32_t *out, struct bytes value, uint64_t max)
 {
-    uint32_t n = (uint32_t)parse_number(value, max);
+    uint32_t n = (uint32_t)parse_number(value, DIGITS_MAX, max);
     bool agrees = *out == 0 || *out == n;
     *out = n;
     return agrees && n > 0;
@@ -118,7 +124,7 @@ static bool take_u32(uint32_t *out, struct bytes value, uint64_t max)
 
 static bool take_until(struct topic_publish *out, struct bytes value)
 {
-    uint64_t ms = parse_number(value, UINT64_MAX) * 1000;
+    uint64_t ms = parse_number(value, DIGITS_MAX, UINT64_MAX) * 1000;
     bool agrees = out->until_ms == 0 || out->until_ms == ms;
     out->until_ms = ms;
     return agrees && ms > 0;

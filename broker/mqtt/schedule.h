@@ -45,8 +45,8 @@ void schedule_strip_properties(struct buf *list);
 
 /* Parses seconds ("900"), or numbers with the units w, d, h, m, s and ms,
  * also spelled out, largest first ("1h30m", "15min"). A number has 1 to 10
- * digits. It is stricter than units_parse_duration(): a topic has no spaces,
- * fractions or capitals here. */
+ * digits, or up to 12 for ms. It is stricter than units_parse_duration(): a
+ * topic has no spaces, fractions or capitals here. */
 bool schedule_parse_duration(struct bytes text, uint64_t *out_ms);
 
 #endif

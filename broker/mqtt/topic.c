@@ -317,8 +317,6 @@ bool topic_filter_joins(const struct topic_filter *t)
 
 static_assert((TOPIC_DELAY_ABSOLUTE_FROM - 1) * 1000 <= TOPIC_DELAY_MAX_MS,
               "the largest number of seconds is within the limit");
-static_assert(9999999999u <= TOPIC_DELAY_MAX_MS,
-              "the largest number of milliseconds is within the limit");
 
 /* A duration or a UNIX time, and after a ';' the schedule's parameters. */
 static bool parse_delay(struct bytes s, struct topic_publish *out)

@@ -313,7 +313,7 @@ class DelayedTest(Watched):
         "$delayed/-1/t", "$delayed/-0/t", "$delayed/-5ms/t",
         # too large
         "$delayed/99999999999/t", "$delayed/00000000001/t",
-        "$delayed/99999999999ms/t", "$delayed/4294967296000/t",
+        "$delayed/316224000001ms/t", "$delayed/4294967296000/t",
         "$delayed/18446744073709551616/t", "$delayed/18446744073709551617/t",
         "$delayed/9999999999999999999999999999999999999999/t",
         # no topic
@@ -448,7 +448,8 @@ class DelayedTest(Watched):
 
     def test_the_largest_delays_are_taken(self):
         p = self.connect("p", version=5)
-        for delay in ("42949669", "9999999999ms", "9999999999"):
+        for delay in ("42949669", "9999999999ms", "316224000000ms",
+                      "9999999999"):
             topic = self.topic(delay)
             self.assertLess(p.publish("$delayed/%s/%s" % (delay, topic), "x",
                                       1).reason, 0x80)

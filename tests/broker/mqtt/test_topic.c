@@ -326,6 +326,8 @@ Test(topic, delays_are_seconds_milliseconds_or_a_time)
     check_delay("$delayed/1743490800/chat/id", 1743490800000, true, "chat/id");
     check_delay("$delayed/9999999999/t", 9999999999000, true, "t");
     check_delay("$delayed/9999999999ms/t", 9999999999, false, "t");
+    check_delay("$delayed/10000000000ms/t", 10000000000, false, "t");
+    check_delay("$delayed/316224000000ms/t", TOPIC_DELAY_MAX_MS, false, "t");
     check_delay("$delayed/5//t", 5000, false, "/t");
     check_delay("$delayed/5/$x/t", 5000, false, "$x/t");
     check_delay("$delayed/5/$SYSTEM", 5000, false, "$SYSTEM");
@@ -358,7 +360,9 @@ Test(topic, malformed_delays_are_refused)
         "$delayed/1.5/t",
         "$delayed/00000000001/t",
         "$delayed/10000000000/t",
-        "$delayed/10000000000ms/t",
+        "$delayed/316224000001ms/t",
+        "$delayed/1800000000000ms/t",
+        "$delayed/30500568905w/t", /* ten hours, modulo 2^64 ms */
         "$delayed/18446744073709551616/t",
         "$delayed/5/a/+",
         "$delayed/5/#",
