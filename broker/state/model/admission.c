@@ -251,7 +251,7 @@ bool admission_group_has_reserve(const struct machine *m, const struct group *g)
 
 bool admission_reserves_awaited(const struct machine *m, const struct group *g)
 {
-    return g->life.had_worker && group_is_unattended(g) &&
+    return group_awaits_worker(g) &&
            quota_disk_is_ample(m->quotas, g->charge.holder,
                                MARK_DORMANT_AWAITED);
 }

@@ -69,7 +69,7 @@ bool admission_session_has_reserve(const struct machine *m,
 bool admission_group_has_reserve(const struct machine *m,
                                  const struct group *g);
 /* Does a time-out, a payment or a result pass the built-in bounds of this queue
- * without members? Ordinary jobs would otherwise crowd it out. */
+ * without connected members? Ordinary jobs would otherwise crowd it out. */
 bool admission_reserves_awaited(const struct machine *m, const struct group *g);
 
 /* ---- for each receiver */

@@ -50,6 +50,11 @@ bool group_is_unattended(const struct group *g)
     return g->member_count == 0 && is_default_queue(g);
 }
 
+bool group_awaits_worker(const struct group *g)
+{
+    return g->online == 0 && g->life.had_worker && is_default_queue(g);
+}
+
 bool group_had_only_observers(const struct group *g)
 {
     return g->policy.queue && has_life_cycle(g) && !g->life.had_worker &&

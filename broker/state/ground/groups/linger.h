@@ -30,6 +30,9 @@
 
 /* Is it an undeclared queue with the default wait, and without members? */
 bool group_is_unattended(const struct group *g);
+/* Is it an undeclared queue with the default wait that has had a member at
+ * QoS 1 or 2, and has no connected member now? */
+bool group_awaits_worker(const struct group *g);
 /* Is it a queue whose members have all subscribed at QoS 0? */
 bool group_had_only_observers(const struct group *g);
 /* Does it miss the messages beyond max_messages and max_bytes that its policy

@@ -311,6 +311,21 @@ Test(queue_life, a_full_dormant_queue_has_a_reserve_for_timeouts)
     cr_assert_lt(fixture_backlog(f).disk_bytes, 60000);
 }
 
+Test(queue_life, a_full_queue_with_an_offline_member_stores_timeouts)
+{
+    set("backlog_bytes_max", "3000");
+    work_on(0, OLD, 1, NEVER);
+    leave(0);
+    set_policy("declared=true"); /* a logger */
+    skip_seconds(HOUR);
+    publish_jobs(1, 200, 1);
+    uint64_t stored = group_waiting(find(OLD));
+    cr_assert_lt(stored, 200);
+    (void)publish_job(201, "t/a", 1, 500);
+    skip_seconds(1);
+    cr_assert_eq(group_waiting(find(OLD)), stored + 1);
+}
+
 Test(queue_life, empty_groups_end_first_however_young_they_are)
 {
     const unsigned with_jobs = 200;
