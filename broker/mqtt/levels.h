@@ -142,6 +142,8 @@
 #define STRICT_PREFETCH_LEVEL 5U
 /* A worker with a token keeps its jobs across a reconnect. */
 #define JOB_CLAIMS_LEVEL 5U
+/* A new subscription's retained messages do not wait in the state machine. */
+#define RETAINED_ORDER_LEVEL 5U
 /* The cluster stores the logins of API users. */
 #define STORED_TOKENS_LEVEL 5U
 

@@ -70,6 +70,7 @@ struct window_item {
 struct window_queue {
     struct window_item *v;
     uint32_t cap, head, count; /* ring */
+    uint32_t retained;         /* of count: those with the RETAIN flag */
     /* Of count; the rest are live at QoS 0. `live` also counts the reserved
      * jobs of transient groups, which are not in the ring. */
     uint32_t live, replayed;

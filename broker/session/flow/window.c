@@ -182,7 +182,8 @@ static void count_in(struct session *s, const struct window_item *item)
         q->live++;
         q->bytes += size;
     }
-    s->in_order = q->replayed > 0 || q->qos0_bytes > 0;
+    q->retained += item->retain;
+    s->in_order = q->retained > 0 || q->qos0_bytes > 0;
     if (!is_stored(item)) {
         ledger_hold(ledger_of(s), item->message);
     }
@@ -201,7 +202,8 @@ static void count_out(struct session *s, const struct window_item *item)
         q->live--;
         q->bytes -= size;
     }
-    s->in_order = q->replayed > 0 || q->qos0_bytes > 0;
+    q->retained -= item->retain;
+    s->in_order = q->retained > 0 || q->qos0_bytes > 0;
     if (!is_stored(item)) {
         ledger_release(ledger_of(s), item->message);
     }

@@ -219,6 +219,7 @@ static size_t replay_step(struct machine *m, struct session *s, size_t max)
     rows_touch(m->rows, &sub->row);
     retained_scan(m->retained, filter_text(sub->filter), &r.replay->cursor,
                   step, m->at.stamp_ms, replay_item, &r);
+    queue_hand_over_retained(m, s);
     r.cost += r.replay->cursor.looked / REPLAY_LOOKS;
     if (r.replay->cursor.done) {
         replay_free(r.replay);

@@ -384,8 +384,10 @@ static bool window_open(const struct machine *m, const struct session *s)
 
 bool queue_takes_any(const struct machine *m, const struct session *s)
 {
+    bool may_wait =
+        s->queue_bytes_max == 0 && machine_level(m) < RETAINED_ORDER_LEVEL;
     return queue_waiting(&s->durable->queue) == 0 &&
-           (s->queue_bytes_max == 0 || window_open(m, s));
+           (may_wait || window_open(m, s));
 }
 
 bool queue_is_flowing(const struct machine *m, const struct session *s)
@@ -438,6 +440,16 @@ static void free_packet_ids(struct machine *m, const struct session *s)
     }
 }
 
+static inline void hand_over_entry(struct machine *m, struct session *s,
+                                   const struct entry *e)
+{
+    struct queue *q = &s->durable->queue;
+    waiting_sub(q, e);
+    inflight_add(q, e);
+    q->handed = e->seq;
+    deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0, false);
+}
+
 void queue_hand_over(struct machine *m, struct session *s)
 {
     struct queue *q = &s->durable->queue;
@@ -462,16 +474,29 @@ void queue_hand_over(struct machine *m, struct session *s)
             ring_renumber_waiting(q, m->rows);
             continue;
         }
-        waiting_sub(q, e);
-        inflight_add(q, e);
-        q->handed = e->seq;
-        deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0, false);
+        hand_over_entry(m, s, e);
     }
     free_packet_ids(m, s);
     if (q->lane != NULL) {
         lane_wake(q->lane);
     }
     session_review(m, s);
+}
+
+void queue_hand_over_retained(struct machine *m, struct session *s)
+{
+    struct queue *q = &s->durable->queue;
+    if (machine_level(m) < RETAINED_ORDER_LEVEL || !session_served(m, s)) {
+        return;
+    }
+    while (q->waiting > 0) {
+        session_touch(m, s);
+        const struct entry *e = next_waiting(q);
+        if (exceeds_span(q)) {
+            break;
+        }
+        hand_over_entry(m, s, e);
+    }
 }
 
 void queue_return(struct machine *m, struct session *s, uint64_t unsent_from)

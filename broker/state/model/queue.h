@@ -108,6 +108,10 @@ struct entry *queue_shelvable(const struct session *s);
 void queue_remove_shelvable(struct machine *m, struct session *s);
 /* Hands over to the online owner what its window has room for. */
 void queue_hand_over(struct machine *m, struct session *s);
+/* Call after appending a slice of retained messages that queue_takes_any() has
+ * allowed. Hands it over beyond the window, because only the owner can keep a
+ * QoS 0 update from overtaking it. The caller reviews the session. */
+void queue_hand_over_retained(struct machine *m, struct session *s);
 /* The owner is gone: what it was handed and had not sent waits again; see
  * struct command_closed. */
 void queue_return(struct machine *m, struct session *s, uint64_t unsent_from);
@@ -126,7 +130,7 @@ void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
                   enum command_ack_kind why);
 /* PUBREC is committed; false when it is not an unfinished QoS 2 delivery. */
 bool queue_received(struct machine *m, struct session *s, uint64_t seq);
-/* Does what comes next find room, however large it is? */
+/* May a slice of retained messages be appended, however large its first is? */
 bool queue_takes_any(const struct machine *m, const struct session *s);
 /* There is room in the window and somebody to serve, but something waits. */
 bool queue_stalled(const struct machine *m, const struct session *s);

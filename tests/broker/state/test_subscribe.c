@@ -100,9 +100,9 @@ Test(subscribe, many_retained_messages_come_as_the_client_keeps_up)
 {
     retain_many(600);
     cr_assert_eq(subscribe("r/+", 1, 0), 256);
-    cr_assert_gt(fixture_work(f), 0, "some more are queued");
-    uint64_t queued = session_of(f, "c").queued;
-    cr_assert(queued > 0 && queued <= 256, "but not all");
+    bool queues_ahead = machine_level(f->m[0]) < RETAINED_ORDER_LEVEL;
+    cr_assert_eq(fixture_work(f) > 0, queues_ahead);
+    cr_assert_eq(session_of(f, "c").queued, queues_ahead ? 256 : 0);
     fixture_reload(f, 0);
     uint64_t seq = 1;
     for (; seq <= 600; seq += 100) {
