@@ -42,6 +42,9 @@ static const struct {
                       "a will cannot use dedup-id, job-ack or delayed-cancel"},
     [STEP_SCHEDULE_OVER] = {REASON_TOPIC_NAME_INVALID,
                             "the schedule ends before its first due time"},
+    [STEP_TOO_LARGE] = {REASON_QUOTA_EXCEEDED,
+                        "the message exceeds the size limit; send a smaller "
+                        "payload, or raise message_size_limit"},
     [STEP_NEEDS_LEVEL] = {REASON_QUOTA_EXCEEDED,
                           "dedup-id, job-ack and delayed-cancel require "
                           "feature level 3; upgrade all nodes"},

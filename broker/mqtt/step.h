@@ -40,6 +40,7 @@ enum step_refusal {
     STEP_IN_WILL,
     STEP_SCHEDULE_OVER,
     STEP_BAD_REQUIRED,
+    STEP_TOO_LARGE, /* also for a message that is not a step */
     /* It may succeed later. */
     STEP_NEEDS_LEVEL,
     STEP_ONCE_NEEDS_LEVEL,

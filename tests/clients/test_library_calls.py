@@ -70,6 +70,12 @@ class Calls:
             self.assert_error(client.answer(*words, **options), BAD_ARGUMENT, text)
         self.assertEqual(client.errors(), "")
 
+    def test_a_payload_above_the_size_limit_is_refused_by_name(self):
+        with harness.Cluster(1, options=["message_size_limit 60"]) as cluster:
+            answer = self.connect(*cluster.nodes).answer("enqueue", self.topic, "x" * 61)
+            self.assert_error(answer, "RefusedError", "message_size_limit")
+            self.assertEqual(answer["code"], 0x97)
+
     def test_calls_whose_answers_are_lost_take_effect_once(self):
         """There are more of them than the node's Receive Maximum."""
         self.group(declared=True)

@@ -62,6 +62,16 @@ class ClientLog(unittest.TestCase):
             r'address=127.0.0.1:\d+ .*reason="not authorized" '
             r'client="writer" user="alice" topic="shut"')
 
+    def test_a_refusal_names_the_size_limit_behind_a_pending_acknowledgement(self):
+        client = self.connect("large")
+        client.send(b"".join(  # at QoS 1 and retained, so the first awaits its commit
+            mqtt.packet(mqtt.PUBLISH, 3, mqtt.text("open/t") + bytes([0, number, 0]) + bytes(size))
+            for number, size in ((1, 100), (2, 101))))
+        self.assertLess(client.expect(mqtt.PUBACK).reason, 0x80)
+        refusal = client.expect(mqtt.PUBACK)
+        self.assertEqual(refusal.reason, 0x97)
+        self.assertIn(b"message_size_limit", refusal.body)
+
     def test_a_will_obeys_message_size_limit(self):
         for size, reason in ((100, 0), (101, 0x95)):
             will = {"topic": "open/will", "payload": "x" * size}

@@ -66,8 +66,7 @@ static const struct sentence sentences[] = {
     {PACKET_PUBACK, REASON_PACKET_ID_IN_USE,
      "the packet identifier is in use by an in-flight message"},
     {PACKET_PUBACK, REASON_QUOTA_EXCEEDED,
-     "the message exceeds the size limit, a queue or the storage is full, or "
-     "the cluster has no quorum"},
+     "a queue or the storage is full, or the cluster has no quorum"},
     {PACKET_SUBACK, REASON_NOT_AUTHORIZED,
      "not authorized to subscribe to this topic filter"},
     {PACKET_SUBACK, REASON_TOPIC_FILTER_INVALID,

@@ -219,19 +219,24 @@ static int decide_topic(struct publishing *w)
     return d == SESSION_ALLOW ? 0 : REASON_NOT_AUTHORIZED;
 }
 
+static void count_rejected(struct publishing *w)
+{
+    count_received(w);
+    counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
+    counter_add(COUNTER_MESSAGES_DROPPED, 1);
+}
+
 /* Not routed: the client is told where its version has a code; older ones are
  * acknowledged ([MQTT-3.3.5-2] of 3.1.1). */
 static int reject(struct publishing *w, uint8_t reason)
 {
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
-    count_received(w);
-    counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
+    count_rejected(w);
     if (reason == REASON_NOT_AUTHORIZED) {
         counter_add(COUNTER_PACKETS_PUBLISH_AUTH_ERROR, 1);
         audit_denied(s, AUDIT_PUBLISH_DENIED, p->topic);
     }
-    counter_add(COUNTER_MESSAGES_DROPPED, 1);
     if (p->qos > 0) {
         acks_ready(s, p->qos == 1 ? PACKET_PUBACK : PACKET_PUBREC, p->id,
                    s->version == MQTT_5_0 ? reason : REASON_SUCCESS);
@@ -357,20 +362,29 @@ static bool is_acknowledged_anyway(const struct publishing *w)
     return w->packet.qos > 0 && !publisher_gets_reason(w);
 }
 
+static __attribute__((noinline)) int reject_too_large(struct publishing *w)
+{
+    struct session *s = w->session;
+    counter_add(COUNTER_DROPPED_MESSAGE_SIZE, 1);
+    if (is_acknowledged_anyway(w)) {
+        discard_note(COUNTER_DROPPED_MESSAGE_SIZE, session_client_id(s), 1);
+    }
+    /* A bridge must not mistake it for a full queue, and wait. */
+    if (s->own_bridge || !publisher_gets_reason(w)) {
+        return reject(w, REASON_IMPLEMENTATION_SPECIFIC);
+    }
+    count_rejected(w);
+    acks_refuse_step(s, ack_type(w->packet.qos), w->packet.id, STEP_TOO_LARGE);
+    return TAKEN;
+}
+
 /* May it be routed? TAKEN if so; else it is dealt with. */
 static int judge(struct publishing *w, bool *routed)
 {
     uint32_t size_max = w->session->host->limits.message_size_max;
     *routed = false;
     if (size_max != 0 && w->packet.payload.len > size_max) {
-        counter_add(COUNTER_DROPPED_MESSAGE_SIZE, 1);
-        if (is_acknowledged_anyway(w)) {
-            discard_note(COUNTER_DROPPED_MESSAGE_SIZE,
-                         session_client_id(w->session), 1);
-        }
-        /* A bridge must not mistake it for a full queue, and wait. */
-        return reject(w, w->session->own_bridge ? REASON_IMPLEMENTATION_SPECIFIC
-                                                : REASON_QUOTA_EXCEEDED);
+        return reject_too_large(w);
     }
     int reason = decide_topic(w);
     if (reason == ASKED_LATER) {
