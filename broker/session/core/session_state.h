@@ -120,6 +120,7 @@ struct publisher {
     struct inflight incoming; /* QoS 2 ids */
     struct alias_table *aliases;
     struct pending pending;
+    uint64_t denied_until_ms; /* the denials in `decided` expire then */
     /* Of the last log-path publish applied, or of the last OPEN on this worker
      * when the first PUBLISH came: other nodes hold what goes past the log
      * until they are as far. */

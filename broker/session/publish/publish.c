@@ -35,6 +35,10 @@
 
 #include <string.h>
 
+/* A denial is cached briefly: a flood must not reach the plugin's backend, but
+ * a client that retries must notice a new permission. */
+#define DENIAL_CACHE_MS 1000U
+
 /* ---- decoding */
 
 /* The common packet: the topic of the packet before, no properties. What was
@@ -183,7 +187,11 @@ static void remember(struct publishing *w, uint8_t bit, bool allowed)
         pub->allowed = 0;
     }
     pub->decided |= bit;
-    pub->allowed |= allowed ? bit : 0;
+    if (allowed) {
+        pub->allowed |= bit;
+    } else {
+        pub->denied_until_ms = w->session->host->now_ms + DENIAL_CACHE_MS;
+    }
     pub->access_generation = generation;
 }
 
@@ -192,13 +200,19 @@ static void remember(struct publishing *w, uint8_t bit, bool allowed)
 #define ASKED_LATER (-1)
 static int decide_topic(struct publishing *w)
 {
-    const struct publisher *pub = w->publisher;
+    struct publisher *pub = w->publisher;
     uint8_t bit = rights_bit(w->packet.qos, w->packet.retain);
     w->topic.kind = TOPIC_PLAIN;
     w->topic.topic = w->packet.topic;
     if (w->same_topic && (pub->decided & bit) != 0 &&
         pub->access_generation == w->session->host->access_generation) {
-        return (pub->allowed & bit) != 0 ? 0 : REASON_NOT_AUTHORIZED;
+        if ((pub->allowed & bit) != 0) {
+            return 0;
+        }
+        if (w->session->host->now_ms < pub->denied_until_ms) {
+            return REASON_NOT_AUTHORIZED;
+        }
+        pub->decided = pub->allowed;
     }
     if (!may_be_published(w) && !misaddressed_redirect(w)) {
         return REASON_TOPIC_NAME_INVALID;

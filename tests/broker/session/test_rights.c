@@ -28,6 +28,23 @@ Test(rights, a_publish_is_asked_for_with_qos_and_retain)
     cr_assert_str_eq(rig.asked, "0:later:1");
 }
 
+Test(rights, a_denied_publish_is_authorized_again_after_a_second)
+{
+    struct client *c = connected(MQTT_5_0, "c");
+    rig.denied_topic = "t";
+    unsigned before = rig.access_asked;
+    for (unsigned i = 0; i < 20; i++) {
+        publish(c, "t", "x", 0, 0);
+        publish(c, "t", "x", 1, 1);
+        expect_ack(c, PACKET_PUBACK, 1, REASON_NOT_AUTHORIZED);
+        rig.host.now_ms += 100;
+    }
+    cr_assert_eq(rig.access_asked, before + 4, "twice for each QoS");
+    rig.denied_topic = NULL;
+    publish(c, "t", "x", 1, 1);
+    expect_ack(c, PACKET_PUBACK, 1, REASON_NO_MATCHING_SUBSCRIBERS);
+}
+
 Test(rights, where_nobody_decides_nobody_is_asked)
 {
     rig.nothing_decided = true;
