@@ -134,6 +134,17 @@ class TypoTest(UndeliveredCase):
                       ("dedup-id", "delayed_cancel", "delayed-cancel")):
             self.assertLess(pay(*names), 0x80, names)
 
+    def test_a_misspelt_condition_is_refused_over_http(self):
+        def payment(*names):
+            return {"topic": self.topic, "payload": "x",
+                    "properties": {"user_properties": dict.fromkeys(names, "1")}}
+
+        misspelt = payment("dedup_id", "delayed_cancel")
+        for path, body in ("/publish", misspelt), ("/publish/bulk", [misspelt]):
+            self.assertIn("named exactly", str(self.call(400, "POST", path, body).body))
+        for name in "dedup_id", "delayed_cancel":
+            self.call(202, "POST", "/publish", payment(name))
+
     def test_a_misspelt_prefix_raises_an_alarm(self):
         shop = self.connect(version=4)
         typos = "$delay/900/close", "$Delayed/900/close", "/15m;id=1;once/close"

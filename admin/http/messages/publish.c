@@ -307,6 +307,8 @@ static const char *set_step(struct api_message *out, const json_t *object,
     m->properties = buf_bytes(&out->properties);
     if (wrong == NULL && !step_is_empty(&out->step.request)) {
         api_message_default_to_qos_1(out, object);
+    }
+    if (wrong == NULL) {
         wrong = api_step_check(&out->step, topic, m->qos);
     }
     out->reason = wrong != NULL ? REASON_TOPIC_NAME_INVALID : out->reason;
