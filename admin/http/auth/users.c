@@ -21,6 +21,18 @@ static bool is_admin(struct bytes name)
     return bytes_equal_str(name, ACCOUNT_ADMIN);
 }
 
+/* Returns an error if the configuration would override a new password. */
+static const char *check_password_source(const struct request *q,
+                                         struct bytes name)
+{
+    if (!is_admin(name) || q->http->own.one_time) {
+        return NULL;
+    }
+    return "the password of admin is set by admin_password_file or "
+           "AVOCET_ADMIN_PASSWORD on this node; change the file and reload, "
+           "or the variable and restart";
+}
+
 /* ---- showing; `user` NULL: the administrator, of whom nothing is kept */
 static json_t *user_json(struct bytes name, const json_t *user)
 {
@@ -149,6 +161,9 @@ static void change(struct request *q, json_t *user, struct bytes name)
     struct bytes password = json_get_bytes(q->body, "password");
     c->user = json_incref(user);
     buf_add(&c->name, name.p, name.len);
+    if (wrong == NULL && password.p != NULL) {
+        wrong = check_password_source(q, name);
+    }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
         return;
@@ -305,11 +320,8 @@ void api_users_change_password(struct request *q)
         wrong = "old_pwd and new_pwd are required";
     } else if (bytes_equal(what.secret, password)) {
         wrong = "the new password must differ from the old one";
-    } else if (is_admin(what.name) && !q->http->own.one_time) {
-        wrong =
-            "the password of admin is set by admin_password_file or "
-            "AVOCET_ADMIN_PASSWORD on this node; change the file and reload, "
-            "or the variable and restart";
+    } else if (wrong == NULL) {
+        wrong = check_password_source(q, what.name);
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);

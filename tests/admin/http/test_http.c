@@ -512,6 +512,9 @@ Test(http, a_user_changes_its_own_password)
     eve.password = "another secret";
     json_decref(call(&eve, "GET", "/nodes", NULL, 403));
     /* That of admin is in the configuration. */
+    expect("PUT", "/users/admin",
+           json_pack("{s:s}", "password", "another secret"), 400);
+    expect("PUT", "/users/admin", json_pack("{s:s}", "description", "d"), 200);
     expect("POST", "/users/admin/change_pwd",
            json_pack("{s:s,s:s}", "old_pwd", "a password", "new_pwd",
                      "another secret"),
