@@ -37,6 +37,14 @@ class Purge(TeamsCase):
             self.assertEqual(self.use("a")[resource], count)
         self.assertIn("/tenants/fleet/sessions", json.dumps(self.api("/audit")))
 
+    def test_retained_topics_that_start_with_a_dollar_are_purged(self):
+        self.start()
+        for user in "ab":
+            topics = [f"{first}/{user}/{n}" for first in ("$app", "app") for n in range(150)]
+            self.assertIsNone(send(connect(self.node, user), topics, retain=True))
+        self.check_purge("b", "retained", 300)
+        self.assertEqual(self.use("a")["retained"], 300)
+
     def check_purge(self, name, resource, count):
         wait_until(lambda: self.purge(name, resource, "--dry-run") == {"would_delete": count},
                    PATIENCE_S, f"{name} has {count} {resource}")

@@ -233,7 +233,7 @@ static void slice_run(void *owner, struct job *j)
     if (p->resource == SESSIONS) {
         machine_sessions_list(m, p->after, visit_session, p);
     } else if (p->resource == RETAINED) {
-        retained_scan(machine_retained(m), bytes_str("#"), &p->retained,
+        retained_scan(machine_retained(m), RETAINED_ALL_TOPICS, &p->retained,
                       SLICE_ROWS, 0, visit_retained, p);
         p->more = !p->retained.done;
     } else {

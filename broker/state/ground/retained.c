@@ -469,6 +469,9 @@ static struct step judge(struct bytes filter, struct bytes topic)
  * [MQTT-4.7.2-1]: on to what sorts behind all of that. */
 static struct step judge_first(struct bytes filter, struct bytes topic)
 {
+    if (filter.len == 0) {
+        return (struct step){.kind = STEP_NEXT, .match = true};
+    }
     if ((filter.p[0] == '+' || filter.p[0] == '#') && topic.p[0] == '$') {
         return (struct step){.kind = STEP_SEEK, .level = bytes_str("%")};
     }
@@ -549,8 +552,8 @@ void retained_scan(const struct retained *r, struct bytes filter,
                    void (*fn)(void *ctx, const struct retained_item *item),
                    void *ctx)
 {
-    assert(filter.len > 0 && max > 0 && !c->done);
-    if (!has_wildcard(filter)) {
+    assert(max > 0 && !c->done);
+    if (filter.len > 0 && !has_wildcard(filter)) {
         const struct retained_item *item = find(r, filter);
         if (item != NULL && !is_expired(item, now_ms)) {
             fn(ctx, item);

@@ -60,6 +60,8 @@ struct retained_cursor {
     size_t looked; /* topics that the last call looked at */
 };
 void retained_cursor_close(struct retained_cursor *c);
+/* As a filter: every topic. "#" skips those that start with '$'. */
+#define RETAINED_ALL_TOPICS ((struct bytes){0})
 /* Calls fn for at most `max` items whose topic matches `filter`, and looks at
  * most at 8 * max + 1000 topics; done is set at the end. Expired items
  * (expires_ms <= now_ms, when set) are skipped. fn changes nothing here. */
