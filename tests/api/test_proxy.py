@@ -128,6 +128,18 @@ class RecipeTest(ProxyCase):
             if time.monotonic() - started < 0.5:  # Otherwise a node has lagged.
                 self.assertEqual(self.proxy.call("GET", "/listeners", user=key).status, 401)
 
+    def test_deleting_all_bans_waits_for_a_node_that_lags(self):
+        with Cluster(3) as cluster:
+            leader, lagging = cluster.leader(), cluster.followers()[0]
+            ban = {"as": "clientid", "who": "c"}
+            self.assertEqual(leader.api("/api/v5/banned", "POST", ban)[0], 200)
+            started = time.monotonic()
+            lagging.pause()
+            status, _ = leader.api("/api/v5/banned", "DELETE")
+            lagging.resume()
+            self.assertEqual(status, 204)
+            self.assertGreater(time.monotonic() - started, 0.45)
+
     def test_while_nodes_restart(self):
         token, revoked = (self.ok("POST", "/login", LOGIN)["token"] for _ in range(2))
         key = ("service", self.ok("POST", "/api_key", {"name": "service"})["api_secret"])

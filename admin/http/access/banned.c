@@ -3,6 +3,7 @@
 #include "admin/http/access/handlers.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/routes_barrier.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -319,7 +320,7 @@ static void clear_read(struct request *q, struct job *j)
 {
     const struct banned_job *b = (struct banned_job *)j;
     if (b->gone_count == 0) {
-        request_no_content(q);
+        routes_barrier_wait_briefly(q, request_no_content);
     } else {
         remove_gone(q, b, cleared);
     }
