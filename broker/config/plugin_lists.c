@@ -80,9 +80,19 @@ static const struct {
     {"webhook", "topic", check_topic},
 };
 
+static bool has_foreign_placeholder(const char *plugin, const char *value)
+{
+    return (strcmp(plugin, "http") == 0 || strcmp(plugin, "jwt") == 0) &&
+           (strstr(value, "${clientid}") != NULL ||
+            strstr(value, "${username}") != NULL);
+}
+
 static const char *check_last(const struct plugin_spec *spec)
 {
     const struct plugin_option *last = &spec->options[spec->option_count - 1];
+    if (has_foreign_placeholder(spec->plugin, last->value)) {
+        return "does not replace ${clientid} or ${username}; write %c or %u";
+    }
     for (size_t i = 0; i < sizeof lists / sizeof *lists; i++) {
         if (strcmp(spec->plugin, lists[i].plugin) == 0 &&
             strcmp(last->name, lists[i].option) == 0) {

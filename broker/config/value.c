@@ -58,13 +58,47 @@ static bool append_variable(struct config_parser *p, size_t *at,
     return ok;
 }
 
+/* Whether `text`, the rest of the value, is in a topic that takes %c and %u. */
+static bool is_in_topic_template(const struct config_parser *p,
+                                 const char *text)
+{
+    const struct config_option *o = config_option_find(p->option);
+    if (p->plugin == NULL || o->take != config_take_plugin_option) {
+        return false;
+    }
+    const char *plugin = p->plugin->spec.plugin;
+    bool is_last_word = strpbrk(text, " \t") == NULL;
+    return strcmp(plugin, "auto-subscribe") == 0 ||
+           (strcmp(plugin, "rewrite") == 0 && is_last_word);
+}
+
+/* Returns "%c" or "%u" if `text` starts with EMQX's form of it, or else NULL.
+ * An environment variable of that name wins, unless the '$' is doubled. */
+static const char *placeholder_at(const char *text)
+{
+    bool escaped = strncmp(text, "$${", 3) == 0;
+    if (strncmp(text + escaped, "${clientid}", strlen("${clientid}")) == 0) {
+        return escaped || getenv("clientid") == NULL ? "%c" : NULL;
+    }
+    if (strncmp(text + escaped, "${username}", strlen("${username}")) == 0) {
+        return escaped || getenv("username") == NULL ? "%u" : NULL;
+    }
+    return NULL;
+}
+
 bool config_expand(struct config_parser *p)
 {
     const char *from = p->written;
     size_t at = 0;
     while (*from != '\0') {
         size_t name;
-        if (strncmp(from, "$${", 3) == 0) {
+        const char *placeholder = placeholder_at(from);
+        if (placeholder != NULL && is_in_topic_template(p, from)) {
+            if (!append(p, &at, placeholder, strlen(placeholder))) {
+                return false;
+            }
+            from = strchr(from, '}') + 1;
+        } else if (strncmp(from, "$${", 3) == 0) {
             if (!append(p, &at, "${", 2)) {
                 return false;
             }

@@ -28,6 +28,8 @@ class PluginListTest(unittest.TestCase):
                 ("auto-subscribe", "topic a/%c qos=1", "topic a,b qos=1", "repeat the line"),
                 ("auto-subscribe", "topic $queue/a", "topic a/#/b", "invalid topic filter"),
                 ("rewrite", "rule all a/# a{1,2} b", "rule all a/#,b/# a b", "repeat the line"),
+                ("http", "header A: %c", "header A: $${clientid}", "write %c or %u"),
+                ("jwt", "claim sub %u", "claim sub $${username}", "write %c or %u"),
                 ("jwt", "claim aud a", 'claim aud ["a", "b"]', "repeat the line")]:
             with self.subTest(bad):
                 warning, = warnings(plugin, good, good, bad)

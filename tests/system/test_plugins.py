@@ -249,6 +249,20 @@ class SilentNamesTest(PluginTest):
         self.assertTrue(self.node.alive())
 
 
+class EmqxPlaceholderTest(PluginTest):
+    @classmethod
+    def options(cls):
+        return ["plugin rewrite",
+                "plugin_opt_rule publish in/+ ^in/(.+)$ of/${clientid}/$${username}/$1",
+                "plugin auto-subscribe",
+                "plugin_opt_topic of/$${clientid}/${username}/# qos=1"]
+
+    def test_they_work_with_one_or_two_dollar_signs(self):
+        c = self.client(client_id="c", username="u")
+        c.publish("in/1", "x", wait=False)
+        self.assertEqual(c.message().topic, "of/c/u/1")
+
+
 class RewriteTest(PluginTest):
     @classmethod
     def options(cls):

@@ -152,6 +152,17 @@ Test(config_include, a_dollar_can_be_meant)
     cr_assert_str_eq(config.user, "$a $$ ${HOME} $${HOME} $");
 }
 
+Test(config_include, a_placeholder_of_emqx_is_a_variable_outside_topics)
+{
+    cr_assert_eq(unsetenv("clientid"), 0);
+    expect_fine("plugin rewrite\nplugin_opt_rule all a a ${clientid}\n");
+    expect_error("plugin rewrite\nplugin_opt_rule all ${clientid} a b\n", 2,
+                 "plugin_opt_rule: the environment variable clientid is not "
+                 "set; for the text ${clientid}, write $${clientid}");
+    expect_fine("plugin rewrite\nuser $${clientid}\n");
+    cr_assert_str_eq(config.user, "${clientid}");
+}
+
 Test(config_include, a_variable_has_to_be_there)
 {
     cr_assert_eq(unsetenv("AVOCET_T_NONE"), 0);
