@@ -240,6 +240,50 @@ class Workers:
         client.call("release")
         self.wait_for_group(unfinished=0, dead_letters=2, member_count=1)
 
+    def paused_worker(self, node):
+        """Three handlers are overdue, and a fourth has about 8 s left. Five jobs are queued."""
+        self.group(max_deliveries=1)
+        client = self.worker(node, concurrency=2, time_limit="10s")
+        for _ in range(3):
+            self.enqueue(client, [["stubborn"]])
+        client.expect(3, began=self.topic)
+        time.sleep(8)
+        self.enqueue(client, [["stubborn"], ["abandoned"]])
+        for _ in range(5):
+            self.enqueue(client)
+        self.wait_for_group(dead_letters=3)
+        return client
+
+    def check_both_slots_are_used(self, client):
+        self.wait_for_group(unfinished=0)
+        for _ in range(2):
+            self.enqueue(client, [["until_abandoned"]])
+        wait_until(lambda: len(self.group("/inflight")["data"]) == 2, "both jobs are sent")
+
+    @tier.deep_only
+    def test_a_paused_worker_keeps_a_running_job_across_a_reconnect(self):
+        client = self.paused_worker(proxy := self.proxy())
+        first = self.leaving()
+        proxy.cut()
+        wait_until(lambda: any(self.leaving() - first), "it is back, and has unsubscribed again")
+        client.call("release")
+        client.expect(results=[unittest.mock.ANY, False])
+        self.wait_for_group(unfinished=0, dead_letters=3)
+        self.assertEqual(len(client.seen(began=self.topic)), 9)
+        self.check_both_slots_are_used(client)
+
+    @tier.deep_only
+    def test_a_paused_worker_that_has_lost_its_job_does_not_fail_the_backlog(self):
+        client = self.paused_worker(self.node)
+        first = self.members()
+        self.kick()
+        wait_until(lambda: any(self.members() - first), "it waits for its job")
+        time.sleep(1)  # long enough to fail all queued jobs
+        client.call("release")
+        self.wait_for_group(unfinished=0)
+        self.assertLessEqual(len(self.group("/dead_letters?like_error=too%20many")["data"]), 1)
+        self.check_both_slots_are_used(client)
+
     def test_a_long_job_does_not_hold_back_later_ones(self):
         client = self.worker(concurrency=2)
         self.enqueue(client, [WAIT])

@@ -61,6 +61,7 @@ export class Worker {
   #latest?: RemoteConnection;
   /** The connection that has subscribed. */
   #member?: RemoteConnection;
+  #memberJobs = 0; // its job-concurrency
   #qos0Bytes = 0;
   #inTime = 0; // running handlers that are not overdue
   #overdue = 0;
@@ -117,8 +118,12 @@ export class Worker {
     connection.onMessage = (message) => void this.#process(connection, message);
     await this.#joinOrLeave(connection);
     this.#claims.subscribed();
-    void Promise.all(this.#claims.awaited.map((job) => job.isBound()))
-      .then(() => this.#updateMembership());
+    void this.#watchClaims();
+  }
+
+  async #watchClaims(): Promise<void> {
+    await Promise.all(this.#claims.awaited.map((job) => job.isBound()));
+    await this.#updateMembership();
   }
 
   #detachAll(): void {
@@ -128,20 +133,25 @@ export class Worker {
     this.#claims.disconnected([...this.#jobs].filter((job) => !job.lost));
   }
 
-  /** A closing worker subscribes only to get its started jobs back. */
+  /** A closing or paused worker subscribes only to get its started jobs back. */
   get #wantedJobs(): number {
-    if (this.#overdue > this.#concurrency) return 0;
-    return this.#closing ? this.#claims.awaited.length : this.#concurrency;
+    const paused = this.#overdue > this.#concurrency;
+    return this.#closing || paused ? this.#claims.awaited.length : this.#concurrency;
+  }
+
+  #isSubscribedFor(connection: RemoteConnection, wanted: number): boolean {
+    return this.#member === connection ? wanted > 0 && wanted <= this.#memberJobs : wanted === 0;
   }
 
   async #joinOrLeave(connection: RemoteConnection): Promise<void> {
     await this.#membership.acquire();
     try {
-      while ((this.#wantedJobs > 0) !== (this.#member === connection)) {
-        const join = this.#wantedJobs > 0;
+      while (!this.#isSubscribedFor(connection, this.#wantedJobs)) {
+        const wanted = this.#wantedJobs;
+        const join = wanted > 0;
         const properties = {
           'job-properties': 'true',
-          'job-concurrency': String(this.#wantedJobs),
+          'job-concurrency': String(wanted),
           'job-token': this.#claims.token,
         };
         for (const filter of this.#subscriptions) {
@@ -150,6 +160,7 @@ export class Worker {
           if (join && answer.code >= Code.Failure) throw refusal(filter, answer);
         }
         this.#member = join ? connection : undefined;
+        this.#memberJobs = wanted;
       }
     } finally {
       this.#membership.release();
@@ -216,6 +227,7 @@ export class Worker {
 
   async #callHandler(job: Delivery): Promise<void> {
     if (this.#inTime + this.#overdue >= 2 * this.#concurrency) { // it came before the UNSUBACK
+      await this.#watchClaims(); // leave first, or each failure would bring the next job
       throw new AvocetError('too many handlers are running past their time limit');
     }
     const running = Promise.resolve(callingJob.run(job, this.#handler, job));

@@ -47,6 +47,7 @@ class Worker:
         self._membership = asyncio.Lock()
         self._latest: Connection | None = None  # it may still be subscribing
         self._member: Connection | None = None  # the connection that has subscribed
+        self._member_jobs = 0  # its job-concurrency
         self._closing = False
 
     def is_caller(self) -> bool:
@@ -86,22 +87,27 @@ class Worker:
         await self._update_membership()
 
     def _wanted_jobs(self) -> int:
-        """A closing worker subscribes only to get its started jobs back."""
-        if self._overdue > self._concurrency:
-            return 0
-        return len(self._claims.awaited()) if self._closing else self._concurrency
+        """A closing or paused worker subscribes only to get its started jobs back."""
+        if self._closing or self._overdue > self._concurrency:
+            return len(self._claims.awaited())
+        return self._concurrency
+
+    def _is_subscribed_for(self, connection: Connection, wanted: int) -> bool:
+        return 0 < wanted <= self._member_jobs if self._member is connection else wanted == 0
 
     async def _join_or_leave(self, connection: Connection) -> None:
         async with self._membership:
-            while (join := self._wanted_jobs() > 0) != (self._member is connection):
+            while not self._is_subscribed_for(connection, wanted := self._wanted_jobs()):
+                join = wanted > 0
                 properties = {"job-properties": "true", "job-token": self._claims.token,
-                              "job-concurrency": str(self._wanted_jobs())}
+                              "job-concurrency": str(wanted)}
                 for subscription in self._subscriptions:
                     answer = await (connection.subscribe(subscription, properties) if join
                                     else connection.unsubscribe(subscription))
                     if join and answer.code >= FAILURE:
                         raise answer.refusal(subscription)
                 self._member = connection if join else None
+                self._member_jobs = wanted
 
     async def _update_membership(self) -> None:
         if (connection := self._latest) and not connection.error:
@@ -170,6 +176,7 @@ class Worker:
 
     async def _run(self, job: Delivery) -> BaseException | None:
         if self._in_time + self._overdue >= 2 * self._concurrency:  # it came before the UNSUBACK
+            await self._watch_claims()  # leave first, or each failure would bring the next job
             return AvocetError("too many handlers are running past their time limit")
         invocation = Invocation(self._handler, self._settings.around, job, self._handler_loop)
         running = asyncio.create_task(invocation.run(self._pool))

@@ -43,6 +43,7 @@ final class Worker {
   private CompletableFuture<Void> closed;
   private Connection latest; // it may still be subscribing
   private Connection member; // the connection that has subscribed
+  private int memberJobs; // its job-concurrency
   private long qos0Bytes;
   private int overdue;
 
@@ -54,8 +55,7 @@ final class Worker {
     link = new Link(settings, network, this::prepare, () -> {
       claims.subscribed();
       updateMembership();
-      Futures.all(claims.awaited().stream().map(Delivery::boundOrLost).toList())
-          .thenRun(this::updateMembership);
+      watchClaims();
       dispatch();
     });
     threads = new HandlerPool(network);
@@ -107,6 +107,11 @@ final class Worker {
     return updateMembership(connection);
   }
 
+  private CompletableFuture<Void> watchClaims() {
+    return Futures.all(claims.awaited().stream().map(Delivery::boundOrLost).toList())
+        .thenCompose(ignored -> updateMembership());
+  }
+
   private CompletableFuture<Void> updateMembership() {
     return link.current() == null ? Futures.done() : updateMembership(link.current());
   }
@@ -121,13 +126,15 @@ final class Worker {
   }
 
   private CompletableFuture<Void> joinOrLeave(Connection connection) {
-    // A closing worker subscribes only to get its started jobs back.
-    int wanted = closed == null ? options.concurrency : claims.awaited().size();
-    boolean join = wanted > 0 && overdue <= options.concurrency;
-    if (join == (member == connection)) {
+    // A closing or paused worker subscribes only to get its started jobs back.
+    boolean paused = overdue > options.concurrency;
+    int wanted = closed != null || paused ? claims.awaited().size() : options.concurrency;
+    boolean join = wanted > 0;
+    if (member == connection ? join && wanted <= memberJobs : !join) {
       return Futures.done();
     }
     member = join ? connection : null;
+    memberJobs = wanted;
     var properties = Map.of("job-properties", "true", "job-token", claims.token(),
         "job-concurrency", Integer.toString(wanted));
     var requests = new ArrayList<CompletableFuture<?>>();
@@ -193,8 +200,9 @@ final class Worker {
   /** Completes with the job's error or null, when the handler ends or at its time limit. */
   private CompletableFuture<Throwable> run(Job job) {
     if (inTime.size() + overdue >= 2 * options.concurrency) { // the job came before the UNSUBACK
-      return CompletableFuture.completedFuture(
-          new AvocetException("too many handlers are running past their time limit"));
+      // Leave first, or each failure would bring the next job.
+      return watchClaims().thenApply(
+          ignored -> new AvocetException("too many handlers are running past their time limit"));
     }
     var invocation = new Invocation(handler, job);
     var outcome = new CompletableFuture<Throwable>();
