@@ -97,16 +97,19 @@ switch_to() {
     if has_systemd; then systemctl daemon-reload; fi
 }
 
+# Prints the version of a Debian package that was removed but not purged, or nothing.
+package_version() { dpkg-query --show --showformat="\${Version}" avocet 2>/dev/null || true; }
+
 # stage [downgrade]
 stage() {
-    printf '%s\n' "$installed" "$version" | sort --version-sort --check=quiet || [ -n "${1:-}" ] ||
-        die "this host has Avocet $installed, and this archive has the older $version. 'cluster install --force', without a bundle, restarts the node with $version and keeps its configuration and data"
+    local previous=${installed:-$(package_version)}
+    printf '%s\n' "$previous" "$version" | sort --version-sort --check=quiet || [ -n "${1:-}" ] ||
+        die "this host has Avocet $previous, and this archive has the older $version. 'cluster install --force', without a bundle, restarts the node with $version and keeps its configuration and data"
     copy_version
+    [ $current -ef "$target" ] || "$target/libexec/avocet/preinst" upgrade "$previous"
     if [ -z "$installed" ]; then
         [ ! -L /etc/systemd/system/avocet.service ] || systemctl unmask avocet # after 'apt remove'
         switch_to "$target"
-    elif [ ! $current -ef "$target" ]; then
-        "$target/libexec/avocet/preinst" upgrade "$installed"
     fi
 }
 
@@ -127,6 +130,9 @@ activate() {
     [ ! -e $config ] || "$target/bin/avocetd" --config $config --test-config >/dev/null ||
         die "Avocet $version does not accept the configuration, so the node was not restarted; correct the error above, and repeat this command"
     switch_to "$target"
+    if has_systemd && systemctl --quiet is-enabled avocet-backup.timer; then
+        systemctl start avocet-backup.timer # 'apt remove' stops it
+    fi
     [[ $running == "$versions"/* && $running != "$target/bin/avocetd" ]] || return 0
 
     echo "restarting the node with Avocet $version"

@@ -2,12 +2,23 @@
 import unittest
 
 import system_modules  # noqa: F401
+import chart
 import tier
 from chart_release import wait_until
 from package_case import AWAIT_SERVING, MAIN_PID, PackageCase, as_user, manual
 
 PUBLIC_CERTIFICATE = """openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=public \\
     -addext subjectAltName=DNS:$(hostname).test -keyout privkey.pem -out fullchain.pem 2>/dev/null
+"""
+
+# Puts the installed package's files beside the archive's script, in the layout of an archive.
+ARCHIVE_FROM_PACKAGE = """mkdir -p /tmp/new/{bin,libexec/avocet}; cd /tmp/new
+cat >libexec/avocet/install.sh
+cp /var/lib/dpkg/info/avocet.preinst libexec/avocet/preinst
+cp /usr/sbin/avocetd /usr/bin/avocetctl bin
+(cd /usr; cp --parents lib/{systemd/system,sysusers.d,tmpfiles.d}/avocet* share/man/*/avocet* ~-)
+dpkg-query --show --showformat='Avocet ${Version}' avocet >VERSIONS
+find . -type f ! -name SHA256SUMS -exec sha256sum {} + >SHA256SUMS
 """
 
 
@@ -18,6 +29,30 @@ def start_mosquitto(host, port):
 
 @tier.deep_only
 class HostTest(PackageCase):
+    def test_backups_resume_when_the_package_is_installed_again(self):
+        a = self.boot("a")
+        a.run("systemctl is-active avocet-backup.timer", status=3)
+        a.run("systemctl enable --now avocet-backup.timer; dpkg --no-triggers --remove avocet")
+        self.install_package(a)
+        a.run("systemctl is-active avocet-backup.timer")
+
+    def test_the_archive_takes_over_from_a_removed_package(self):
+        a = self.boot("a")
+        a.run(ARCHIVE_FROM_PACKAGE, (chart.ROOT / "deploy/archive/install.sh").read_bytes())
+        a.run("systemctl enable --now avocet-backup.timer; dpkg --no-triggers --remove avocet")
+
+        def install_after(version, status=0):
+            return a.run(f"sed -i '/^Package: avocet$/,/^$/s/Version: .*/Version: {version}/' "
+                         "/var/lib/dpkg/status; bash /tmp/new/libexec/avocet/install.sh install 90",
+                         status=status)
+
+        self.assertIn("this host has Avocet 99.0.0", install_after("99.0.0", status=1))
+        self.assertIn("0.4.0 can then no longer open the data", install_after("0.4.0"))
+        a.run("systemctl is-active avocet-backup.timer")
+        a.run("systemctl disable --now avocet-backup.timer")
+        self.assertNotIn("Warning", install_after("0.4.0"))
+        a.run("systemctl is-active avocet-backup.timer", status=3)
+
     def test_beside_mosquitto(self):
         a = self.boot_bare("a")
         start_mosquitto(a, 1883)
