@@ -356,6 +356,7 @@ static void on_deliver(void *ctx, const struct machine_delivery *m)
     d->qos = m->qos;
     d->dup = m->dup;
     d->begun = m->begun;
+    d->initial = m->initial;
     d->retain = m->retain;
     d->conn = m->conn;
     d->session = m->session;

@@ -239,7 +239,7 @@ struct exchange_delivery {
     uint8_t kind;
     uint8_t qos; /* DELIVER, RETAINED: effective; MEMBER: granted */
     bool dup, retain;
-    bool begun;                 /* DELIVER: see struct machine_delivery */
+    bool begun, initial;        /* DELIVER: see struct machine_delivery */
     bool retain_as_published;   /* MEMBER */
     bool publishes;             /* it also stands for a PUBLISH behind it */
     uint32_t subscription_id;   /* single one; more in subscription_ids */

@@ -42,6 +42,20 @@ class RetainedOrder(unittest.TestCase):
     def test_more_bytes_than_the_state_machine_has_in_flight(self):
         self.check(100, old=bytes(250000))
 
+    def test_qos_0_does_not_wait_behind_live_messages_with_the_retain_flag(self):
+        node, = self.enterContext(Cluster(1)).nodes
+        publisher = mqtt.Client(node.mqtt, "publisher")
+        retain_as_published = 8
+        for name, expiry in (("clean", None), ("persistent", 100)):
+            with self.subTest(name):
+                subscriber = mqtt.Client(node.mqtt, name, clean=not expiry, version=5,
+                                         expiry=expiry, receive_max=1)
+                subscriber.subscribe(f"{name}/#", 1, options=retain_as_published)
+                publish_all(publisher, [(f"{name}/state", b"x")] * 5, retain=True)
+                self.assertEqual(subscriber.message(ack=False).payload, b"x")
+                publisher.publish(f"{name}/reply", b"reply")
+                self.assertEqual(subscriber.expect(mqtt.PUBLISH).payload, b"reply")
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -65,12 +65,13 @@ struct window_item {
     bool retain, dup;
     bool begun;    /* DURABLE: see struct machine_delivery */
     bool replayed; /* a retained message for a new subscription */
+    bool initial;  /* the same for DURABLE, where it counts as live */
 };
 
 struct window_queue {
     struct window_item *v;
     uint32_t cap, head, count; /* ring */
-    uint32_t retained;         /* of count: those with the RETAIN flag */
+    uint32_t retained;         /* of count: `replayed` or `initial` */
     /* Of count; the rest are live at QoS 0. `live` also counts the reserved
      * jobs of transient groups, which are not in the ring. */
     uint32_t live, replayed;

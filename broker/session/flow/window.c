@@ -182,7 +182,7 @@ static void count_in(struct session *s, const struct window_item *item)
         q->live++;
         q->bytes += size;
     }
-    q->retained += item->retain;
+    q->retained += item->replayed || item->initial;
     s->in_order = q->retained > 0 || q->qos0_bytes > 0;
     if (!is_stored(item)) {
         ledger_hold(ledger_of(s), item->message);
@@ -202,7 +202,7 @@ static void count_out(struct session *s, const struct window_item *item)
         q->live--;
         q->bytes -= size;
     }
-    q->retained -= item->retain;
+    q->retained -= item->replayed || item->initial;
     s->in_order = q->retained > 0 || q->qos0_bytes > 0;
     if (!is_stored(item)) {
         ledger_release(ledger_of(s), item->message);
@@ -487,6 +487,7 @@ void window_deliver(struct session *s, struct exchange_delivery *x)
             .retain = x->retain,
             .dup = x->dup,
             .begun = x->begun,
+            .initial = x->initial,
         };
         x->subscription_ids = NULL; /* taken */
         push(s, &item);

@@ -26,6 +26,7 @@ struct machine_delivery {
     bool dup;     /* was in flight under an earlier owner or connection */
     bool begun;   /* the same user was sent it before, under this packet id */
     bool retain;  /* flag to send */
+    bool initial; /* a retained message that this connection has asked for */
     struct message *message; /* borrowed */
     const uint32_t *subscription_ids;
     size_t subscription_id_count;
