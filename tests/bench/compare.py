@@ -93,9 +93,9 @@ def across_zones(args):
     def measure(name):
         paced, full = figures.durable_loads(
             lambda env: brokers.cluster(3, name, env=env), (500, figures.FULL_SPEED), True,
-            args).values()
+            types.SimpleNamespace(rounds=1, seconds=args.seconds)).values()
         print("%s: %.1f %% steal time" % (name, paced["steal"]), file=sys.stderr)
-        return {"500/s: " + P99: paced["latency_us"]["p99"] / 1000,
+        return {"500/s: " + P99: paced["p99"] / 1000,
                 "500/s: " + CPU: paced["cpu_us_per_delivered"],
                 "messages/s": full["delivered_per_s"]}
     return Comparison("durable, three zones", measure, args.rounds)

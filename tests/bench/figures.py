@@ -19,11 +19,13 @@ import broadcast
 import brokers
 import consumer_rate
 import durable
+import failover
 import history_cost
 import loads
 import mosquitto
 import node_worker
 import orders
+import page
 import queue_cost
 import rabbitmq
 import sinks
@@ -33,7 +35,7 @@ import usage
 import zones
 
 DEFAULTS = types.SimpleNamespace(workers=0, option=[])
-# A durable load runs once, for so many rounds' time. At 3 s that includes a checkpoint.
+# One run of a durable load takes so many rounds' time. At 3 s that includes a checkpoint.
 LONG_ROUNDS = 4
 FULL_SPEED = 0
 LEADER_FAILURES = 10
@@ -83,16 +85,28 @@ def stolen(result):
 
 
 def order_timeouts(options):
-    yield ["System", "Scheduled/s", "CPU", "Written", "Cancelled/s", "CPU", "Written",
+    yield ["System", "Scheduled/s", "CPU", "Written", "Paid/s", "CPU", "Written",
            "Median lateness", "p99"]
     for title, name, nodes in (("MQTT, three nodes", "mqtt", 3), ("HTTPS, three nodes", "https", 3),
+                               ("HTTPS in bulk, three nodes", "bulk", 3),
                                ("MQTT, one node", "mqtt", 1), ("BullMQ, one Redis", "bullmq", 1)):
-        result = orders.measure(name, orders.parse_options(
-            ["--cancel", "--nodes", str(nodes), "--orders", str(scaled(100000, options))]))
+        load = orders.parse_options(
+            ["--nodes", str(nodes), "--orders", str(scaled(100000, options))])
+        result = brokers.medians([orders.measure(name, load) for _ in range(options.rounds)])
         cells = [show(result[step + key]) for step in ("schedule", "pay")
                  for key, show in (("_per_s", rounded), ("_cpu", duration), ("_bytes", size))]
         yield [title, *cells, duration(1000 * result["late_p50"]),
                duration(1000 * result["late_p99"]) + stolen(result)]
+
+
+def durable_load(nodes, rate, options):
+    os.sync()
+    load = loads.paced(rate) if rate else loads.DURABLE + loads.FAST
+    before = usage.totals([])
+    found = brokers.load(load + rabbitmq.SAME_QUEUES, nodes, core="",
+                         seconds=LONG_ROUNDS * options.seconds)
+    return {"steal": usage.steal_percent(usage.totals([]) - before), **found["latency_us"],
+            **{key: found[key] for key in ("delivered_per_s", "cpu_us_per_delivered")}}
 
 
 def durable_loads(start, rates, distant, options):
@@ -107,14 +121,10 @@ def durable_loads(start, rates, distant, options):
         for rate in rates:
             if FULL_SPEED in results and rate > results[FULL_SPEED]["delivered_per_s"]:
                 continue
-            os.sync()
-            load = loads.paced(rate) if rate else loads.DURABLE + loads.FAST
-            before = usage.totals([])
-            results[rate] = brokers.load(load + rabbitmq.SAME_QUEUES, nodes, core="",
-                                         seconds=LONG_ROUNDS * options.seconds)
-            results[rate]["steal"] = usage.steal_percent(usage.totals([]) - before)
+            results[rate] = brokers.medians([durable_load(nodes, rate, options)
+                                             for _ in range(options.rounds if rate else 1)])
             least_us = 1000 * (zones.ROUND_TRIP_MS + zones.SYNC_MS) * distant
-            assert results[rate]["latency_us"]["p50"] > least_us, "the delays have no effect"
+            assert results[rate]["p50"] > least_us, "the delays have no effect"
     return results
 
 
@@ -122,7 +132,7 @@ def durable_cells(result, rate):
     if result is None:
         return ["-"] * 4
     # At full speed, latency only shows how many messages the generator keeps in flight.
-    latency = [duration(result["latency_us"][key]) if rate else "-" for key in ("p50", "p99")]
+    latency = [duration(result[key]) if rate else "-" for key in ("p50", "p99")]
     latency[1] += stolen(result) if rate else ""
     return [rounded(result["delivered_per_s"]), *latency, duration(result["cpu_us_per_delivered"])]
 
@@ -200,7 +210,17 @@ def backlogs(options):
               % (duration(1e6 * found["join_s"]), duration(1000 * found["join_p99_ms"])))
 
 
-def failover(options):
+def bystanders(options):
+    return failover.table(scaled(LEADER_FAILURES, options), brokers.released_program(), True)
+
+
+def bridges(options):
+    return map(page.cells_of, output_of(
+        brokers.ROOT + "/tests/bridges/bench.py", "--rounds", str(options.rounds),
+        "--before", brokers.released_program(), check=True).splitlines())
+
+
+def failover_under_load(options):
     count = scaled(LEADER_FAILURES, options)
     yield [f"Wait in {count} leader failures", "Median", "Longest"]
     with tempfile.TemporaryDirectory(prefix="avocet-bench-") as directory:
@@ -347,7 +367,9 @@ TABLES = {
     "consumer": ("One consumer at a distance", consumer),
     "broadcast": ("Broadcast", broadcasts),
     "backlogs": ("Backlogs", backlogs),
-    "failover": ("Failover", failover),
+    "bridges": ("Bridges", bridges),
+    "failover": ("Failover", bystanders),
+    "campaign": ("Failover under load", failover_under_load),
     "footprint": ("Footprint", footprint),
     "tls": ("TLS", tls),
     "features": ("Keys, history, streams and sinks", features),

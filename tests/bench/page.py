@@ -18,9 +18,13 @@ def locate(path, text, heading):
     return found
 
 
+def cells_of(row):
+    return [cell.strip() for cell in row.split("|")[1:-1]]
+
+
 def read(path, heading):
     head, _, *rows = locate(path, path.read_text(), heading)[1].splitlines()
-    return [[cell.strip() for cell in row.split("|")[1:-1]] for row in (head, *rows)]
+    return [cells_of(row) for row in (head, *rows)]
 
 
 def line(cells):
@@ -47,16 +51,18 @@ def headlines():
     devices = ("Device traffic", "5,000 to one, QoS 1")
     return [
         ["Measurement", "Result"],
-        ["Time-outs cancelled in random order, three nodes",
+        ["Orders paid and consumed, three nodes",
          "%s per second (BullMQ on one Redis: %s)"
-         % tuple(cell("Order time-outs", row, "Cancelled/s") for row in ("MQTT, three", "BullMQ"))],
+         % tuple(cell("Order time-outs", row, "Paid/s") for row in ("MQTT, three", "BullMQ"))],
         ["Durable QoS 1 messages of 128 bytes, three nodes",
          "%s per second (RabbitMQ with quorum queues: %s)"
          % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
         ["Their latency at 20,000 per second",
          "median %s, p99 %s" % (cell(*paced, "Median"), cell(*paced, "p99"))],
-        ["Longest wait of a publisher whose node, the leader, is killed",
-         cell("Failover", "Publish acknowledged, client of the killed node", "Longest")],
+        ["A publisher's median wait when the leader is killed",
+         "%s ms on another node (RabbitMQ: %s ms); %s if its session was on the leader"
+         % (*(cell("Failover", "PUBACK", name).split(";")[0] for name in ("Avocet", "RabbitMQ")),
+            cell("Failover under load", "Publish acknowledged, client of the killed", "Median"))],
         ["CPU time per message with 5,000 devices, QoS 1",
          "%s (Mosquitto: %s)" % (cell(*devices, "CPU"), cell(*devices, "Mosquitto: CPU"))]]
 
