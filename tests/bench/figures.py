@@ -1,7 +1,8 @@
 """The tables of docs/reference/performance.md, measured with the other programs of this folder.
 
 Each function takes the options of `run`, and yields a table's head and then its rows. Avocet runs
-at default settings, which include one worker for each core that a node may use."""
+at default settings, which include one worker for each core that a node may use, unless the page
+names others."""
 import contextlib
 import json
 import os
