@@ -78,6 +78,7 @@ class TokenTest(unittest.TestCase):
         late = self.log_in(a)
         self.expect(200, late, a)
         start(b, c)
+        a.wait_serving()  # b and c can form a quorum before they reach a.
         self.expect(200, late, a, b, c)
         wait_until(lambda: status(b, ended) == status(c, ended) == 401, 60, "the logout spreads")
         self.log_in(a)  # It is committed after the earlier login.
