@@ -520,6 +520,10 @@ class AdminTest(unittest.TestCase):
                       "option": "node_name", "listener": "tcp:default"}
 
     def populate_bridges(self, node):
+        # It runs after the cleanups below. Later tests compare lists of metrics.
+        self.addCleanup(wait_until, lambda: not any(
+            "bridge_connected{" in self.expect(200, n, "GET", "/prometheus/stats")
+            for n in self.nodes), 30, "the bridge is gone")
         remote, leader, options = ScriptedBroker(), self.cluster.leader(), self.cluster.options
         self.addCleanup(remote.close)
         self.addCleanup(reload, leader, options)
