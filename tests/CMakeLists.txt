@@ -577,6 +577,8 @@ if(FUZZ)
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/run --seconds 10)
   set_tests_properties(fuzz_longer PROPERTIES TIMEOUT 1800 LABELS fuzz RUN_SERIAL TRUE)
   deep_only(fuzz_longer)
+  # Its seeds alone take a minute of CPU time. libFuzzer detects a hanging input.
+  set_tests_properties(fuzz_session PROPERTIES TIMEOUT 360)
 endif()
 target_link_libraries(fuzz_session PRIVATE sim_objects)
 target_sources(fuzz_skips PRIVATE ${PROJECT_SOURCE_DIR}/admin/avocetd/skips.c)
