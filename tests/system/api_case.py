@@ -51,6 +51,15 @@ class ApiCase(unittest.TestCase):
         cls.nodes = cls.cluster.nodes
         cls.node = (cls.cluster.followers() or cls.nodes)[0]
 
+    def run(self, result=None):
+        """Prints the end of the nodes' logs if the test fails."""
+        result = result or self.defaultTestResult()
+        before = len(result.failures) + len(result.errors)
+        super().run(result)
+        if len(result.failures) + len(result.errors) > before and hasattr(self, "cluster"):
+            self.cluster.print_logs()
+        return result
+
     def call(self, status, method, path, body=None, **options):
         response = send(self.node, method, self.prefix + path, body, proxy=self.proxy, **options)
         self.assertEqual(response.status, status, f"{method} {path}: {response.body}")

@@ -275,11 +275,15 @@ class Cluster:
             self.network.stop()
             self.network = None
 
+    def print_logs(self):
+        for node in self.nodes:
+            if os.path.exists(node.log):
+                print("\n---- node %d\n%s" % (node.number, node.tail()))
+
     def __exit__(self, kind, value, trace):
         self.stop()
         if kind is not None:
-            for node in self.nodes:
-                print("---- node %d\n%s" % (node.number, node.tail()))
+            self.print_logs()
         findings = "".join(node.findings() for node in self.nodes)
         if self.keep:
             print("kept: " + self.dir)
