@@ -28,7 +28,8 @@ ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml 
     systemd-container man-db valgrind python3-psycopg python3-pip python3-venv libpaho-mqtt-dev
     node-mqtt libmqtt-client-java default-jdk-headless golang-go
     golang-github-eclipse-paho.mqtt.golang-dev chromium chromium-driver python3-selenium clang
-    libclang-rt-dev llvm clang-format clang-tidy kcat restic flake8 mypy eslint maven python3-dev)
+    libclang-rt-dev llvm clang-format clang-tidy kcat restic flake8 mypy eslint maven python3-dev
+    lintian)
 # Other builds of Node.js include npm, and conflict with Debian's.
 command -v npm >/dev/null || test_packages+=(npm)
 ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb)
