@@ -130,6 +130,36 @@ class Version4Test(ApiCase):
                                    dict(message, topic="t/#")).body["code"], 108)
         self.call(401, "POST", "/mqtt/publish", message, user=None)
 
+    def test_the_size_limit_counts_all_copies_and_their_properties(self):
+        def batch(count):
+            return [{"topics": ",".join(["$delayed/900/large"] * 100), "payload": "x",
+                     "user_properties": {"trace": "x" * 60000}}] * count
+
+        def pending():
+            return send(self.node, "GET", "/api/v5/mqtt/delayed").body["count"]
+
+        before = pending()
+        answer = self.call(400, "POST", "/mqtt/publish_batch", batch(6)).body
+        self.assertIn("32 MiB", answer["message"])
+        self.assertEqual(pending(), before)
+        self.call(200, "POST", "/mqtt/publish_batch", batch(1))
+        self.assertEqual(pending(), before + 100)
+
+    def test_a_message_is_validated_before_it_is_copied(self):
+        message = {"topics": ",".join(f"many/{i}" for i in range(1000)), "payload": "x",
+                   **{f"shop_field_{i}": 1 for i in range(2000)}}
+        answer = self.call(200, "POST", "/mqtt/publish_batch", [message])
+        self.assertEqual(len(answer.body["data"]), 1000)
+        self.assertIn("shop_field_0", answer.warnings[0])
+        answer = self.call(400, "POST", "/mqtt/publish_batch", [
+            {"topics": "a,b,c", "payload": ""}, {"topics": "d,e", "payload": "", "qos": 3}])
+        self.assertIn("[1].qos", answer.body["message"])
+
+    def test_a_refused_payment_has_the_state_of_its_time_out(self):
+        answer = self.call(409, "POST", "/mqtt/publish", {
+            "topic": "paid", "payload": "x", "dedup_id": "payment", "delayed_cancel": "absent"})
+        self.assertEqual(answer.body.get("timeout_state"), "unknown")
+
     def test_clients_have_counters_on_every_node(self):
         for i, node in enumerate(self.nodes):
             client = mqtt.Client(node.mqtt, f"dev/{i}", version=5, username="dev")

@@ -39,6 +39,19 @@ class TimeoutTest(ApiCase):
         self.call(404, "DELETE", NAMES + "order-1")
         self.call(404, "GET", NAMES + "order-1")
 
+    def test_a_schedule_that_ends_before_it_begins_is_refused_for_good(self):
+        over = {"topic": "$delayed/900;id=over/t", "payload": "x", "properties": {
+            "user_properties": {"delayed-every": "60", "delayed-until": str(int(time.time()))}}}
+        valid = {"topic": "$delayed/900;id=valid/t", "payload": "x"}
+        for message in (over, dict(over, dedup_id="over")):
+            with self.subTest(message=message):
+                answer = self.call(400, "POST", "/publish", message).body
+                self.assertEqual(answer["message"], "the schedule ends before its first due time")
+                self.call(400, "POST", "/publish/bulk", [message])
+                answers = self.call(409, "POST", "/publish/bulk", [valid, message]).body
+                self.assertEqual([answer.get("reason_code") for answer in answers], [None, 0x90])
+                self.call(204, "DELETE", NAMES + "valid")
+
     def test_only_the_last_version_fires(self):
         reader = self.subscriber("fires")
         self.call(200, "PUT", NAMES + "f", dict(LATER, topic="fires", payload="old"))

@@ -72,14 +72,18 @@ static void check_query(const json_t *spec, const json_t *operation,
     query_close(&query);
 }
 
-static void check_converters(json_t *body)
+static void check_converters(const json_t *spec, json_t *body)
 {
     char error[RULE_SET_ERROR_SIZE];
     struct buf packed = {0};
-    json_t *messages = json_array();
+    json_t *messages = json_pack("[O?]", body);
     (void)rule_set_parse(&packed, DATABASE_RULES_OF_USERS, bytes_str("a"), body,
                          error);
-    (void)v4_add_messages(messages, body);
+    json_t *topics = v4_take_topics(messages);
+    if (topics != NULL) {
+        json_decref(v4_expand_topics(spec, messages, topics));
+    }
+    json_decref(topics);
     json_decref(messages);
     buf_close(&packed);
 }
@@ -108,7 +112,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     }
     if (body != NULL) {
-        check_converters(body);
+        check_converters(spec, body);
     }
     json_decref(body);
     return 0;

@@ -13,9 +13,8 @@
 #include <event2/event.h>
 
 /* Commands that wait for a quorum at most. */
-#define SUBMITS_MAX      16384u
-#define SUBMIT_BYTES_MAX (32u << 20)
-#define VISITS_MAX       8u
+#define SUBMITS_MAX 16384u
+#define VISITS_MAX  8u
 
 /* Lives on the cluster thread. */
 struct agent {

@@ -81,6 +81,7 @@ struct submit {
     struct job *read; /* see job_submit_and_read() */
     struct replica *replica;
 };
+#define SUBMIT_BYTES_MAX (32u << 20)
 /* What waits for a quorum is bounded: false when `n` more of together `bytes`
  * would be too much. */
 bool job_may_submit(const struct http *h, size_t n, size_t bytes);

@@ -25,11 +25,14 @@ struct tenant;
 
 struct request;
 
+/* Returns false after answering. */
+typedef bool request_check_fn(struct request *q);
+
 /* Another version of the API, which is translated to and from this one. */
 struct request_dialect {
-    /* Rewrites the parsed body, and may change the route. Returns false after
-     * answering. May be NULL. */
-    bool (*body)(struct request *q);
+    /* Rewrites the parsed body, may change the route, and must call `validate`.
+     * Returns false after answering. May be NULL. */
+    bool (*body)(struct request *q, request_check_fn *validate);
     /* Consumes a response and returns its translation. */
     json_t *(*response)(struct request *q, int *status, json_t *body);
 };

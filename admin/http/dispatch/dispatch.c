@@ -103,12 +103,6 @@ static const json_t *operation_of(const struct request *q)
     return operation;
 }
 
-static bool translate_body(struct request *q)
-{
-    return q->dialect == NULL || q->dialect->body == NULL ||
-           q->dialect->body(q);
-}
-
 /* Returns false after answering 400. */
 static bool validate(struct request *q, const json_t *operation)
 {
@@ -133,6 +127,18 @@ static bool validate(struct request *q, const json_t *operation)
         request_warn(q, "ignored unknown parameters or fields: %s", v.ignored);
     }
     return true;
+}
+
+static bool validate_translated(struct request *q)
+{
+    return validate(q, operation_of(q));
+}
+
+static bool translate_and_validate(struct request *q, const json_t *operation)
+{
+    return q->dialect != NULL && q->dialect->body != NULL
+               ? q->dialect->body(q, validate_translated)
+               : validate(q, operation);
 }
 
 bool request_is_on_leader(struct request *q)
@@ -186,14 +192,12 @@ static void to_fresh(struct request *q)
 
 static void dispatch(struct request *q)
 {
-    const struct route *route = q->route;
     const json_t *operation = operation_of(q);
-    if (!take_body(q, operation) || !translate_body(q) ||
-        !validate(q, q->route == route ? operation : operation_of(q)) ||
+    if (!take_body(q, operation) || !translate_and_validate(q, operation) ||
         !scope_authorize_body(q)) {
         return;
     }
-    route = q->route;
+    const struct route *route = q->route;
     if ((route->flags & ROUTE_DATABASE) != 0) {
         bool rules = strstr(route->pattern, "/authorization/") != NULL;
         request_warn_unenforced(q, database_why_unenforced(rules));

@@ -272,6 +272,12 @@ static const char *parse_flags(struct command_publish *p, const json_t *object)
     return NULL;
 }
 
+static size_t size_of(const struct api_message *message)
+{
+    const struct message_parts *m = &message->command.publish.message;
+    return m->topic.len + m->properties.len + m->payload.len;
+}
+
 static const char *check_limits(struct api_message *out,
                                 const struct api_limits *limits)
 {
@@ -284,8 +290,7 @@ static const char *check_limits(struct api_message *out,
         out->reason = REASON_QUOTA_EXCEEDED;
         return "the payload is larger than message_size_limit";
     }
-    if (is_beyond(m->topic.len + m->properties.len + m->payload.len,
-                  limits->packet_size_max)) {
+    if (is_beyond(size_of(out), limits->packet_size_max)) {
         out->reason = REASON_PACKET_TOO_LARGE;
         return "the message is larger than max_packet_size";
     }
@@ -429,22 +434,33 @@ static void settle(struct request *q, size_t number, int http, json_t *answer)
         return;
     }
     json_array_set_new(b->answers, number, answer);
+    if (http == 400 && json_array_size(b->answers) > 1) {
+        http = 409; /* 400 would mean that nothing was published */
+    }
     b->http = http > b->http ? http : b->http;
     if (q->jobs == 0) {
         request_reply(q, b->http, json_incref(b->answers));
     }
 }
 
+static enum step_refusal refusal_of(const struct submit *s)
+{
+    /* Apply names this cause only for a message with a dedup_id. */
+    bool is_over = s->status == 0 && !s->ignored && s->refusal == STEP_OK &&
+                   s->reason == REASON_IMPLEMENTATION_SPECIFIC;
+    return is_over ? STEP_SCHEDULE_OVER : (enum step_refusal)s->refusal;
+}
+
 static void published(struct request *q, struct job *j)
 {
     const struct submit *s = (struct submit *)j;
+    enum step_refusal refusal = refusal_of(s);
     int http;
     /* A command that was ignored was of an incarnation that is closed. */
-    json_t *answer =
-        s->duplicate || s->refusal != STEP_OK
-            ? api_step_answer((enum step_refusal)s->refusal, &http)
-            : api_message_answer(s->ignored ? -1 : s->status, s->reason, s->id,
-                                 &http);
+    json_t *answer = s->duplicate || refusal != STEP_OK
+                         ? api_step_answer(refusal, &http)
+                         : api_message_answer(s->ignored ? -1 : s->status,
+                                              s->reason, s->id, &http);
     if (s->ignored || s->status != 0) {
         api_step_mark_undecided(answer, message_of(q, s->number));
     } else if (http == 503) {
@@ -515,8 +531,7 @@ void api_publish_post(struct request *q)
     const char *wrong = api_message_parse(&p, q->body, &limits);
     if (wrong != NULL) {
         refuse(q, "", q->body, p.reason, wrong);
-    } else if (!job_may_submit(q->http, 1,
-                               p.command.publish.message.payload.len)) {
+    } else if (!job_may_submit(q->http, 1, size_of(&p))) {
         busy(q);
     } else {
         submit(q, &p, 0);
@@ -552,7 +567,14 @@ static void submit_all(struct request *q, struct bulk *b,
             refuse_all(q, i, all[i].reason, wrong);
             return;
         }
-        bytes += all[i].command.publish.message.payload.len;
+        bytes += size_of(&all[i]);
+        if (bytes > SUBMIT_BYTES_MAX) { /* "topics" of /api/v4 multiplies */
+            request_error(q, 400, "BAD_REQUEST",
+                          "the messages have more than %u MiB in total; split "
+                          "the request",
+                          SUBMIT_BYTES_MAX >> 20);
+            return;
+        }
     }
     if (!job_may_submit(q->http, count, bytes)) {
         busy(q);

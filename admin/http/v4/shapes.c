@@ -3,6 +3,7 @@
 #include "admin/http/core/request.h"
 #include "base/clock.h"
 
+#include <assert.h>
 #include <time.h>
 
 #define MESSAGES_MAX 1000u
@@ -40,46 +41,89 @@ static void move_user_properties(json_t *message)
     }
 }
 
-static void add_copy(json_t *messages, json_t *message, struct bytes topic)
+json_t *v4_take_topics(json_t *messages)
 {
-    json_t *copy = json_copy(message);
-    json_object_del(copy, "topics");
-    json_object_set_new(copy, "topic", json_bytes(topic));
-    json_array_append_new(messages, copy);
+    json_t *lists = json_array();
+    for (size_t i = 0; i < json_array_size(messages); i++) {
+        json_t *message = json_array_get(messages, i);
+        if (!json_is_object(message)) {
+            json_decref(lists);
+            return NULL;
+        }
+        move_user_properties(message);
+        if (json_get_bytes(message, "topics").len == 0) {
+            json_array_append_new(lists, json_null());
+            continue;
+        }
+        json_array_append(lists, json_object_get(message, "topics"));
+        json_object_del(message, "topics");
+        if (!json_is_string(json_object_get(message, "topic"))) {
+            json_object_set_new(message, "topic", json_string(""));
+        }
+    }
+    return lists;
 }
 
-const char *v4_add_messages(json_t *messages, json_t *message)
+/* The copy has only the declared fields, and shares their values. */
+static void add_copy(json_t *copies, json_t *fields, const json_t *message,
+                     struct bytes topic)
 {
-    struct bytes topics = json_get_bytes(message, "topics");
+    json_t *copy = json_object();
+    for (void *it = json_object_iter(fields); it != NULL;
+         it = json_object_iter_next(fields, it)) {
+        const char *name = json_object_iter_key(it);
+        json_t *value = json_object_get(message, name);
+        if (value != NULL) {
+            json_object_set(copy, name, value);
+        }
+    }
+    json_object_set_new(copy, "topic", json_bytes(topic));
+    json_array_append_new(copies, copy);
+}
+
+static bool add_copies(json_t *copies, json_t *fields, const json_t *message,
+                       const json_t *list)
+{
+    struct bytes topics =
+        bytes_of(json_string_value(list), json_string_length(list));
     struct bytes topic = json_get_bytes(message, "topic");
-    if (!json_is_object(message)) {
-        return "a message must be a JSON object";
-    }
-    move_user_properties(message);
-    if (topics.len == 0) {
-        json_array_append(messages, message);
-        return NULL;
-    }
-    size_t size = json_dumpb(message, NULL, 0, JSON_COMPACT) - topics.len;
-    size_t total = 0;
     bool topic_is_listed = topic.len == 0;
     while (topics.len > 0) {
         struct bytes next = next_topic(&topics);
-        total += size;
-        if (json_array_size(messages) >= MESSAGES_MAX ||
-            total > LARGE_BODY_MAX) {
-            return "topics expands to more than 1000 messages or 24 MiB; split "
-                   "the request";
+        if (json_array_size(copies) >= MESSAGES_MAX) {
+            return false;
         }
         topic_is_listed |= bytes_equal(next, topic);
         if (next.len > 0) {
-            add_copy(messages, message, next);
+            add_copy(copies, fields, message, next);
         }
     }
     if (!topic_is_listed) {
-        add_copy(messages, message, topic);
+        add_copy(copies, fields, message, topic);
     }
-    return NULL;
+    return true;
+}
+
+json_t *v4_expand_topics(const json_t *spec, const json_t *messages,
+                         const json_t *lists)
+{
+    const json_t *schema =
+        json_object_get(json_object_get(spec, "schemas"), "NewMessage");
+    json_t *fields = json_object_get(schema, "properties");
+    assert(fields != NULL);
+    assert(json_array_size(lists) == json_array_size(messages));
+    json_t *copies = json_array();
+    for (size_t i = 0; i < json_array_size(messages); i++) {
+        json_t *message = json_array_get(messages, i);
+        const json_t *list = json_array_get(lists, i);
+        if (json_is_null(list)) {
+            json_array_append(copies, message);
+        } else if (!add_copies(copies, fields, message, list)) {
+            json_decref(copies);
+            return NULL;
+        }
+    }
+    return copies;
 }
 
 /* ---- responses */

@@ -4,9 +4,16 @@
 
 #include <jansson.h>
 
-/* Appends one /api/v5 message per topic of a version 4 message. Returns NULL,
- * or why the message is refused. */
-const char *v4_add_messages(json_t *messages, json_t *message);
+/* Gives an array of version 4 messages the shape of /api/v5, in place. Returns
+ * a new array with each message's comma-separated "topics", or null if it had
+ * none. Returns NULL if an element is not an object. */
+json_t *v4_take_topics(json_t *messages);
+
+/* Returns a new array with one message per topic, or NULL if the lists expand
+ * beyond 1000 messages. `lists` is from v4_take_topics(), and `spec` is the API
+ * description. */
+json_t *v4_expand_topics(const json_t *spec, const json_t *messages,
+                         const json_t *lists);
 
 /* Each modifies a row of an /api/v5 response in place, or builds a new one, and
  * returns a new reference to the version 4 row. */

@@ -46,37 +46,48 @@ static json_t *translate_response(struct request *q, int *status, json_t *body);
 
 /* ---- request bodies */
 
-static bool publish_body(struct request *q)
+static bool refuse_body(struct request *q, const char *error)
 {
-    json_t *messages = json_array();
-    bool is_batch =
-        ((const struct endpoint *)q->dialect)->result == RESULT_BATCH;
-    const char *error = is_batch ? NULL : v4_add_messages(messages, q->body);
-    if (is_batch && !json_is_array(q->body)) {
-        error = "request body must be a JSON array";
-    }
-    for (size_t i = 0; error == NULL && i < json_array_size(q->body); i++) {
-        error = v4_add_messages(messages, json_array_get(q->body, i));
-    }
-    json_decref(q->body);
-    q->body = messages;
-    if (error != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", error);
-    }
-    return error == NULL;
+    request_error(q, 400, "BAD_REQUEST", "%s", error);
+    return false;
 }
 
-static bool ban_body(struct request *q)
+/* Validates each message once, and only then copies it for its topics. */
+static bool publish_body(struct request *q, request_check_fn *validate)
+{
+    if (((const struct endpoint *)q->dialect)->result != RESULT_BATCH) {
+        q->body = json_pack("[o?]", q->body);
+    } else if (!json_is_array(q->body)) {
+        return refuse_body(q, "request body must be a JSON array");
+    }
+    json_t *topics = v4_take_topics(q->body);
+    if (topics == NULL) {
+        return refuse_body(q, "a message must be a JSON object");
+    }
+    if (!validate(q)) {
+        json_decref(topics);
+        return false;
+    }
+    json_t *messages = v4_expand_topics(q->http->spec, q->body, topics);
+    json_decref(topics);
+    json_decref(q->body);
+    q->body = messages;
+    return messages != NULL ||
+           refuse_body(q, "topics expands to more than 1000 messages; split "
+                          "the request");
+}
+
+static bool ban_body(struct request *q, request_check_fn *validate)
 {
     const json_t *until = json_object_get(q->body, "until");
     if (json_is_object(q->body) && (until == NULL || json_is_null(until))) {
         json_object_set_new(q->body, "until", json_string("+5m"));
     }
-    return true;
+    return validate(q);
 }
 
 /* An array of users goes to import_users, which needs the same role. */
-static bool user_body(struct request *q)
+static bool user_body(struct request *q, request_check_fn *validate)
 {
     unsigned allowed;
     json_t *name = json_object_get(q->body, "username");
@@ -91,7 +102,7 @@ static bool user_body(struct request *q)
         assert(q->route != NULL && q->route->role == role);
         query_add(&q->query, bytes_str("existing"), bytes_str("refuse"));
     }
-    return true;
+    return validate(q);
 }
 
 /* ---- endpoints */
@@ -166,9 +177,11 @@ static json_t *error_json(int status, const json_t *body)
             code = codes[i].code;
         }
     }
-    return json_pack("{s:i,s:o,s:O*}", "code", code, "message",
+    return json_pack("{s:i,s:o,s:O*,s:O*,s:O*}", "code", code, "message",
                      json_bytes(json_get_bytes(body, "message")), "refused",
-                     json_object_get(body, "refused"));
+                     json_object_get(body, "refused"), "routed",
+                     json_object_get(body, "routed"), "timeout_state",
+                     json_object_get(body, "timeout_state"));
 }
 
 static bool was_accepted(const json_t *result)
@@ -195,6 +208,8 @@ static json_t *publish_json(const struct request *q, int status,
     }
     if (json_array_size(results) > 1) { /* others may have been accepted */
         (void)json_object_del(response, "refused");
+        (void)json_object_del(response, "routed");
+        (void)json_object_del(response, "timeout_state");
     }
     if (is_batch) {
         json_object_set(response, "data", data);
