@@ -65,7 +65,9 @@ class QueueTest(DurationCase):
             if attempt > 0:
                 self.clock.advance(back_off_s(attempt))
             reject_next(member)
-            self.eventually(lambda: self.cluster.group(QUEUE)["retrying"], "the job waits")
+            # A poll of "retrying" can miss the first back-off, which lasts one second.
+            self.eventually(lambda: self.cluster.group(QUEUE)["retried"] == attempt + 1,
+                            "the job waits")
         return member
 
     def test_ten_attempts(self):
