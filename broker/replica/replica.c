@@ -200,20 +200,24 @@ static void barrier_done(void *ctx, uint64_t cookie, bool ok)
     }
 }
 
-uint64_t replica_routes_barrier(struct replica *r)
+struct replica_ticket replica_routes_barrier(struct replica *r)
 {
-    uint64_t ticket = TICKET_BIT | ++r->tickets;
+    struct replica_ticket ticket = {.cookie = TICKET_BIT | ++r->tickets,
+                                    .index = cluster_applied(r->cluster)};
     if (r->alone) {
-        r->ticket_reached = ticket;
+        r->ticket_reached = ticket.cookie;
     } else if (r->incarnation != 0) {
-        cluster_barrier(r->cluster, cluster_applied(r->cluster), ticket);
+        cluster_barrier(r->cluster, ticket.index, ticket.cookie);
     }
     return ticket;
 }
 
-bool replica_routes_reached(const struct replica *r, uint64_t ticket)
+bool replica_routes_reached(const struct replica *r,
+                            struct replica_ticket ticket)
 {
-    return r->ticket_reached >= ticket;
+    /* A single node has no cluster barrier that waits for its workers. */
+    return r->ticket_reached >= ticket.cookie &&
+           r->routes.published >= ticket.index;
 }
 
 static void checkpoint_wanted(void *ctx)

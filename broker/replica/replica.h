@@ -81,11 +81,16 @@ bool replica_leads(const struct replica *r);
 /* Calls `fn` once in each event-loop iteration, and on the leader at least once
  * a second. One handler; set it before replica_start(). */
 void replica_on_turn(struct replica *r, void (*fn)(void *ctx), void *ctx);
+struct replica_ticket {
+    uint64_t cookie; /* never 0 */
+    uint64_t index;  /* of the last applied entry */
+};
 /* Returns a ticket. Once replica_routes_reached() is true for it, every live
  * node routes by what this node has applied now. That may never happen if this
  * node loses its quorum. */
-uint64_t replica_routes_barrier(struct replica *r);
-bool replica_routes_reached(const struct replica *r, uint64_t ticket);
+struct replica_ticket replica_routes_barrier(struct replica *r);
+bool replica_routes_reached(const struct replica *r,
+                            struct replica_ticket ticket);
 
 /* Proposes one command; `done` is called on the cluster thread when it was
  * applied here (status 0), or its outcome is unknown. */

@@ -10,7 +10,7 @@
 
 struct barrier {
     struct job job;
-    uint64_t ticket;
+    struct replica_ticket ticket;
     uint64_t until_ms; /* boot time */
     bool reached;
     void (*then)(struct request *q);
@@ -19,7 +19,7 @@ struct barrier {
 static void barrier_run(void *owner, struct job *j)
 {
     struct barrier *b = (struct barrier *)j;
-    if (b->ticket == 0) {
+    if (b->ticket.cookie == 0) {
         b->ticket = replica_routes_barrier(owner);
     }
     b->reached = replica_routes_reached(owner, b->ticket);

@@ -41,7 +41,8 @@ struct export_job {
     int here, there; /* the pair; -1: given away */
     int rc;          /* ERR_CLOSED: the node is not up to date */
     uint64_t until_ms;
-    uint64_t ticket, incarnation; /* of the barrier */
+    struct replica_ticket ticket;
+    uint64_t incarnation; /* of the ticket */
 };
 
 static void export_free(struct export *x)

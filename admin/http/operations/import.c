@@ -4,6 +4,7 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
+#include "admin/http/core/routes_barrier.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/state/commands/import.h"
@@ -70,7 +71,8 @@ static void applied(struct request *q, struct job *j)
         b->results[s->number] = (enum import_status)s->id;
     }
     if (--b->submitted == 0) {
-        reply(q);
+        /* Messages for the imported subscriptions can follow at once. */
+        routes_barrier_wait_briefly(q, reply);
     }
 }
 

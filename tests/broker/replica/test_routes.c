@@ -109,3 +109,52 @@ Test(replica_routes, nothing_counts_as_routed_before_the_workers_know)
     }
     cr_assert_eq(f.published, f.before);
 }
+
+struct barrier_check {
+    struct exchange_call call;
+    struct replica_ticket ticket;
+    bool reached;
+    atomic_bool done;
+};
+
+static void check_barrier(void *owner, struct exchange_call *call)
+{
+    struct barrier_check *b = (struct barrier_check *)call;
+    b->reached = replica_routes_reached(owner, b->ticket);
+    atomic_store(&b->done, true);
+}
+
+/* As if the last entry had added a route, which no worker has confirmed. */
+static void begin_barrier(void *owner, struct exchange_call *call)
+{
+    struct replica *r = owner;
+    r->routes.flushed = cluster_applied(r->cluster) - 1;
+    r->routes.published = r->routes.flushed;
+    replica_route_changed(r, bytes_str("a"), 0, true);
+    replica_routes_flush(r);
+    ((struct barrier_check *)call)->ticket = replica_routes_barrier(r);
+    check_barrier(owner, call);
+}
+
+static bool is_reached(struct barrier_check *b,
+                       void (*fn)(void *, struct exchange_call *))
+{
+    b->call = (struct exchange_call){.item.type = EXCHANGE_CALL, .fn = fn};
+    atomic_store(&b->done, false);
+    inbox_post(replica_inbox(broker_replica(broker)), &b->call.item);
+    while (!atomic_load(&b->done)) {
+        (void)sched_yield();
+    }
+    return b->reached;
+}
+
+Test(replica_routes, a_barrier_waits_for_the_workers_of_its_own_node)
+{
+    struct barrier_check b = {.done = false};
+    broker_up();
+    broker_await();
+    cr_assert_not(is_reached(&b, begin_barrier));
+    while (!is_reached(&b, check_barrier)) {
+        (void)sched_yield(); /* bounded by the suite's timeout */
+    }
+}
