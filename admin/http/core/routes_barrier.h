@@ -9,7 +9,7 @@ struct request;
  * unless the request's deadline comes first. */
 void routes_barrier_wait(struct request *q, void (*then)(struct request *q));
 
-/* For an import or a change of users, keys or rules, because the caller's next
+/* For a committed change of users, keys or rules, because the caller's next
  * connection may reach any node. Ends the request's turn, and waits likewise,
  * but calls `then` after half a second even if a node lags. */
 void routes_barrier_wait_briefly(struct request *q,

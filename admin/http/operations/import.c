@@ -59,6 +59,17 @@ static void reply(struct request *q)
                             limit_json(b->capacity.sessions)));
 }
 
+/* Messages for the imported subscriptions can follow the response at once. */
+static void conclude(struct request *q)
+{
+    const struct batch *b = q->state;
+    if (b->dry_run || b->unconfirmed) {
+        reply(q);
+    } else {
+        routes_barrier_wait(q, reply);
+    }
+}
+
 /* ---- applying */
 
 static void applied(struct request *q, struct job *j)
@@ -71,8 +82,7 @@ static void applied(struct request *q, struct job *j)
         b->results[s->number] = (enum import_status)s->id;
     }
     if (--b->submitted == 0) {
-        /* Messages for the imported subscriptions can follow at once. */
-        routes_barrier_wait_briefly(q, reply);
+        conclude(q);
     }
 }
 
@@ -115,7 +125,7 @@ static void previewed(struct request *q, struct job *j)
         }
     }
     if (b->submitted == 0) {
-        reply(q);
+        conclude(q);
     }
 }
 
