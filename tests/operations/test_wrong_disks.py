@@ -78,15 +78,26 @@ class IdentityTest(unittest.TestCase):
 
     @deep_only
     def test_voters_with_empty_disks_are_not_live(self):
+        self.empty_all_but(lambda cluster: cluster.followers()[0])
+
+    @deep_only
+    def test_empty_disks_are_shown_if_the_leader_has_begun_to_repair_one(self):
+        self.empty_all_but(Cluster.leader)
+
+    def empty_all_but(self, choose):
         with Cluster(3) as cluster:
-            *emptied, survivor = cluster.nodes
+            survivor = choose(cluster)
+            emptied = [node for node in cluster.nodes if node is not survivor]
             kill(emptied)
             for node in emptied:
                 shutil.rmtree(volume(node))
                 node.start()
             wait_until(lambda: [(m["linked"], m["live"]) for m in state(survivor)["members"]] ==
-                       [(True, False), (True, False), (True, True)], 20, "only one is live")
-            self.assertIn("node 1 is empty", ctl(survivor, "cluster", "status").stderr)
+                       [(True, node is survivor) for node in cluster.nodes], 20, "only one is live")
+            wait_alarm(survivor, "no_quorum")
+            warnings = ctl(survivor, "cluster", "status").stderr
+            for node in emptied:
+                self.assertIn(f"node {node.number} is empty", warnings)
 
     @deep_only
     def test_a_replica_that_was_recovered_by_mistake_stops_no_voter(self):

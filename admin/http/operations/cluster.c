@@ -20,7 +20,10 @@ static json_t *data_json(const struct cluster_status *s,
     if ((s->foreign & CLUSTER_NODE_BIT(m->id)) != 0) {
         return json_string("foreign");
     }
-    if (m->voter && m->empty && s->data_faults[m->id] == CLUSTER_DATA_INTACT) {
+    /* A leader fills an empty member, and first takes its vote away. */
+    bool is_joining = !m->voter && s->leader != 0;
+    if (!is_joining && m->empty &&
+        s->data_faults[m->id] == CLUSTER_DATA_INTACT) {
         return json_string("empty");
     }
     return m->linked
