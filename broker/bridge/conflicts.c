@@ -7,13 +7,18 @@
  * that. On the remote one, a needless repair is only a duplicate.
  *
  * MQTT does not show where the remote broker's backlog ends. The bridge assumes
- * that it ends at the first pause, or after CATCH_UP_MAX_MS. */
+ * that it ends at the first pause, or after CATCH_UP_MAX_MS. A burst that fills
+ * the remote broker's in-flight window also delays its values, which the bridge
+ * then expects for LATE_MS. */
 #include "base/mem.h"
 #include "broker/bridge/pair_private.h"
 
 #define PAUSE_MS        2000U
 #define CATCH_UP_MAX_MS 60000U
 #define IDLE_MS         1000U
+#define LATE_MS         5000U
+/* Unacknowledged incoming messages: half of the smallest usual window. */
+#define BURST_COUNT 10U
 /* Further values are not remembered, and so not repaired. */
 #define BYTES_MAX (32U << 20)
 
@@ -22,7 +27,8 @@ struct conflict {
     struct message *values[2];
     uint64_t passed_ms[2]; /* when it passed the remote connection */
     uint64_t fetch_ms;     /* of a SUBSCRIBE that the remote value may answer */
-    bool awaits_lookup;    /* of the local value; both values are set */
+    uint64_t late_until_ms; /* a late remote value is expected until then */
+    bool awaits_lookup;     /* of the local value; both values are set */
     bool local_is_last; /* it was acknowledged after the remote value arrived */
     uint64_t key;
     struct list link;
@@ -98,11 +104,19 @@ static bool is_behind(struct pair *p)
     return p->resync.state < RESYNC_CURRENT || resync_unsent(p) != UNSENT_NONE;
 }
 
+static void note_burst(struct pair *p)
+{
+    if (p->senders[SIDE_LOCAL].count >= BURST_COUNT) {
+        p->conflicts.burst_until_ms = p->now_ms + IDLE_MS;
+    }
+}
+
 void conflicts_on_incoming(struct pair *p, const struct transfer *t,
                            struct bytes remote_topic)
 {
     struct conflicts *all = &p->conflicts;
     all->incoming_ms = t->source != 0 ? p->now_ms : all->incoming_ms;
+    note_burst(p);
     if (!t->message->retain ||
         !relay_is_two_way(p, t->origin, t->message, remote_topic)) {
         return;
@@ -139,8 +153,12 @@ void conflicts_on_accepted(struct pair *p, const struct transfer *t)
     uint64_t sent_ms = t->sent_ms != 0 ? t->sent_ms : p->now_ms;
     bool may_cross = all->is_catching_up && terms->session_present &&
                      sent_ms <= p->resync.fetch_ms;
-    struct conflict *c = find(all, t, may_cross);
+    note_burst(p);
+    /* A repair has no source, and must not cause the next one. */
+    bool is_in_burst = t->source != 0 && sent_ms < all->burst_until_ms;
+    struct conflict *c = find(all, t, may_cross || is_in_burst);
     if (c != NULL) {
+        c->late_until_ms = is_in_burst ? p->now_ms + LATE_MS : 0;
         set_value(all, c, SIDE_LOCAL, t->message);
         c->passed_ms[SIDE_LOCAL] = sent_ms;
         c->local_is_last = true;
@@ -239,8 +257,8 @@ void conflicts_step(struct pair *p)
     all->review_ms = p->now_ms + IDLE_MS;
     LIST_FOREACH_SAFE (it, &all->list) {
         struct conflict *c = container_of(it, struct conflict, link);
-        if (!c->awaits_lookup && is_idle(p, c, SIDE_LOCAL) &&
-            is_idle(p, c, SIDE_REMOTE)) {
+        if (!c->awaits_lookup && p->now_ms >= c->late_until_ms &&
+            is_idle(p, c, SIDE_LOCAL) && is_idle(p, c, SIDE_REMOTE)) {
             review(p, c);
         }
     }

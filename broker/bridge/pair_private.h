@@ -106,9 +106,10 @@ struct conflicts {
     struct u64map topics; /* struct conflict, by the local topic's hash */
     struct list list;     /* the same */
     size_t bytes;
-    bool is_catching_up;  /* the remote broker may still have a backlog */
-    uint64_t incoming_ms; /* the last incoming QoS 1 message */
-    uint64_t resync_ms;   /* when the subscriptions became ready */
+    bool is_catching_up;     /* the remote broker may still have a backlog */
+    uint64_t incoming_ms;    /* the last incoming QoS 1 message */
+    uint64_t resync_ms;      /* when the subscriptions became ready */
+    uint64_t burst_until_ms; /* the remote window may be full until then */
     uint64_t review_ms;
 };
 

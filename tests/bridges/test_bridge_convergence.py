@@ -81,6 +81,16 @@ class ConflictTest(BridgeCase):
         self.await_status(self.node, backlog=0)
         self.await_equal(self.differences, set(), 20)
 
+    def test_the_remote_change_waits_behind_a_burst(self):
+        self.connect(V5, round_trip_s=0.1, hub=["max_inflight_messages 20"])
+        time.sleep(4)  # the bridge has caught up
+        publish_all(self.there, (("site/v/event", p) for p in numbers(200)))
+        self.there.publish("site/v/a", "there", 1, retain=True)
+        self.here.publish("v/a", "here", 1, retain=True)
+        self.await_equal(lambda: status(self.node)["received"] > 200, True)
+        self.await_status(self.node, backlog=0)
+        self.await_equal(self.differences, set(), 20)
+
     @tier.deep_only
     def test_changes_in_turn_are_not_repeated(self):
         self.connect(V5)
