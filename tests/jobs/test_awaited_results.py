@@ -85,6 +85,14 @@ class AwaitedResultTest(unittest.TestCase):
             for _ in range(16):
                 self.finish_after_puback()
 
+    def test_the_waits_of_a_distant_batch_writer_do_not_grow(self):
+        self.connect()
+        for _ in range(8):
+            self.collect(16)
+            for _ in range(16):
+                time.sleep(0.005)
+                self.finish_after_puback()
+
     def test_a_consumer_that_does_not_wait_gets_a_large_window(self):
         self.connect()
         for _ in range(100):

@@ -13,6 +13,12 @@
 #define CLOSE_DIVISOR 256U
 #define CLOSE_ACKS    4U
 #define CLOSE_RUN     4U
+/* At least so many prompt acknowledgements in a row show that the silence
+ * before them was a wait for a batch. Each may take BATCH_GAP_MS and a part of
+ * that silence. */
+#define BATCH_RUN     4U
+#define BATCH_GAP_MS  50U
+#define BATCH_DIVISOR 32U
 
 #define ROUND_TRIP_MAX_MS 250U
 #define ROUND_TRIP_GAIN   4U /* covers a run of short jobs */
@@ -126,6 +132,28 @@ void job_window_published(struct job_window *w, uint64_t now_ms,
     }
 }
 
+/* Counts an acknowledgement. True if it shows that a silence was a wait for a
+ * batch, and not a long job. */
+static bool confirms_batch(struct job_window *w, uint32_t now_ms,
+                           uint32_t job_ms)
+{
+    uint32_t response_ms = job_ms;
+    if (w->silence_window != 0) {
+        w->batch_response_ms = BATCH_GAP_MS + job_ms / BATCH_DIVISOR;
+        /* Half of the window was not enough for the batch. */
+        w->batch_min = (uint8_t)(w->silence_window / 2 + 1);
+        response_ms = now_ms - w->silent_ms;
+    }
+    bool is_prompt = response_ms < w->batch_response_ms;
+    if (is_prompt &&
+        (++w->batch_run < BATCH_RUN || w->batch_run < w->batch_min)) {
+        return false;
+    }
+    w->batch_run = 0;
+    w->batch_response_ms = 0;
+    return is_prompt;
+}
+
 void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
                       uint32_t in_flight, bool in_order)
 {
@@ -153,6 +181,10 @@ void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
         w->concurrent_acks--;
     }
     record_job_time(w, job_ms);
+    if (confirms_batch(w, (uint32_t)now_ms, job_ms)) {
+        w->concurrent_acks = TOGETHER_ACKS;
+        w->longest_ms = 0; /* or each wait would multiply the next one */
+    }
     w->acks++;
     w->silent_ms = (uint32_t)now_ms;
     w->silence_window = 0;

@@ -19,7 +19,8 @@
  * - Silence. A full window doubles, up to 20, after 500 ms without an
  *   acknowledgement, or four times the longest recent job time if that is
  *   longer. The latter doubles each time. So a consumer that waits for a batch
- *   gets it.
+ *   gets it. If it then acknowledges that batch promptly, the silence was no
+ * job time, and the consumer is not serial.
  *
  * A lost connection turns fragile jobs (share_job.h) into dead letters, so
  * speed and distance do not raise their window above 2. Only signs that the
@@ -67,10 +68,13 @@ struct job_window {
     uint32_t silent_ms;            /* last send, acknowledgement or doubling */
     uint32_t pause_ms;             /* length, set by the caller; 0: no pause */
     uint32_t pause_start_ms;       /* valid if `has_paused` */
+    uint32_t batch_response_ms;    /* below it, an acknowledgement is prompt */
     uint16_t silence_window;       /* 0: silence has not raised the limit */
     uint16_t fragile_window;       /* caps the window while `fragile` */
     uint8_t concurrent_acks;       /* until the consumer counts as serial */
     uint8_t close_run;             /* close acknowledgements in a row */
+    uint8_t batch_run;             /* prompt ones in a row, since a silence */
+    uint8_t batch_min;             /* jobs that a batch would have had */
     uint8_t acks;                  /* modulo 256 */
     uint8_t awaiting; /* evidence that it awaits PUBACKs; 0: it does not */
     bool reads_ahead; /* it has read a PUBACK behind many jobs */

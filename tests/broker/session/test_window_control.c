@@ -390,3 +390,46 @@ Test(job_window, prefetch_and_receive_maximum_always_apply)
     expect_limit_within(2000, UINT16_MAX, 2000, 2000);
     expect_limit_within(50, 10, 10, 10);
 }
+
+/* The longest wait for one of 50 batches, or a minute. */
+static uint64_t longest_batch_wait_ms(uint32_t size, uint64_t ack_gap_ms)
+{
+    struct job_window w;
+    job_window_init(&w, 0, UINT16_MAX);
+    uint64_t clock_ms = 1;
+    uint64_t longest_ms = 0;
+    uint16_t sent = 0;
+    uint16_t acked = 0;
+    for (unsigned batch = 0; batch < 50; batch++) {
+        uint64_t waited_ms = 0;
+        for (; waited_ms < 60000; waited_ms += 100, clock_ms += 100) {
+            uint32_t held = (uint32_t)(sent - acked);
+            (void)job_window_tick(&w, clock_ms, held, UINT64_MAX);
+            while (held < job_window_limit(&w)) {
+                job_window_sent(&w, clock_ms, ++sent, 1, ++held);
+            }
+            if (held >= size) {
+                break;
+            }
+        }
+        longest_ms = waited_ms > longest_ms ? waited_ms : longest_ms;
+        for (uint32_t i = 0; i < size && acked < sent; i++) {
+            clock_ms += ack_gap_ms;
+            acked++;
+            job_window_acked(&w, clock_ms, acked, (uint32_t)(sent - acked),
+                             true);
+        }
+    }
+    return longest_ms;
+}
+
+Test(job_window, the_waits_for_slowly_acknowledged_batches_do_not_grow)
+{
+    for (uint32_t size = 3; size <= JOB_WINDOW_CONCURRENT; size++) {
+        for (uint64_t gap_ms = 3; gap_ms <= 48; gap_ms *= 2) {
+            uint64_t wait_ms = longest_batch_wait_ms(size, gap_ms);
+            cr_expect_leq(wait_ms, 5000, "%u jobs, %u ms apart: %u ms", size,
+                          (unsigned)gap_ms, (unsigned)wait_ms);
+        }
+    }
+}
