@@ -137,9 +137,8 @@ static bool pace_sweep(const struct replica *r, struct removals *removals)
     return removals_awaits_checkpoint(removals);
 }
 
-static bool pace_sweeps(struct replica *r)
+static bool pace_sweeps(struct replica *r, uint64_t now_ms)
 {
-    uint64_t now_ms = clock_boot_ms();
     if (now_ms >= r->disk_due_ms) {
         struct cluster_status status;
         cluster_status(r->cluster, &status);
@@ -165,12 +164,13 @@ static void pace_repack(const struct replica *r)
 
 void replica_backlog_step(struct replica *r)
 {
-    if (pace_sweeps(r) || page_load(r) >= PAGES_LOAD_CHECKPOINT) {
+    uint64_t now_ms = clock_boot_ms();
+    if (pace_sweeps(r, now_ms) || page_load(r) >= PAGES_LOAD_CHECKPOINT) {
         checkpoint_ask(r->checkpoint);
     }
     pace_repack(r);
     ask_measure(r);
-    replica_history_step(r);
+    replica_history_step(r, now_ms);
 }
 
 bool replica_backlog_needs_checkpoint(struct replica *r)

@@ -144,9 +144,8 @@ static bool index_lane(struct replica *r, const struct lane *lane)
     return true;
 }
 
-void replica_history_step(struct replica *r)
+void replica_history_step(struct replica *r, uint64_t now_ms)
 {
-    uint64_t now_ms = clock_boot_ms();
     if (r->indexed_lane != 0 || now_ms < r->index_due_ms) {
         return;
     }

@@ -31,7 +31,8 @@ struct history_search {
 void replica_search_history(struct replica *r, struct history_search *search);
 
 /* Private to broker/replica: call in each iteration of the event loop. After a
- * load, it reads the history once to rebuild the index. */
-void replica_history_step(struct replica *r);
+ * load, it reads the history once to rebuild the index. `now_ms` is a reading
+ * of clock_boot_ms(). */
+void replica_history_step(struct replica *r, uint64_t now_ms);
 
 #endif
