@@ -555,7 +555,7 @@ export default {
   "policy.ack_timeout_s": "Ack timeout (s)",
   "policy.grace_s": "Reconnect grace period (s)",
   "policy.retry_min_s": "First retry delay (s)",
-  "policy.retry_max_s": "Max retry delay (s; 0 is 1 h)",
+  "policy.retry_max_s": "Max retry delay (s; 0 is the default)",
   "policy.linger_s": "Linger without members (s)",
   "policy.prefetch": "Prefetch (0 adapts)",
   "policy.priority": "Priority (0 to 2)",

@@ -555,7 +555,7 @@ export default {
   "policy.ack_timeout_s": "确认超时（秒）",
   "policy.grace_s": "重连宽限（秒）",
   "policy.retry_min_s": "首次重试延迟（秒）",
-  "policy.retry_max_s": "最大重试延迟（秒，0 为 1 小时）",
+  "policy.retry_max_s": "最大重试延迟（秒，0 为默认值）",
   "policy.linger_s": "无成员时保留（秒）",
   "policy.prefetch": "预取数量（0 为自适应）",
   "policy.priority": "优先级（0 到 2）",
