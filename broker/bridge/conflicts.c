@@ -4,12 +4,14 @@
  * one's value. The bridge therefore remembers the values that may have crossed.
  * Once the topic is idle, the value that passed last is published again on the
  * broker that it came from. The local broker is first asked whether it needs
- * that. On the remote one, a needless repair is only a duplicate.
+ * that. On the remote one, a repair can replace a newer value that is still on
+ * its way. So a repair counts as a local change, and that value is restored in
+ * turn when it arrives.
  *
  * MQTT does not show where the remote broker's backlog ends. The bridge assumes
  * that it ends at the first pause, or after CATCH_UP_MAX_MS. A burst that fills
- * the remote broker's in-flight window also delays its values, which the bridge
- * then expects for LATE_MS. */
+ * the remote broker's in-flight window also delays its values. The bridge then
+ * expects them for LATE_MS, and postpones repairs as it does for a backlog. */
 #include "base/mem.h"
 #include "broker/bridge/pair_private.h"
 
@@ -21,6 +23,8 @@
 #define BURST_COUNT 10U
 /* Further values are not remembered, and so not repaired. */
 #define BYTES_MAX (32U << 20)
+/* Few of the values in a burst have crossed, so they leave room for others. */
+#define BURST_BYTES_MAX (BYTES_MAX / 2)
 
 struct conflict {
     /* By the side that it came from, with the other side's topic; or NULL. */
@@ -154,9 +158,9 @@ void conflicts_on_accepted(struct pair *p, const struct transfer *t)
     bool may_cross = all->is_catching_up && terms->session_present &&
                      sent_ms <= p->resync.fetch_ms;
     note_burst(p);
-    /* A repair has no source, and must not cause the next one. */
-    bool is_in_burst = t->source != 0 && sent_ms < all->burst_until_ms;
-    struct conflict *c = find(all, t, may_cross || is_in_burst);
+    bool is_in_burst = sent_ms < all->burst_until_ms;
+    may_cross |= is_in_burst && all->bytes < BURST_BYTES_MAX;
+    struct conflict *c = find(all, t, may_cross);
     if (c != NULL) {
         c->late_until_ms = is_in_burst ? p->now_ms + LATE_MS : 0;
         set_value(all, c, SIDE_LOCAL, t->message);
@@ -187,6 +191,10 @@ static void review(struct pair *p, struct conflict *c)
     const struct message *remote = c->values[SIDE_REMOTE];
     bool differ = local != NULL && remote != NULL &&
                   !bytes_equal(message_payload(local), message_payload(remote));
+    if (differ && p->now_ms < p->conflicts.burst_until_ms &&
+        p->now_ms < c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS) {
+        return; /* a newer value may wait behind the burst */
+    }
     /* A fetched value may be the old one that the local one has replaced. */
     bool remote_may_win =
         c->passed_ms[SIDE_LOCAL] <= c->passed_ms[SIDE_REMOTE] &&

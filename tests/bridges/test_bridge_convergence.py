@@ -91,6 +91,52 @@ class ConflictTest(BridgeCase):
         self.await_status(self.node, backlog=0)
         self.await_equal(self.differences, set(), 20)
 
+    def change_in_turn(self):
+        """The first change falls into a burst, so the bridge suspects that the two crossed."""
+        self.connect(V5, round_trip_s=0.2, hub=["max_inflight_messages 20"])
+        time.sleep(4)  # the bridge has caught up
+        publish_all(self.there, (("site/v/event", p) for p in numbers(60)))
+        self.await_equal(lambda: status(self.node)["received"] > 0, True)
+        self.here.publish("v/a", "first", 1, retain=True)
+        self.await_status(self.node, sent=1, received=60)
+        self.there.publish("site/v/a", "second", 1, retain=True)
+        self.await_status(self.node, received=61)
+
+    def test_a_repair_does_not_replace_a_value_that_waits_behind_a_burst(self):
+        self.change_in_turn()
+        publish_all(self.there, (("site/v/event", p) for p in numbers(800)))
+        self.there.publish("site/v/a", "third", 1, retain=True)
+        self.await_status(self.node, received=862)
+        self.await_equal(self.differences, set(), 20)
+        self.assertEqual(retained(self.hub.mqtt), {"site/v/a": b"third"})
+
+    @tier.deep_only
+    def test_a_burst_without_an_end_only_delays_the_repair(self):
+        def differences_under_load():
+            if self.events - status(self.node)["received"] < 400:
+                publish_all(self.there, (("site/v/event", p) for p in numbers(200)))
+                self.events += 200
+            return self.differences()
+        self.change_in_turn()
+        self.events = 61 + 200
+        publish_all(self.there, (("site/v/event", p) for p in numbers(200)))
+        self.await_equal(lambda: status(self.node)["received"] > 61, True)
+        self.write_both("b")
+        self.await_equal(lambda: retained(self.node.mqtt).get("v/b"), b"there")
+        self.await_equal(differences_under_load, set(), 90)
+
+    @tier.deep_only
+    def test_local_values_in_a_burst_leave_room_for_conflicts(self):
+        self.connect(V5, round_trip_s=0.2, hub=["max_inflight_messages 20"])
+        time.sleep(4)  # the bridge has caught up
+        publish_all(self.there, (("site/v/event", p) for p in numbers(160)))
+        self.await_equal(lambda: status(self.node)["received"] > 0, True)
+        publish_all(self.here, ((f"v/{i}", "x" * 900000) for i in range(40)), retain=True)
+        self.await_status(self.node, sent=40, received=160)
+        self.write_both("a", "h" * 900000, "t" * 900000)
+        self.await_status(self.node, backlog=0)
+        self.await_equal(lambda: {topic for topic, _ in self.differences()}, set(), 20)
+
     @tier.deep_only
     def test_changes_in_turn_are_not_repeated(self):
         self.connect(V5)
