@@ -160,6 +160,17 @@ class Version4Test(ApiCase):
             "topic": "paid", "payload": "x", "dedup_id": "payment", "delayed_cancel": "absent"})
         self.assertEqual(answer.body.get("timeout_state"), "unknown")
 
+    def test_a_repeated_payment_reports_the_time_out_that_it_leaves(self):
+        timeout = {"topic": "$delayed/900;id=monthly/closed", "payload": "x", "qos": 1}
+        payment = {"topic": "paid", "payload": "x", "dedup_id": "may", "delayed_cancel": "monthly"}
+        self.call(200, "POST", "/mqtt/publish", timeout)
+        self.assertEqual(self.call(200, "POST", "/mqtt/publish", payment).body, {"code": 0})
+        self.call(200, "POST", "/mqtt/publish", timeout)
+        expected = {"code": 0, "duplicate": True, "timeout_pending": True}
+        self.assertEqual(self.call(200, "POST", "/mqtt/publish", payment).body, expected)
+        answer = self.call(200, "POST", "/mqtt/publish_batch", [payment, payment]).body
+        self.assertEqual(answer, {"code": 0, "data": [dict(expected, topic="paid")] * 2})
+
     def test_clients_have_counters_on_every_node(self):
         for i, node in enumerate(self.nodes):
             client = mqtt.Client(node.mqtt, f"dev/{i}", version=5, username="dev")

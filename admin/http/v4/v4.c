@@ -190,6 +190,13 @@ static bool was_accepted(const json_t *result)
            REASON_UNSPECIFIED;
 }
 
+static json_t *accepted_json(const json_t *result)
+{
+    return json_pack("{s:i,s:O*,s:O*}", "code", CODE_OK, "duplicate",
+                     json_object_get(result, "duplicate"), "timeout_pending",
+                     json_object_get(result, "timeout_pending"));
+}
+
 static json_t *publish_json(const struct request *q, int status,
                             const json_t *results, bool is_batch)
 {
@@ -197,9 +204,9 @@ static json_t *publish_json(const struct request *q, int status,
     json_t *data = json_array();
     for (size_t i = 0; i < json_array_size(results); i++) {
         const json_t *result = json_array_get(results, i);
-        json_t *row = was_accepted(result) ? json_pack("{s:i}", "code", CODE_OK)
+        json_t *row = was_accepted(result) ? accepted_json(result)
                                            : error_json(status, result);
-        if (!was_accepted(result)) {
+        if (!was_accepted(result) || json_array_size(results) == 1) {
             (void)json_object_update(response, row);
         }
         json_object_set(row, "topic",
