@@ -16,7 +16,6 @@ static int call(const struct control *c, bool dry_run, struct api_reply *out)
     int rc = control_call(c, "POST", path, body, out);
     mem_free(path);
     mem_free(tail);
-    json_decref(body);
     return rc;
 }
 
