@@ -206,6 +206,14 @@ class PlainProxyTest(ProxyCase):
             wait_until(lambda: advice in str(
                 self.proxy.call("POST", "/login", LOGIN, headers=browser).warnings), 30, advice)
 
+    def test_a_reload_changes_the_url_for_generated_clients(self):
+        def first_server():
+            return self.node.api("/api/v5/openapi.json")[1]["servers"][0]["url"]
+
+        for url in ("https://a.example/x", "https://a.example/y", "https://b.example/y", ""):
+            reload(self.node, [f"admin_public_url {url}"] if url else [])
+            wait_until(lambda u=url: first_server() == u + "/api/v5", 30, f"the server '{url}'")
+
     def test_ten_services_with_expired_keys_lock_out_no_user(self):
         for name in map(str, range(10)):
             key = self.ok("POST", "/api_key", {"name": name, "expired_at": "2020-01-01"})
