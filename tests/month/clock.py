@@ -33,10 +33,10 @@ TICK_S = 1.2
 
 
 @functools.cache
-def preloaded():
+def preloaded(program=None):
     """A sanitizer's shared runtime has to come first."""
     assert LIBRARY.exists(), f"{LIBRARY} is missing; build the target shifted_clock"
-    linked = subprocess.check_output(["ldd", AVOCETD], text=True)
+    linked = subprocess.check_output(["ldd", program or AVOCETD], text=True)
     return ":".join([*re.findall(r"=> (\S*/lib[at]san\S*)", linked), str(LIBRARY)])
 
 

@@ -8,7 +8,7 @@ import subprocess
 import system_modules  # noqa: F401
 import harness
 import mqtt
-from clock import PATIENCE_S, Clock
+from clock import PATIENCE_S, Clock, preloaded
 from shop_case import package_options
 from stored_state import call, group_path
 
@@ -19,7 +19,13 @@ class Deployment(harness.Cluster):
         self.clock = Clock(self)
         self.turns = itertools.count()
         for node in self.nodes:
-            node.program = program
+            self.install(node, program)
+
+    @staticmethod
+    def install(node, program=None):
+        """The node starts `program` from now on, or by default this build."""
+        node.program = program
+        node.env["LD_PRELOAD"] = preloaded(program)
 
     def any_node(self):
         """What a load balancer would choose."""

@@ -149,7 +149,7 @@ def upgrade(month):
     month.send_away(any_service(month), 1)
     for node in month.deployment.nodes:
         assert node.terminate(PATIENCE_S) == 0
-        node.program = None
+        month.deployment.install(node)
         with month.operator.maintenance():
             restart(month, node)
     for node in month.deployment.nodes:
