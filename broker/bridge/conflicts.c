@@ -4,14 +4,15 @@
  * one's value. The bridge therefore remembers the values that may have crossed.
  * Once the topic is idle, the value that passed last is published again on the
  * broker that it came from. The local broker is first asked whether it needs
- * that. On the remote one, a repair can replace a newer value that is still on
- * its way. So a repair counts as a local change, and that value is restored in
- * turn when it arrives.
+ * that. The remote one cannot be asked, and a repair would replace a newer
+ * value that waits there. So repairs wait for a pause in the incoming messages.
+ * A value that arrives while a repair is on its way is a conflict with that
+ * repair, and wins.
  *
  * MQTT does not show where the remote broker's backlog ends. The bridge assumes
  * that it ends at the first pause, or after CATCH_UP_MAX_MS. A burst that fills
  * the remote broker's in-flight window also delays its values. The bridge then
- * expects them for LATE_MS, and postpones repairs as it does for a backlog. */
+ * expects them for LATE_MS, and repairs nothing until the burst has ended. */
 #include "base/mem.h"
 #include "broker/bridge/pair_private.h"
 
@@ -33,6 +34,7 @@ struct conflict {
     uint64_t fetch_ms;     /* of a SUBSCRIBE that the remote value may answer */
     uint64_t late_until_ms; /* a late remote value is expected until then */
     bool awaits_lookup;     /* of the local value; both values are set */
+    bool is_repaired;       /* the remote value is on its way back */
     bool local_is_last; /* it was acknowledged after the remote value arrived */
     uint64_t key;
     struct list link;
@@ -66,6 +68,7 @@ static void set_value(struct conflicts *all, struct conflict *c, enum side from,
         message_unref(c->values[from]);
     }
     c->awaits_lookup = false;
+    c->is_repaired = false;
     bool fits = m != NULL && all->bytes + cost_of(m) <= BYTES_MAX;
     c->values[from] = fits ? message_ref(m) : NULL;
     all->bytes += cost_of(c->values[from]);
@@ -99,6 +102,28 @@ static void forget(struct conflicts *all, struct conflict *c)
     all->bytes -= sizeof *c;
     list_remove(&c->link);
     mem_free(u64map_remove(&all->topics, c->key));
+}
+
+static bool values_differ(const struct conflict *c)
+{
+    const struct message *local = c->values[SIDE_LOCAL];
+    const struct message *remote = c->values[SIDE_REMOTE];
+    return local != NULL && remote != NULL &&
+           !bytes_equal(message_payload(local), message_payload(remote));
+}
+
+/* The remote values can change unseen during the outage, so their repairs start
+ * again after a fetch. */
+void conflicts_on_remote_down(struct pair *p)
+{
+    sender_drop_repairs(&p->senders[SIDE_REMOTE]);
+    LIST_FOREACH_LINK (it, &p->conflicts.list) {
+        struct conflict *c = container_of(it, struct conflict, link);
+        c->is_repaired = false;
+        if (values_differ(c)) {
+            p->resync.subscribed_ms = 0; /* even if the outage is brief */
+        }
+    }
 }
 
 /* ---- messages */
@@ -154,12 +179,14 @@ void conflicts_on_accepted(struct pair *p, const struct transfer *t)
         !relay_is_two_way(p, t->origin, t->message, local_topic_of(t))) {
         return;
     }
+    bool is_repair = t->repair_ms != 0;
     uint64_t sent_ms = t->sent_ms != 0 ? t->sent_ms : p->now_ms;
+    sent_ms = is_repair ? t->repair_ms : sent_ms;
     bool may_cross = all->is_catching_up && terms->session_present &&
                      sent_ms <= p->resync.fetch_ms;
     note_burst(p);
     bool is_in_burst = sent_ms < all->burst_until_ms;
-    may_cross |= is_in_burst && all->bytes < BURST_BYTES_MAX;
+    may_cross |= is_in_burst && (is_repair || all->bytes < BURST_BYTES_MAX);
     struct conflict *c = find(all, t, may_cross);
     if (c != NULL) {
         c->late_until_ms = is_in_burst ? p->now_ms + LATE_MS : 0;
@@ -185,15 +212,21 @@ static bool is_idle(struct pair *p, const struct conflict *c, enum side from)
            sender_last_retained(&p->senders[from], buf_bytes(source)) == NULL;
 }
 
+/* Whether the remote broker may hold a newer value behind other messages. */
+static bool may_be_outdated(const struct pair *p, const struct conflict *c)
+{
+    const struct conflicts *all = &p->conflicts;
+    return p->now_ms < all->burst_until_ms ||
+           (p->now_ms < all->incoming_ms + IDLE_MS &&
+            p->now_ms < c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS);
+}
+
 static void review(struct pair *p, struct conflict *c)
 {
-    const struct message *local = c->values[SIDE_LOCAL];
     const struct message *remote = c->values[SIDE_REMOTE];
-    bool differ = local != NULL && remote != NULL &&
-                  !bytes_equal(message_payload(local), message_payload(remote));
-    if (differ && p->now_ms < p->conflicts.burst_until_ms &&
-        p->now_ms < c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS) {
-        return; /* a newer value may wait behind the burst */
+    bool differ = values_differ(c) && !c->is_repaired;
+    if (differ && may_be_outdated(p, c)) {
+        return;
     }
     /* A fetched value may be the old one that the local one has replaced. */
     bool remote_may_win =
@@ -207,7 +240,9 @@ static void review(struct pair *p, struct conflict *c)
         return;
     }
     if (differ && remote_may_win) {
+        c->is_repaired = true;
         relay_return(p, SIDE_REMOTE, remote);
+        return;
     }
     forget(&p->conflicts, c);
 }

@@ -171,6 +171,7 @@ static void clean_up(struct pair *p, enum side side, const char *why)
     resync_invalidate(p);
     if (side == SIDE_REMOTE) {
         overflow_reset(p);
+        conflicts_on_remote_down(p);
     }
 }
 

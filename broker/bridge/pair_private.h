@@ -219,6 +219,8 @@ void resync_step(struct pair *p);
 
 void conflicts_init(struct pair *p);
 void conflicts_on_remote_up(struct pair *p);
+/* Call after sender_on_down(). */
+void conflicts_on_remote_down(struct pair *p);
 /* Call one of these two before a message is forwarded. */
 void conflicts_on_incoming(struct pair *p, const struct transfer *t,
                            struct bytes remote_topic);

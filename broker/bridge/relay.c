@@ -318,6 +318,8 @@ void relay_return(struct pair *p, enum side origin, const struct message *m)
     struct transfer *t = translate(p, other_side(origin), &parts);
     if (origin == SIDE_LOCAL) {
         conflicts_on_incoming(p, t, parts.topic);
+    } else {
+        t->repair_ms = p->now_ms;
     }
     sender_add(&p->senders[origin], t);
 }

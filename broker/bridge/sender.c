@@ -531,8 +531,8 @@ void sender_supersede(struct sender *s, struct bytes topic)
 
 /* ---- the end */
 
-/* NULL: all transfers. */
-static void drop_from(struct sender *s, const enum side *origin)
+/* Returns the s->count transfers in an array, which the caller frees. */
+static struct transfer **list_transfers(const struct sender *s)
 {
     struct transfer **all = mem_zalloc(s->count + 1, sizeof(struct transfer *));
     size_t count = 0;
@@ -544,6 +544,28 @@ static void drop_from(struct sender *s, const enum side *origin)
             all[count++] = transfer_at(it);
         }
     }
+    assert(count == s->count);
+    return all;
+}
+
+void sender_drop_repairs(struct sender *s)
+{
+    assert(s->in_flight == 0);
+    size_t count = s->count;
+    struct transfer **all = list_transfers(s);
+    for (size_t i = 0; i < count; i++) {
+        if (all[i]->repair_ms != 0) {
+            drop(s, all[i]);
+        }
+    }
+    mem_free(all);
+}
+
+/* NULL: all transfers. */
+static void drop_from(struct sender *s, const enum side *origin)
+{
+    size_t count = s->count;
+    struct transfer **all = list_transfers(s);
     for (size_t i = 0; i < count; i++) {
         struct transfer *t = all[i];
         if (origin != NULL && (t->origin != *origin || t->source == 0)) {

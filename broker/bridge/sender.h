@@ -48,6 +48,9 @@ struct transfer {
     const char *error; /* static; why it was given up */
     struct list link;  /* the owner's while it is in no sender */
 
+    /* When conflicts.c chose this value for the remote broker; 0: no repair. */
+    uint64_t repair_ms;
+
     /* The owner reads these. */
     uint64_t sent_ms; /* the last attempt; 0: none */
     bool superseded;  /* the broker has a newer retained value */
@@ -135,6 +138,8 @@ void sender_on_puback(struct sender *s, uint16_t id, uint8_t reason);
 /* The connection has ended. `why` is static, or NULL if the broker is not the
  * cause. */
 void sender_on_down(struct sender *s, const char *why);
+/* Call after sender_on_down(). */
+void sender_drop_repairs(struct sender *s);
 
 /* ---- for QoS 0, which passes the sender */
 

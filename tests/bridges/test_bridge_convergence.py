@@ -95,41 +95,111 @@ class ConflictTest(BridgeCase):
         """The first change falls into a burst, so the bridge suspects that the two crossed."""
         self.connect(V5, round_trip_s=0.2, hub=["max_inflight_messages 20"])
         time.sleep(4)  # the bridge has caught up
-        publish_all(self.there, (("site/v/event", p) for p in numbers(60)))
+        self.send_events(60)
         self.await_equal(lambda: status(self.node)["received"] > 0, True)
         self.here.publish("v/a", "first", 1, retain=True)
         self.await_status(self.node, sent=1, received=60)
         self.there.publish("site/v/a", "second", 1, retain=True)
         self.await_status(self.node, received=61)
 
+    def send_events(self, count):
+        publish_all(self.there, (("site/v/event", p) for p in numbers(count)))
+
+    def expect_third_value(self, topic="site/v/a"):
+        local_topic = topic.removeprefix("site/")
+        self.await_equal(lambda: retained(self.node.mqtt).get(local_topic), b"third")
+        time.sleep(8)  # a repair would be due
+        self.await_equal(self.differences, set(), 20)
+        self.assertEqual(retained(self.hub.mqtt, topic), {topic: b"third"})
+
     def test_a_repair_does_not_replace_a_value_that_waits_behind_a_burst(self):
         self.change_in_turn()
-        publish_all(self.there, (("site/v/event", p) for p in numbers(800)))
+        self.send_events(800)
         self.there.publish("site/v/a", "third", 1, retain=True)
-        self.await_status(self.node, received=862)
-        self.await_equal(self.differences, set(), 20)
-        self.assertEqual(retained(self.hub.mqtt), {"site/v/a": b"third"})
+        self.expect_third_value()
 
     @tier.deep_only
-    def test_a_burst_without_an_end_only_delays_the_repair(self):
-        def differences_under_load():
-            if self.events - status(self.node)["received"] < 400:
-                publish_all(self.there, (("site/v/event", p) for p in numbers(200)))
-                self.events += 200
-            return self.differences()
+    def test_nor_after_a_burst_of_more_than_a_minute(self):
         self.change_in_turn()
-        self.events = 61 + 200
-        publish_all(self.there, (("site/v/event", p) for p in numbers(200)))
-        self.await_equal(lambda: status(self.node)["received"] > 61, True)
-        self.write_both("b")
-        self.await_equal(lambda: retained(self.node.mqtt).get("v/b"), b"there")
-        self.await_equal(differences_under_load, set(), 90)
+        sent, end = 61, time.monotonic() + 57
+        while time.monotonic() < end:
+            if sent - status(self.node)["received"] < 200:
+                self.send_events(100)
+                sent += 100
+            time.sleep(0.1)
+        self.send_events(900)
+        self.there.publish("site/v/a", "third", 1, retain=True)
+        self.expect_third_value()
+
+    @tier.deep_only
+    def test_nor_if_the_remote_window_is_too_small_for_a_burst(self):
+        self.connect(V5, round_trip_s=0.4, hub=["max_inflight_messages 5"])
+        time.sleep(4)  # the bridge has caught up
+        self.write_both("a")
+        self.send_events(50)
+        self.there.publish("site/v/a", "third", 1, retain=True)
+        self.expect_third_value()
+
+    @tier.deep_only
+    def test_a_value_that_arrives_while_the_repair_is_queued_is_restored(self):
+        self.connect(V5, round_trip_s=0.3, hub=["max_inflight_messages 20", "receive_maximum 20"])
+        time.sleep(4)  # the bridge has caught up
+        self.send_events(200)
+        self.await_equal(lambda: status(self.node)["received"] > 0, True)
+        publish_all(self.here, ((f"v/{i}", "first") for i in range(100)), retain=True)
+        self.await_status(self.node, sent=100, received=200)
+        watcher = self.client(self.hub.mqtt)
+        publish_all(self.there, ((f"site/v/{i}", "second") for i in range(100)), retain=True)
+        self.send_events(200)
+        watcher.subscribe("site/v/0")
+        watcher.message(10)  # the retained value
+        watcher.message(20)  # the first repair, if the bridge has suspected a conflict
+        self.there.publish("site/v/99", "third", 1, retain=True)
+        self.expect_third_value("site/v/99")
+
+    def lose_the_repair(self):
+        self.link.silent = True
+        time.sleep(7)  # a repair is due
+        self.link.cut()
+        self.link.silent = False
+        self.await_status(self.node, connected=False)
+
+    @tier.deep_only
+    def test_a_lost_repair_does_not_replace_a_change_during_the_outage(self):
+        self.change_in_turn()
+        time.sleep(0.5)  # the acknowledgement passes
+        self.lose_the_repair()
+        self.there.publish("site/v/a", "third", 0, retain=True)
+        self.await_equal(lambda: retained(self.hub.mqtt), {"site/v/a": b"third"})
+        self.link.heal()
+        self.expect_third_value()
+
+    def cross(self):
+        self.connect(V5, round_trip_s=0.1)
+        time.sleep(4)  # the bridge has caught up
+        self.write_both("a")
+        self.await_status(self.node, sent=1, received=1)
+        time.sleep(0.2)  # the acknowledgement passes
+
+    @tier.deep_only
+    def test_a_lost_repair_is_repeated(self):
+        self.cross()
+        self.lose_the_repair()
+        self.link.heal()
+        self.await_equal(self.differences, set(), 30)
+
+    @tier.deep_only
+    def test_a_brief_outage_before_the_repair_leaves_no_difference(self):
+        self.cross()
+        self.link.cut()
+        self.link.heal()
+        self.await_equal(self.differences, set(), 20)
 
     @tier.deep_only
     def test_local_values_in_a_burst_leave_room_for_conflicts(self):
         self.connect(V5, round_trip_s=0.2, hub=["max_inflight_messages 20"])
         time.sleep(4)  # the bridge has caught up
-        publish_all(self.there, (("site/v/event", p) for p in numbers(160)))
+        self.send_events(160)
         self.await_equal(lambda: status(self.node)["received"] > 0, True)
         publish_all(self.here, ((f"v/{i}", "x" * 900000) for i in range(40)), retain=True)
         self.await_status(self.node, sent=40, received=160)
