@@ -5,6 +5,7 @@
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
@@ -183,6 +184,8 @@ struct clearing {
     uint64_t cleared;
     uint64_t deleted_before; /* the current round */
     unsigned refused_rounds; /* in a row */
+    uint64_t until_ms;       /* boot time; no further round starts after it */
+    bool is_complete; /* this round has all that matched, and none was refused */
 };
 
 /* A node whose log is full refuses even these, usually for a moment. */
@@ -214,9 +217,17 @@ static void clear_again(struct request *q, struct job *j)
 static void end_round(struct request *q, struct job *j)
 {
     struct clearing *c = q->state;
-    if (q->deleted > c->deleted_before) {
+    bool has_deleted = q->deleted > c->deleted_before;
+    if (c->is_complete) {
+        request_no_content(q); /* values that were published since then stay */
+    } else if (has_deleted && clock_boot_ms() >= c->until_ms) {
+        request_refuse(q, REASON_SERVER_BUSY,
+                       "only a part of the messages could be deleted in time; "
+                       "repeat the request to delete the others");
+    } else if (has_deleted) {
         c->deleted_before = q->deleted;
         c->refused_rounds = 0;
+        request_hurry(q, REQUEST_TIMEOUT_MS);
         clear_on(q);
     } else if (++c->refused_rounds < REFUSED_ROUNDS_MAX) {
         job_pause(j, REFUSED_PAUSE_MS, clear_again);
@@ -230,7 +241,9 @@ static void end_round(struct request *q, struct job *j)
 static void cleared(struct request *q, struct job *j)
 {
     const struct submit *s = (struct submit *)j;
+    struct clearing *c = q->state;
     bool refused = s->reason == REASON_QUOTA_EXCEEDED;
+    c->is_complete &= s->status == 0 && !refused;
     q->deleted += s->status == 0 && !refused;
     if (s->status != 0) {
         request_unconfirmed(q);
@@ -263,6 +276,7 @@ static void found(struct request *q, struct job *j)
     } else if (!job_may_submit(q->http, r->found, 0)) {
         request_refuse_change(q);
     } else {
+        c->is_complete = r->cursor.done;
         struct reader reader = reader_of(buf_bytes(&r->rows));
         while (reader_left(&reader) > 0) {
             clear(q, reader_blob(&reader));
@@ -283,6 +297,7 @@ static void clear_begin(struct request *q, struct bytes filter)
 {
     struct clearing *c = request_state(q, sizeof *c, NULL);
     c->filter = filter;
+    c->until_ms = q->deadline_ms;
     q->deletes = true;
     clear_on(q);
 }
