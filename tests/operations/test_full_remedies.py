@@ -9,7 +9,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from harness import Cluster, is_sanitized, wait_until
+from harness import Cluster, bulk_options, is_sanitized, wait_until
 from test_storage import data, small_disk
 from tier import deep_only
 
@@ -28,7 +28,8 @@ class Remedies:
 
     def setUp(self):
         # With this bound, backlogs can fill the node too.
-        cluster = Cluster(self.node_count, options=["max_queue_disk 1GB", *self.options])
+        cluster = Cluster(self.node_count,
+                          options=["max_queue_disk 1GB", *bulk_options(), *self.options])
         self.node = cluster.nodes[0]
         self.enterContext(self.disk())
         self.enterContext(cluster)
