@@ -202,6 +202,7 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(system_large_messages PROPERTIES RUN_SERIAL TRUE)
 
   set_tests_properties(system_full_remedies PROPERTIES TIMEOUT 1500)
+  set_tests_properties(system_bridge_repairs PROPERTIES TIMEOUT 900)
 
   # Its members are equally fast only while they get the CPU in time.
   set_tests_properties(system_shares PROPERTIES RUN_SERIAL TRUE)

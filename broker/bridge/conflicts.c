@@ -22,6 +22,8 @@
 #define LATE_MS         5000U
 /* Unacknowledged incoming messages: half of the smallest usual window. */
 #define BURST_COUNT 10U
+/* An MQTT 3 broker refuses a message by closing the connection. */
+#define LOST_REPAIRS_MAX 3U
 /* Further values are not remembered, and so not repaired. */
 #define BYTES_MAX (32U << 20)
 /* Few of the values in a burst have crossed, so they leave room for others. */
@@ -36,6 +38,7 @@ struct conflict {
     bool awaits_lookup;     /* of the local value; both values are set */
     bool is_repaired;       /* the remote value is on its way back */
     bool local_is_last; /* it was acknowledged after the remote value arrived */
+    unsigned lost_repairs; /* their connection ended */
     uint64_t key;
     struct list link;
 };
@@ -117,10 +120,14 @@ static bool values_differ(const struct conflict *c)
 void conflicts_on_remote_down(struct pair *p)
 {
     sender_drop_repairs(&p->senders[SIDE_REMOTE]);
-    LIST_FOREACH_LINK (it, &p->conflicts.list) {
+    LIST_FOREACH_SAFE (it, &p->conflicts.list) {
         struct conflict *c = container_of(it, struct conflict, link);
+        c->lost_repairs += c->is_repaired;
         c->is_repaired = false;
-        if (values_differ(c)) {
+        c->awaits_lookup = false;
+        if (c->lost_repairs >= LOST_REPAIRS_MAX) {
+            forget(&p->conflicts, c);
+        } else if (values_differ(c)) {
             p->resync.subscribed_ms = 0; /* even if the outage is brief */
         }
     }
@@ -188,7 +195,9 @@ void conflicts_on_accepted(struct pair *p, const struct transfer *t)
     bool is_in_burst = sent_ms < all->burst_until_ms;
     may_cross |= is_in_burst && (is_repair || all->bytes < BURST_BYTES_MAX);
     struct conflict *c = find(all, t, may_cross);
-    if (c != NULL) {
+    if (c != NULL && is_repair && c->is_repaired && !may_cross) {
+        forget(all, c); /* or the next remote change would be a conflict */
+    } else if (c != NULL) {
         c->late_until_ms = is_in_burst ? p->now_ms + LATE_MS : 0;
         set_value(all, c, SIDE_LOCAL, t->message);
         c->passed_ms[SIDE_LOCAL] = sent_ms;
@@ -217,6 +226,8 @@ static bool may_be_outdated(const struct pair *p, const struct conflict *c)
 {
     const struct conflicts *all = &p->conflicts;
     return p->now_ms < all->burst_until_ms ||
+           p->now_ms < p->resync.known_until_ms ||
+           p->senders[SIDE_LOCAL].slow_count > 0 ||
            (p->now_ms < all->incoming_ms + IDLE_MS &&
             p->now_ms < c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS);
 }
@@ -286,6 +297,7 @@ void conflicts_step(struct pair *p)
 {
     struct conflicts *all = &p->conflicts;
     collect_lookups(p);
+    note_burst(p); /* no message arrives while the window stays full */
     if (p->resync.state < RESYNC_CURRENT ||
         !p->subscribers[SIDE_REMOTE].is_ready) {
         all->incoming_ms = p->now_ms;

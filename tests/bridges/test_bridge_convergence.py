@@ -8,7 +8,7 @@ from bridge_case import V5, BridgeCase, bridge, numbers, publish_all, reload, re
 from uplink import Link
 
 
-class ConflictTest(BridgeCase):
+class ConflictCase(BridgeCase):
     def connect(self, *lines, round_trip_s=0.02, hub=()):
         self.hub = self.start(*hub)
         self.link = self.own(Link(self.hub.mqtt, round_trip_s=round_trip_s))
@@ -23,6 +23,8 @@ class ConflictTest(BridgeCase):
         local = {("site/" + topic, value) for topic, value in retained(self.node.mqtt).items()}
         return local ^ set(retained(self.hub.mqtt).items())
 
+
+class ConflictTest(ConflictCase):
     def check_outage(self, *lines, outgoing=0, incoming=0):
         self.connect(*lines, hub=["max_inflight_messages 20"])
         self.link.cut()
@@ -90,122 +92,6 @@ class ConflictTest(BridgeCase):
         self.await_equal(lambda: status(self.node)["received"] > 200, True)
         self.await_status(self.node, backlog=0)
         self.await_equal(self.differences, set(), 20)
-
-    def change_in_turn(self):
-        """The first change falls into a burst, so the bridge suspects that the two crossed."""
-        self.connect(V5, round_trip_s=0.2, hub=["max_inflight_messages 20"])
-        time.sleep(4)  # the bridge has caught up
-        self.send_events(60)
-        self.await_equal(lambda: status(self.node)["received"] > 0, True)
-        self.here.publish("v/a", "first", 1, retain=True)
-        self.await_status(self.node, sent=1, received=60)
-        self.there.publish("site/v/a", "second", 1, retain=True)
-        self.await_status(self.node, received=61)
-
-    def send_events(self, count):
-        publish_all(self.there, (("site/v/event", p) for p in numbers(count)))
-
-    def expect_third_value(self, topic="site/v/a"):
-        local_topic = topic.removeprefix("site/")
-        self.await_equal(lambda: retained(self.node.mqtt).get(local_topic), b"third")
-        time.sleep(8)  # a repair would be due
-        self.await_equal(self.differences, set(), 20)
-        self.assertEqual(retained(self.hub.mqtt, topic), {topic: b"third"})
-
-    def test_a_repair_does_not_replace_a_value_that_waits_behind_a_burst(self):
-        self.change_in_turn()
-        self.send_events(800)
-        self.there.publish("site/v/a", "third", 1, retain=True)
-        self.expect_third_value()
-
-    @tier.deep_only
-    def test_nor_after_a_burst_of_more_than_a_minute(self):
-        self.change_in_turn()
-        sent, end = 61, time.monotonic() + 57
-        while time.monotonic() < end:
-            if sent - status(self.node)["received"] < 200:
-                self.send_events(100)
-                sent += 100
-            time.sleep(0.1)
-        self.send_events(900)
-        self.there.publish("site/v/a", "third", 1, retain=True)
-        self.expect_third_value()
-
-    @tier.deep_only
-    def test_nor_if_the_remote_window_is_too_small_for_a_burst(self):
-        self.connect(V5, round_trip_s=0.4, hub=["max_inflight_messages 5"])
-        time.sleep(4)  # the bridge has caught up
-        self.write_both("a")
-        self.send_events(50)
-        self.there.publish("site/v/a", "third", 1, retain=True)
-        self.expect_third_value()
-
-    @tier.deep_only
-    def test_a_value_that_arrives_while_the_repair_is_queued_is_restored(self):
-        self.connect(V5, round_trip_s=0.3, hub=["max_inflight_messages 20", "receive_maximum 20"])
-        time.sleep(4)  # the bridge has caught up
-        self.send_events(200)
-        self.await_equal(lambda: status(self.node)["received"] > 0, True)
-        publish_all(self.here, ((f"v/{i}", "first") for i in range(100)), retain=True)
-        self.await_status(self.node, sent=100, received=200)
-        watcher = self.client(self.hub.mqtt)
-        publish_all(self.there, ((f"site/v/{i}", "second") for i in range(100)), retain=True)
-        self.send_events(200)
-        watcher.subscribe("site/v/0")
-        watcher.message(10)  # the retained value
-        watcher.message(20)  # the first repair, if the bridge has suspected a conflict
-        self.there.publish("site/v/99", "third", 1, retain=True)
-        self.expect_third_value("site/v/99")
-
-    def lose_the_repair(self):
-        self.link.silent = True
-        time.sleep(7)  # a repair is due
-        self.link.cut()
-        self.link.silent = False
-        self.await_status(self.node, connected=False)
-
-    @tier.deep_only
-    def test_a_lost_repair_does_not_replace_a_change_during_the_outage(self):
-        self.change_in_turn()
-        time.sleep(0.5)  # the acknowledgement passes
-        self.lose_the_repair()
-        self.there.publish("site/v/a", "third", 0, retain=True)
-        self.await_equal(lambda: retained(self.hub.mqtt), {"site/v/a": b"third"})
-        self.link.heal()
-        self.expect_third_value()
-
-    def cross(self):
-        self.connect(V5, round_trip_s=0.1)
-        time.sleep(4)  # the bridge has caught up
-        self.write_both("a")
-        self.await_status(self.node, sent=1, received=1)
-        time.sleep(0.2)  # the acknowledgement passes
-
-    @tier.deep_only
-    def test_a_lost_repair_is_repeated(self):
-        self.cross()
-        self.lose_the_repair()
-        self.link.heal()
-        self.await_equal(self.differences, set(), 30)
-
-    @tier.deep_only
-    def test_a_brief_outage_before_the_repair_leaves_no_difference(self):
-        self.cross()
-        self.link.cut()
-        self.link.heal()
-        self.await_equal(self.differences, set(), 20)
-
-    @tier.deep_only
-    def test_local_values_in_a_burst_leave_room_for_conflicts(self):
-        self.connect(V5, round_trip_s=0.2, hub=["max_inflight_messages 20"])
-        time.sleep(4)  # the bridge has caught up
-        self.send_events(160)
-        self.await_equal(lambda: status(self.node)["received"] > 0, True)
-        publish_all(self.here, ((f"v/{i}", "x" * 900000) for i in range(40)), retain=True)
-        self.await_status(self.node, sent=40, received=160)
-        self.write_both("a", "h" * 900000, "t" * 900000)
-        self.await_status(self.node, backlog=0)
-        self.await_equal(lambda: {topic for topic, _ in self.differences()}, set(), 20)
 
     @tier.deep_only
     def test_changes_in_turn_are_not_repeated(self):
