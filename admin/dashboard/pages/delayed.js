@@ -186,7 +186,7 @@ export default {
     const topic = search(t("delayed.filter"), () => attempt(refresh));
     const name = search(t("letters.name"), () => attempt(refresh));
     const rows = table(messageList(() => refresh()));
-    const counted = h("h2", {});
+    const counted = h("h2", {}, t("menu.delayed"));
     const sweep = button(t("delayed.cancel.all"), () => cancelAll(), {kind: "quiet"});
     let ahead = 0;  // ms that the cluster's clock is before ours
     let seen = [];  // rows
