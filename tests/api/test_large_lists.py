@@ -5,7 +5,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase
-from harness import wait_until
+from harness import bulk_options, wait_until
 
 LONG = "x" * 60000
 
@@ -49,6 +49,7 @@ class ManyGroupsTest(ApiCase):
 
 class LongNamesTest(ApiCase):
     node_count = 2
+    options = bulk_options()
 
     def test_a_client_id_is_not_copied_without_bound(self):
         client_id = LONG[:15000]  # it must fit into a URL
