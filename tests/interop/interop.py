@@ -88,7 +88,7 @@ LIBRARIES = [
             ["{build}/client_paho_go"],
             build=["go", "build", "-o", "{build}/client_paho_go", "{source}"],
             silent=("3.1", "3.1.1"), relative_sockets=True,
-            environment={"GO111MODULE": "off", "GOFLAGS": "",
+            environment={"GO111MODULE": "off", "GOFLAGS": "", "CGO_ENABLED": "0",
                          "GOPATH": "/usr/share/gocode"}),
 ]
 
@@ -109,9 +109,11 @@ class Programs:
             self.dir = tempfile.mkdtemp(prefix="avocet-interop-")
         if library.build and library.name not in self.built:
             environment = dict(os.environ, **library.environment)
+            # Only ctest limits the time: with an empty cache, Go first compiles
+            # its standard library, beside all the other tests.
             done = subprocess.run(
                 self.fill(library, library.build), env=environment,
-                capture_output=True, text=True, timeout=120)
+                capture_output=True, text=True)
             assert done.returncode == 0, "%s does not build:\n%s%s" % (
                 library.name, done.stdout, done.stderr)
             self.built.add(library.name)
