@@ -128,7 +128,7 @@ void conflicts_on_remote_down(struct pair *p)
         if (c->lost_repairs >= LOST_REPAIRS_MAX) {
             forget(&p->conflicts, c);
         } else if (values_differ(c)) {
-            p->resync.subscribed_ms = 0; /* even if the outage is brief */
+            resync_require_fetch(p);
         }
     }
 }

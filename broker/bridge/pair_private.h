@@ -203,6 +203,8 @@ void overflow_reset(struct pair *p);
 /* ---- resync.c */
 
 void resync_on_remote_up(struct pair *p);
+/* The next connection fetches the remote values, even after a brief outage. */
+void resync_require_fetch(struct pair *p);
 /* Retained values may have been missed. It also frees all memory. */
 void resync_invalidate(struct pair *p);
 /* Call before a local retained message is forwarded. */

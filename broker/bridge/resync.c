@@ -71,6 +71,11 @@ void resync_on_remote_up(struct pair *p)
         is_present && p->now_ms - r->subscribed_ms < BRIEF_OUTAGE_MS;
 }
 
+void resync_require_fetch(struct pair *p)
+{
+    p->resync.subscribed_ms = 0;
+}
+
 void resync_invalidate(struct pair *p)
 {
     struct bridge_scan *scan = &p->port.scan;
