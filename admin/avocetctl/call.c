@@ -84,12 +84,30 @@ int control_check(const struct control *c, const struct api_reply *r)
     return DONE;
 }
 
+/* A bulk deletion that runs out of time has status 503 and a cursor. */
+static const char *continues_at(const struct api_reply *r)
+{
+    return r->status == 503
+               ? json_string_value(json_object_get(r->body, "cursor"))
+               : NULL;
+}
+
 /* `fine`: a status that is no failure, though it looks like one. */
 static int call(const struct control *c, const char *method, const char *path,
                 json_t *body, struct api_reply *out, int fine)
 {
     char error[API_ERROR_SIZE] = {0};
-    if (api_call(&c->api, method, path, body, out, error) != 0) {
+    int failed = api_call(&c->api, method, path, body, out, error);
+    bool may_repeat = strcmp(method, "DELETE") == 0 && !strchr(path, '?');
+    while (failed == 0 && may_repeat && continues_at(out) != NULL) {
+        char *first = mem_printf("%s?cursor=", path);
+        char *next = control_path(first, continues_at(out), "");
+        api_reply_close(out);
+        failed = api_call(&c->api, method, next, NULL, out, error);
+        mem_free(next);
+        mem_free(first);
+    }
+    if (failed != 0) {
         (void)control_error("%s", error);
         return UNREACHABLE;
     }

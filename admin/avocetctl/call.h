@@ -59,7 +59,8 @@ void control_set_command(const char *name);
 /* Prints the warnings of a reply, and its error if the status is 300 or above.
  * Returns DONE or FAILED. */
 int control_check(const struct control *c, const struct api_reply *r);
-/* A status below 300 is success. Takes the reference to `body`. */
+/* A status below 300 is success. Takes the reference to `body`. A DELETE
+ * without a query is repeated while it gets status 503 with a cursor. */
 int control_call(const struct control *c, const char *method, const char *path,
                  json_t *body, struct api_reply *out);
 /* GET of what need not be there: with status 404 it is DONE, too. */

@@ -153,33 +153,9 @@ int ctl_retained_show(const struct control *c)
     return control_call_named(c, "GET", "/mqtt/retainer/message/", "");
 }
 
-/* A request deletes for a few seconds, so many messages take several. */
 static int delete_retained(const struct control *c)
 {
-    char *path = control_path("/mqtt/retainer/message/", c->words[0], "");
-    bool has_deleted = false;
-    int rc = DONE;
-    for (bool continues = true; continues;) {
-        struct api_reply r;
-        char error[API_ERROR_SIZE] = {0};
-        if (api_call(&c->api, "DELETE", path, NULL, &r, error) != 0) {
-            (void)control_error("%s", error);
-            rc = UNREACHABLE;
-            break;
-        }
-        continues = r.status == 503 &&
-                    json_integer_value(json_object_get(r.body, "deleted")) > 0;
-        has_deleted |= continues;
-        if (!continues && !(has_deleted && r.status == 404)) {
-            rc = control_check(c, &r);
-        }
-        api_reply_close(&r);
-    }
-    if (rc == DONE && !c->json) {
-        (void)puts("done");
-    }
-    mem_free(path);
-    return rc;
+    return control_call_named(c, "DELETE", "/mqtt/retainer/message/", "");
 }
 
 int ctl_retained_delete(const struct control *c)

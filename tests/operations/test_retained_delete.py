@@ -7,6 +7,7 @@ import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
 from harness import Cluster, bulk_options
+from tier import deep_only
 
 MESSAGES = "/api/v5/mqtt/retainer/messages?topic="
 
@@ -37,6 +38,7 @@ class RetainedDeleteTest(unittest.TestCase):
         self.assertEqual(status, 503)
         self.assertIn("repeat", answer["message"])
         self.assertGreater(answer["deleted"], 0)
+        self.assertNotIn("refused", answer)
         self.assertEqual(ctl(self.node, "retained", "delete", "old/#").stdout, "done\n")
         self.assertEqual(self.remaining("%23"), ["kept"])
 
@@ -55,6 +57,28 @@ class RetainedDeleteTest(unittest.TestCase):
         self.addCleanup(device.join)
         self.addCleanup(stop.set)
         self.assertEqual(self.node.api(MESSAGES + "state/%23", "DELETE", timeout=30)[0], 204)
+        self.assertEqual(self.remaining("state/old/%23"), [])
+
+    @deep_only
+    def test_a_deletion_ends_although_devices_publish_faster(self):
+        """The devices send 2,000 values a second, and 1,000 deletions take 0.8 s."""
+        def publish():
+            for first in itertools.cycle(range(0, 4000, 200)):
+                if stop.wait(0.1):
+                    return
+                for n in range(first, first + 200):
+                    self.client.publish(f"state/live/{n}", "x", 0, retain=True)
+
+        self.retain([f"state/live/{n}" for n in range(4000)])
+        # Cursors among these are too long to be passed whole.
+        self.retain([f"state/old/{n} &%" + "é" * 600 for n in range(3000)])
+        self.cluster.network.delay(self.node.number, 0.4)
+        stop = threading.Event()
+        device = threading.Thread(target=publish)
+        device.start()
+        self.addCleanup(device.join)
+        self.addCleanup(stop.set)
+        self.assertEqual(ctl(self.node, "retained", "delete", "state/#").stdout, "done\n")
         self.assertEqual(self.remaining("state/old/%23"), [])
 
 

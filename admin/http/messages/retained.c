@@ -12,6 +12,7 @@
 
 #define PAYLOAD_SHOWN_MAX (1u << 20)
 #define ROUND             1000u
+#define ROUND_BYTES       (256U << 10) /* of topics */
 
 /* ---- rows */
 static void row_put(struct buf *out, const struct machine *m,
@@ -181,12 +182,19 @@ void api_retained_get_message(struct request *q)
  * has it [MQTT-3.3.1-6]; subscribers see it. */
 struct clearing {
     struct bytes filter;
-    uint64_t cleared;
+    /* Each topic is visited once, so devices that publish cannot prolong it. */
+    struct buf after;     /* the topics up to this one are done */
+    struct buf round_end; /* the last topic of the current round */
+    bool is_last_round;
+    bool is_refused;         /* a part of the current round */
+    bool has_found;          /* in this request, or in the one it continues */
     uint64_t deleted_before; /* the current round */
     unsigned refused_rounds; /* in a row */
     uint64_t until_ms;       /* boot time; no further round starts after it */
-    bool is_complete; /* this round has all that matched, and none was refused */
 };
+
+/* Bytes. A prefix of a topic sorts before it, so a cut cursor skips nothing. */
+#define CURSOR_MAX 1024U
 
 /* A node whose log is full refuses even these, usually for a moment. */
 #define REFUSED_PAUSE_MS   100U
@@ -214,16 +222,33 @@ static void clear_again(struct request *q, struct job *j)
     clear_on(q);
 }
 
+static void reply_partial(struct request *q, struct bytes after)
+{
+    size_t len = after.len < CURSOR_MAX ? after.len : CURSOR_MAX;
+    while (len < after.len && (after.p[len] & 0xC0U) == 0x80U) {
+        len--; /* to the start of a UTF-8 character */
+    }
+    json_t *answer = json_error(
+        "SERVICE_UNAVAILABLE",
+        "only a part of the messages could be deleted in time; repeat the "
+        "request with this cursor to delete the others");
+    json_object_set_new(answer, "deleted", json_uint(q->deleted));
+    json_object_set_new(answer, "cursor", json_bytes(bytes_of(after.p, len)));
+    request_reply(q, 503, answer);
+}
+
 static void end_round(struct request *q, struct job *j)
 {
     struct clearing *c = q->state;
     bool has_deleted = q->deleted > c->deleted_before;
-    if (c->is_complete) {
-        request_no_content(q); /* values that were published since then stay */
+    if (!c->is_refused) {
+        buf_clear(&c->after);
+        buf_add(&c->after, c->round_end.data, c->round_end.len);
+    }
+    if (c->is_last_round && !c->is_refused) {
+        request_no_content(q);
     } else if (has_deleted && clock_boot_ms() >= c->until_ms) {
-        request_refuse(q, REASON_SERVER_BUSY,
-                       "only a part of the messages could be deleted in time; "
-                       "repeat the request to delete the others");
+        reply_partial(q, buf_bytes(&c->after));
     } else if (has_deleted) {
         c->deleted_before = q->deleted;
         c->refused_rounds = 0;
@@ -243,7 +268,7 @@ static void cleared(struct request *q, struct job *j)
     const struct submit *s = (struct submit *)j;
     struct clearing *c = q->state;
     bool refused = s->reason == REASON_QUOTA_EXCEEDED;
-    c->is_complete &= s->status == 0 && !refused;
+    c->is_refused |= s->status != 0 || refused;
     q->deleted += s->status == 0 && !refused;
     if (s->status != 0) {
         request_unconfirmed(q);
@@ -269,33 +294,49 @@ static void found(struct request *q, struct job *j)
         job_cluster_again(j);
         return;
     }
-    if (r->found == 0 && c->cleared == 0 && q->parameters.count > 0) {
+    if (r->found == 0 && !c->has_found && q->parameters.count > 0) {
         not_found(q);
     } else if (r->found == 0) {
         request_no_content(q);
     } else if (!job_may_submit(q->http, r->found, 0)) {
         request_refuse_change(q);
     } else {
-        c->is_complete = r->cursor.done;
         struct reader reader = reader_of(buf_bytes(&r->rows));
-        while (reader_left(&reader) > 0) {
-            clear(q, reader_blob(&reader));
+        struct bytes topic = {0};
+        for (size_t bytes = 0; reader_left(&reader) > 0 && bytes < ROUND_BYTES;
+             bytes += topic.len) {
+            topic = reader_blob(&reader);
+            clear(q, topic);
         }
-        c->cleared += r->found;
+        c->has_found = true;
+        c->is_refused = false;
+        c->is_last_round = r->cursor.done && reader_left(&reader) == 0;
+        buf_clear(&c->round_end);
+        buf_add(&c->round_end, topic.p, topic.len);
     }
 }
 
-/* Those that were cleared are not found again: each round begins anew. */
 static void clear_on(struct request *q)
 {
     const struct clearing *c = q->state;
     struct retained_job *r = retained_job_create(c->filter);
+    buf_add(&r->cursor.last, c->after.data, c->after.len);
     job_cluster(q->http, q, &r->job, find_run, found);
+}
+
+static void clearing_close(void *state)
+{
+    struct clearing *c = state;
+    buf_close(&c->after);
+    buf_close(&c->round_end);
 }
 
 static void clear_begin(struct request *q, struct bytes filter)
 {
-    struct clearing *c = request_state(q, sizeof *c, NULL);
+    struct clearing *c = request_state(q, sizeof *c, clearing_close);
+    struct bytes cursor = query_get(&q->query, "cursor");
+    buf_add(&c->after, cursor.p, cursor.len);
+    c->has_found = cursor.p != NULL;
     c->filter = filter;
     c->until_ms = q->deadline_ms;
     q->deletes = true;
