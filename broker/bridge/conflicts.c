@@ -133,31 +133,82 @@ void conflicts_on_remote_down(struct pair *p)
     }
 }
 
-/* ---- messages */
+/* ---- waiting */
 
-static bool is_behind(struct pair *p)
+static bool is_idle(struct pair *p, const struct conflict *c, enum side from)
 {
-    return p->resync.state < RESYNC_CURRENT || resync_unsent(p) != UNSENT_NONE;
+    if (c->values[from] == NULL) {
+        return true;
+    }
+    enum side to = other_side(from);
+    struct bytes topic = message_topic(c->values[from]);
+    struct buf *source = &p->relay.topic;
+    (void)topics_carry(&p->settings->topics, to, topic, source);
+    return p->now_ms >= c->passed_ms[from] + IDLE_MS &&
+           sender_last_retained(&p->senders[to], topic) == NULL &&
+           sender_last_retained(&p->senders[from], buf_bytes(source)) == NULL;
 }
 
-static void note_burst(struct pair *p)
+static bool has_caught_up(struct pair *p)
 {
+    return !p->conflicts.is_catching_up && p->resync.state >= RESYNC_CURRENT &&
+           resync_unsent(p) == UNSENT_NONE;
+}
+
+/* Whether no value of this topic is on its way or expected. */
+static bool is_at_rest(struct pair *p, const struct conflict *c)
+{
+    return p->now_ms >= c->late_until_ms && is_idle(p, c, SIDE_LOCAL) &&
+           is_idle(p, c, SIDE_REMOTE);
+}
+
+/* No message arrives while the remote window stays full, which is no pause. */
+static void note_backlog(struct pair *p)
+{
+    struct conflicts *all = &p->conflicts;
     if (p->senders[SIDE_LOCAL].count >= BURST_COUNT) {
-        p->conflicts.burst_until_ms = p->now_ms + IDLE_MS;
+        all->burst_until_ms = p->now_ms + IDLE_MS;
+    }
+    if (p->senders[SIDE_LOCAL].slow_count > 0) {
+        all->incoming_ms = p->now_ms;
+        all->blocked_ms = p->now_ms;
     }
 }
+
+static bool is_in_pause(const struct pair *p)
+{
+    return p->now_ms >= p->conflicts.incoming_ms + IDLE_MS;
+}
+
+/* Whether the remote broker may hold a newer value behind other messages. */
+static bool may_be_outdated(const struct pair *p, const struct conflict *c)
+{
+    const struct conflicts *all = &p->conflicts;
+    bool has_waited =
+        p->now_ms >= c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS &&
+        p->now_ms >= all->blocked_ms + CATCH_UP_MAX_MS;
+    return p->now_ms < all->burst_until_ms ||
+           p->now_ms < p->resync.known_until_ms ||
+           !(is_in_pause(p) || has_waited);
+}
+
+/* ---- messages */
 
 void conflicts_on_incoming(struct pair *p, const struct transfer *t,
                            struct bytes remote_topic)
 {
     struct conflicts *all = &p->conflicts;
-    all->incoming_ms = t->source != 0 ? p->now_ms : all->incoming_ms;
-    note_burst(p);
-    if (!t->message->retain ||
-        !relay_is_two_way(p, t->origin, t->message, remote_topic)) {
-        return;
+    note_backlog(p);
+    bool ends_pause = t->source != 0 && is_in_pause(p);
+    bool is_two_way = t->message->retain &&
+                      relay_is_two_way(p, t->origin, t->message, remote_topic);
+    struct conflict *c = is_two_way ? find(all, t, true) : NULL;
+    if (c != NULL && ends_pause && has_caught_up(p) && !may_be_outdated(p, c) &&
+        is_at_rest(p, c)) {
+        /* Nothing has delayed this value, so both brokers now have it. */
+        set_value(all, c, SIDE_LOCAL, NULL);
     }
-    struct conflict *c = find(all, t, true);
+    all->incoming_ms = t->source != 0 ? p->now_ms : all->incoming_ms;
     if (c != NULL) {
         bool is_fetching =
             all->is_catching_up || p->now_ms < p->resync.known_until_ms;
@@ -191,7 +242,7 @@ void conflicts_on_accepted(struct pair *p, const struct transfer *t)
     sent_ms = is_repair ? t->repair_ms : sent_ms;
     bool may_cross = all->is_catching_up && terms->session_present &&
                      sent_ms <= p->resync.fetch_ms;
-    note_burst(p);
+    note_backlog(p);
     bool is_in_burst = sent_ms < all->burst_until_ms;
     may_cross |= is_in_burst && (is_repair || all->bytes < BURST_BYTES_MAX);
     struct conflict *c = find(all, t, may_cross);
@@ -206,31 +257,6 @@ void conflicts_on_accepted(struct pair *p, const struct transfer *t)
 }
 
 /* ---- repairs */
-
-static bool is_idle(struct pair *p, const struct conflict *c, enum side from)
-{
-    if (c->values[from] == NULL) {
-        return true;
-    }
-    enum side to = other_side(from);
-    struct bytes topic = message_topic(c->values[from]);
-    struct buf *source = &p->relay.topic;
-    (void)topics_carry(&p->settings->topics, to, topic, source);
-    return p->now_ms >= c->passed_ms[from] + IDLE_MS &&
-           sender_last_retained(&p->senders[to], topic) == NULL &&
-           sender_last_retained(&p->senders[from], buf_bytes(source)) == NULL;
-}
-
-/* Whether the remote broker may hold a newer value behind other messages. */
-static bool may_be_outdated(const struct pair *p, const struct conflict *c)
-{
-    const struct conflicts *all = &p->conflicts;
-    return p->now_ms < all->burst_until_ms ||
-           p->now_ms < p->resync.known_until_ms ||
-           p->senders[SIDE_LOCAL].slow_count > 0 ||
-           (p->now_ms < all->incoming_ms + IDLE_MS &&
-            p->now_ms < c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS);
-}
 
 static void review(struct pair *p, struct conflict *c)
 {
@@ -297,7 +323,7 @@ void conflicts_step(struct pair *p)
 {
     struct conflicts *all = &p->conflicts;
     collect_lookups(p);
-    note_burst(p); /* no message arrives while the window stays full */
+    note_backlog(p);
     if (p->resync.state < RESYNC_CURRENT ||
         !p->subscribers[SIDE_REMOTE].is_ready) {
         all->incoming_ms = p->now_ms;
@@ -306,14 +332,13 @@ void conflicts_step(struct pair *p)
     }
     all->is_catching_up &= p->now_ms - all->incoming_ms < PAUSE_MS &&
                            p->now_ms - all->resync_ms < CATCH_UP_MAX_MS;
-    if (all->is_catching_up || p->now_ms < all->review_ms || is_behind(p)) {
+    if (p->now_ms < all->review_ms || !has_caught_up(p)) {
         return;
     }
     all->review_ms = p->now_ms + IDLE_MS;
     LIST_FOREACH_SAFE (it, &all->list) {
         struct conflict *c = container_of(it, struct conflict, link);
-        if (!c->awaits_lookup && p->now_ms >= c->late_until_ms &&
-            is_idle(p, c, SIDE_LOCAL) && is_idle(p, c, SIDE_REMOTE)) {
+        if (!c->awaits_lookup && is_at_rest(p, c)) {
             review(p, c);
         }
     }

@@ -108,6 +108,7 @@ struct conflicts {
     size_t bytes;
     bool is_catching_up;     /* the remote broker may still have a backlog */
     uint64_t incoming_ms;    /* the last incoming QoS 1 message */
+    uint64_t blocked_ms;     /* when an incoming topic was last held up */
     uint64_t resync_ms;      /* when the subscriptions became ready */
     uint64_t burst_until_ms; /* the remote window may be full until then */
     uint64_t review_ms;

@@ -159,6 +159,35 @@ class RepairTest(ConflictCase):
         self.expect_third_value()
 
     @tier.deep_only
+    def test_nor_after_the_queue_was_full_for_more_than_a_minute(self):
+        self.connect(V5, "topic full in 1", "shared_group $queue/full max_bytes=30000",
+                     round_trip_s=0.2, hub=["max_inflight_messages 20"])
+        time.sleep(4)  # the bridge has caught up
+        self.write_both("a")
+        publish_all(self.there, (("full", p) for p in numbers(600, 1000)))
+        self.there.publish("site/v/a", "third", 1, retain=True)
+        time.sleep(62)
+        consumer = self.client(self.node.mqtt)
+        consumer.subscribe("$queue/full", 1)
+        self.assertEqual(len({consumer.message().payload for _ in range(600)}), 600)
+        self.expect_third_value()
+
+    @tier.deep_only
+    def test_repairs_end_although_each_crosses_the_next_change(self):
+        self.connect(V5, round_trip_s=0.2)
+        time.sleep(4)  # the bridge has caught up
+        self.write_both("a")
+        began = time.monotonic()
+        for i in range(50):
+            time.sleep(max(0, began + (i + 1) * 1.1 - time.monotonic()))
+            self.there.publish("site/v/a", str(i), 1, retain=True)
+            if i == 15:
+                sent = status(self.node)["sent"]
+        time.sleep(3)  # a repair would be due
+        self.await_status(self.node, 1, sent=sent)
+        self.assertEqual(self.differences(), set())
+
+    @tier.deep_only
     def test_later_remote_changes_are_not_sent_back(self):
         self.cross()
         self.await_status(self.node, sent=2)
