@@ -476,26 +476,26 @@ if(sim_sources)
   deep_only(sim_flood)
 endif()
 
-# ThreadSanitizer makes a node several times slower.
-if(SANITIZE MATCHES "thread")
+# ThreadSanitizer and the coverage counters make a node several times slower.
+if(SANITIZE MATCHES "thread" OR COVERAGE)
   get_directory_property(all_tests TESTS)
   foreach(name ${all_tests})
     get_test_property(${name} TIMEOUT seconds)
     math(EXPR seconds "${seconds} * 9 / 4")
     set_tests_properties(${name} PROPERTIES TIMEOUT ${seconds})
   endforeach()
-  if(TEST system_broadcast)
-    # Beside other clusters, these no longer get the CPU time that they assume.
-    set_tests_properties(system_admin_operate system_backlog system_bridge_refusals
-      system_broadcast system_clean_sessions system_connections system_detours system_faults_3
-      system_gate system_keys system_large_lists system_letter_replay system_proxy_suites
-      system_queue_life system_side_lanes
-      PROPERTIES RUN_SERIAL TRUE)
-    # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
-    set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
-    set_property(TEST sinks_broker sinks_identity sinks_presence_events APPEND PROPERTY
-      ENVIRONMENT AVOCET_NO_KAFKA=1)
-  endif()
+endif()
+if(SANITIZE MATCHES "thread" AND TEST system_broadcast)
+  # Beside other clusters, these no longer get the CPU time that they assume.
+  set_tests_properties(system_admin_operate system_backlog system_bridge_refusals
+    system_broadcast system_clean_sessions system_connections system_detours system_faults_3
+    system_gate system_keys system_large_lists system_letter_replay system_proxy_suites
+    system_queue_life system_side_lanes
+    PROPERTIES RUN_SERIAL TRUE)
+  # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
+  set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
+  set_property(TEST sinks_broker sinks_identity sinks_presence_events APPEND PROPERTY
+    ENVIRONMENT AVOCET_NO_KAFKA=1)
 endif()
 
 # The load generator of tests/bench, and what a broker is measured against.
