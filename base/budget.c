@@ -20,8 +20,12 @@
  * and the least amount that is worth it. */
 #define PURGE_PERCENT     95u
 #define PURGE_MIN_PERCENT 1u
-/* Freed memory can stay resident between live objects, where new ones reuse it.
- * So a deletion may never reach BUDGET_RELAXED_PERCENT, and usage that stays
+/* Freed memory stays resident between live objects, where new ones of the same
+ * size reuse it. Beyond the usual share of the limit, such holes count as free.
+ * Other sizes need new pages, so the credit is small. */
+#define HOLES_USUAL_PERCENT  10u
+#define HOLES_CREDIT_PERCENT 5u
+/* So a deletion may never reach BUDGET_RELAXED_PERCENT, and usage that stays
  * below this percentage for so long ends the refusal too. */
 #define SETTLED_PERCENT 88u
 #define SETTLED_MS      10000u
@@ -127,6 +131,21 @@ static void purge_near_limit(const uint64_t *statm, uint64_t dirty)
     }
 }
 
+/* The credit ends where it no longer matters for BUDGET_TIGHT_PERCENT, so that
+ * the process stays within the limit itself. */
+static uint64_t without_holes(uint64_t usage)
+{
+    uint64_t most = atomic_load(&limit);
+    if (usage >= percent(most, BUDGET_TIGHT_PERCENT + HOLES_CREDIT_PERCENT)) {
+        return usage;
+    }
+    uint64_t holes = saturating_sub(allocator_stat("stats.active"),
+                                    allocator_stat("stats.allocated") +
+                                        percent(most, HOLES_USUAL_PERCENT));
+    return saturating_sub(usage,
+                          min_u64(holes, percent(most, HOLES_CREDIT_PERCENT)));
+}
+
 static uint64_t measure(void)
 {
     char text[160] = {0};
@@ -148,7 +167,7 @@ static uint64_t measure(void)
     uint64_t dirty = allocator_stat("stats.arenas.4096.pdirty") * page_size();
     uint64_t retained = allocator_stat("stats.retained");
     purge_near_limit(statm, dirty);
-    return usage_of(statm, dirty, retained);
+    return without_holes(usage_of(statm, dirty, retained));
 }
 
 static void sample_locked(void)

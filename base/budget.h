@@ -25,7 +25,8 @@ void budget_set_limit(uint64_t bytes);
 uint64_t budget_limit(void);
 
 /* Anonymous memory in use, without mapped files and without the free pages that
- * the allocator keeps. Under RLIMIT_DATA, address space counts if it is the
+ * the allocator keeps. Up to 5 % of the limit are deducted for freed memory
+ * between live objects. Under RLIMIT_DATA, address space counts if it is the
  * scarcer resource. The value is up to BUDGET_SAMPLE_MS old; below half the
  * limit it may be a few seconds old. */
 uint64_t budget_used(void);

@@ -120,6 +120,10 @@ if(NOT SANITIZE MATCHES "thread")
   foreach(file ${unit_sources})
     unit_test(${file})
   endforeach()
+  if(NOT SANITIZE)
+    target_link_libraries(base_test_budget_holes PRIVATE
+      -Wl,--push-state,--no-as-needed ${JEMALLOC_LIBRARY} -Wl,--pop-state)
+  endif()
   # These cross durations of several minutes.
   set_tests_properties(cluster_core_test_monitor cluster_snapshot_test_stream PROPERTIES TIMEOUT 400)
   if(SANITIZE OR COVERAGE) # each then takes a minute of CPU time or more, beside other tests

@@ -1,0 +1,73 @@
+/* The budget with jemalloc, when freed memory lies between live objects. */
+#include "base/budget.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "tests/support/skip.h"
+
+#include <criterion/criterion.h>
+#include <dlfcn.h>
+#include <string.h>
+#include <unistd.h>
+
+#define LIMIT       (UINT64_C(128) << 20)
+#define SMALL       256U
+#define LARGE       2048U
+#define OBJECTS_MAX (LIMIT / SMALL)
+
+static void *objects[OBJECTS_MAX];
+
+static void setup(void)
+{
+    log_configure(0, STDERR_FILENO, false, NULL);
+    memset(objects, 0, sizeof objects);
+}
+
+TestSuite(budget_holes, .init = setup, .timeout = 60);
+
+static unsigned used_percent(void)
+{
+    budget_set_limit(LIMIT); /* this takes a sample */
+    return (unsigned)(budget_used() * 100 / LIMIT);
+}
+
+/* Allocates until 90 % are used. Returns the bytes that it has added. */
+static uint64_t fill(size_t size)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < OBJECTS_MAX; i++) {
+        if (i % 256 == 0 && used_percent() >= BUDGET_TIGHT_PERCENT) {
+            break;
+        }
+        if (objects[i] == NULL) {
+            objects[i] = memset(mem_alloc(size), 1, size);
+            count++;
+        }
+    }
+    cr_assert(budget_is_tight());
+    return count * size;
+}
+
+static void free_every_second(void)
+{
+    for (size_t i = 0; i < OBJECTS_MAX; i += 2) {
+        mem_free(objects[i]);
+        objects[i] = NULL;
+    }
+}
+
+Test(budget_holes, a_scattered_deletion_makes_room_each_time)
+{
+    if (dlsym(RTLD_DEFAULT, "mallctl") == NULL) {
+        SKIP_TEST("the sanitizers replace jemalloc");
+    }
+    (void)fill(SMALL);
+    for (int round = 0; round < 8; round++) {
+        free_every_second();
+        cr_assert_lt(used_percent(), 87, "round %d", round);
+        cr_assert_gt(fill(SMALL), LIMIT / 4);
+    }
+    /* These cannot reuse the holes, and must stop well below the limit. */
+    free_every_second();
+    cr_assert_lt(fill(LARGE), LIMIT / 100 * 6);
+}
