@@ -350,7 +350,10 @@ fi
 for preset in tsan planted; do
     if wanted $preset; then in_background $preset build $preset; fi
 done
+last_build=$previous
 if wanted static; then in_background static static_checks; fi
+# Some checks use only one core. The second tier ends with them, so the simulator gets the other.
+[ "$tier" != second ] || previous=$last_build
 if wanted sim; then in_background sim simulation; fi
 
 # The stages process, unit and abuse do not repeat the tests that have run with coverage.
