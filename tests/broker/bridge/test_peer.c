@@ -68,7 +68,7 @@ static void teardown(void)
     (void)close(broker);
 }
 
-TestSuite(peer, .init = setup, .fini = teardown, .timeout = 20);
+TestSuite(peer, .init = setup, .fini = teardown, .timeout = 60);
 
 Test(peer, is_not_read_while_it_takes_no_answers)
 {

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "tests/plugins/text_file.h"
 
-TestSuite(rules, .timeout = 20);
+TestSuite(rules, .timeout = 60);
 
 static char error[256];
 

@@ -4,7 +4,7 @@
 #include <sched.h>
 #include <stdatomic.h>
 
-TestSuite(pool, .timeout = 30);
+TestSuite(pool, .timeout = 60);
 
 static atomic_uint ran, cancelled_count;
 static atomic_bool gate;

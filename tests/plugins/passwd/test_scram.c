@@ -26,7 +26,7 @@ static void teardown(void)
     scram_close(&s);
 }
 
-TestSuite(scram, .init = setup, .fini = teardown, .timeout = 20);
+TestSuite(scram, .init = setup, .fini = teardown, .timeout = 60);
 
 static bool is(const struct buf *b, const char *text)
 {

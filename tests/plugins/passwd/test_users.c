@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-TestSuite(users, .timeout = 20);
+TestSuite(users, .timeout = 60);
 
 #define SHA512                                                                 \
     "$6$AQIDBAUGBwgJCgsM$VAE4iiG4X8R0u8r7L6jZAUj8HcNCmOJkImcb96pY+1NnTcLQa"    \

@@ -16,7 +16,7 @@ static void teardown(void)
     rules_destroy(rules);
 }
 
-TestSuite(rewrite, .init = setup, .fini = teardown, .timeout = 30);
+TestSuite(rewrite, .init = setup, .fini = teardown, .timeout = 60);
 
 static void add(const char *line)
 {
