@@ -130,6 +130,7 @@ if(NOT SANITIZE MATCHES "thread")
     foreach(name random side_lanes side_lanes_random)
       set_tests_properties(broker_state_test_${name} broker_state_test_${name}_current
         PROPERTIES TIMEOUT 600)
+      deep_only(broker_state_test_${name} broker_state_test_${name}_current)
     endforeach()
   endif()
 endif()

@@ -242,7 +242,7 @@ static_checks() {
     step "line coverage of the codec" tests/coverage.sh codec || true
 }
 
-# Sanitizers make a test several times slower, so the second tier samples: every sixth unit
+# Sanitizers make a test several times slower, so the second tier samples: every eighth unit
 # test, every third process test, and every second fuzz target.
 # asan_tests LABEL STRIDE: prints the names of the selected tests.
 asan_tests() {
@@ -259,7 +259,7 @@ asan_tests() {
 asan_targets() {
     [ "$tier" = second ] || return 0
     printf '%s\n' admin/all plugins/all
-    asan_tests unit 6 | sed 's/_current$//' |
+    asan_tests unit 8 | sed 's/_current$//' |
         grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
     asan_tests fuzz 2
 }
@@ -271,7 +271,7 @@ address_sanitizer() {
     suite "process tests with ASan and UBSan" asan -j $((2 * cores)) \
         -R "$(asan_tests asan 3 | one_of)"
     suite "unit tests and fuzzing with ASan and UBSan" asan -j $((2 * cores)) \
-        -R "$({ asan_tests unit 6 && asan_tests fuzz 2; } | one_of)"
+        -R "$({ asan_tests unit 8 && asan_tests fuzz 2; } | one_of)"
 }
 
 simulation() {

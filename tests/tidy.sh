@@ -178,8 +178,14 @@ complain "code maps and comments that name a missing file" \
 complain "unfinished work" \
     "$(git grep --untracked -nIE '\b(TODO|FIXME|XXX|HACK)\b' -- '*.c' '*.h' '*.py' '*.sh' ':!tests/tidy.sh')"
 
+# The build has already checked the headers that a source file begins with.
+first_includes() {
+    files {admin,base,broker,cluster,plugins,storage}/'*.c' |
+        xargs grep -hm 1 '^#' | sed -n 's/^#include "\(.*\)"$/\1/p'
+}
 complain "headers that do not compile alone" \
     "$(files 'base/*.h' 'broker/*.h' 'cluster/*.h' 'storage/*.h' 'plugins/*.h' 'admin/*.h' |
+        grep -vxFf <(first_includes) |
         xargs gcc -std=c17 -D_GNU_SOURCE -I. -I"$(pkg-config --variable=includedir libpq)" -fsyntax-only -fmax-errors=1 -x c 2>&1 | grep error:)"
 
 if [ $bad -gt 0 ]; then
