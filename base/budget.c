@@ -131,19 +131,16 @@ static void purge_near_limit(const uint64_t *statm, uint64_t dirty)
     }
 }
 
-/* The credit ends where it no longer matters for BUDGET_TIGHT_PERCENT, so that
- * the process stays within the limit itself. */
+/* The credit shrinks to nothing at the limit, which therefore still holds. */
 static uint64_t without_holes(uint64_t usage)
 {
     uint64_t most = atomic_load(&limit);
-    if (usage >= percent(most, BUDGET_TIGHT_PERCENT + HOLES_CREDIT_PERCENT)) {
-        return usage;
-    }
     uint64_t holes = saturating_sub(allocator_stat("stats.active"),
                                     allocator_stat("stats.allocated") +
                                         percent(most, HOLES_USUAL_PERCENT));
-    return saturating_sub(usage,
-                          min_u64(holes, percent(most, HOLES_CREDIT_PERCENT)));
+    uint64_t credit_max = min_u64(percent(most, HOLES_CREDIT_PERCENT),
+                                  saturating_sub(most, usage));
+    return saturating_sub(usage, min_u64(holes, credit_max));
 }
 
 static uint64_t measure(void)

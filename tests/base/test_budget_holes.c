@@ -70,4 +70,6 @@ Test(budget_holes, a_scattered_deletion_makes_room_each_time)
     /* These cannot reuse the holes, and must stop well below the limit. */
     free_every_second();
     cr_assert_lt(fill(LARGE), LIMIT / 100 * 6);
+    /* At 95 %, a follower would stop at once instead of refusing work first. */
+    cr_assert_lt(used_percent(), 93);
 }
