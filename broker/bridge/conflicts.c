@@ -180,6 +180,12 @@ static bool is_in_pause(const struct pair *p)
     return p->now_ms >= p->conflicts.incoming_ms + IDLE_MS;
 }
 
+static bool has_backlog(const struct pair *p)
+{
+    return p->now_ms < p->conflicts.burst_until_ms ||
+           p->now_ms < p->resync.known_until_ms;
+}
+
 /* Whether the remote broker may hold a newer value behind other messages. */
 static bool may_be_outdated(const struct pair *p, const struct conflict *c)
 {
@@ -187,28 +193,43 @@ static bool may_be_outdated(const struct pair *p, const struct conflict *c)
     bool has_waited =
         p->now_ms >= c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS &&
         p->now_ms >= all->blocked_ms + CATCH_UP_MAX_MS;
-    return p->now_ms < all->burst_until_ms ||
-           p->now_ms < p->resync.known_until_ms ||
-           !(is_in_pause(p) || has_waited);
+    return has_backlog(p) || !(is_in_pause(p) || has_waited);
 }
 
 /* ---- messages */
+
+/* A pause after the local value shows that no older remote value follows. So a
+ * value that arrives after it has replaced the local one on both brokers. */
+void conflicts_on_received(struct pair *p, const struct transfer *t)
+{
+    struct conflicts *all = &p->conflicts;
+    if (all->bytes == 0) {
+        return;
+    }
+    note_backlog(p);
+    if (all->pause_ms < p->now_ms && is_in_pause(p) && !has_backlog(p) &&
+        has_caught_up(p)) {
+        all->pause_ms = p->now_ms;
+    }
+    struct conflict *c = t->message->retain ? find(all, t, false) : NULL;
+    if (c != NULL && all->pause_ms >= c->passed_ms[SIDE_LOCAL] + IDLE_MS &&
+        all->pause_ms >= c->late_until_ms && !has_backlog(p) &&
+        has_caught_up(p) && is_at_rest(p, c)) {
+        set_value(all, c, SIDE_LOCAL, NULL);
+    }
+}
 
 void conflicts_on_incoming(struct pair *p, const struct transfer *t,
                            struct bytes remote_topic)
 {
     struct conflicts *all = &p->conflicts;
-    note_backlog(p);
-    bool ends_pause = t->source != 0 && is_in_pause(p);
-    bool is_two_way = t->message->retain &&
-                      relay_is_two_way(p, t->origin, t->message, remote_topic);
-    struct conflict *c = is_two_way ? find(all, t, true) : NULL;
-    if (c != NULL && ends_pause && has_caught_up(p) && !may_be_outdated(p, c) &&
-        is_at_rest(p, c)) {
-        /* Nothing has delayed this value, so both brokers now have it. */
-        set_value(all, c, SIDE_LOCAL, NULL);
-    }
     all->incoming_ms = t->source != 0 ? p->now_ms : all->incoming_ms;
+    note_backlog(p);
+    if (!t->message->retain ||
+        !relay_is_two_way(p, t->origin, t->message, remote_topic)) {
+        return;
+    }
+    struct conflict *c = find(all, t, true);
     if (c != NULL) {
         bool is_fetching =
             all->is_catching_up || p->now_ms < p->resync.known_until_ms;

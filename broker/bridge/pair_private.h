@@ -108,6 +108,7 @@ struct conflicts {
     size_t bytes;
     bool is_catching_up;     /* the remote broker may still have a backlog */
     uint64_t incoming_ms;    /* the last incoming QoS 1 message */
+    uint64_t pause_ms;       /* the end of the last pause in those */
     uint64_t blocked_ms;     /* when an incoming topic was last held up */
     uint64_t resync_ms;      /* when the subscriptions became ready */
     uint64_t burst_until_ms; /* the remote window may be full until then */
@@ -222,6 +223,8 @@ void resync_step(struct pair *p);
 
 void conflicts_init(struct pair *p);
 void conflicts_on_remote_up(struct pair *p);
+/* Before conflicts_on_incoming(), if the remote broker has sent the message. */
+void conflicts_on_received(struct pair *p, const struct transfer *t);
 /* Call after sender_on_down(). */
 void conflicts_on_remote_down(struct pair *p);
 /* Call one of these two before a message is forwarded. */

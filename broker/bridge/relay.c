@@ -272,6 +272,7 @@ static void forward(struct pair *p, struct transfer *t,
     if (t->origin == SIDE_LOCAL) {
         conflicts_on_outgoing(p, t);
     } else {
+        conflicts_on_received(p, t);
         conflicts_on_incoming(p, t, m->topic);
     }
     if (m->qos > 0) {

@@ -176,11 +176,14 @@ class RepairTest(ConflictCase):
     def test_repairs_end_although_each_crosses_the_next_change(self):
         self.connect(V5, round_trip_s=0.2)
         time.sleep(4)  # the bridge has caught up
-        self.write_both("a")
+        qos_of = {"a": 1, "b": 1, "c": 0}
+        for name in qos_of:
+            self.write_both(name)
         began = time.monotonic()
         for i in range(50):
             time.sleep(max(0, began + (i + 1) * 1.1 - time.monotonic()))
-            self.there.publish("site/v/a", str(i), 1, retain=True)
+            for name, qos in qos_of.items():
+                self.there.publish("site/v/" + name, str(i), qos, retain=True)
             if i == 15:
                 sent = status(self.node)["sent"]
         time.sleep(3)  # a repair would be due
