@@ -182,7 +182,7 @@ void api_retained_get_message(struct request *q)
  * has it [MQTT-3.3.1-6]; subscribers see it. */
 struct clearing {
     struct bytes filter;
-    /* Each topic is visited once, so devices that publish cannot prolong it. */
+    /* Each topic is visited once, however often its device publishes. */
     struct buf after;     /* the topics up to this one are done */
     struct buf round_end; /* the last topic of the current round */
     bool is_last_round;
@@ -290,7 +290,7 @@ static void found(struct request *q, struct job *j)
 {
     struct retained_job *r = (struct retained_job *)j;
     struct clearing *c = q->state;
-    if (!r->cursor.done && r->found < ROUND) {
+    if (!r->cursor.done && r->found < ROUND && r->rows.len < ROUND_BYTES) {
         job_cluster_again(j);
         return;
     }
