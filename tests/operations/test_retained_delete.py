@@ -60,26 +60,29 @@ class RetainedDeleteTest(unittest.TestCase):
         self.assertEqual(self.remaining("state/old/%23"), [])
 
     @deep_only
-    def test_a_deletion_ends_although_devices_publish_faster(self):
-        """The devices send 2,000 values a second, and 1,000 deletions take 0.8 s."""
-        def publish():
-            for first in itertools.cycle(range(0, 4000, 200)):
-                if stop.wait(0.1):
-                    return
-                for n in range(first, first + 200):
-                    self.client.publish(f"state/live/{n}", "x", 0, retain=True)
+    def test_a_deletion_visits_each_topic_once(self):
+        """Otherwise devices that publish faster than the cluster deletes make it endless."""
+        def publish_again():
+            while not stop.is_set():
+                message = device.message(0.2)
+                if message and not message.payload:
+                    deletions.append(message.topic)
+                    device.publish(message.topic, "x", 0, retain=True)
 
-        self.retain([f"state/live/{n}" for n in range(4000)])
         # Cursors among these are too long to be passed whole.
-        self.retain([f"state/old/{n} &%" + "é" * 600 for n in range(3000)])
-        self.cluster.network.delay(self.node.number, 0.4)
-        stop = threading.Event()
-        device = threading.Thread(target=publish)
-        device.start()
-        self.addCleanup(device.join)
+        self.retain(["state/live"] + [f"state/old/{n} &%" + "é" * 600 for n in range(2000)])
+        device = mqtt.Client(self.node.mqtt, version=5, timeout=60, keepalive=0)
+        self.addCleanup(device.close)
+        device.subscribe("state/live")
+        self.cluster.network.delay(self.node.number, 0.2)
+        deletions, stop = [], threading.Event()
+        thread = threading.Thread(target=publish_again)
+        thread.start()
+        self.addCleanup(thread.join)
         self.addCleanup(stop.set)
         self.assertEqual(ctl(self.node, "retained", "delete", "state/#").stdout, "done\n")
-        self.assertEqual(self.remaining("state/old/%23"), [])
+        self.assertEqual(self.remaining("%23"), ["state/live"])
+        self.assertEqual(deletions, ["state/live"])
 
 
 if __name__ == "__main__":

@@ -12,7 +12,8 @@
 
 #define PAYLOAD_SHOWN_MAX (1u << 20)
 #define ROUND             1000u
-#define ROUND_BYTES       (256U << 10) /* of topics */
+/* Of topics. It fits the least send window, so other commits do not wait. */
+#define ROUND_BYTES (64U << 10)
 
 /* ---- rows */
 static void row_put(struct buf *out, const struct machine *m,
