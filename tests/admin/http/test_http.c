@@ -73,7 +73,9 @@ static json_t *call(const struct api *as, const char *method, const char *path,
     char error[API_ERROR_SIZE];
     cr_assert_eq(api_call(as, method, path, body, &r, error), 0, "%s", error);
     cr_assert_eq(r.status, status, "%s %s: %d", method, path, r.status);
-    return r.body;
+    json_t *answer = json_incref(r.body);
+    api_reply_close(&r);
+    return answer;
 }
 
 static void expect(const char *method, const char *path, json_t *body,
