@@ -133,7 +133,9 @@ static void tear_down(void)
     scratch_remove();
 }
 
-TestSuite(snapshot_stream, .init = set_up, .fini = tear_down, .timeout = 60);
+/* One limit for all: Criterion forgets and leaks a running test's limit when
+ * a test with an earlier one starts. */
+TestSuite(snapshot_stream, .init = set_up, .fini = tear_down, .timeout = 200);
 
 static struct snapshot_stream *stream(uint64_t at_least)
 {
@@ -466,7 +468,7 @@ Test(snapshot_stream, the_pause_without_space_doubles_up_to_ten_minutes)
 }
 
 /* In real time, because the kernel measures this wait. */
-Test(snapshot_stream, a_confirmation_may_take_two_minutes, .timeout = 200)
+Test(snapshot_stream, a_confirmation_may_take_two_minutes)
 {
     const char *tier = getenv("AVOCET_TEST_TIER");
     if (tier == NULL || strcmp(tier, "deep") != 0) {
