@@ -12,7 +12,7 @@
 
 #define PAYLOAD_SHOWN_MAX (1u << 20)
 #define ROUND             1000u
-/* Of topics. It fits the least send window, so other commits do not wait. */
+/* Of topics: half of the least send window, which other commits share. */
 #define ROUND_BYTES (64U << 10)
 
 /* ---- rows */
