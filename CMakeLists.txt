@@ -47,6 +47,8 @@ if(NOT SANITIZE)
     message(FATAL_ERROR "jemalloc is required. Run "
       "'deploy/dependencies.sh build', or install libjemalloc-dev.")
   endif()
+  # Before link-time optimisation, the linker sees no call of malloc() and would drop the library.
+  set(allocator -Wl,--push-state,--no-as-needed ${JEMALLOC_LIBRARY} -Wl,--pop-state)
 endif()
 
 # ---- one place for flags: programs and their libraries link `options`, what is

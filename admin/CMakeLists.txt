@@ -33,12 +33,7 @@ set_source_files_properties(http/operations/config_text.c PROPERTIES
   OBJECT_DEPENDS ${example} COMPILE_DEFINITIONS EXAMPLE="${example}")
 
 add_executable(avocetd ${daemon_sources})
-target_link_libraries(avocetd PRIVATE admin_http broker)
-if(NOT SANITIZE)
-  # Before link-time optimisation, the linker sees no call of malloc() and would drop the library.
-  target_link_libraries(avocetd PRIVATE
-    -Wl,--push-state,--no-as-needed ${JEMALLOC_LIBRARY} -Wl,--pop-state)
-endif()
+target_link_libraries(avocetd PRIVATE admin_http broker ${allocator})
 install(TARGETS avocetd RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 
 add_executable(avocetctl avocetctl/cli/avocetctl.c)

@@ -120,10 +120,7 @@ if(NOT SANITIZE MATCHES "thread")
   foreach(file ${unit_sources})
     unit_test(${file})
   endforeach()
-  if(NOT SANITIZE)
-    target_link_libraries(base_test_budget_holes PRIVATE
-      -Wl,--push-state,--no-as-needed ${JEMALLOC_LIBRARY} -Wl,--pop-state)
-  endif()
+  target_link_libraries(base_test_budget_holes PRIVATE ${allocator})
   # These cross durations of several minutes.
   set_tests_properties(cluster_core_test_monitor cluster_snapshot_test_stream PROPERTIES TIMEOUT 400)
   if(SANITIZE OR COVERAGE) # each then takes a minute of CPU time or more, beside other tests
@@ -452,10 +449,7 @@ if(sim_sources)
   add_library(sim_objects OBJECT ${sim_sources})
   target_link_libraries(sim_objects PUBLIC test_support broker)
   add_executable(sim sim/sim_main.c sim/sim_mqtt_rights.c)
-  target_link_libraries(sim PRIVATE sim_objects)
-  if(NOT SANITIZE)
-    target_link_libraries(sim PRIVATE ${JEMALLOC_LIBRARY})
-  endif()
+  target_link_libraries(sim PRIVATE sim_objects ${allocator})
   # Consecutive seeds from AVOCET_TEST_SEED on, in parts, so that all cores have
   # some: 100, and 2,000 more in the deep tier. The time-outs allow for
   # tests/run.sh, which runs these at idle priority.
