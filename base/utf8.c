@@ -22,3 +22,14 @@ size_t utf8_character(const uint8_t *p, size_t left)
                  (p[0] == 0xF0 && p[1] < 0x90) || (p[0] == 0xF4 && p[1] > 0x8F);
     return wrong ? 0 : n;
 }
+
+struct bytes utf8_truncate(struct bytes text, size_t max)
+{
+    if (text.len <= max) {
+        return text;
+    }
+    while (max > 0 && (text.p[max] & 0xC0U) == 0x80U) {
+        max--;
+    }
+    return bytes_of(text.p, max);
+}

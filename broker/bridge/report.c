@@ -1,5 +1,6 @@
 /* A bridge's log lines, metrics and status. */
 #include "base/clock.h"
+#include "base/utf8.h"
 #include "broker/bridge/pair_private.h"
 
 #include <inttypes.h>
@@ -68,11 +69,7 @@ void report_log(struct pair *p, int level, enum side side, const char *text)
 /* The length of the topic's start, without a partial UTF-8 character. */
 static int excerpt_length(struct bytes topic)
 {
-    size_t len = topic.len < TOPIC_MAX ? topic.len : TOPIC_MAX;
-    while (len < topic.len && (topic.p[len] & 0xC0U) == 0x80) {
-        len--;
-    }
-    return (int)len;
+    return (int)utf8_truncate(topic, TOPIC_MAX).len;
 }
 
 void report_incident(struct pair *p, enum incident kind,

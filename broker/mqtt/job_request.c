@@ -1,6 +1,7 @@
 #include "broker/mqtt/job_request.h"
 
 #include "base/text.h"
+#include "base/utf8.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/topic.h"
@@ -215,10 +216,8 @@ static size_t boundary_before(struct bytes text, size_t at)
     if (line != NULL) {
         return (size_t)(line - text.p) + 1;
     }
-    while (at > first && (text.p[at] & 0xC0U) == 0x80U) {
-        at--;
-    }
-    return at;
+    const struct bytes rest = bytes_of(text.p + first, text.len - first);
+    return first + utf8_truncate(rest, TRACE_SLACK_BYTES).len;
 }
 
 /* The text that replaces the bytes from `head` up to `tail`. It keeps the mark,

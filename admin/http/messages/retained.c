@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
 
@@ -225,16 +226,13 @@ static void clear_again(struct request *q, struct job *j)
 
 static void reply_partial(struct request *q, struct bytes after)
 {
-    size_t len = after.len < CURSOR_MAX ? after.len : CURSOR_MAX;
-    while (len < after.len && (after.p[len] & 0xC0U) == 0x80U) {
-        len--; /* to the start of a UTF-8 character */
-    }
     json_t *answer = json_error(
         "SERVICE_UNAVAILABLE",
         "only a part of the messages could be deleted in time; repeat the "
         "request with this cursor to delete the others");
     json_object_set_new(answer, "deleted", json_uint(q->deleted));
-    json_object_set_new(answer, "cursor", json_bytes(bytes_of(after.p, len)));
+    json_object_set_new(answer, "cursor",
+                        json_bytes(utf8_truncate(after, CURSOR_MAX)));
     request_reply(q, 503, answer);
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/discard.h"
+#include "base/utf8.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/typos.h"
 #include "broker/mqtt/unforwarded.h"
@@ -69,11 +70,5 @@ void misaddressed_check_unmatched(struct bytes topic)
 
 struct bytes misaddressed_excerpt(struct bytes topic)
 {
-    size_t len = topic.len < MISADDRESSED_EXCERPT_MAX
-                     ? topic.len
-                     : MISADDRESSED_EXCERPT_MAX;
-    while (len < topic.len && (topic.p[len] & 0xC0U) == 0x80) {
-        len--;
-    }
-    return bytes_of(topic.p, len);
+    return utf8_truncate(topic, MISADDRESSED_EXCERPT_MAX);
 }

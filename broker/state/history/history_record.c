@@ -1,5 +1,6 @@
 #include "broker/state/history/history_record.h"
 
+#include "base/utf8.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/stream_filter.h"
@@ -94,20 +95,9 @@ _Static_assert(FIELDS <= KIND_SHIFT, "each field has a bit in the header");
 
 /* ---- encoding */
 
-static struct bytes cut(struct bytes text, size_t max)
-{
-    if (text.len <= max) {
-        return text;
-    }
-    while (max > 0 && (text.p[max] & 0xC0U) == 0x80U) {
-        max--;
-    }
-    return bytes_of(text.p, max);
-}
-
 struct bytes history_text_cut(struct bytes text)
 {
-    return cut(text, HISTORY_TEXT_MAX);
+    return utf8_truncate(text, HISTORY_TEXT_MAX);
 }
 
 static struct bytes user_property(struct bytes properties, const char *name)
@@ -126,8 +116,8 @@ void history_record_set_properties(struct history_record *record,
                                    struct bytes properties)
 {
     record->dedup_id = user_property(properties, STEP_KEY_PROPERTY);
-    record->traceparent =
-        cut(user_property(properties, "traceparent"), HISTORY_TRACEPARENT_MAX);
+    record->traceparent = utf8_truncate(
+        user_property(properties, "traceparent"), HISTORY_TRACEPARENT_MAX);
 }
 
 /* False if the field is left out. */

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/ground/store/lane_sweeps.h"
@@ -182,10 +183,7 @@ static struct lane *open_retry_lane(struct machine *m, struct group *g,
 /* Ends at a whole UTF-8 character. NULL for an empty text. */
 static char *label_of(struct bytes text)
 {
-    size_t len = text.len < LANE_LABEL_MAX ? text.len : LANE_LABEL_MAX;
-    while (len > 0 && len < text.len && (text.p[len] & 0xC0U) == 0x80U) {
-        len--;
-    }
+    size_t len = utf8_truncate(text, LANE_LABEL_MAX).len;
     return len > 0 ? mem_strndup((const char *)text.p, len) : NULL;
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/text.h"
+#include "base/utf8.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/routing/deliver.h"
@@ -15,14 +16,7 @@
 /* At most PRESENCE_TEXT_MAX bytes, ending between two characters. */
 static struct bytes shortened(struct bytes text)
 {
-    if (text.len <= PRESENCE_TEXT_MAX) {
-        return text;
-    }
-    size_t len = PRESENCE_TEXT_MAX;
-    while (len > 0 && (text.p[len] & 0xC0U) == 0x80U) {
-        len--;
-    }
-    return bytes_of(text.p, len);
+    return utf8_truncate(text, PRESENCE_TEXT_MAX);
 }
 
 /* The inside of a JSON string. A byte that is not UTF-8 becomes U+FFFD. */
