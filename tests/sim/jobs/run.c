@@ -33,7 +33,7 @@ static void draw_keys(struct jobs *j)
     static const uint32_t key_counts[] = {1, 7, 8, 20, 60, 300, 100000};
     static const uint32_t heads[] = {0, 16, 32, 64};
     struct jobs_scenario *s = &j->scenario;
-    s->key_count = ONE_OF(j, key_counts);
+    s->key_count = s->crowded ? 100 : ONE_OF(j, key_counts);
     s->head_max = ONE_OF(j, heads);
     s->skewed = one_in(j, 3);
     s->mixed_sizes = one_in(j, 3);
@@ -101,6 +101,7 @@ static void draw_scenario(struct jobs *j)
         s->strategy = "hash_topic";
         s->prefetch = 1;
         s->longest_ms = 0;
+        s->job_count = JOBS_MAX - 1;
     }
     if (s->ack_timeout_s == 0 && s->longest_ms == JOBS_TIME_MAX_MS) {
         /* A reservation behind such a job violates J7 unless it is recalled. */
@@ -111,7 +112,7 @@ static void draw_scenario(struct jobs *j)
     draw_keys(j);
     if (s->trouble == TROUBLE_UPGRADE) {
         s->old_level = one_in(j, 2) ? 2 : 3;
-    } else {
+    } else if (!s->crowded) {
         draw_limits(j);
     }
     if (s->trouble == TROUBLE_NONE && one_in(j, 2)) {
@@ -133,7 +134,7 @@ static void draw_consumers(struct jobs *j)
         c->kind = (enum consumer_kind)sim_below(j->sim, CONSUMER_KINDS);
         bool answers =
             j->scenario.steps || j->scenario.trouble == TROUBLE_FAILING;
-        if (answers && c->kind == CONSUMER_EARLY) {
+        if ((answers && c->kind == CONSUMER_EARLY) || j->scenario.crowded) {
             c->kind = CONSUMER_SERIAL;
         }
         c->persistent = one_in(j, 2);
