@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/log.h"
+#include "base/planted.h"
 #include "base/report/mistake.h"
 #include "broker/limits/redirects.h"
 #include "broker/session/control/connect.h"
@@ -96,6 +97,15 @@ bool apart_takes(const struct session *s, bool clean_start, bool has_will)
            s->expiry_s == 0 && !is_redirected;
 }
 
+/* Only for a planted bug. */
+static void acknowledge_uncommitted(struct session *s)
+{
+    const struct publisher *p = s->publisher;
+    for (uint32_t n = p != NULL ? p->tail - p->head : 0; n > 0; n--) {
+        acks_answer(s, p->head, REASON_SUCCESS);
+    }
+}
+
 /* So that they find a healthy node. `closed`: the registry has forgotten those
  * who stay. */
 static void send_away(struct session_host *h, bool all, bool closed)
@@ -110,6 +120,9 @@ static void send_away(struct session_host *h, bool all, bool closed)
             continue; /* it is about to be let in */
         }
         if (all || s->state == SESSION_OPENING || !may_stay(s, closed)) {
+            if (PLANTED(answer_in_minority)) {
+                acknowledge_uncommitted(s);
+            }
             note_redirect(s);
             session_end(s, all ? REASON_USE_ANOTHER_SERVER : apart_reason(s));
             gone++;

@@ -3,7 +3,6 @@
 #include "base/counter.h"
 #include "base/discard.h"
 #include "base/mem.h"
-#include "base/planted.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
@@ -88,8 +87,6 @@ static void batch_lost(struct session_host *h, const struct exchange_batch *b)
             counter_add(COUNTER_DELIVERY_DROPPED_NODE_LOST, 1);
             discard_note(COUNTER_DELIVERY_DROPPED_NODE_LOST,
                          bytes_str("shared group handover"), 1);
-        } else if (s != NULL && PLANTED(answer_in_minority)) {
-            acks_answer(s, b->waiters[i].slot, REASON_SUCCESS);
         } else if (s != NULL) {
             session_end(s, REASON_SERVER_BUSY);
         }
