@@ -130,6 +130,8 @@
 #define JOB_TRACE_LEVEL 5U
 /* No record stops a refill, and a dead letter at QoS 0 can be replayed. */
 #define REFILL_ISOLATION_LEVEL 5U
+/* The clocks may return to their time before any of the last steps. */
+#define CLOCK_STEPS_LEVEL 5U
 /* A group or member that stays due holds up no other in EXPIRE. */
 #define TIMER_ISOLATION_LEVEL 5U
 /* A session's waiting messages skip the packet ids that are in use too. */

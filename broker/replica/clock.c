@@ -22,11 +22,15 @@ struct cluster_calendar replica_clock_calendar(void *ctx, uint64_t now_ms)
         return (struct cluster_calendar){0};
     }
     const struct machine_clock *c = machine_clock(r->machine);
-    return (struct cluster_calendar){
+    struct cluster_calendar calendar = {
         .skew_ms = c->calendar.skew_ms,
         .holds_outage = c->held_outage_at_ms != 0,
-        .setbacks_ms = {machine_clock_setback(c, now_ms),
-                        machine_clock_last_setback(c, now_ms)}};
+        .setbacks_ms = {machine_clock_setback(c, now_ms)}};
+    _Static_assert(CLOCK_STEPS_KEPT < CLUSTER_SETBACKS_MAX, "all sums fit");
+    for (size_t i = 1; i <= CLOCK_STEPS_KEPT; i++) {
+        calendar.setbacks_ms[i] = -machine_clock_last_steps(c, i, now_ms);
+    }
+    return calendar;
 }
 
 void replica_clock_changed(struct bytes name, struct bytes value)

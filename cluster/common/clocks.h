@@ -7,10 +7,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define CLUSTER_SETBACKS_MAX 5
+
 struct cluster_calendar {
     int64_t skew_ms; /* calendar - cluster time */
-    /* How far the clocks were recently set back: in all, and the last time. */
-    int64_t setbacks_ms[2];
+    /* How far the clocks were set back from times that they recently showed.
+     * Elements that are not positive are ignored. */
+    int64_t setbacks_ms[CLUSTER_SETBACKS_MAX];
     bool holds_outage; /* an earlier outage awaits confirmation */
 };
 

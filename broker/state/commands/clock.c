@@ -15,6 +15,7 @@
 #include "broker/state/model/machine_internal.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 static void store_setting(struct machine *m, const char *name,
                           struct buf *value)
@@ -206,12 +207,26 @@ static void step(struct machine *m, int64_t step_ms)
 
 /* A step back that goes beyond recent adjustments is not their correction, so
  * all of it may be undone later. After a larger step forward, the clocks may
- * return to either time: the sum has the older one, last_step_ms the other. */
+ * return to either time: the sum has the older one, last_steps_ms the other. */
 static int64_t add_step(int64_t recent_ms, int64_t step_ms)
 {
     int64_t sum_ms = recent_ms + step_ms;
     bool adjusted = recent_ms > 0 && recent_ms <= ADJUSTMENT_MAX_MS;
     return adjusted && sum_ms < -CALENDAR_STEP_MIN_MS ? step_ms : sum_ms;
+}
+
+static void remember_step(struct machine *m, int64_t step_ms)
+{
+    struct machine_clock *c = &m->clock;
+    const uint64_t now_ms = m->at.stamp_ms;
+    if (m->at.level >= CLOCK_STEPS_LEVEL) {
+        for (size_t i = CLOCK_STEPS_KEPT - 1; i > 0; i--) {
+            c->last_steps_ms[i] =
+                machine_clock_last_steps(c, i, now_ms) + step_ms;
+        }
+    }
+    c->last_steps_ms[0] = step_ms;
+    c->recent_ms = add_step(machine_clock_recent(c, now_ms), step_ms);
 }
 
 static void observe(struct machine *m, const struct command_clock *seen)
@@ -227,9 +242,7 @@ static void observe(struct machine *m, const struct command_clock *seen)
     }
     /* The first step corrects what an older version left. No clock was set. */
     if (c->observed && step_ms != 0) {
-        c->last_step_ms = step_ms;
-        c->recent_ms =
-            add_step(machine_clock_recent(c, m->at.stamp_ms), step_ms);
+        remember_step(m, step_ms);
     }
     step(m, step_ms);
     /* A cron schedule waits for its next date, but not for months. If the
@@ -247,7 +260,7 @@ static void confirm(struct machine *m)
     uint64_t outage_at_ms = c->held_outage_at_ms;
     step(m, c->held_ms);
     c->recent_ms = 0;
-    c->last_step_ms = 0;
+    memset(c->last_steps_ms, 0, sizeof c->last_steps_ms);
     if (outage_at_ms != 0) {
         c->calendar.outage_at_ms = outage_at_ms;
         c->calendar.outage_ms = (uint64_t)c->sweep.step_ms;

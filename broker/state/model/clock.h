@@ -14,6 +14,9 @@
 #define FROZEN_SETTING "frozen"
 #define FROZEN_VALUE   "0"
 
+/* Clocks that are set one by one can move the calendar in several steps. */
+#define CLOCK_STEPS_KEPT 4
+
 struct machine;
 
 /* Stored deadlines that a step of the calendar has yet to move. */
@@ -29,7 +32,9 @@ struct machine_clock {
     bool observed; /* a leader has compared the calendar with the clocks */
     struct calendar calendar;
     int64_t recent_ms; /* see machine_clock_recent() */
-    int64_t last_step_ms;
+    /* Element i is the sum of the last i + 1 steps. Below CLOCK_STEPS_LEVEL,
+     * only the first is set. */
+    int64_t last_steps_ms[CLOCK_STEPS_KEPT];
     uint64_t stepped_ms; /* cluster time of the last step */
     int64_t held_ms;     /* a jump forward that awaits confirmation; 0: none */
     uint64_t held_outage_at_ms; /* cluster time; 0: it jumped while running */
@@ -48,9 +53,10 @@ int64_t machine_clock_recent(const struct machine_clock *c, uint64_t now_ms);
  * their correction, and no elapsed time. */
 int64_t machine_clock_setback(const struct machine_clock *c, uint64_t now_ms);
 
-/* The same of the last step alone, which may not have undone an earlier one. */
-int64_t machine_clock_last_setback(const struct machine_clock *c,
-                                   uint64_t now_ms);
+/* The sum of the last `count` steps, or 0 if there has been none for
+ * CALENDAR_JUMP_MAX_MS. `count` is 1 to CLOCK_STEPS_KEPT. */
+int64_t machine_clock_last_steps(const struct machine_clock *c, size_t count,
+                                 uint64_t now_ms);
 
 /* Does this step need an operator's confirmation? */
 static inline bool machine_clock_holds_step(const struct machine_clock *c,

@@ -138,3 +138,36 @@ Test(clock, a_longer_step_may_be_a_mistake)
 {
     cr_assert_eq(recent_after_steps(60001), 60001 - HOUR_MS);
 }
+
+/* An hour forward, and then ten hours back in two steps. */
+static const struct machine_clock *after_a_split_step(void)
+{
+    apply_clock(CLOCK_OBSERVE, HOUR_MS);
+    apply_clock(CLOCK_OBSERVE, -2 * HOUR_MS);
+    apply_clock(CLOCK_OBSERVE, -9 * HOUR_MS);
+    return machine_clock(f->m[0]);
+}
+
+Test(clock, the_last_steps_are_summed_for_30_days)
+{
+    f->at.level = CLOCK_STEPS_LEVEL;
+    const struct machine_clock *c = after_a_split_step();
+    const uint64_t end_ms = f->at.stamp_ms + CALENDAR_JUMP_MAX_MS;
+    cr_assert_eq(machine_clock_last_steps(c, 1, end_ms - 1), -7 * HOUR_MS);
+    cr_assert_eq(machine_clock_last_steps(c, 2, end_ms - 1), -10 * HOUR_MS);
+    cr_assert_eq(machine_clock_last_steps(c, 3, end_ms - 1), -9 * HOUR_MS);
+    f->at.stamp_ms = end_ms;
+    apply_clock(CLOCK_OBSERVE, -8 * HOUR_MS);
+    cr_assert_eq(machine_clock_last_steps(c, 2, end_ms), HOUR_MS);
+}
+
+Test(clock, an_older_level_stores_only_the_last_step)
+{
+    const struct machine_clock *c = after_a_split_step();
+    cr_assert_eq(machine_clock_last_steps(c, 1, f->at.stamp_ms), -7 * HOUR_MS);
+    cr_assert_eq(machine_clock_last_steps(c, 2, f->at.stamp_ms), 0);
+    struct buf value = {0};
+    machine_clock_encode(&value, &(struct machine_clock){.last_steps_ms = {1}});
+    cr_assert_eq(value.len, 50, "the size that version 0.4.0 writes");
+    buf_close(&value);
+}
