@@ -89,8 +89,9 @@ class KeyTest(KeyCase):
         wait_until(lambda: [len(m.got) for m in members[1:]] == [11 * n for n in keys[1:]], 60,
                    "the other members have all their jobs")
         wait_until(lambda: self.call(group, "/keys")["blocked"] == keys[0], 10, "its keys")
-        self.assertEqual({(row["blocked"], row["clientid"])
-                          for row in self.call(group, "/keys")["data"]}, {("member", "m0")})
+        wait_until(lambda: {(row["blocked"], row["clientid"])
+                            for row in self.call(group, "/keys")["data"]} == {("member", "m0")},
+                   10, "the other members' last acknowledgements")
 
     def test_failing_keys_back_off_by_default(self):
         for prefix, name in (("$queue", "spin"), ("$share/g", "loop")):
