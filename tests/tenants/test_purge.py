@@ -1,4 +1,5 @@
 """avocetctl tenants purge deletes what one tenant holds, and nothing else."""
+import concurrent.futures
 import itertools
 import json
 import os
@@ -44,6 +45,15 @@ class Purge(TeamsCase):
             self.assertIsNone(send(connect(self.node, user), topics, retain=True))
         self.check_purge("b", "retained", 300)
         self.assertEqual(self.use("a")["retained"], 300)
+
+    def test_delayed_messages_that_end_during_the_purge_are_no_error(self):
+        self.start()
+        client = connect(self.node, "b")
+        for _ in range(20):
+            self.assertIsNone(send(client, ["$delayed/3600/b"] * 300))
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            answers = list(pool.map(lambda _: self.purge("b", "delayed"), range(4)))
+        self.assertEqual(sum(answer["deleted"] for answer in answers), 6000)
 
     def check_purge(self, name, resource, count):
         wait_until(lambda: self.purge(name, resource, "--dry-run") == {"would_delete": count},

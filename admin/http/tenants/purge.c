@@ -292,7 +292,9 @@ static void deleted(struct request *q, struct job *j)
                        "and retry");
         return;
     }
-    if (s->status != 0 || s->reason >= REASON_UNSPECIFIED) {
+    /* A delayed message may have fired or been cancelled since the scan. */
+    if (s->status != 0 || (s->reason >= REASON_UNSPECIFIED &&
+                           s->reason != REASON_PACKET_ID_NOT_FOUND)) {
         request_unconfirmed(q);
         return;
     }
