@@ -198,8 +198,8 @@ static bool may_be_outdated(const struct pair *p, const struct conflict *c)
 
 /* ---- messages */
 
-/* A pause after the local value shows that no older remote value follows. So a
- * value that arrives after it has replaced the local one on both brokers. */
+/* A pause that outlasts the local value's upload shows that no older remote
+ * value follows. So a later one has replaced it on both brokers. */
 void conflicts_on_received(struct pair *p, const struct transfer *t)
 {
     struct conflicts *all = &p->conflicts;
@@ -270,7 +270,7 @@ void conflicts_on_accepted(struct pair *p, const struct transfer *t)
     if (c != NULL && is_repair && c->is_repaired && !may_cross) {
         forget(all, c); /* or the next remote change would be a conflict */
     } else if (c != NULL) {
-        c->late_until_ms = is_in_burst ? p->now_ms + LATE_MS : 0;
+        c->late_until_ms = p->now_ms + (is_in_burst ? LATE_MS : 0);
         set_value(all, c, SIDE_LOCAL, t->message);
         c->passed_ms[SIDE_LOCAL] = sent_ms;
         c->local_is_last = true;

@@ -77,6 +77,23 @@ class RepairTest(ConflictCase):
         self.there.publish("site/v/99", "third", 1, retain=True)
         self.expect_third_value("site/v/99")
 
+    @tier.deep_only
+    def test_a_pause_during_a_slow_upload_does_not_end_the_conflict(self):
+        self.hub = self.start("max_inflight_messages 5")
+        self.link = self.own(Link(self.hub.mqtt, round_trip_s=0.3, bits_per_s=1e6))
+        self.node = self.start_bridge(self.link.port, "topic # both 1 v/ site/v/", V5)
+        self.here, self.there = self.client(self.node.mqtt), self.client(self.hub.mqtt)
+        time.sleep(4)  # the bridge has caught up
+        self.there.publish("site/v/a", "first", 1, retain=True)
+        time.sleep(0.3)
+        self.here.publish("v/a", "x" * 170_000, 1, retain=True)  # the upload takes 1.4 s
+        time.sleep(1.15)
+        self.there.publish("site/v/a", "second", 1, retain=True)
+        self.send_events(35)
+        self.there.publish("site/v/a", "third", 1, retain=True)
+        self.await_status(self.node, received=38)
+        self.await_equal(self.differences, set(), 30)
+
     def lose_the_repair(self):
         self.link.silent = True
         time.sleep(7)  # a repair is due
