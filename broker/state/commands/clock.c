@@ -219,11 +219,10 @@ static void remember_step(struct machine *m, int64_t step_ms)
 {
     struct machine_clock *c = &m->clock;
     const uint64_t now_ms = m->at.stamp_ms;
-    if (m->at.level >= CLOCK_STEPS_LEVEL) {
-        for (size_t i = CLOCK_STEPS_KEPT - 1; i > 0; i--) {
-            c->last_steps_ms[i] =
-                machine_clock_last_steps(c, i, now_ms) + step_ms;
-        }
+    const bool continues = m->at.level >= CLOCK_STEPS_LEVEL &&
+                           now_ms < c->stepped_ms + CLOCK_STEP_GAP_MS;
+    for (size_t i = CLOCK_STEPS_KEPT - 1; i > 0; i--) {
+        c->last_steps_ms[i] = continues ? c->last_steps_ms[i - 1] + step_ms : 0;
     }
     c->last_steps_ms[0] = step_ms;
     c->recent_ms = add_step(machine_clock_recent(c, now_ms), step_ms);

@@ -14,8 +14,11 @@
 #define FROZEN_SETTING "frozen"
 #define FROZEN_VALUE   "0"
 
-/* Clocks that are set one by one can move the calendar in several steps. */
-#define CLOCK_STEPS_KEPT 4
+/* Clocks that are set one by one can move the calendar in several steps. A
+ * step after a longer gap is a new change. It forgets the earlier steps, which
+ * would otherwise be subtracted from a real outage. */
+#define CLOCK_STEPS_KEPT  4
+#define CLOCK_STEP_GAP_MS 600000U
 
 struct machine;
 
@@ -32,8 +35,8 @@ struct machine_clock {
     bool observed; /* a leader has compared the calendar with the clocks */
     struct calendar calendar;
     int64_t recent_ms; /* see machine_clock_recent() */
-    /* Element i is the sum of the last i + 1 steps. Below CLOCK_STEPS_LEVEL,
-     * only the first is set. */
+    /* Element i is the sum of up to i + 1 last steps of one change, or 0.
+     * Below CLOCK_STEPS_LEVEL, only the first is set. */
     int64_t last_steps_ms[CLOCK_STEPS_KEPT];
     uint64_t stepped_ms; /* cluster time of the last step */
     int64_t held_ms;     /* a jump forward that awaits confirmation; 0: none */
@@ -53,7 +56,7 @@ int64_t machine_clock_recent(const struct machine_clock *c, uint64_t now_ms);
  * their correction, and no elapsed time. */
 int64_t machine_clock_setback(const struct machine_clock *c, uint64_t now_ms);
 
-/* The sum of the last `count` steps, or 0 if there has been none for
+/* last_steps_ms[count - 1], or 0 if there has been no step for
  * CALENDAR_JUMP_MAX_MS. `count` is 1 to CLOCK_STEPS_KEPT. */
 int64_t machine_clock_last_steps(const struct machine_clock *c, size_t count,
                                  uint64_t now_ms);

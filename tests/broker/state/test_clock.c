@@ -156,9 +156,21 @@ Test(clock, the_last_steps_are_summed_for_30_days)
     cr_assert_eq(machine_clock_last_steps(c, 1, end_ms - 1), -7 * HOUR_MS);
     cr_assert_eq(machine_clock_last_steps(c, 2, end_ms - 1), -10 * HOUR_MS);
     cr_assert_eq(machine_clock_last_steps(c, 3, end_ms - 1), -9 * HOUR_MS);
-    f->at.stamp_ms = end_ms;
+    cr_assert_eq(machine_clock_last_steps(c, 2, end_ms), 0);
+}
+
+Test(clock, a_step_after_ten_minutes_forgets_the_earlier_ones)
+{
+    f->at.level = CLOCK_STEPS_LEVEL;
+    const struct machine_clock *c = after_a_split_step();
+    f->at.stamp_ms += CLOCK_STEP_GAP_MS - 1;
     apply_clock(CLOCK_OBSERVE, -8 * HOUR_MS);
-    cr_assert_eq(machine_clock_last_steps(c, 2, end_ms), HOUR_MS);
+    cr_assert_eq(machine_clock_last_steps(c, 2, f->at.stamp_ms), -6 * HOUR_MS);
+    f->at.stamp_ms += CLOCK_STEP_GAP_MS;
+    apply_clock(CLOCK_OBSERVE, -7 * HOUR_MS);
+    for (size_t count = 1; count <= CLOCK_STEPS_KEPT; count++) {
+        cr_assert_geq(machine_clock_last_steps(c, count, f->at.stamp_ms), 0);
+    }
 }
 
 Test(clock, an_older_level_stores_only_the_last_step)
