@@ -171,8 +171,10 @@ class SectorTest(unittest.TestCase):
 
     @tier.deep_only
     def test_in_the_log(self):
-        file = self.prepare("log", jobs("job", 1000, 5000))
-        self.assert_costs(root_page(file, b"entries"), 0)
+        file = self.prepare("log", jobs("job", 3000, 2500))
+        root = root_page(file, b"entries")
+        self.assertNotEqual(first_leaf(file, root), root, "the root must hold no entries")
+        self.assert_costs(root, 0)
         self.assert_costs(main_page(file), 0)
         report, lost = self.salvage(file.rindex(self.sent[100]))
         self.assertLessEqual(lost, 20)  # one log entry
