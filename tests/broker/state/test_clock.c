@@ -175,6 +175,7 @@ Test(clock, a_step_after_ten_minutes_forgets_the_earlier_ones)
 
 Test(clock, an_older_level_stores_only_the_last_step)
 {
+    ONLY_BELOW(CLOCK_STEPS_LEVEL);
     const struct machine_clock *c = after_a_split_step();
     cr_assert_eq(machine_clock_last_steps(c, 1, f->at.stamp_ms), -7 * HOUR_MS);
     cr_assert_eq(machine_clock_last_steps(c, 2, f->at.stamp_ms), 0);
