@@ -17,9 +17,14 @@ uint64_t machine_date(const struct machine *m)
     return calendar_date(m->clock.calendar, m->at.stamp_ms);
 }
 
+static bool stepped_recently(const struct machine_clock *c, uint64_t now_ms)
+{
+    return now_ms < c->stepped_ms + CALENDAR_JUMP_MAX_MS;
+}
+
 int64_t machine_clock_recent(const struct machine_clock *c, uint64_t now_ms)
 {
-    return now_ms < c->stepped_ms + CALENDAR_JUMP_MAX_MS ? c->recent_ms : 0;
+    return stepped_recently(c, now_ms) ? c->recent_ms : 0;
 }
 
 int64_t machine_clock_setback(const struct machine_clock *c, uint64_t now_ms)
@@ -32,8 +37,7 @@ int64_t machine_clock_last_steps(const struct machine_clock *c, size_t count,
                                  uint64_t now_ms)
 {
     assert(count >= 1 && count <= CLOCK_STEPS_KEPT);
-    bool recent = now_ms < c->stepped_ms + CALENDAR_JUMP_MAX_MS;
-    return recent ? c->last_steps_ms[count - 1] : 0;
+    return stepped_recently(c, now_ms) ? c->last_steps_ms[count - 1] : 0;
 }
 
 void machine_clock_encode(struct buf *out, const struct machine_clock *c)
