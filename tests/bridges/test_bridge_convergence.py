@@ -9,9 +9,9 @@ from uplink import Link
 
 
 class ConflictCase(BridgeCase):
-    def connect(self, *lines, round_trip_s=0.02, hub=()):
+    def connect(self, *lines, round_trip_s=0.02, bits_per_s=None, hub=()):
         self.hub = self.start(*hub)
-        self.link = self.own(Link(self.hub.mqtt, round_trip_s=round_trip_s))
+        self.link = self.own(Link(self.hub.mqtt, round_trip_s, bits_per_s))
         self.node = self.start_bridge(self.link.port, "topic # both 1 v/ site/v/", *lines)
         self.here, self.there = self.client(self.node.mqtt), self.client(self.hub.mqtt)
 

@@ -79,10 +79,7 @@ class RepairTest(ConflictCase):
 
     @tier.deep_only
     def test_a_pause_during_a_slow_upload_does_not_end_the_conflict(self):
-        self.hub = self.start("max_inflight_messages 5")
-        self.link = self.own(Link(self.hub.mqtt, round_trip_s=0.3, bits_per_s=1e6))
-        self.node = self.start_bridge(self.link.port, "topic # both 1 v/ site/v/", V5)
-        self.here, self.there = self.client(self.node.mqtt), self.client(self.hub.mqtt)
+        self.connect(V5, round_trip_s=0.3, bits_per_s=1e6, hub=["max_inflight_messages 5"])
         time.sleep(4)  # the bridge has caught up
         self.there.publish("site/v/a", "first", 1, retain=True)
         time.sleep(0.3)
