@@ -318,18 +318,29 @@ bool topic_filter_joins(const struct topic_filter *t)
 static_assert((TOPIC_DELAY_ABSOLUTE_FROM - 1) * 1000 <= TOPIC_DELAY_MAX_MS,
               "the largest number of seconds is within the limit");
 
-/* A duration or a UNIX time, and after a ';' the schedule's parameters. */
-static bool parse_delay(struct bytes s, struct topic_publish *out)
+/* A duration or a UNIX time, and after a ';' the schedule's parameters.
+ * Returns NULL, or the error. */
+static const char *parse_delay(struct bytes s, struct topic_publish *out)
 {
     const uint8_t *end = s.len > 0 ? memchr(s.p, ';', s.len) : NULL;
     size_t len = end != NULL ? (size_t)(end - s.p) : s.len;
     if (!schedule_parse_duration(bytes_of(s.p, len), &out->delay)) {
-        return false;
+        return "invalid delay; use whole seconds or units without a sign, "
+               "such as 900 or 15m, or 1500ms";
     }
     bool has_unit = s.p[len - 1] > '9';
     out->absolute = !has_unit && out->delay >= TOPIC_DELAY_ABSOLUTE_FROM * 1000;
-    return (out->absolute || out->delay <= TOPIC_DELAY_MAX_MS) &&
-           (end == NULL || schedule_take_words(out, skip(s, len + 1)));
+    if (!out->absolute && out->delay > TOPIC_DELAY_MAX_MS) {
+        return "the delay is longer than ten years";
+    }
+    if (end == NULL || schedule_take_words(out, skip(s, len + 1))) {
+        return NULL;
+    }
+    return out->id.p != NULL && !schedule_id_valid(out->id)
+               ? "invalid id; a name has 1 to 64 bytes, and none of /;+#"
+               : "invalid parameter after the delay; give each at most once: "
+                 "id=NAME, once (needs id), every=SECONDS, times=N and "
+                 "until=UNIX-TIME (both need every)";
 }
 
 bool topic_is_system(struct bytes topic)
@@ -359,6 +370,29 @@ static bool is_reserved(struct bytes topic)
            topic_is_system(topic);
 }
 
+/* Returns NULL, or the error. */
+static const char *parse_delayed(struct topic_publish *out, struct bytes topic)
+{
+    struct bytes delay = {0};
+    struct bytes rest = {0};
+    if (!split_first(topic, &delay, &rest) ||
+        !split_first(rest, &delay, &rest) || rest.len == 0) {
+        return "the delay or the topic is missing; use $delayed/DELAY/TOPIC";
+    }
+    const char *error = parse_delay(delay, out);
+    if (error != NULL) {
+        return error;
+    }
+    if (!topic_name_valid(rest) || is_reserved(rest) ||
+        first_level_is(rest, "$delayed")) {
+        return "the topic after the delay must have no wildcard, and must not "
+               "begin with $queue, $share, $delayed or $SYS";
+    }
+    out->kind = TOPIC_DELAYED;
+    out->topic = rest;
+    return NULL;
+}
+
 int topic_publish_parse(struct topic_publish *out, struct bytes topic)
 {
     *out = (struct topic_publish){.kind = TOPIC_PLAIN, .topic = topic};
@@ -375,19 +409,14 @@ int topic_publish_parse(struct topic_publish *out, struct bytes topic)
     if (!first_level_is(topic, "$delayed")) {
         return 0;
     }
-    struct bytes word = {0};
-    struct bytes rest = {0};
-    if (!split_first(topic, &word, &rest) || !split_first(rest, &word, &rest) ||
-        !parse_delay(word, out)) {
-        return -REASON_TOPIC_NAME_INVALID;
-    }
-    if (!topic_name_valid(rest) || is_reserved(rest) ||
-        first_level_is(rest, "$delayed")) {
-        return -REASON_TOPIC_NAME_INVALID;
-    }
-    out->kind = TOPIC_DELAYED;
-    out->topic = rest;
-    return 0;
+    return parse_delayed(out, topic) == NULL ? 0 : -REASON_TOPIC_NAME_INVALID;
+}
+
+const char *topic_delayed_error(struct bytes topic)
+{
+    struct topic_publish parsed = {0};
+    return first_level_is(topic, "$delayed") ? parse_delayed(&parsed, topic)
+                                             : NULL;
 }
 
 struct bytes topic_intended(struct bytes topic)

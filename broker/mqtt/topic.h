@@ -74,6 +74,9 @@ struct topic_publish {
  * digits, too many, a wrong schedule, no topic, nested, wildcard, a reserved
  * target). */
 int topic_publish_parse(struct topic_publish *out, struct bytes topic);
+/* Why topic_publish_parse() refuses this $delayed topic, as static text for the
+ * publisher. NULL for a valid one, and for any other topic. */
+const char *topic_delayed_error(struct bytes topic);
 /* The topic after all prefixes $queue/, $share/NAME/ and $delayed/ANYTHING/.
  * Empty if there is no such prefix, or no topic, or it begins with '$'. */
 struct bytes topic_intended(struct bytes topic);

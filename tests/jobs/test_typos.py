@@ -158,6 +158,19 @@ class TypoTest(UndeliveredCase):
         self.assertIn("only for subscribing", str(step(shop, "$queue/jobs").body))
         self.assertIn("900 or 15m", str(step(shop, "$delayed/soon/jobs").body))
 
+    def test_a_refusal_names_the_wrong_part_of_a_delayed_topic(self):
+        shop = self.connect()
+        for topic, cause in (("$delayed/-5ms/jobs", "invalid delay"),
+                             ("$delayed/3661d/jobs", "ten years"),
+                             ("$delayed/5;id=/jobs", "invalid id"),
+                             (f"$delayed/5;id={'x' * 65}/jobs", "1 to 64 bytes"),
+                             ("$delayed/5;id=a;evry=5/jobs", "invalid parameter"),
+                             ("$delayed/5", "is missing"),
+                             ("$delayed/5/$queue/jobs", "must not begin with")):
+            self.assertIn(cause, str(step(shop, topic).body))
+            answer = self.call(400, "POST", "/publish", {"topic": topic, "payload": "x"})
+            self.assertIn(cause, str(answer))
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -57,9 +57,12 @@ static const char *parse_topic(struct topic_publish *t, struct bytes topic,
     if (topic.len == 0) {
         return "topic is required";
     }
-    if (topic_name_check(topic) != 0 || topic_publish_parse(t, topic) != 0) {
-        return "invalid topic: it has a wildcard or a control character, is "
-               "too long, or is not of the form $delayed/SECONDS/TOPIC";
+    if (topic_name_check(topic) != 0) {
+        return "invalid topic: it has a wildcard or a control character, or is "
+               "too long";
+    }
+    if (topic_publish_parse(t, topic) != 0) {
+        return topic_delayed_error(topic);
     }
     if (t->kind == TOPIC_RESERVED ||
         (limits->events_reserved && topic_is_brokers(t->topic))) {

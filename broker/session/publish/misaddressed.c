@@ -23,14 +23,9 @@ static const char *error_of(const struct publishing *w)
         return "a bridge could not forward it; the log has the cause";
     }
     const char *refusal = host_state(w->session->host)->refusal;
-    if (refusal != NULL) {
-        return refusal;
-    }
-    return topic_starts_with(w->packet.topic, "$delayed")
-               ? "use $delayed/DELAY[;PARAMETER=VALUE]/TOPIC, with a delay "
-                 "such as 900 or 15m, and a topic without $queue or $share"
-               : "$queue and $share are only for subscribing; publish to the "
-                 "topic without this prefix";
+    return refusal != NULL ? refusal
+                           : "$queue and $share are only for subscribing; "
+                             "publish to the topic without this prefix";
 }
 
 bool misaddressed_redirect(struct publishing *w)

@@ -130,6 +130,7 @@ static bool may_be_published(struct publishing *w)
     struct session *s = w->session;
     struct bytes topic = w->packet.topic;
     if (topic.p[0] == '$' && topic_publish_parse(&w->topic, topic) != 0) {
+        host_state(s->host)->refusal = topic_delayed_error(topic);
         return false;
     }
     if (w->topic.kind == TOPIC_DELAYED &&

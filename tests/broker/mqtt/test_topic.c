@@ -383,7 +383,9 @@ Test(topic, malformed_delays_are_refused)
         struct topic_publish p;
         cr_assert_eq(topic_publish_parse(&p, bytes_str(bad[i])),
                      -REASON_TOPIC_NAME_INVALID, "%s", bad[i]);
+        cr_assert_eq(topic_delayed_error(bytes_str(bad[i])) != NULL, i > 0);
     }
+    cr_assert_null(topic_delayed_error(bytes_str("$delayed/5;id=a/t")));
 }
 
 Test(topic, levels_are_counted)
