@@ -58,6 +58,27 @@ as_root() {
     fi
 }
 
+# A new machine often runs its own apt at first, which holds the locks.
+lock_wait_s=600
+
+# apt's own time-out does not apply to the lock of the package lists.
+apt_update() {
+    local output deadline=$((SECONDS + lock_wait_s))
+    until output=$(as_root env LC_ALL=C apt-get -qq update 2>&1); do
+        if [[ $output != *"Could not get lock"* ]] || [ $SECONDS -ge $deadline ]; then
+            die "$output"
+        fi
+        say "waiting for another apt process"
+        sleep 10
+    done
+    [ -z "$output" ] || echo "$output" >&2
+}
+
+apt_install() {
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends \
+        -o DPkg::Lock::Timeout=$lock_wait_s "$@" >/dev/null
+}
+
 installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
 is_good_version() { dpkg --compare-versions "$1" ge 0.22.1 && dpkg --compare-versions "$1" lt 0.23; }
@@ -119,7 +140,7 @@ enable_backports() {
         printf '%s\n' "$entry" | grep '^deb ' |
             as_root tee /etc/apt/sources.list.d/avocet-backports.list >/dev/null
     fi
-    as_root apt-get -qq update
+    apt_update
 }
 
 refuse() {
@@ -149,8 +170,7 @@ install_raft() {
         enable_backports
         from=(-t "$codename-backports")
     fi
-    as_root env DEBIAN_FRONTEND=noninteractive \
-        apt-get -qq install -y --no-install-recommends "${from[@]}" libraft-dev >/dev/null
+    apt_install "${from[@]}" libraft-dev
     raft_is_good || refuse "libraft 0.22.1 could not be installed: see 'apt-cache policy libraft-dev'"
 }
 
@@ -166,10 +186,9 @@ install_missing() {
     wanted=("${missing[@]}")
     raft_is_good || wanted+=(libraft-dev)
     say "installing: ${wanted[*]}"
-    as_root apt-get -qq update
+    apt_update
     if [ ${#missing[@]} -gt 0 ]; then
-        as_root env DEBIAN_FRONTEND=noninteractive \
-            apt-get -qq install -y --no-install-recommends "${missing[@]}" >/dev/null
+        apt_install "${missing[@]}"
     fi
     install_raft
 }

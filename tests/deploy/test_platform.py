@@ -61,6 +61,16 @@ class PlatformTest(unittest.TestCase):
     def test_the_scripts_refuse_32_bits(self):
         self.assertIn("needs a 64-bit system", self.refusal_of_dependencies({"getconf": "echo 32"}))
 
+    def test_the_scripts_wait_for_another_apt_process(self):
+        apt = f"""echo "$*" >>{self.dir}/calls
+            [ "$2" = update ] || {{ echo "$*" >&2; exit 1; }}
+            [ -e {self.dir}/slept ] || {{ echo 'E: Could not get lock' >&2; exit 100; }}"""
+        (self.dir / "env").symlink_to(shutil.which("env"))
+        self.assertIn("DPkg::Lock::Timeout", self.refusal_of_dependencies({
+            "sed": "echo trixie", "id": "echo 0", "dpkg-query": "exit 1", "grep": "exit 1",
+            "sleep": f": >{self.dir}/slept", "apt-get": apt}))
+        self.assertEqual((self.dir / "calls").read_text().count("update"), 2)
+
     def test_cmake_refuses_the_libraft_of_ubuntu(self):
         (self.dir / "raft.pc").write_text("Name: raft\nDescription: raft\nVersion: 0.22.0\n")
         self.assertRegex(
