@@ -24,6 +24,9 @@
 #define BURST_COUNT 10U
 /* An MQTT 3 broker refuses a message by closing the connection. */
 #define LOST_REPAIRS_MAX 3U
+/* A repair can cross the next remote change, and so cause another. The topic
+ * must therefore be idle twice as long after each, up to this many times. */
+#define DOUBLINGS_MAX 4U
 /* Further values are not remembered, and so not repaired. */
 #define BYTES_MAX (32U << 20)
 /* Few of the values in a burst have crossed, so they leave room for others. */
@@ -39,6 +42,7 @@ struct conflict {
     bool is_repaired;       /* the remote value is on its way back */
     bool local_is_last; /* it was acknowledged after the remote value arrived */
     unsigned lost_repairs; /* their connection ended */
+    unsigned doublings;    /* of the idle time before the next repair */
     uint64_t key;
     struct list link;
 };
@@ -193,7 +197,8 @@ static bool may_be_outdated(const struct pair *p, const struct conflict *c)
     bool has_waited =
         p->now_ms >= c->passed_ms[SIDE_REMOTE] + CATCH_UP_MAX_MS &&
         p->now_ms >= all->blocked_ms + CATCH_UP_MAX_MS;
-    return has_backlog(p) || !(is_in_pause(p) || has_waited);
+    return has_backlog(p) || !(is_in_pause(p) || has_waited) ||
+           p->now_ms < c->passed_ms[SIDE_REMOTE] + (IDLE_MS << c->doublings);
 }
 
 /* ---- messages */
@@ -213,7 +218,7 @@ void conflicts_on_received(struct pair *p, const struct transfer *t)
     }
     struct conflict *c = t->message->retain ? find(all, t, false) : NULL;
     if (c != NULL && all->pause_ms >= c->passed_ms[SIDE_LOCAL] + IDLE_MS &&
-        all->pause_ms >= c->late_until_ms && !has_backlog(p) &&
+        all->pause_ms > c->late_until_ms && !has_backlog(p) &&
         has_caught_up(p) && is_at_rest(p, c)) {
         set_value(all, c, SIDE_LOCAL, NULL);
     }
@@ -299,6 +304,7 @@ static void review(struct pair *p, struct conflict *c)
     }
     if (differ && remote_may_win) {
         c->is_repaired = true;
+        c->doublings += c->doublings < DOUBLINGS_MAX;
         relay_return(p, SIDE_REMOTE, remote);
         return;
     }

@@ -77,17 +77,32 @@ class RepairTest(ConflictCase):
         self.there.publish("site/v/99", "third", 1, retain=True)
         self.expect_third_value("site/v/99")
 
-    @tier.deep_only
-    def test_a_pause_during_a_slow_upload_does_not_end_the_conflict(self):
+    def begin_a_slow_upload(self):
         self.connect(V5, round_trip_s=0.3, bits_per_s=1e6, hub=["max_inflight_messages 5"])
         time.sleep(4)  # the bridge has caught up
         self.there.publish("site/v/a", "first", 1, retain=True)
         time.sleep(0.3)
         self.here.publish("v/a", "x" * 170_000, 1, retain=True)  # the upload takes 1.4 s
         time.sleep(1.15)
+
+    def change_twice_with_a_burst_between(self):
         self.there.publish("site/v/a", "second", 1, retain=True)
         self.send_events(35)
         self.there.publish("site/v/a", "third", 1, retain=True)
+
+    @tier.deep_only
+    def test_a_pause_during_a_slow_upload_does_not_end_the_conflict(self):
+        self.begin_a_slow_upload()
+        self.change_twice_with_a_burst_between()
+        self.await_status(self.node, received=38)
+        self.await_equal(self.differences, set(), 30)
+
+    @tier.deep_only
+    def test_nor_does_a_pause_that_ends_together_with_the_upload(self):
+        self.begin_a_slow_upload()
+        with self.link.downlink_stalled():
+            self.change_twice_with_a_burst_between()
+            time.sleep(0.8)  # the upload ends, and its acknowledgement waits too
         self.await_status(self.node, received=38)
         self.await_equal(self.differences, set(), 30)
 
@@ -203,6 +218,20 @@ class RepairTest(ConflictCase):
         time.sleep(3)  # a repair would be due
         self.await_status(self.node, 1, sent=sent)
         self.assertEqual(self.differences(), set())
+
+    @tier.deep_only
+    def test_repairs_end_on_a_slow_link_too(self):
+        self.connect(V5, round_trip_s=1.6)
+        time.sleep(9)  # the bridge has caught up
+        self.write_both("a")
+        began = time.monotonic()
+        for i in range(14):
+            time.sleep(max(0, began + (i + 1) * 2.5 - time.monotonic()))
+            self.there.publish("site/v/a", str(i), 1, retain=True)
+            if i == 7:
+                sent = status(self.node)["sent"]
+        self.await_equal(self.differences, set(), 20)
+        self.await_status(self.node, 1, sent=sent)
 
     @tier.deep_only
     def test_later_remote_changes_are_not_sent_back(self):

@@ -70,6 +70,7 @@ class Link(Server):
     def __init__(self, target, round_trip_s=0, bits_per_s=None):
         self.target, self.delay_s, self.bits_per_s = target, round_trip_s / 2, bits_per_s
         self.silent = False
+        self.downlink = threading.Lock()
         super().__init__(buffer_bytes=4096 if bits_per_s else None)
 
     def serve(self, near):
@@ -89,9 +90,17 @@ class Link(Server):
         finally:
             line.put(None)
 
+    def downlink_stalled(self):
+        """A context in which the target's data waits. It then arrives in one piece."""
+        return self.downlink
+
     def write(self, sink, line):
+        is_downlink = sink.getsockname()[1] == self.port
         for due, data in iter(line.get, None):
             time.sleep(max(0, due - time.monotonic()))
+            if is_downlink and self.downlink.locked():
+                with self.downlink:
+                    data += b"".join(line.get()[1] for _ in range(line.qsize()))
             sink.sendall(data)
         hang_up(sink)
 
