@@ -15,6 +15,7 @@
 #include "broker/state/model/machine_internal.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 static void store_setting(struct machine *m, const char *name,
@@ -202,7 +203,7 @@ static void step(struct machine *m, int64_t step_ms)
     }
 }
 
-/* Steps forward of up to this much in all are adjustments, not mistakes. */
+/* Steps of up to this much are adjustments, not mistakes. */
 #define ADJUSTMENT_MAX_MS 60000
 
 /* A step back that goes beyond recent adjustments is not their correction, so
@@ -215,12 +216,22 @@ static int64_t add_step(int64_t recent_ms, int64_t step_ms)
     return adjusted && sum_ms < -CALENDAR_STEP_MIN_MS ? step_ms : sum_ms;
 }
 
+/* An adjustment belongs to the last change. Regular ones, as from ntpdate,
+ * would otherwise displace that change, or keep its sum for ever. */
+static bool adjusts_last_change(const struct machine *m, int64_t step_ms)
+{
+    return m->at.level >= CLOCK_STEPS_LEVEL &&
+           llabs(step_ms) <= ADJUSTMENT_MAX_MS &&
+           machine_clock_last_steps(&m->clock, 1, m->at.stamp_ms) != 0;
+}
+
 static void remember_step(struct machine *m, int64_t step_ms)
 {
     struct machine_clock *c = &m->clock;
     const uint64_t now_ms = m->at.stamp_ms;
-    const bool continues = m->at.level >= CLOCK_STEPS_LEVEL &&
-                           now_ms < c->stepped_ms + CLOCK_STEP_GAP_MS;
+    const bool continues = adjusts_last_change(m, step_ms) ||
+                           (m->at.level >= CLOCK_STEPS_LEVEL &&
+                            now_ms < c->stepped_ms + CLOCK_STEP_GAP_MS);
     for (size_t i = CLOCK_STEPS_KEPT - 1; i > 0; i--) {
         c->last_steps_ms[i] = continues ? c->last_steps_ms[i - 1] + step_ms : 0;
     }
@@ -239,11 +250,16 @@ static void observe(struct machine *m, const struct command_clock *seen)
         c->held_ms = step_ms;
         return;
     }
+    const uint64_t changed_ms = c->stepped_ms;
+    const bool adjusts = adjusts_last_change(m, step_ms);
     /* The first step corrects what an older version left. No clock was set. */
     if (c->observed && step_ms != 0) {
         remember_step(m, step_ms);
     }
     step(m, step_ms);
+    if (adjusts) {
+        c->stepped_ms = changed_ms;
+    }
     /* A cron schedule waits for its next date, but not for months. If the
      * clocks return, it continues where the calendar had been. */
     if (step_ms < -CALENDAR_JUMP_MAX_MS || step_ms > CALENDAR_JUMP_MAX_MS) {

@@ -15,8 +15,8 @@
 #define FROZEN_VALUE   "0"
 
 /* Clocks that are set one by one can move the calendar in several steps. A
- * step after a longer gap is a new change. It forgets the earlier steps, which
- * would otherwise be subtracted from a real outage. */
+ * large step after a longer gap is a new change. It forgets the earlier steps,
+ * which would otherwise be subtracted from a real outage. */
 #define CLOCK_STEPS_KEPT  4
 #define CLOCK_STEP_GAP_MS 600000U
 
@@ -38,8 +38,10 @@ struct machine_clock {
     /* Element i is the sum of up to i + 1 last steps of one change, or 0.
      * Below CLOCK_STEPS_LEVEL, only the first is set. */
     int64_t last_steps_ms[CLOCK_STEPS_KEPT];
-    uint64_t stepped_ms; /* cluster time of the last step */
-    int64_t held_ms;     /* a jump forward that awaits confirmation; 0: none */
+    /* Cluster time of the last step. From CLOCK_STEPS_LEVEL on, a small step
+     * that adjusts a recent change does not count. */
+    uint64_t stepped_ms;
+    int64_t held_ms; /* a jump forward that awaits confirmation; 0: none */
     uint64_t held_outage_at_ms; /* cluster time; 0: it jumped while running */
     struct clock_sweep sweep;
 

@@ -173,6 +173,19 @@ Test(clock, a_step_after_ten_minutes_forgets_the_earlier_ones)
     }
 }
 
+Test(clock, an_adjustment_neither_displaces_nor_prolongs_a_step_back)
+{
+    f->at.level = CLOCK_STEPS_LEVEL;
+    const struct machine_clock *c = after_a_split_step();
+    const uint64_t end_ms = f->at.stamp_ms + CALENDAR_JUMP_MAX_MS;
+    f->at.stamp_ms += CALENDAR_JUMP_MAX_MS / 2;
+    apply_clock(CLOCK_OBSERVE, -9 * HOUR_MS + 5000);
+    cr_assert_eq(machine_clock_last_steps(c, 3, end_ms - 1),
+                 -10 * HOUR_MS + 5000);
+    cr_assert_eq(machine_clock_last_steps(c, 3, end_ms), 0);
+    cr_assert_eq(machine_clock_setback(c, end_ms), 0);
+}
+
 Test(clock, an_older_level_stores_only_the_last_step)
 {
     ONLY_BELOW(CLOCK_STEPS_LEVEL);
