@@ -56,6 +56,7 @@ def duration(us):
 
 
 def size(count):
+    count = float("%.2g" % count)
     unit, factor = ("MB", 1e6) if count >= 1e6 else ("kB", 1e3) if count >= 1e3 else ("B", 1)
     return "%s %s" % (rounded(count / factor), unit)
 
