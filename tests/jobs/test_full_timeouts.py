@@ -1,4 +1,6 @@
 """Time-outs and payments on a cluster that is full."""
+import itertools
+import time
 import unittest
 
 from step_case import RETRY_LATER, StepCase, step
@@ -51,13 +53,24 @@ class FullDiskTest(FullCase):
     node_count = 3
     options = ("storage_map_size 24000000", "shared_group $queue/paid declared=true")
 
+    def fill_with_retained_messages(self, shop):
+        """The first refusal may end at once, when a checkpoint frees its buffers."""
+        numbers = itertools.count()
+        for _ in range(50):
+            accepted = self.fill(
+                lambda _: step(shop, f"kept/{next(numbers)}", bytes(100000), retain=True).reason)
+            if accepted == 0:
+                return
+            time.sleep(1)
+        self.fail("the cluster does not stay full")
+
     def test_cancellations_pass_and_payments_have_a_reserve(self):
         shop, old = self.connect(), self.connect(version=4)
         for i in range(400):
             step(shop, f"$delayed/1h;id=o{i}/close")
         self.node.api("/api/v5" + NAMES + "http", "PUT",
                       {"topic": "close", "payload": "x", "delay_s": 3600})
-        self.fill(lambda i: step(shop, f"kept/{i}", bytes(100000), retain=True).reason)
+        self.fill_with_retained_messages(shop)
         self.assertGreater(self.fill(lambda i: self.pay(shop, f"o{i}", bytes(100000)), 398), 5)
         pending = self.get("/mqtt/delayed/messages")["meta"]["count"]
         self.assertEqual(step(shop, "$delayed/0;id=o398/close", "").reason, 0)
