@@ -80,8 +80,18 @@ static bool is_blank(const struct core *c)
            (consensus_last(c->raft) == 0 && c->applied == 0);
 }
 
+/* A node with intact data greets when its snapshot is installed. As a blank
+ * node it would lose its vote, which the others may need before long. */
+static bool defers_greeting(const struct core *c)
+{
+    return is_blank(c) && !repair_isolates(c) && c->applied > 0;
+}
+
 static void greet(struct core *c, uint64_t node)
 {
+    if (defers_greeting(c)) {
+        return;
+    }
     struct greeting g = {.own = own_incarnation(c),
                          .yours = known_incarnation(c, node),
                          .term = consensus_term(c->raft),
