@@ -80,18 +80,15 @@ static bool is_blank(const struct core *c)
            (consensus_last(c->raft) == 0 && c->applied == 0);
 }
 
-/* A node with intact data greets when its snapshot is installed. As a blank
- * node it would lose its vote, which the others may need before long. */
+/* A node that has forgotten nothing greets when its snapshot is installed. As a
+ * blank node it would lose its vote, which the others may need before long. */
 static bool defers_greeting(const struct core *c)
 {
     return is_blank(c) && !repair_isolates(c) && c->applied > 0;
 }
 
-static void greet(struct core *c, uint64_t node)
+static void send_greeting(struct core *c, uint64_t node)
 {
-    if (defers_greeting(c)) {
-        return;
-    }
     struct greeting g = {.own = own_incarnation(c),
                          .yours = known_incarnation(c, node),
                          .term = consensus_term(c->raft),
@@ -101,6 +98,13 @@ static void greet(struct core *c, uint64_t node)
     identity_report(c, &g.data);
     greeting_encode(&g, core_frame_begin(c, CORE_FRAME_MEET));
     core_frame_send(c, node);
+}
+
+static void greet(struct core *c, uint64_t node)
+{
+    if (!defers_greeting(c)) {
+        send_greeting(c, node);
+    }
 }
 
 /* Raft may pass between the two, if both have a past to go on from. */
@@ -168,11 +172,18 @@ void core_meet_claim(struct core *c, uint64_t incarnation)
  * could be given twice. */
 static void judge_self(struct core *c, uint64_t node, const struct greeting *g)
 {
-    if (is_blank(c)) {
+    bool defers = defers_greeting(c);
+    if (is_blank(c) && !defers) {
         return;
     }
-    bool behind = g->match > consensus_durable(c->raft) && g->term >= c->term;
+    uint64_t held =
+        defers ? consensus_last(c->raft) : consensus_durable(c->raft);
+    bool behind = g->match > held && g->term >= c->term;
     if (g->yours <= own_incarnation(c) && !behind) {
+        return;
+    }
+    if (defers) { /* an old copy must lose its vote, so it greets as blank */
+        send_greeting(c, node);
         return;
     }
     log_error("cluster",
