@@ -52,8 +52,7 @@ def headlines():
     return [
         ["Measurement", "Result"],
         ["Orders paid and consumed, three nodes",
-         "%s per second (BullMQ on one Redis: %s)"
-         % tuple(cell("Order time-outs", row, "Paid/s") for row in ("MQTT, three", "BullMQ"))],
+         "%s per second" % cell("Order time-outs", "MQTT, three", "Paid/s")],
         ["Durable QoS 1 messages of 128 bytes, three nodes",
          "%s per second (RabbitMQ with quorum queues: %s)"
          % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
