@@ -1,6 +1,6 @@
 # docs/operations/kubernetes.md describes the installation. Unknown keys are refused.
 
-image: avocet:0.5.0
+image: avocet:0.6.0
 imagePullPolicy: IfNotPresent
 # For a private registry, for example [{name: registry-login}].
 imagePullSecrets: []
