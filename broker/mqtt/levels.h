@@ -10,7 +10,7 @@
 /* The level of version 0.1.0, and of every new state. */
 #define FIRST_LEVEL 1U
 /* The highest level that this version offers. */
-#define MACHINE_LEVEL_MAX 5U
+#define MACHINE_LEVEL_MAX 6U
 
 /* ---- level 2: version 0.2.0 */
 
@@ -148,5 +148,19 @@
 #define RETAINED_ORDER_LEVEL 5U
 /* The cluster stores the logins of API users. */
 #define STORED_TOKENS_LEVEL 5U
+
+/* ---- level 6: version 0.6.0 */
+
+/* The state has format 7, whose rows may have the fields of this level. */
+#define STATE_FORMAT_7_LEVEL 6U
+/* The policy `durable` makes a $share group behave as a $queue does. */
+#define DURABLE_POLICY_LEVEL 6U
+/* A queue without consumers grows while it is small, and one that has missed
+ * jobs refuses no publisher. */
+#define SMALL_QUEUE_LEVEL 6U
+/* A declared group joins a tenant only within that tenant's topics. */
+#define TENANT_TOPICS_LEVEL 6U
+/* A bridge stores the incoming messages that a full queue refuses. */
+#define BRIDGE_INCOMING_LEVEL 6U
 
 #endif

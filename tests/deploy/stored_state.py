@@ -30,7 +30,7 @@ RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
             "0.3.0": Release("8807237", 3), "0.4.0": Release("a56e704", 4)}
 PREVIOUS_RELEASE = "0.4.0"
 UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
-OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 5
+OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 6
 OPTIONS = ["user_database true"]
 FOREVER = 0xFFFFFFFF
 YEAR_2090 = 3786912000
