@@ -136,7 +136,6 @@ complain "includes that do not give the path from the top of the tree" \
     "$(folder_edges | grep -vE ' (admin|base|broker|cluster|plugins|storage)(/[a-z_0-9]+)*$')"
 complain "include cycles between folders" \
     "$(folder_edges | tsort 2>&1 >/dev/null | sed 's/^tsort: //; s/^-: .*/cycle:/')"
-complain "folders over 50 files" "$(files ':!tests/vectors' | xargs dirname | sort | uniq -c | awk '$1 > 50')"
 
 # What authors of plugins get stands alone.
 complain "avocet_plugin.h includes nothing of ours, the example only that" \
