@@ -2,6 +2,7 @@
 
 #include "admin/http/core/dates.h"
 #include "admin/http/core/request.h"
+#include "admin/http/monitoring/checks/owners.h"
 #include "base/units.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/commands/machine_read.h"
@@ -90,8 +91,8 @@ static struct finding *add(struct findings *out, const struct queue *q,
         describe_other(&facts, q);
     }
     buf_add_u8(&facts, 0);
-    struct finding *f = findings_add_as(
-        out, ALARM_QUEUE_ABANDONED,
+    struct finding *f = findings_add_for(
+        out, owners_of_group(q->group), ALARM_QUEUE_ABANDONED,
         q->has_stopped ? SEVERITY_CRITICAL : severity, q->name,
         "queue \"%s\" has jobs (%" PRIu64 ") but no consumer%s",
         BYTES_TEXT(q->name), group_depth(q->group), (const char *)facts.data);
@@ -232,11 +233,12 @@ static void advise_moving(struct finding *f, const struct queue *q)
 
 static void report_waiting_move(struct findings *out, const struct queue *q)
 {
-    struct finding *f = findings_add(out, ALARM_QUEUE_ABANDONED, q->name,
-                                     "jobs of queue \"%s\" (%" PRIu64
-                                     ") wait to move, because \"%s\" is full",
-                                     BYTES_TEXT(q->name), group_depth(q->group),
-                                     BYTES_TEXT(q->other_name));
+    struct finding *f = findings_add_for(
+        out, owners_of_group(q->group), ALARM_QUEUE_ABANDONED, SEVERITY_NOTICE,
+        q->name,
+        "jobs of queue \"%s\" (%" PRIu64
+        ") wait to move, because \"%s\" is full",
+        BYTES_TEXT(q->name), group_depth(q->group), BYTES_TEXT(q->other_name));
     finding_advise(f, "add consumers to that group, or raise its limits");
 }
 

@@ -44,8 +44,8 @@ static void check_database(struct findings *out)
                    database_count(DATABASE_RULES_OF_ALL);
     const char *cause = database_why_unenforced(rules > 0);
     if (cause != NULL && rules + database_count(DATABASE_USERS) > 0) {
-        findings_add_error(out, ALARM_UNENFORCED, bytes_str("user_database"),
-                           cause);
+        findings_add_error(out, NO_TENANT, ALARM_UNENFORCED,
+                           bytes_str("user_database"), cause);
     }
 }
 

@@ -67,18 +67,14 @@ struct sample {
 static void sample_group(struct group_walk *w, struct group *g)
 {
     struct sample *s = (struct sample *)w;
-    s->found.tenant = owners_of_group(g);
     group_alarms_sample_group(&s->found, w->machine, g, w->now_ms,
                               s->silence_s);
-    s->found.tenant = (struct bytes){0};
 }
 
 static void sample_letters(struct group_walk *w, const struct lane *lane)
 {
     struct sample *s = (struct sample *)w;
-    s->found.tenant = owners_of_letters(w->machine, buf_bytes(&lane->name));
     letter_alarms_sample_list(&s->found, &s->letters, w->machine, lane);
-    s->found.tenant = (struct bytes){0};
 }
 
 static void sample_run(void *owner, struct job *j)

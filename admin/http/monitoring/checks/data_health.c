@@ -131,7 +131,8 @@ void data_health_check(struct http *h, struct findings *out)
     if (s->foreign_node != 0) {
         char text[CLUSTER_CONFLICT_TEXT_SIZE];
         cluster_describe_conflict(s, text, sizeof text);
-        findings_add_error(out, ALARM_CLUSTER_CONFLICT, NO_SUBJECT, text);
+        findings_add_error(out, NO_TENANT, ALARM_CLUSTER_CONFLICT, NO_SUBJECT,
+                           text);
     }
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         uint8_t fault = s->data_faults[id];

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/monitoring/checks/abandoned.h"
+#include "admin/http/monitoring/checks/owners.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
@@ -58,8 +59,8 @@ static void check_progress(struct findings *out, const struct machine *m,
     struct buf full = {0};
     groups_full(&full, g);
     struct bytes name = buf_bytes(&full);
-    struct finding *f = findings_add_as(
-        out, ALARM_GROUP_STALLED,
+    struct finding *f = findings_add_for(
+        out, owners_of_group(g), ALARM_GROUP_STALLED,
         is_watched(job, now_ms, silence_s) ? SEVERITY_NOTICE : SEVERITY_WARNING,
         name,
         "group \"%s\" makes no progress (waiting: %s%" PRIu64
@@ -102,8 +103,9 @@ static void check_members(struct findings *out, const struct group *g)
     }
     struct buf name = {0};
     groups_full(&name, g);
-    struct finding *f = findings_add(
-        out, ALARM_GROUP_QOS0, buf_bytes(&name),
+    struct finding *f = findings_add_for(
+        out, owners_of_group(g), ALARM_GROUP_QOS0, SEVERITY_WARNING,
+        buf_bytes(&name),
         "group \"%s\" has consumers at QoS 0 (%" PRIu64
         "), whose jobs are finished when sent and are lost in a crash",
         LOG_TEXT(name.data, name.len), count);
@@ -122,7 +124,8 @@ static void check_stream(struct findings *out, const struct group *g)
     groups_full(&name, g);
     char *error = mem_printf("group \"%s\" gets no messages: %s",
                              LOG_TEXT(name.data, name.len), cause);
-    findings_add_error(out, ALARM_GROUP_NO_STREAM, buf_bytes(&name), error);
+    findings_add_error(out, owners_of_group(g), ALARM_GROUP_NO_STREAM,
+                       buf_bytes(&name), error);
     mem_free(error);
     buf_close(&name);
 }

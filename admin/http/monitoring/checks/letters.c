@@ -1,6 +1,7 @@
 #include "admin/http/monitoring/checks/letters.h"
 
 #include "admin/http/core/dates.h"
+#include "admin/http/monitoring/checks/owners.h"
 #include "base/units.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/state/model/bridges.h"
@@ -198,8 +199,9 @@ static void report_ended(struct findings *out, struct machine *m,
     struct bytes name = buf_bytes(&lane->name);
     uint64_t age_ms = letters_max_age_ms(m, lane);
     char date[UNITS_TEXT_SIZE];
-    struct finding *f = findings_add(
-        out, ALARM_GROUP_ENDED, name,
+    struct finding *f = findings_add_for(
+        out, owners_of_letters(m, name), ALARM_GROUP_ENDED, SEVERITY_WARNING,
+        name,
         "group \"%s\" ended with unfinished jobs (%" PRIu32
         "), which are dead letters now%s%s",
         BYTES_TEXT(name), counts->ended,
@@ -210,11 +212,12 @@ static void report_ended(struct findings *out, struct machine *m,
     advise_on_ended(f, m, lane, counts);
 }
 
-static void report_unconfirmed(struct findings *out, struct bytes name,
-                               uint32_t count)
+static void report_unconfirmed(struct findings *out, struct machine *m,
+                               struct bytes name, uint32_t count)
 {
-    struct finding *f = findings_add(
-        out, ALARM_QOS2_UNCONFIRMED, name,
+    struct finding *f = findings_add_for(
+        out, owners_of_letters(m, name), ALARM_QOS2_UNCONFIRMED,
+        SEVERITY_WARNING, name,
         "consumers of group \"%s\" did not confirm QoS 2 jobs (%" PRIu32
         "), which may have run and are dead letters now",
         BYTES_TEXT(name), count);
@@ -230,9 +233,9 @@ static void report_group(struct findings *out, struct machine *m,
                          const struct lane *lane, struct letter_counts counts)
 {
     struct bytes name = buf_bytes(&lane->name);
-    struct finding *f = findings_add(
-        out, ALARM_DEAD_LETTERS, name,
-        "%s \"%s\" has dead letters (kept: %" PRIu32 ")",
+    struct finding *f = findings_add_for(
+        out, owners_of_letters(m, name), ALARM_DEAD_LETTERS, SEVERITY_WARNING,
+        name, "%s \"%s\" has dead letters (kept: %" PRIu32 ")",
         bridge_owns_letters(m, name) ? "the bridge's list" : "group",
         BYTES_TEXT(name), lane->count);
     if (counts.ended > 0) {
@@ -245,7 +248,7 @@ static void report_group(struct findings *out, struct machine *m,
         advise_replaying(f, m, name);
     }
     if (counts.unconfirmed > 0) {
-        report_unconfirmed(out, name, counts.unconfirmed);
+        report_unconfirmed(out, m, name, counts.unconfirmed);
         finding_caused_by(f, ALARM_QOS2_UNCONFIRMED, name);
     }
     const struct group *g = groups_named(machine_groups(m), name);
@@ -262,19 +265,21 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
     struct bytes name = buf_bytes(&lane->name);
     s->disk_bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
     if (bytes_equal_str(name, LETTERS_UNMATCHED)) {
-        struct finding *f =
-            findings_add(out, ALARM_DEAD_LETTERS, name,
-                         "time-outs, or messages that settled a time-out or "
-                         "completed a job, reached no subscriber "
-                         "(kept: %" PRIu32 ")",
-                         lane->count);
+        struct finding *f = findings_add_for(
+            out, owners_of_letters(m, name), ALARM_DEAD_LETTERS,
+            SEVERITY_WARNING, name,
+            "time-outs, or messages that settled a time-out or "
+            "completed a job, reached no subscriber "
+            "(kept: %" PRIu32 ")",
+            lane->count);
         letter_alarms_advise(f, name, "start their consumer");
     } else if (bytes_equal_str(name, LETTERS_MISADDRESSED)) {
         struct finding *f =
-            findings_add(out, ALARM_DEAD_LETTERS, name,
-                         "misaddressed messages were accepted but not "
-                         "delivered (kept: %" PRIu32 ")",
-                         lane->count);
+            findings_add_for(out, owners_of_letters(m, name),
+                             ALARM_DEAD_LETTERS, SEVERITY_WARNING, name,
+                             "misaddressed messages were accepted but not "
+                             "delivered (kept: %" PRIu32 ")",
+                             lane->count);
         letter_alarms_advise(
             f, name,
             "correct the publisher's topic, or what keeps a bridge from "
@@ -284,9 +289,8 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
     } else if (s->tallies.count < LETTER_LISTS_MAX) {
         report_group(out, m, lane,
                      letter_tallies_add(&s->tallies, &s->known, lane));
-    } else if (findings_have_reserve(
-                   out, ALARM_DEAD_LETTERS,
-                   alarm_kinds[ALARM_DEAD_LETTERS].severity)) {
+    } else if (findings_have_reserve(out, owners_of_letters(m, name),
+                                     ALARM_DEAD_LETTERS, SEVERITY_WARNING)) {
         report_group(out, m, lane, (struct letter_counts){0});
     } else {
         s->unnamed_lists++;

@@ -14,14 +14,13 @@ struct owner {
 static struct owner owner_of_holder(const struct holder *h)
 {
     const struct holder_id id = holder_id_of(holder_tenant(h));
-    return (struct owner){true,
-                          id.kind == HOLDER_TENANT ? id.name : NO_SUBJECT};
+    return (struct owner){true, id.kind == HOLDER_TENANT ? id.name : NO_TENANT};
 }
 
 static struct owner owner_of_user(const struct machine *m, struct bytes name)
 {
     const struct tenant *t = tenant_of(m, (struct delayed_owner){false, name});
-    return (struct owner){true, t != NULL ? t->name : NO_SUBJECT};
+    return (struct owner){true, t != NULL ? t->name : NO_TENANT};
 }
 
 static struct owner owner_of_group(struct machine *m, struct bytes name)

@@ -23,10 +23,10 @@ static char *name_of(enum alarm_kind kind, const char *label)
                       label[0] != '\0' ? "/" : "", label);
 }
 
-bool findings_have_reserve(const struct findings *all, enum alarm_kind kind,
-                           enum severity severity)
+bool findings_have_reserve(const struct findings *all, struct bytes tenant,
+                           enum alarm_kind kind, enum severity severity)
 {
-    if (all->tenant.len == 0 ||
+    if (tenant.len == 0 ||
         all->reserved[kind][severity] == FINDINGS_RESERVED_MAX) {
         return false;
     }
@@ -34,16 +34,16 @@ bool findings_have_reserve(const struct findings *all, enum alarm_kind kind,
     for (const struct finding *f = all->first; f != NULL && left > 0;
          f = f->next) {
         left -= f->kind == kind && f->severity == severity &&
-                bytes_equal(buf_bytes(&f->tenant), all->tenant);
+                bytes_equal(buf_bytes(&f->tenant), tenant);
     }
     return left > 0;
 }
 
-static struct finding *append(struct findings *all, enum alarm_kind kind,
-                              enum severity severity)
+static struct finding *append(struct findings *all, struct bytes tenant,
+                              enum alarm_kind kind, enum severity severity)
 {
     assert((unsigned)kind < ALARM_KINDS && (unsigned)severity < SEVERITIES);
-    if (findings_have_reserve(all, kind, severity)) {
+    if (findings_have_reserve(all, tenant, kind, severity)) {
         all->reserved[kind][severity]++;
     } else if (all->counts[kind][severity] < alarm_kinds[kind].limit) {
         all->counts[kind][severity]++;
@@ -53,7 +53,7 @@ static struct finding *append(struct findings *all, enum alarm_kind kind,
     struct finding *f = mem_zalloc(1, sizeof *f);
     f->kind = kind;
     f->severity = severity;
-    buf_add(&f->tenant, all->tenant.p, all->tenant.len);
+    buf_add(&f->tenant, tenant.p, tenant.len);
     *(all->last != NULL ? &all->last->next : &all->first) = f;
     all->last = f;
     return f;
@@ -72,7 +72,8 @@ describe(struct finding *f, struct bytes subject, const char *fmt, va_list args)
 struct finding *findings_add(struct findings *all, enum alarm_kind kind,
                              struct bytes subject, const char *fmt, ...)
 {
-    struct finding *f = append(all, kind, alarm_kinds[kind].severity);
+    struct finding *f =
+        append(all, NO_TENANT, kind, alarm_kinds[kind].severity);
     va_list args;
     va_start(args, fmt);
     describe(f, subject, fmt, args);
@@ -84,7 +85,7 @@ struct finding *findings_add_as(struct findings *all, enum alarm_kind kind,
                                 enum severity severity, struct bytes subject,
                                 const char *fmt, ...)
 {
-    struct finding *f = append(all, kind, severity);
+    struct finding *f = append(all, NO_TENANT, kind, severity);
     va_list args;
     va_start(args, fmt);
     describe(f, subject, fmt, args);
@@ -92,22 +93,35 @@ struct finding *findings_add_as(struct findings *all, enum alarm_kind kind,
     return f;
 }
 
-void findings_add_error(struct findings *all, enum alarm_kind kind,
-                        struct bytes subject, const char *error)
+struct finding *findings_add_for(struct findings *all, struct bytes tenant,
+                                 enum alarm_kind kind, enum severity severity,
+                                 struct bytes subject, const char *fmt, ...)
+{
+    struct finding *f = append(all, tenant, kind, severity);
+    va_list args;
+    va_start(args, fmt);
+    describe(f, subject, fmt, args);
+    va_end(args);
+    return f;
+}
+
+void findings_add_error(struct findings *all, struct bytes tenant,
+                        enum alarm_kind kind, struct bytes subject,
+                        const char *error)
 {
     const char *end = strrchr(error, ';');
     end = end != NULL ? end : error + strlen(error);
     struct finding *f =
-        findings_add(all, kind, subject, "%.*s", (int)(end - error), error);
+        findings_add_for(all, tenant, kind, alarm_kinds[kind].severity, subject,
+                         "%.*s", (int)(end - error), error);
     finding_advise(f, "%s", end + strspn(end, "; "));
 }
 
 void findings_copy(struct findings *to, const struct findings *from)
 {
     for (const struct finding *f = from->first; f != NULL; f = f->next) {
-        to->tenant = buf_bytes(&f->tenant);
-        struct finding *copy = append(to, f->kind, f->severity);
-        to->tenant = (struct bytes){0};
+        struct finding *copy =
+            append(to, buf_bytes(&f->tenant), f->kind, f->severity);
         if (copy != NULL) {
             copy->name = mem_strdup(f->name);
             buf_add(&copy->summary, f->summary.data, f->summary.len);

@@ -20,6 +20,7 @@
 #define FINDINGS_RESERVED_MAX        128U /* for all tenants together */
 
 #define NO_SUBJECT ((struct bytes){0})
+#define NO_TENANT  ((struct bytes){0})
 
 struct finding {
     struct finding *next;
@@ -41,14 +42,11 @@ struct findings {
     struct finding *first, *last;
     uint16_t counts[ALARM_KINDS][SEVERITIES];
     uint16_t reserved[ALARM_KINDS][SEVERITIES];
-    /* A caller that knows the declared tenant of the next findings sets this
-     * view, and clears it afterwards. */
-    struct bytes tenant;
 };
 
-/* Has `all->tenant` a reserved place left? */
-bool findings_have_reserve(const struct findings *all, enum alarm_kind kind,
-                           enum severity severity);
+/* Has this declared tenant a reserved place left? */
+bool findings_have_reserve(const struct findings *all, struct bytes tenant,
+                           enum alarm_kind kind, enum severity severity);
 
 /* Adds a finding with a short summary. `subject` is the unescaped name of a
  * group, client or node, or NO_SUBJECT. Of several findings with one name, the
@@ -62,9 +60,16 @@ struct finding *findings_add_as(struct findings *all, enum alarm_kind kind,
                                 enum severity severity, struct bytes subject,
                                 const char *fmt, ...)
     __attribute__((format(printf, 5, 6)));
+/* The same, and it may use a reserved place of `tenant`, which is a declared
+ * tenant or NO_TENANT. */
+struct finding *findings_add_for(struct findings *all, struct bytes tenant,
+                                 enum alarm_kind kind, enum severity severity,
+                                 struct bytes subject, const char *fmt, ...)
+    __attribute__((format(printf, 6, 7)));
 /* Adds another module's error message of the form "SUMMARY; REMEDY". */
-void findings_add_error(struct findings *all, enum alarm_kind kind,
-                        struct bytes subject, const char *error);
+void findings_add_error(struct findings *all, struct bytes tenant,
+                        enum alarm_kind kind, struct bytes subject,
+                        const char *error);
 /* Appends copies, up to each kind's limit. */
 void findings_copy(struct findings *to, const struct findings *from);
 /* Closes `to`, and leaves `from` empty. */
