@@ -264,7 +264,7 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(system_delayed PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;WRONG_CLOCK=$<TARGET_FILE:wrong_clock>")
 
-  # The test clock, which lets days pass: tests/month/clock.py.
+  # The test clock, which lets days pass: tests/testlib/clock.py.
   add_library(shifted_clock MODULE month/shifted_clock.c)
   target_compile_definitions(shifted_clock PRIVATE _GNU_SOURCE)
   target_link_libraries(shifted_clock PRIVATE ${CMAKE_DL_LIBS})
@@ -418,7 +418,6 @@ if(TARGET avocetd AND PYTHON3)
   deep_only(system_proxy_suites)
   rotate(proxies system_proxy dashboard_proxy)
   rotate(artifacts dashboard deploy_chart deploy_files)
-  rotate(releases deploy_upgrade deploy_rollback)
   rotate(operations system_admin_operate system_resources)
   rotate(disks system_storage system_disk_bounds system_damaged_disks)
   rotate(loads system_broadcast system_slow_nodes system_growth system_large_lists)

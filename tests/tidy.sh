@@ -137,6 +137,25 @@ complain "includes that do not give the path from the top of the tree" \
 complain "include cycles between folders" \
     "$(folder_edges | tsort 2>&1 >/dev/null | sed 's/^tsort: //; s/^-: .*/cycle:/')"
 
+# A suite imports its own modules, tests/system and tests/testlib. These pairs are the exceptions:
+# older helpers, and the scenarios that tests/stacks runs with further clients.
+suite_pairs='(abuse|mix) conformance|chaos bench|stacks (clients|shop)'
+suite_imports() {
+    local file suite module
+    git grep --untracked -IoP '^ *(from|import) \K\w+' -- tests ':!*.'{go,java,js,md,ts} |
+        while IFS=: read -r file module; do
+            suite=${file#tests/}
+            suite=${suite%%/*}
+            [[ ! -d tests/$module || -e tests/$suite/$module.py || $module == @("$suite"|testlib) ]] ||
+                echo "$file: $suite $module"
+        done
+}
+complain "imports between suites; move the helper to tests/testlib" "$(
+    suite_imports | grep -vE ": ($suite_pairs)\$"
+    git grep --untracked -lE 'sys\.path.*("\.\."|tests|parent)' -- tests ':!tests/tidy.sh' |
+        grep -vxFf tests/lint/exempt.txt
+)"
+
 # What authors of plugins get stands alone.
 complain "avocet_plugin.h includes nothing of ours, the example only that" \
     "$(grep -nE '^#include "' plugins/api/avocet_plugin.h plugins/example/* | grep -v '#include "avocet_plugin.h"')"

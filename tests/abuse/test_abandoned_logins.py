@@ -6,9 +6,9 @@ import tempfile
 import unittest
 
 import system_modules  # noqa: F401
-import transport
 from abuse import AVOCETD, Cluster, mqtt, raw, until_closed, wait_until
 from certificates import Certificates
+from conformance import transport
 from harness import free_ports
 
 CLIENTS = 40

@@ -19,10 +19,10 @@ import jsonschema
 
 import system_modules  # noqa: F401
 import mqtt
-from bridge_case import bridge, reload
 from certificates import Certificates
 from harness import AVOCETD, Cluster, PASSWORD, free_ports, wait_until
-from uplink import ScriptedBroker
+from testlib.bridge_case import bridge, reload
+from testlib.uplink import ScriptedBroker
 
 BANNED = 0x8A
 ADMINISTRATIVE_ACTION = 0x98

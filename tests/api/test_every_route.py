@@ -9,8 +9,8 @@ import system_modules  # noqa: F401
 from api_case import ApiCase
 from ctl import AVOCETCTL
 from harness import PASSWORD
-from route_samples import Samples
 from webserver import WebServer
+from testlib.route_samples import Samples
 
 QUERIES = {"GET /mqtt/delayed/density": "?due_from=now&due_to=%2B2h"}
 

@@ -9,10 +9,10 @@ import unittest
 import urllib.parse
 
 import system_modules  # noqa: F401
-from bridge_case import reload
 from ctl import ctl
 from harness import AVOCETD, Cluster, PASSWORD, free_ports, make_certificates, wait_until
-from nginx import Nginx, request
+from testlib.bridge_case import reload
+from testlib.nginx import Nginx, request
 
 LOGIN = {"username": "admin", "password": PASSWORD}
 # All but the first would name something else if the path were decoded.

@@ -7,7 +7,7 @@ import unittest
 
 import system_modules  # noqa: F401
 from api_case import ApiCase
-from nginx import Nginx
+from testlib.nginx import Nginx
 
 SUITES = ("admin_requests", "admin_emqx", "admin_policies", "admin_queues", "admin_timeouts",
           "delayed_search")

@@ -8,11 +8,11 @@ import subprocess
 import unittest
 
 import system_modules  # noqa: F401
-import stored_state
 import tier
 from ctl import ctl
 from harness import Cluster, PASSWORD, wait_until
-from nginx import request
+from testlib import releases
+from testlib.nginx import request
 
 
 def call(node, method, path, body=None, **options):
@@ -165,7 +165,7 @@ class TokenTest(unittest.TestCase):
     def test_beside_version_0_4_0(self):
         cluster = Cluster(3)
         old, new, _ = cluster.nodes
-        old.program = stored_state.released_daemon("0.4.0")
+        old.program = releases.released_daemon("0.4.0")
         self.enterContext(cluster)
         call(new, "POST", "/users", {"username": "ann", "password": PASSWORD})
         for user in ("admin", "ann"):

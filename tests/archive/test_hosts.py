@@ -10,9 +10,9 @@ import unittest
 
 import system_modules  # noqa: F401
 import archives
-import stored_state
-from chart_release import wait_until
-from package_case import ADD_USER, MAIN_PID, PackageCase, as_user, manual
+from testlib import releases
+from testlib.hosts import wait_until
+from testlib.package_case import ADD_USER, MAIN_PID, PackageCase, as_user, manual
 
 ARCHITECTURE = os.uname().machine.replace("aarch64", "arm64")
 CLIENT = ("/opt/avocet/current/bin/mosquitto_%s -V 5 -q 1 -p 8883 --cafile /etc/avocet/api-ca.crt "
@@ -51,7 +51,7 @@ def previous_release():
     """An archive with the daemon and the plugins of 0.4.0, which had no archive of its own."""
     with tempfile.TemporaryDirectory() as scratch:
         tree = archives.unpack(ARCHITECTURE, pathlib.Path(scratch, "avocet"))
-        daemon = pathlib.Path(stored_state.released_daemon("0.4.0"))
+        daemon = pathlib.Path(releases.released_daemon("0.4.0"))
         shutil.copy(daemon, tree / "bin")
         shutil.copytree(daemon.parents[1] / "lib/avocet", tree / "lib/avocet", dirs_exist_ok=True)
         return subprocess.check_output(["bash", "-ec", r"""

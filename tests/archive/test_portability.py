@@ -13,10 +13,11 @@ import time
 import unittest
 
 import system_modules  # noqa: F401
+import harness
 import archives
-import stored_state
 from audit import Audit
-from stored_state import CRON_ZONE, harness
+from testlib import releases, stored_state
+from testlib.stored_state import CRON_ZONE
 
 # Only the roots know these two names.
 SERVICE = "service.test"
@@ -178,7 +179,7 @@ class MixedTest(Systems):
                                                     options=stored_state.OPTIONS))
         arm, x86, _ = cluster.nodes
         self.lead(cluster, x86)  # requests that hash a password can time out under emulation
-        stored_state.populate(x86, stored_state.NEW_LEVEL)
+        stored_state.populate(x86, releases.NEW_LEVEL)
         audit = Audit([node.mqtt for node in cluster.nodes], 4, 4, 4, rate=50)
         audit.start()
         for node in (arm, x86):
@@ -206,7 +207,7 @@ class MixedTest(Systems):
             node.start()
             node.wait_serving(90)
         self.lead(cluster, x86)
-        self.assert_state(x86, stored_state.NEW_LEVEL)
+        self.assert_state(x86, releases.NEW_LEVEL)
 
 
 if __name__ == "__main__":

@@ -10,11 +10,12 @@ import signal
 import statistics
 import time
 
+import system_modules  # noqa: F401
 import brokers
 import keyload
-import page
 import rabbitmq
 from brokers import mqtt
+from testlib import page
 
 AFTERWARDS_S = 2
 INTERVAL_S = 0.002

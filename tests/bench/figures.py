@@ -15,6 +15,7 @@ import tempfile
 import time
 import types
 
+import system_modules  # noqa: F401
 import backlog
 import broadcast
 import brokers
@@ -26,7 +27,6 @@ import loads
 import mosquitto
 import node_worker
 import orders
-import page
 import queue_cost
 import rabbitmq
 import sinks
@@ -34,6 +34,7 @@ import steps
 import streams
 import usage
 import zones
+from testlib import page
 
 DEFAULTS = types.SimpleNamespace(workers=0, option=[])
 # One run of a durable load takes so many rounds' time. At 3 s that includes a checkpoint.
@@ -218,7 +219,7 @@ def bystanders(options):
 
 def bridges(options):
     return map(page.cells_of, output_of(
-        brokers.ROOT + "/tests/bridges/bench.py", "--rounds", str(options.rounds),
+        brokers.ROOT + "/tests/bench/bridge_backlog.py", "--rounds", str(options.rounds),
         "--before", brokers.released_program(), check=True).splitlines())
 
 

@@ -18,11 +18,11 @@ import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
 import system_modules  # noqa: F401
-from backlog_case import RejectingConsumer, publish_keyed
 from consumers import Crowd
 from harness import Cluster, wait_until
-from job_workers import Worker, all_runs
 from mqtt import PUBACK, Client
+from testlib.backlog_case import RejectingConsumer, publish_keyed
+from testlib.job_workers import Worker, all_runs
 
 GROUP = "$share/g/j/#"
 PATH = "/api/v5/shared_groups/" + urllib.parse.quote(GROUP, safe="")

@@ -24,7 +24,7 @@ import system_modules  # noqa: F401
 import brokers
 import harness
 import mqtt
-from postgres import PASSWORD, Postgres
+from testlib.postgres import PASSWORD, Postgres
 
 UNAVAILABLE, BUSY = 0x88, 0x89
 PROBE_INTERVAL_S = 0.002

@@ -15,10 +15,9 @@ import time
 
 import system_modules  # noqa: F401
 import brokers
-import jvm
 import keyload
 import orders
-import page
+from testlib import jvm, page
 
 
 def run(system, **task):

@@ -23,11 +23,12 @@ import subprocess
 import tempfile
 import time
 
+import system_modules  # noqa: F401
 import brokers
 import keyload
-import page
 import usage
 from keyload import KEY, TIME
+from testlib import page
 
 PAYLOAD = "order".ljust(64, ".")
 QUEUE = "$queue/orders/+/+"

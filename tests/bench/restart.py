@@ -8,10 +8,11 @@ import concurrent.futures
 import itertools
 import time
 
+import system_modules  # noqa: F401
 import brokers
 import keyload
-import page
 import usage
+from testlib import page
 
 AFTERWARDS_S = 3
 

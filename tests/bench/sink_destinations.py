@@ -17,8 +17,7 @@ import time
 
 import system_modules  # noqa: F401
 import harness
-import kafka
-import postgres
+from testlib import kafka, postgres
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOPICS = 1000

@@ -16,13 +16,14 @@ import time
 import urllib.parse
 import warnings
 
+import system_modules  # noqa: F401
 import brokers
 import keyload
-import page
 import usage
 from brokers import mqtt
 from commit_cost import thread_cpu_us
 from keyload import KEY, over_http, over_mqtt, publish, subscribe
+from testlib import page
 
 GROWTH_MAX = 2
 ROUTE_FLOOR_S = 0.002  # cheaper calls are mostly noise

@@ -7,8 +7,8 @@ import sys
 import time
 
 import system_modules  # noqa: F401
-import incident
 from harness import Cluster, wait_until
+from testlib import incident
 
 
 def verifier_seconds(node):

@@ -10,8 +10,8 @@ import tempfile
 
 import system_modules  # noqa: F401
 import brokers
-import links
-from world import command
+from testlib import links
+from testlib.links import command
 
 ROUND_TRIP_MS = 2
 SYNC_MS = 2

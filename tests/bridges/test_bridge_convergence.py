@@ -4,8 +4,9 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from bridge_case import V5, BridgeCase, bridge, numbers, publish_all, reload, retained, status
-from uplink import Link
+from testlib.bridge_case import (V5, BridgeCase, bridge, numbers, publish_all, reload, retained,
+                                 status)
+from testlib.uplink import Link
 
 
 class ConflictCase(BridgeCase):

@@ -4,9 +4,9 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from bridge_case import BridgeCase, alarms, bridge, reload, retained, status
 from ctl import ctl
-from uplink import ScriptedBroker
+from testlib.bridge_case import BridgeCase, alarms, bridge, reload, retained, status
+from testlib.uplink import ScriptedBroker
 
 SESSION = "/api/v5/clients/local.site"
 

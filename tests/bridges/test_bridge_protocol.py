@@ -5,8 +5,8 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from bridge_case import V5, BridgeCase, bridge, numbers, publish_all, retained, status
-from uplink import CLOSE, Link, ScriptedBroker
+from testlib.bridge_case import V5, BridgeCase, bridge, numbers, publish_all, retained, status
+from testlib.uplink import CLOSE, Link, ScriptedBroker
 
 BRIDGE_FLAG, WILL, WILL_RETAIN = 0x80, 0x04, 0x20
 

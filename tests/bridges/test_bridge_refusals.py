@@ -5,13 +5,13 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from bridge_case import (LETTERS, LETTERS_ROUTE, V5, BridgeCase, numbers, publish_all, status,
-                         unique)
 from ctl import ctl
 from harness import wait_until
 from test_bridge import MOSQUITTO
-from twins import mosquitto
-from uplink import CLOSE, IGNORE, ScriptedBroker
+from testlib.bridge_case import (LETTERS, LETTERS_ROUTE, V5, BridgeCase, numbers, publish_all,
+                                 status, unique)
+from testlib.twins import mosquitto
+from testlib.uplink import CLOSE, IGNORE, ScriptedBroker
 
 
 def refuse(prefix, reason):

@@ -5,9 +5,9 @@ from unittest import mock
 
 import system_modules  # noqa: F401
 import tier
-from bridge_case import V5, numbers, publish_all, retained, status
 from test_bridge_convergence import ConflictCase
-from uplink import Link
+from testlib.bridge_case import V5, numbers, publish_all, retained, status
+from testlib.uplink import Link
 
 
 class RepairTest(ConflictCase):

@@ -4,8 +4,8 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from bridge_case import V5, BridgeCase, numbers, publish_all, retained
-from uplink import Link
+from testlib.bridge_case import V5, BridgeCase, numbers, publish_all, retained
+from testlib.uplink import Link
 
 
 class RetainedTest(BridgeCase):

@@ -6,10 +6,10 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from bridge_case import V5, BridgeCase, bridge, retained
 from test_bridge import MOSQUITTO
-from twins import Avocet, mosquitto
-from uplink import Link, spawn
+from testlib.bridge_case import V5, BridgeCase, bridge, retained
+from testlib.twins import Avocet, mosquitto
+from testlib.uplink import Link, spawn
 
 BOTH_WAYS = ["topic up/# out 1", "topic down/# in 1", "topic both/# both 1",
              "topic # both 1 here/ there/"]

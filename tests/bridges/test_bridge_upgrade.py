@@ -3,10 +3,10 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from bridge_case import BridgeCase, bridge, numbers, publish_all, unique
 from harness import Cluster
-from stored_state import released_daemon
-from uplink import ScriptedBroker
+from testlib.bridge_case import BridgeCase, bridge, numbers, publish_all, unique
+from testlib.releases import released_daemon, upgrade
+from testlib.uplink import ScriptedBroker
 
 
 @tier.deep_only
@@ -31,11 +31,8 @@ class UpgradeTest(BridgeCase):
         cluster.options = kept
         for node in cluster.nodes:
             self.await_equal(filters, ["a/#", "b"])
-            node.terminate()
-            node.program = None
             node.write_config(cluster.nodes)
-            node.start()
-            node.wait_serving()
+            upgrade(node)
         self.await_equal(filters, ["a/#"])
         alarm = self.await_alarm(first, "bridge_removed/local.old")
         self.assertIn("500 messages", alarm["message"])

@@ -19,8 +19,9 @@ import dataclasses
 import datetime
 import math
 
-from links import GIGABIT_BYTES_PER_S
+import system_modules  # noqa: F401
 from spans import Spans
+from testlib.links import GIGABIT_BYTES_PER_S
 
 SECOND = 1_000_000
 SETTLE_US = 8 * SECOND

@@ -2,9 +2,9 @@
 import time
 
 import system_modules  # noqa: F401
-import ending
 import mqtt
-from admin_api import AdminApi
+from testlib import ending
+from testlib.admin_api import AdminApi
 
 
 class Consumer:

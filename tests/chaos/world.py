@@ -9,18 +9,13 @@ import signal
 import subprocess
 import sys
 
-import links
+import system_modules  # noqa: F401
+from testlib import links
+from testlib.links import command
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 MARK = "AVOCET_CHAOS_WORLD"
 DISK_BYTES = 4 << 30  # sparse
-
-
-def command(*words):
-    done = subprocess.run(words, capture_output=True, text=True)
-    if done.returncode != 0:
-        raise RuntimeError("%s: %s" % (" ".join(words), done.stderr.strip()))
-    return done.stdout
 
 
 def enter():

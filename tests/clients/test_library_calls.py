@@ -4,11 +4,12 @@ import subprocess
 import tempfile
 import unittest
 
-from library_case import ASYNCIO, BAD_ARGUMENT, NODE, PYTHON, LibraryCase, wait_until
+import system_modules  # noqa: F401
 import harness
 import tier
 from certificates import Certificates
-from libraries import urls
+from testlib.libraries import urls
+from testlib.library_case import ASYNCIO, BAD_ARGUMENT, NODE, PYTHON, LibraryCase, wait_until
 
 
 class Calls:

@@ -9,12 +9,13 @@ import tempfile
 import time
 import unittest
 
-from library_case import ASYNCIO, BAD_ARGUMENT, NODE, PYTHON, LibraryCase, wait_until
+import system_modules  # noqa: F401
 import harness
-import libraries
 import mqtt
 import tier
 from ctl import ctl
+from testlib import libraries
+from testlib.library_case import ASYNCIO, BAD_ARGUMENT, NODE, PYTHON, LibraryCase, wait_until
 
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 SECRET = b"s" * 32

@@ -8,9 +8,10 @@ import tempfile
 import textwrap
 import unittest
 
-from library_case import PATIENCE_S, LibraryCase
-import libraries
+import system_modules  # noqa: F401
 import tier
+from testlib import libraries
+from testlib.library_case import PATIENCE_S, LibraryCase
 
 CLIENTS = libraries.ROOT / "clients"
 

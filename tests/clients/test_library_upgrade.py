@@ -2,12 +2,12 @@
 import unittest
 
 import system_modules  # noqa: F401
-import libraries
-import stored_state
 import tier
-from library_case import NODE, PYTHON, LibraryCase, harness, wait_until
+from testlib import libraries, releases
+from testlib.library_case import NODE, PYTHON, LibraryCase, harness, wait_until
+from testlib.releases import upgrade
 
-OLD = stored_state.released_daemon("0.3.0")
+OLD = releases.released_daemon("0.3.0")
 
 
 @tier.deep_only
@@ -21,7 +21,7 @@ class UpgradeTest(LibraryCase):
         cls.enterClassContext(cls.cluster)
 
     def test_no_node_is_used_before_the_last_one_is_upgraded(self):
-        wait_until(lambda: stored_state.level(self.node) == 3, "the old level")
+        wait_until(lambda: releases.level(self.node) == 3, "the old level")
         waiting = []
         for self.library in (NODE, PYTHON):
             for node in self.cluster.nodes[:2]:
@@ -32,9 +32,7 @@ class UpgradeTest(LibraryCase):
             wait_until(lambda c=client: c.events or "feature level 4" in c.errors(), "the reason")
             self.assertFalse(client.seen(id=call))
 
-        self.assertEqual(self.node.terminate(60), 0)
-        self.node.program = harness.AVOCETD
-        self.node.start()
+        upgrade(self.node)
         for client, call in waiting:
             self.assertNotIn("error", client.expect(id=call))
             client.call("work", self.topic)

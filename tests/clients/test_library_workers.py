@@ -3,10 +3,11 @@ import time
 import unittest
 import unittest.mock
 
-from library_case import ASYNCIO, NODE, PYTHON, LibraryCase, wait_until
+import system_modules  # noqa: F401
 import harness
 import mqtt
 import tier
+from testlib.library_case import ASYNCIO, NODE, PYTHON, LibraryCase, wait_until
 
 WAIT = ["wait"]
 

@@ -16,7 +16,7 @@ import time
 import system_modules  # noqa: F401
 import tier
 from harness import AVOCETD
-from stored_state import RELEASES, ROOT
+from testlib.releases import RELEASES, ROOT
 
 DIFFERENCES = pathlib.Path(__file__).with_name("differences.txt")
 LAUNCHER = pathlib.Path(__file__).resolve().with_name("launcher.py")

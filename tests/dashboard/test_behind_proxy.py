@@ -2,11 +2,11 @@
 import unittest
 
 import system_modules  # noqa: F401
-from bridge_case import reload
 from browser import Browser, Keys
 from harness import Cluster, PASSWORD, wait_until
-from nginx import Nginx
 from selenium.webdriver.support.ui import Select
+from testlib.bridge_case import reload
+from testlib.nginx import Nginx
 
 GROUP = "%24queue%2F%2Fjobs"
 

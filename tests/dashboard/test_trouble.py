@@ -11,11 +11,11 @@ import unittest
 from selenium.common.exceptions import StaleElementReferenceException
 
 import system_modules  # noqa: F401
-from bridge_case import bridge, reload
 from browser import Browser, Keys
 from factory import PASSWORD, PATIENCE, Cluster, mqtt, wait_until
-from uplink import ScriptedBroker
 from webserver import WebServer
+from testlib.bridge_case import bridge, reload
+from testlib.uplink import ScriptedBroker
 
 SECONDS = 90
 pictures = None

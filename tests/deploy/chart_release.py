@@ -10,24 +10,18 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import time
 
 import yaml
 
 import system_modules  # noqa: F401
 import chart
 import harness
+from testlib.hosts import PROGRAMS, wait_until
 
-PROGRAMS = pathlib.Path(harness.AVOCETD).resolve().parent
 PATH = "%s:%s" % (PROGRAMS, os.environ["PATH"])
 MAX_PODS = 5
 SECRETS = ("secret", "tls", "sinks")
 PORTS = (1883, 8883, 8083, 8084, 18083, 7880)
-
-
-def wait_until(condition, what):
-    """For conditions that start a process, and so must not be polled quickly."""
-    harness.wait_until(lambda: condition() or time.sleep(0.2), 90, what)
 
 
 def write_atomically(path, data):

@@ -6,8 +6,9 @@ import pathlib
 import sys
 import tarfile
 
-import stored_state
-from stored_state import harness
+import system_modules  # noqa: F401
+import harness
+from testlib import releases, stored_state
 
 FIXTURES = pathlib.Path(__file__).resolve().parent / "fixtures"
 
@@ -19,8 +20,8 @@ def without_owner(entry):
 
 
 def main():
-    daemon = stored_state.released_daemon() or sys.exit("the previous release cannot be built")
-    commit, level = stored_state.RELEASES[stored_state.PREVIOUS_RELEASE]
+    daemon = releases.released_daemon() or sys.exit("the previous release cannot be built")
+    commit, level = releases.RELEASES[releases.PREVIOUS_RELEASE]
     cluster = harness.Cluster(1, options=stored_state.OPTIONS)
     node = cluster.nodes[0]
     node.program = daemon

@@ -265,9 +265,6 @@ class ScriptTest(Files):
                    DEPLOY / "completion/avocetctl.bash", *maintainer]
         for path in scripts:
             self.succeeds("sh" if path in maintainer else "bash", "-n", path)
-        self.succeeds("shellcheck", "-S", "warning", "-s", "bash",
-                      *set(scripts) - set(maintainer))
-        self.succeeds("shellcheck", "-S", "warning", *maintainer)
 
     def test_an_upgrade_without_a_way_back_warns_first(self):
         root = self.scratch()

@@ -6,15 +6,16 @@ import subprocess
 import tarfile
 import unittest
 
-import stored_state
-from stored_state import harness
+import system_modules  # noqa: F401
+import harness
+from testlib import releases, stored_state
 
 FIXTURES = pathlib.Path(__file__).resolve().parent / "fixtures"
 
 
 class FixturesTest(stored_state.Checks):
     def for_each(self, suffix, install):
-        for name, (commit, level) in stored_state.RELEASES.items():
+        for name, (commit, level) in releases.RELEASES.items():
             with self.subTest(name):
                 cluster = harness.Cluster(1, options=stored_state.OPTIONS)
                 node = cluster.nodes[0]

@@ -5,7 +5,7 @@ import system_modules  # noqa: F401
 import chart
 import tier
 from chart_release import wait_until
-from package_case import AWAIT_SERVING, MAIN_PID, PackageCase, as_user, manual
+from testlib.package_case import AWAIT_SERVING, MAIN_PID, PackageCase, as_user, manual
 
 PUBLIC_CERTIFICATE = """openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=public \\
     -addext subjectAltName=DNS:$(hostname).test -keyout privkey.pem -out fullchain.pem 2>/dev/null

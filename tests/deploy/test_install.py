@@ -6,10 +6,10 @@ import unittest
 
 import system_modules  # noqa: F401
 import chart
-import hosts
 import tier
 from chart_release import wait_until
-from package_case import LOGIN, MAIN_PID, PackageCase
+from testlib import hosts
+from testlib.package_case import LOGIN, MAIN_PID, PackageCase
 
 BALANCER = """
 listen mqtt

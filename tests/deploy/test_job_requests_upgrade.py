@@ -2,10 +2,14 @@
 import json
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, control, harness, level, mqtt
+import system_modules  # noqa: F401
+import harness
+import mqtt
+from testlib import releases
+from testlib.releases import NEW_LEVEL, level, upgrade
+from testlib.stored_state import control
 
-OLD = stored_state.released_daemon("0.3.0")
+OLD = releases.released_daemon("0.3.0")
 
 
 def pair(name, value):
@@ -29,10 +33,7 @@ class JobRequestUpgradeTest(unittest.TestCase):
         self.assertIn(b"level 4", client.publish("$job/fail/1", "", 1).body)
         client.publish("a", "x", 1)
 
-        self.assertEqual(old.terminate(60), 0)
-        old.program = harness.AVOCETD
-        old.start()
-        old.wait_serving(60)
+        upgrade(old)
         harness.wait_until(lambda: level(old) == NEW_LEVEL, 30, "the new level")
         client = mqtt.Client(old.mqtt, version=5, timeout=30)
         client.subscribe("$queue/a", 1, properties=pair("job-concurrency", "2"))

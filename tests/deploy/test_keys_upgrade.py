@@ -4,10 +4,14 @@ import struct
 import threading
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, control, harness, level, mqtt
+import system_modules  # noqa: F401
+import harness
+import mqtt
+from testlib import releases
+from testlib.releases import NEW_LEVEL, level, upgrade
+from testlib.stored_state import control
 
-OLD = stored_state.released_daemon("0.3.0")
+OLD = releases.released_daemon("0.3.0")
 GROUP = "$share/g/keys/#"
 KEYS, HOT_KEYS, HEALTHY = 200, 3, 199
 
@@ -72,10 +76,7 @@ class KeyUpgradeTest(unittest.TestCase):
         self.wait_for_healthy_keys()  # so the hot keys have lanes of level 3
         for node in self.cluster.nodes:
             self.publish(range(KEYS), 2)
-            self.assertEqual(node.terminate(60), 0)
-            node.program = harness.AVOCETD
-            node.start()
-            node.wait_serving(60)
+            upgrade(node)
         harness.wait_until(lambda: level(self.cluster.leader()) == NEW_LEVEL, 30, "the new level")
         self.wait_for_healthy_keys()
         for failing_below in (130, 60, 0):

@@ -2,29 +2,21 @@
 import time
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, harness, level, mqtt
+import system_modules  # noqa: F401
+import harness
+import mqtt
 
 import tier
+from testlib import releases, stored_state
+from testlib.releases import NEW_LEVEL, upgrade, wait_for_level
 
-OLD, OLD_LEVEL = stored_state.release_below(4)
-WITHOUT_REUSE, WITHOUT_REUSE_LEVEL = stored_state.release_below(5)
+OLD, OLD_LEVEL = releases.release_below(4)
+WITHOUT_REUSE, WITHOUT_REUSE_LEVEL = releases.release_below(5)
 NAMES = "/api/v5/mqtt/delayed/names/"
 
 
 @tier.deep_only
 class NamesUpgradeTest(unittest.TestCase):
-    def wait_for_level(self, nodes, wanted):
-        for node in nodes:
-            node.api("/api/v5/cluster", timeout=60)
-            harness.wait_until(lambda n=node: level(n) == wanted, 30, f"level {wanted}")
-
-    def upgrade(self, node):
-        self.assertEqual(node.terminate(60), 0)
-        node.program = None
-        node.start()
-        node.wait_serving(60)
-
     def post(self, node, topic, **fields):
         return node.api("/api/v5/publish", "POST", {"topic": topic, "payload": "x", **fields})
 
@@ -40,7 +32,7 @@ class NamesUpgradeTest(unittest.TestCase):
         for node in cluster.nodes:
             node.program = WITHOUT_REUSE
         self.enterContext(cluster)
-        self.wait_for_level(cluster.nodes, WITHOUT_REUSE_LEVEL)
+        wait_for_level(cluster.nodes, WITHOUT_REUSE_LEVEL)
         queue = "/api/v5/shared_groups/%24queue%2Ft"
         first.api(queue, "PUT", {"declared": True, "retry_max_s": 1})
 
@@ -57,11 +49,10 @@ class NamesUpgradeTest(unittest.TestCase):
             harness.wait_until(holds, 30, f"{attempts} attempts, {names} names and no keys")
 
         self.assertIn("id", pay("january"))
-        self.upgrade(first)
+        upgrade(first)
         await_defaults(10, 1_000_000)
-        for node in others:
-            self.upgrade(node)
-        self.wait_for_level(cluster.nodes, NEW_LEVEL)
+        upgrade(*others)
+        wait_for_level(cluster.nodes, NEW_LEVEL)
         await_defaults(541, 1_638_400)
         self.assertEqual(pay("january"), {"duplicate": True, "timeout_pending": True})
         self.assertIn("id", pay("february"))
@@ -73,8 +64,8 @@ class NamesUpgradeTest(unittest.TestCase):
         for node in cluster.nodes:
             node.program = OLD
         self.enterContext(cluster)
-        self.wait_for_level(cluster.nodes, OLD_LEVEL)
-        self.upgrade(first)
+        wait_for_level(cluster.nodes, OLD_LEVEL)
+        upgrade(first)
         schedule = f"$delayed/{int(time.time()) + 900};id=order/t"
         self.assertEqual(self.post(first, schedule, dedup_id="k")[0], 200)
         self.assertEqual(self.publish(first, "$dedup/k/$delayed/900;id=mounted/t"), 0)
@@ -87,8 +78,8 @@ class NamesUpgradeTest(unittest.TestCase):
         self.assertGreaterEqual(first.api("/api/v5/tenants/shop", "PUT", {})[0], 400)
         for node in others:
             self.assertEqual(node.api(NAMES + "order")[0], 200)
-            self.upgrade(node)
-        self.wait_for_level(cluster.nodes, NEW_LEVEL)
+            upgrade(node)
+        wait_for_level(cluster.nodes, NEW_LEVEL)
 
         self.assertIn("duplicate", self.post(first, schedule, dedup_id="k")[1])
         self.assertNotIn("duplicate",

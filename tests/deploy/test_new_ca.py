@@ -5,7 +5,7 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from package_case import MAIN_PID, PackageCase, as_user, manual
+from testlib.package_case import MAIN_PID, PackageCase, as_user, manual
 
 EXPORT, INIT, TRUST, INSTALL, PRUNE = manual("operations/rotation.md",
                                              "Move to a new CA with bundles")

@@ -1,10 +1,14 @@
 """Owners of sessions and of delayed messages during and after an upgrade."""
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, call, harness, level, mqtt
+import system_modules  # noqa: F401
+import harness
+import mqtt
+from testlib import releases
+from testlib.releases import NEW_LEVEL, upgrade, wait_for_level
+from testlib.stored_state import call
 
-OLD, OLD_LEVEL = stored_state.release_below(3)
+OLD, OLD_LEVEL = releases.release_below(3)
 NOT_AUTHORIZED = 0x87
 NO_MATCH = 0x10
 
@@ -17,20 +21,10 @@ class OwnersUpgradeTest(unittest.TestCase):
         for node in self.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
-        self.wait_for_level(OLD_LEVEL)
+        wait_for_level(self.nodes, OLD_LEVEL)
         self.cluster.options.append("session_owner user")
-
-    def wait_for_level(self, wanted):
         for node in self.nodes:
-            node.api("/api/v5/cluster", timeout=60)  # 0.1.0 is slow with its first password
-            harness.wait_until(lambda n=node: level(n) == wanted, 30, f"level {wanted}")
-
-    def upgrade(self, node):
-        self.assertEqual(node.terminate(60), 0)
-        node.program = None
-        node.write_config(self.nodes)
-        node.start()
-        node.wait_serving(60)
+            node.write_config(self.nodes)  # for its next start
 
     def post(self, node, name, payload, user=("admin", harness.PASSWORD)):
         body = {"topic": f"$delayed/900;id={name}/orders", "payload": payload, "qos": 1}
@@ -61,7 +55,7 @@ class OwnersUpgradeTest(unittest.TestCase):
         for name in ("old", "replaced", "crossing"):
             self.assertEqual(self.post(last, name, "x"), 200)
 
-        self.upgrade(first)
+        upgrade(first)
         self.assertEqual(self.connect(first, "b").connack.reason, NOT_AUTHORIZED)
         self.assertTrue(self.connect(first, "a").connack.present)
         self.assert_old_node_gets_due_messages(first, last)
@@ -73,9 +67,8 @@ class OwnersUpgradeTest(unittest.TestCase):
         call(first, "DELETE", "api_key/brief")
         self.assertEqual(call(last, "GET", "api_key"), [])
 
-        for node in self.nodes[1:]:
-            self.upgrade(node)
-        self.wait_for_level(NEW_LEVEL)
+        upgrade(*self.nodes[1:])
+        wait_for_level(self.nodes, NEW_LEVEL)
         self.assertEqual(self.connect(last, "b").connack.reason, NOT_AUTHORIZED)
         anonymous = mqtt.Client(last.mqtt, "anonymous", version=5)
         for name, reason in (("old", NO_MATCH), ("mixed", NO_MATCH), ("of-client", 0)):

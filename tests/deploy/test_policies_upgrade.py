@@ -2,10 +2,11 @@
 import pathlib
 import unittest
 
-import stored_state
-from stored_state import harness
+import system_modules  # noqa: F401
+import harness
+from testlib import releases, stored_state
 
-OLD, _ = stored_state.release_below(4)
+OLD, _ = releases.release_below(4)
 
 
 @unittest.skipUnless(OLD, "no older release is available")

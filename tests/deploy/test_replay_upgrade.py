@@ -2,23 +2,20 @@
 import json
 import unittest
 
-import stored_state
-from stored_state import control, harness, mqtt
+import system_modules  # noqa: F401
+import harness
+import mqtt
+from testlib import releases
+from testlib.releases import upgrade
+from testlib.stored_state import control
 
-OLD = stored_state.released_daemon("0.4.0")
+OLD = releases.released_daemon("0.4.0")
 JOBS = [b"job %d" % n for n in range(200)]
 LETTERS = "/api/v5/shared_groups/%24queue%2Fclose/dead_letters"
 
 
 def letter_count(node):
     return len(node.api(LETTERS)[1]["data"])
-
-
-def upgrade(node):
-    assert node.terminate(60) == 0
-    node.program = harness.AVOCETD
-    node.start()
-    node.wait_serving(60)
 
 
 @unittest.skipUnless(OLD, "release 0.4.0 is not in the git history")
@@ -58,8 +55,7 @@ class ReplayUpgradeTest(unittest.TestCase):
         harness.wait_until(leads, 60, "the new version leads")
         self.assertEqual(self.consume(first, "$queue/jobs", len(JOBS)), JOBS)
         self.assertEqual(letter_count(first), 1, "level 4 behaves as it was released")
-        for node in self.cluster.nodes[1:]:
-            upgrade(node)
+        upgrade(*self.cluster.nodes[1:])
         harness.wait_until(lambda: letter_count(first) == 0, 30, "the replay ends")
         self.assertEqual(self.consume(first, "$queue/close", 1), [b"order 1"])
 

@@ -9,8 +9,8 @@ import tier
 from chart_release import PROGRAMS
 from ctl import ctl
 from harness import Cluster
-from hosts import address_of
-from package_case import AWAIT_SERVING, MAIN_PID, PackageCase, as_user, manual
+from testlib.hosts import address_of
+from testlib.package_case import AWAIT_SERVING, MAIN_PID, PackageCase, as_user, manual
 
 RESTORE, REJOIN = manual("operations/backup.md", "Restore")
 BACK_UP = "sudo avocetctl backup BACKUP_FILE"

@@ -7,14 +7,17 @@ import subprocess
 import time
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, OLD_LEVEL, call, control, harness, level
+import system_modules  # noqa: F401
+import harness
+from testlib import releases, stored_state
+from testlib.releases import NEW_LEVEL, OLD_LEVEL, level
+from testlib.stored_state import call, control
 
-OLD = stored_state.released_daemon(stored_state.UPGRADE_FROM)
+OLD = releases.released_daemon(releases.UPGRADE_FROM)
 NEW = harness.AVOCETD
 PATIENCE_S = 60
 # What the release says about newer data, and about a newer backup.
-if stored_state.UPGRADE_FROM == "0.1.0":
+if releases.UPGRADE_FROM == "0.1.0":
     CAUSE = "written by a newer version|works at level %d, this program knows 1" % NEW_LEVEL
     BACKUP_CAUSE = "another version made it"
 else:

@@ -4,13 +4,16 @@ import pathlib
 import shutil
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, call, harness, level
+import system_modules  # noqa: F401
+import harness
 
 import tier
 from webserver import WebServer
+from testlib import releases, stored_state
+from testlib.releases import NEW_LEVEL, level
+from testlib.stored_state import call
 
-OLD, _ = stored_state.release_below(4)
+OLD, _ = releases.release_below(4)
 PATIENCE_S = 60
 
 

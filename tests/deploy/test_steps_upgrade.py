@@ -2,12 +2,15 @@
 import socket
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, harness, level, mqtt
+import system_modules  # noqa: F401
+import harness
+import mqtt
 
 import tier
+from testlib import releases, stored_state
+from testlib.releases import NEW_LEVEL, upgrade, wait_for_level
 
-OLD, OLD_LEVEL = stored_state.release_below(3)
+OLD, OLD_LEVEL = releases.release_below(3)
 KEY = b"\x26" + mqtt.text("dedup-id") + mqtt.text("k")
 NO_MATCH, RETRY_LATER = 0x10, 0x97
 
@@ -21,18 +24,7 @@ class StepsUpgradeTest(unittest.TestCase):
         for node in self.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
-        self.wait_for_level(OLD_LEVEL)
-
-    def wait_for_level(self, wanted):
-        for node in self.nodes:
-            node.api("/api/v5/cluster", timeout=60)
-            harness.wait_until(lambda n=node: level(n) == wanted, 30, f"level {wanted}")
-
-    def upgrade(self, node):
-        self.assertEqual(node.terminate(60), 0)
-        node.program = None
-        node.start()
-        node.wait_serving(60)
+        wait_for_level(self.nodes, OLD_LEVEL)
 
     def connect(self, node):
         client = mqtt.Client(node.mqtt, "shop", clean=False, version=5, expiry=900)
@@ -54,7 +46,7 @@ class StepsUpgradeTest(unittest.TestCase):
         self.assertEqual(before.expect(mqtt.PUBREC).reason, 0)
         before.close()
 
-        self.upgrade(first)
+        upgrade(first)
         repeat = self.connect(first).publish("t", "x", 2, id=9, dup=True, properties=KEY)
         self.assertEqual((repeat.kind, repeat.reason), (mqtt.PUBCOMP, 0))
         for node in self.nodes:
@@ -68,7 +60,7 @@ class StepsUpgradeTest(unittest.TestCase):
         self.assertEqual(before.expect(mqtt.PUBREC).reason, NO_MATCH)
         before.close()
 
-        self.upgrade(first)
+        upgrade(first)
         client = self.connect(first)
         repeat = client.publish("t", "x", 2, id=9, dup=True, properties=KEY)
         self.assertEqual((repeat.kind, repeat.reason), (mqtt.PUBCOMP, 0))
@@ -81,9 +73,8 @@ class StepsUpgradeTest(unittest.TestCase):
         self.assertIn("feature level 3", body["message"])
         self.assertTrue(all(node.alive() for node in self.nodes))
 
-        for node in self.nodes[1:]:
-            self.upgrade(node)
-        self.wait_for_level(NEW_LEVEL)
+        upgrade(*self.nodes[1:])
+        wait_for_level(self.nodes, NEW_LEVEL)
         client = self.connect(last)
         self.assertEqual([client.publish("t", "x", 1, properties=KEY).reason for _ in range(2)],
                          [NO_MATCH, 0])

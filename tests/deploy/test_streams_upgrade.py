@@ -1,12 +1,15 @@
 """Streams and the history begin when the last node is upgraded, and no old node sees them."""
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, call, harness, level
+import system_modules  # noqa: F401
+import harness
 
 import tier
+from testlib import releases, stored_state
+from testlib.releases import NEW_LEVEL, upgrade, wait_for_level
+from testlib.stored_state import call
 
-OLD, OLD_LEVEL = stored_state.release_below(3)
+OLD, OLD_LEVEL = releases.release_below(3)
 STREAM = {"name": "orders", "topic_filter": "orders/#"}
 REPLAY = "$stream/orders;offset=earliest"
 QUEUE = "$share/closers/close"
@@ -22,18 +25,7 @@ class StreamsUpgradeTest(unittest.TestCase):
         for node in self.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
-        self.wait_for_level(OLD_LEVEL)
-
-    def wait_for_level(self, wanted):
-        for node in self.nodes:
-            node.api("/api/v5/cluster", timeout=PATIENCE_S)
-            harness.wait_until(lambda n=node: level(n) == wanted, PATIENCE_S, f"level {wanted}")
-
-    def upgrade(self, node):
-        self.assertEqual(node.terminate(PATIENCE_S), 0)
-        node.program = None
-        node.start()
-        node.wait_serving(PATIENCE_S)
+        wait_for_level(self.nodes, OLD_LEVEL)
 
     def connect(self, node, client_id):
         client = stored_state.persistent(node, client_id, timeout=PATIENCE_S)
@@ -62,7 +54,7 @@ class StreamsUpgradeTest(unittest.TestCase):
             client.disconnect()
         stored_state.publish_all(last, "$delayed/900;id=old/close", [b"old"])
 
-        self.upgrade(first)
+        upgrade(first)
         self.assert_needs_level(first, "/api/v5/streams", "POST", STREAM)
         self.assert_needs_level(first, "/api/v5/" + stored_state.group_path(QUEUE), "PUT",
                                 {"history": True})
@@ -73,9 +65,8 @@ class StreamsUpgradeTest(unittest.TestCase):
         worker.disconnect()
         self.assertTrue(all(node.alive() for node in self.nodes))
 
-        for node in self.nodes[1:]:
-            self.upgrade(node)
-        self.wait_for_level(NEW_LEVEL)
+        upgrade(*self.nodes[1:])
+        wait_for_level(self.nodes, NEW_LEVEL)
         call(last, "POST", "streams", STREAM)
         orders = stored_state.payloads(b"order")
         stored_state.publish_all(first, "orders/1", orders)

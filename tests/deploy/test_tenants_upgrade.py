@@ -3,30 +3,25 @@ import contextlib
 import unittest
 
 import system_modules  # noqa: F401
-import stored_state
+import harness
 from ctl import ctl
-from stored_state import harness
-from teams import PATIENCE_S, Runaway, Shop, TeamsCase, connect, device, send
+from testlib import releases, stored_state
+from testlib.releases import upgrade
+from testlib.teams import PATIENCE_S, Runaway, Shop, TeamsCase, connect, device, send
 
-OLD, _ = stored_state.release_below(4)
-PREVIOUS, PREVIOUS_LEVEL = stored_state.release_below(5)
+OLD, _ = releases.release_below(4)
+PREVIOUS, PREVIOUS_LEVEL = releases.release_below(5)
 
 
 @unittest.skipUnless(OLD, "no older release is available")
 class TenantsUpgradeTest(TeamsCase):
-    def restart(self):
-        self.assertEqual(self.node.terminate(PATIENCE_S), 0)
-        self.node.program = None
-        self.node.start()
-        self.node.wait_serving(PATIENCE_S)
-
     def test_the_role_monitor_waits_for_the_upgrade(self):
         cluster = harness.Cluster(3)
         for node in cluster.nodes:
             node.program = OLD
         self.enterContext(cluster)
         for self.node in cluster.nodes[:2]:
-            self.restart()
+            upgrade(self.node)
         cluster.nodes[2].kill()
         for path, body in (("/api_key", {"name": "m"}),
                            ("/users", {"username": "m", "password": "Password-123"})):
@@ -70,7 +65,7 @@ class TenantsUpgradeTest(TeamsCase):
         consumer.disconnect()
         for _ in range(100):
             publish()
-        self.restart()
+        upgrade(self.node)
         self.assertIsNone(stored_trace())
         self.assertEqual(self.api("/listeners?node=2&type=ws"), [])
         self.assertEqual(self.api("/listeners/tcp:default/start?node=2", "POST")["bind"],
@@ -78,18 +73,18 @@ class TenantsUpgradeTest(TeamsCase):
         self.assertEqual(statuses(), {403})
         ctl(cluster.nodes[1], "dead-letters", "delete", "$queue/a/jobs", "--error", "other", code=1)
         for self.node in cluster.nodes[1:]:
-            self.restart()
+            upgrade(self.node)
         harness.wait_until(lambda: stored_trace() == trace, PATIENCE_S, "the level has risen")
         publish()  # The backlog exceeds the tenant's limit.
         ctl(self.node, "groups", "set", "$queue/a/big", "ack_timeout_s=1m")
-        self.restart()
+        upgrade(self.node)
         publish()
         self.assertEqual(statuses(), {403})
 
         self.enterContext(contextlib.closing(connect(self.node, "a"))).subscribe("$queue/a/jobs", 1)
         ctl(self.node, "groups", "unset", "$queue/a/jobs")
         self.declare("$queue/a/jobs")
-        self.restart()
+        upgrade(self.node)
         self.assertEqual(statuses(), {200})
 
     def test_the_rule_is_turned_on(self):
@@ -101,7 +96,7 @@ class TenantsUpgradeTest(TeamsCase):
         runaway = Runaway(self.node)
         for _ in range(20):
             self.assertIsNone(runaway.backlogs(5) or runaway.timeouts(1) or runaway.retained(1))
-        self.restart()
+        upgrade(self.node)
         shop, runaway = Shop(self.node), Runaway(self.node)
         shop.order()
         self.assertIsNone(send(runaway.client, ["$delayed/3600/b/due"] * 10))
@@ -113,7 +108,7 @@ class TenantsUpgradeTest(TeamsCase):
         self.exhaust(lambda: send(runaway.client, [f"b/left/{n}" for n in range(5)], 16_000),
                      'tenant "b" is at its share of max_queue_disk')
         shop.order()
-        self.restart()
+        upgrade(self.node)
         self.assertTrue(self.api("/tenant_usage")["shared"])
         self.assertEqual(self.use("b")["delayed"], 90)
         self.assertGreater(self.use("b")["backlog_bytes"], 5 << 20)

@@ -6,11 +6,15 @@ import shutil
 import time
 import unittest
 
-import stored_state
-from stored_state import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, control, harness, level, mqtt
+import system_modules  # noqa: F401
+import harness
+import mqtt
 from audit import Audit
+from testlib import releases, stored_state
+from testlib.releases import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, level
+from testlib.stored_state import control
 
-OLD = stored_state.released_daemon(UPGRADE_FROM)
+OLD = releases.released_daemon(UPGRADE_FROM)
 NEW = harness.AVOCETD
 QUOTA_EXCEEDED = 0x97
 BACKLOG = 5000

@@ -8,8 +8,8 @@ import unittest
 
 import system_modules  # noqa: F401
 from interop import Cluster, mqtt, wait_until
-from bridge_case import numbers, publish_all, reload, status
 from test_bridge import Mosquitto
+from testlib.bridge_case import numbers, publish_all, reload, status
 
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/guides/migration.md"
 

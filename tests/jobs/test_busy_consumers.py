@@ -6,9 +6,9 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from control_case import PATIENCE_S, ControlCase
 from harness import wait_until
-from job_workers import Worker, all_runs
+from testlib.control_case import PATIENCE_S, ControlCase
+from testlib.job_workers import Worker, all_runs
 
 
 class BusyConsumerTest(ControlCase):

@@ -4,8 +4,8 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
-from control_case import ControlCase
 from ctl import ctl
+from testlib.control_case import ControlCase
 
 
 def reject(client):

@@ -4,9 +4,9 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
-from control_case import PATIENCE_S, ControlCase
 from ctl import ctl
 from harness import wait_until
+from testlib.control_case import PATIENCE_S, ControlCase
 
 
 class SilenceTest(ControlCase):

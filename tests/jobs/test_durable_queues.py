@@ -6,9 +6,9 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from control_case import PATIENCE_S
 from harness import wait_until
-from step_case import RETRY_LATER, StepCase, step
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import RETRY_LATER, StepCase, step
 
 NO_SUBSCRIBER = 0x10
 

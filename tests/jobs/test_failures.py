@@ -7,7 +7,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from step_case import MALFORMED, NOT_AUTHORIZED, StepCase, pairs, step, user_properties
+from testlib.step_case import MALFORMED, NOT_AUTHORIZED, StepCase, pairs, step, user_properties
 
 TOO_LATE = 0x10
 HOUR_MS = 3600000

@@ -3,9 +3,10 @@ import itertools
 import time
 import unittest
 
-from step_case import RETRY_LATER, StepCase, step
-from control_case import PATIENCE_S
+import system_modules  # noqa: F401
 from harness import is_sanitized, wait_until
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import RETRY_LATER, StepCase, step
 
 NAMES = "/mqtt/delayed/names/"
 

@@ -2,11 +2,12 @@
 import time
 import unittest
 
-from backlog_case import BacklogCase, numbered
+import system_modules  # noqa: F401
 import mqtt
 import tier
 from consumers import Consumer, publish_all
 from harness import is_sanitized, wait_until
+from testlib.backlog_case import BacklogCase, numbered
 
 RATE = 100
 BURST = 11  # 100 ms of unused rate, and one

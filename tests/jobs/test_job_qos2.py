@@ -3,7 +3,7 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
-from control_case import ControlCase
+from testlib.control_case import ControlCase
 
 
 class Qos2Test(ControlCase):

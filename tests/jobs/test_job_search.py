@@ -4,10 +4,11 @@ import concurrent.futures
 import unittest
 import urllib.parse
 
-from backlog_case import BacklogCase, numbered
+import system_modules  # noqa: F401
 from consumers import publish_all
 from harness import Cluster
 from tier import deep_only
+from testlib.backlog_case import BacklogCase, numbered
 
 GROUP = "$queue/search"
 

@@ -9,7 +9,7 @@ import system_modules  # noqa: F401
 import mqtt
 from consumers import publish_all
 from harness import Cluster, wait_until
-from job_workers import BatchWorker, InOrderWorker, Worker, all_runs, seconds_until
+from testlib.job_workers import BatchWorker, InOrderWorker, Worker, all_runs, seconds_until
 
 PERSISTENT = {"clean": False}
 

@@ -7,11 +7,11 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from backlog_case import BacklogCase, RejectingConsumer, numbered, publish_keyed
 from consumers import Consumer, publish_all
 from ctl import ctl
 from harness import Cluster, wait_until
-from job_workers import Worker, all_runs
+from testlib.backlog_case import BacklogCase, RejectingConsumer, numbered, publish_keyed
+from testlib.job_workers import Worker, all_runs
 
 ORDERED = {"strategy": "hash_topic", "ordered": True}
 

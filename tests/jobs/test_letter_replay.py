@@ -1,9 +1,10 @@
 """A replay of dead letters destroys nothing, and aged jobs can become dead letters."""
 import unittest
 
-from backlog_case import BacklogCase, RejectingConsumer, numbered
+import system_modules  # noqa: F401
 from consumers import publish_all
 from harness import wait_until
+from testlib.backlog_case import BacklogCase, RejectingConsumer, numbered
 
 
 class ReplayTest(BacklogCase):

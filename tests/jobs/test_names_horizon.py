@@ -5,11 +5,11 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from clock import DAY, HOUR, Clock
-from control_case import PATIENCE_S
 from ctl import ctl
 from harness import Cluster, is_sanitized, wait_until
-from step_case import pairs, step
+from testlib.clock import DAY, HOUR, Clock
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import pairs, step
 
 DUPLICATE = pairs(duplicate="true")
 BATCH = 1000

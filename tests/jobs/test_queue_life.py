@@ -7,11 +7,11 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from clock import DAY, HOUR, Clock
-from control_case import PATIENCE_S
 from ctl import ctl
 from harness import Cluster, wait_until
-from step_case import StepCase, step
+from testlib.clock import DAY, HOUR, Clock
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import StepCase, step
 
 OLD, NEW = "$queue/jobs/+", "$queue/jobs/#"
 

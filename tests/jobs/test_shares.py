@@ -5,10 +5,10 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from backlog_case import BacklogCase, numbered, publish_keyed
 from consumers import publish_all
 from harness import wait_until
-from job_workers import Worker, all_runs
+from testlib.backlog_case import BacklogCase, numbered, publish_keyed
+from testlib.job_workers import Worker, all_runs
 
 
 class ShareTest(BacklogCase):

@@ -4,13 +4,14 @@ import shutil
 import unittest
 import urllib.parse
 
-from backlog_case import RejectingConsumer, numbered
+import system_modules  # noqa: F401
 from consumers import Crowd, publish_all
 from ctl import ctl
 from harness import Cluster, wait_until
 from test_recovery import offline
 from test_salvage import ONE_BIT, STATE, SalvageCase, damage, path
 from tier import deep_only
+from testlib.backlog_case import RejectingConsumer, numbered
 
 RETRIES, KEYS = "$queue/retries", "$queue/keys/#"
 SMALL_HEADS = ["max_queue_head_messages 8"]

@@ -1,10 +1,11 @@
 """Jobs that wait for a retry, or behind a hot key, hold up no other job."""
 import unittest
 
-from backlog_case import BacklogCase, RejectingConsumer, numbered
+import system_modules  # noqa: F401
 import mqtt
 from consumers import Consumer, publish_all
 from harness import wait_until
+from testlib.backlog_case import BacklogCase, RejectingConsumer, numbered
 
 
 class StuckConsumer(Consumer):

@@ -2,10 +2,11 @@
 import pathlib
 import unittest
 
-from step_case import (FINISHED, MALFORMED, NOT_AUTHORIZED, NOT_PENDING, StepCase, pairs, step,
-                       user_properties)
+import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
+from testlib.step_case import (FINISHED, MALFORMED, NOT_AUTHORIZED, NOT_PENDING, StepCase, pairs,
+                               step, user_properties)
 
 
 class StepTest(StepCase):

@@ -2,13 +2,14 @@
 import json
 import unittest
 
-from step_case import FINISHED, NOT_PENDING, StepCase, step, user_properties
+import system_modules  # noqa: F401
 import mqtt
 import tier
-from control_case import PATIENCE_S
 from ctl import ctl
 from harness import free_ports, wait_until
 from webserver import WebServer
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import FINISHED, NOT_PENDING, StepCase, step, user_properties
 
 
 @tier.deep_only

@@ -1,10 +1,11 @@
 """A pipeline drains a disk that its own jobs have filled."""
 import unittest
 
-from step_case import RETRY_LATER, StepCase, step, user_properties
+import system_modules  # noqa: F401
 import tier
-from control_case import PATIENCE_S
 from harness import wait_until
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import RETRY_LATER, StepCase, step, user_properties
 
 AUDIENCE = 8200  # more receivers than one log entry serves
 

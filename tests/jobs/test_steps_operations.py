@@ -10,15 +10,16 @@ import time
 import unittest
 import urllib.parse
 
-from step_case import (FINISHED, NOT_AUTHORIZED, RETRY_LATER, StepCase, pairs, step,
-                       user_properties)
+import system_modules  # noqa: F401
 import mqtt
 import tier
 from api_case import send
-from control_case import PATIENCE_S
 from ctl import AVOCETCTL, ctl
 from harness import Cluster, wait_until
 from test_bridge import MOSQUITTO, Mosquitto
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import (FINISHED, NOT_AUTHORIZED, RETRY_LATER, StepCase, pairs, step,
+                               user_properties)
 
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2] / "deploy/examples/checkout.py"
 

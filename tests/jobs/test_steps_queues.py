@@ -1,12 +1,13 @@
 """Steps beside other clients' full queues and retries."""
 import unittest
 
-from step_case import FINISHED, RETRY_LATER, StepCase, step, user_properties
+import system_modules  # noqa: F401
 import mqtt
 import tier
 from api_case import send
-from control_case import PATIENCE_S
 from harness import wait_until
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import FINISHED, RETRY_LATER, StepCase, step, user_properties
 
 
 @tier.deep_only

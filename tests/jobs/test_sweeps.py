@@ -3,13 +3,14 @@ import pathlib
 import shutil
 import unittest
 
-from backlog_case import RejectingConsumer, numbered
+import system_modules  # noqa: F401
 from ctl import ctl
 from harness import Cluster, wait_until
 from test_keys import KeyCase
 from test_recovery import offline
 from test_salvage import path
 from tier import deep_only
+from testlib.backlog_case import RejectingConsumer, numbered
 
 QUEUE, READER = "$queue/j/#", "$share/g/$stream/s"
 KEYS = 9000

@@ -9,10 +9,10 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from api_case import USERS
-from control_case import PATIENCE_S
 from harness import AVOCETD, PASSWORD, wait_until
 from ports import free_ports
-from step_case import MALFORMED, NOT_PENDING, StepCase, pairs, step
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import MALFORMED, NOT_PENDING, StepCase, pairs, step
 
 NAMES = "/mqtt/delayed/names/"
 DUPLICATE = pairs(duplicate="true")

@@ -3,10 +3,11 @@ import re
 import time
 import unittest
 
-from step_case import MALFORMED, step
+import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
 from test_undelivered import MISADDRESSED, UndeliveredCase
+from testlib.step_case import MALFORMED, step
 
 
 class OrderCase(UndeliveredCase):

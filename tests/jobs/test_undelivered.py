@@ -2,11 +2,12 @@
 import time
 import unittest
 
-from step_case import MALFORMED, StepCase, step, user_properties
+import system_modules  # noqa: F401
 from api_case import RULES, USERS
-from control_case import PATIENCE_S
 from ctl import ctl
 from harness import wait_until
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import MALFORMED, StepCase, step, user_properties
 
 UNMATCHED, MISADDRESSED = "/mqtt/delayed/unmatched", "/mqtt/misaddressed"
 

@@ -5,8 +5,8 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from control_case import PATIENCE_S
-from step_case import StepCase
+from testlib.control_case import PATIENCE_S
+from testlib.step_case import StepCase
 
 
 class VisitsTest(StepCase):

@@ -8,7 +8,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from harness import Cluster, wait_until
-from postgres import PASSWORD, Postgres
+from testlib.postgres import PASSWORD, Postgres
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 ACCEPTED, BAD_PASSWORD, NOT_AUTHORIZED, UNAVAILABLE, BUSY = 0, 0x86, 0x87, 0x88, 0x89

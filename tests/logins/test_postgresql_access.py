@@ -10,13 +10,14 @@ import subprocess
 import tempfile
 import unittest
 
+import system_modules  # noqa: F401
 from login_case import (ACCEPTED, ACL_QUERY, AUTH_QUERY, BAD_PASSWORD, LoginCase, NOT_AUTHORIZED,
                         PATIENCE_S, TESTS, UNAVAILABLE, sha256)
 import mqtt
 import tier
 from certificates import Certificates
 from harness import AVOCETD, free_ports, wait_until
-from postgres import PASSWORD
+from testlib.postgres import PASSWORD
 
 
 def b64(data):

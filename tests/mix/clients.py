@@ -4,9 +4,9 @@ import socket
 import time
 
 import system_modules  # noqa: F401
-import wire
-from admin_api import PATIENCE_S
+from conformance import wire
 from model import Fate, Group, Subscription, area_of
+from testlib.admin_api import PATIENCE_S
 
 PASSWORD = "mix-password-1"
 GUEST = "guest"

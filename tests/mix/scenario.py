@@ -1,12 +1,13 @@
 """One run: a new cluster, a shuffled deck of actions, and the ending."""
 import base64
 
-import ending
+import system_modules  # noqa: F401
 from actions import (ACTIONS, bridges, consumers, destinations, groups, messages, nodes, settings,
                      timeouts)
 from clients import Consumer
 from model import DEAD, Bridge, Group, Latecomer, Sink, Stream, Subscription
 from world import AREAS, UNSERVED
+from testlib import ending
 
 PAUSE_S = 0.01  # after each action
 

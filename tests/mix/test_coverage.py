@@ -6,8 +6,8 @@ import unittest
 import system_modules  # noqa: F401
 import scenario  # noqa: F401 (it imports all actions)
 from actions import ACTIONS, destinations, groups, settings, timeouts
-from admin_api import AdminApi
 from harness import Cluster
+from testlib.admin_api import AdminApi
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]

@@ -8,9 +8,9 @@ import select
 import time
 
 import system_modules  # noqa: F401
-from admin_api import AdminApi
 from model import Model
 from webserver import WebServer
+from testlib.admin_api import AdminApi
 
 AREAS = ("a", "b", "c", "d")
 UNSERVED = "unserved"  # an area without receivers

@@ -8,9 +8,9 @@ import subprocess
 import system_modules  # noqa: F401
 import harness
 import mqtt
-from clock import PATIENCE_S, Clock, preloaded
-from shop_case import package_options
-from stored_state import call, group_path
+from testlib.clock import PATIENCE_S, Clock, preloaded
+from testlib.shop_case import package_options
+from testlib.stored_state import call, group_path
 
 
 class Deployment(harness.Cluster):

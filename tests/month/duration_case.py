@@ -6,8 +6,8 @@ import system_modules  # noqa: F401
 from deployment import Deployment
 from harness import wait_until
 from on_call import REACTION_S
-from step_case import step
-from stored_state import group_path
+from testlib.step_case import step
+from testlib.stored_state import group_path
 
 QUEUE = "$queue/jobs"
 # Real time passes as well, so a test looks this long before and after the end of a duration.

@@ -4,10 +4,10 @@ An event takes the Month. It must raise no warning, unless it tells the operator
 import collections
 
 import system_modules  # noqa: F401
-from clock import HOUR, MINUTE, PATIENCE_S
 from harness import wait_until
 from month import FRIDAY
-from stored_state import NEW_LEVEL, level
+from testlib.clock import HOUR, MINUTE, PATIENCE_S
+from testlib.releases import NEW_LEVEL, level
 
 ABANDONED = "queue_abandoned"
 TIMED_OUT = 27  # the exit status of mosquitto_sub -W

@@ -6,14 +6,14 @@ import random
 import paho.mqtt.client as paho
 
 import system_modules  # noqa: F401
-from clock import DAY, HOUR, MINUTE, PATIENCE_S, WEEK
 from deployment import Deployment
 from harness import wait_until
 from on_call import Operator
 from producers import DEVICES, TIMEOUT_S, Fleet, Shop
 from services import Account, LibraryService, Service
-from step_case import step
 from webserver import WebServer
+from testlib.clock import DAY, HOUR, MINUTE, PATIENCE_S, WEEK
+from testlib.step_case import step
 
 WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 FRIDAY = 4

@@ -4,7 +4,7 @@ import re
 import time
 
 import system_modules  # noqa: F401
-from clock import TICK_S
+from testlib.clock import TICK_S
 
 # These describe the machine that runs the test, or the moment of a step of the clock.
 HOST_KINDS = {"cluster_slow", "node_degraded", "disk_low"}

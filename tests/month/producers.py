@@ -3,8 +3,8 @@ import collections
 import itertools
 
 import system_modules  # noqa: F401
-from clock import DAY, MINUTE
-from step_case import NOT_PENDING, pairs, step
+from testlib.clock import DAY, MINUTE
+from testlib.step_case import NOT_PENDING, pairs, step
 
 TIMEOUT_S = 15 * MINUTE
 # Payment providers repeat a webhook for days. A name is remembered for seven.

@@ -7,9 +7,9 @@ import time
 import paho.mqtt.client as paho
 
 import system_modules  # noqa: F401
-from clock import MINUTE, PATIENCE_S
 from harness import wait_until
-from stored_state import ROOT
+from testlib.clock import MINUTE, PATIENCE_S
+from testlib.releases import ROOT
 
 sys.path.insert(0, str(ROOT / "clients/python"))
 import avocet_client  # noqa: E402

@@ -13,15 +13,15 @@ import requests
 import system_modules  # noqa: F401
 import mqtt
 from certificates import Certificates
-from clock import DAY, HOUR, MINUTE, WEEK
 from deployment import Deployment
 from duration_case import MARGIN_S, DurationCase
 from harness import PASSWORD, free_ports, wait_until
-from step_case import step
-from stored_state import call
 from test_jwks import Key
-from test_tls_tickets import Device
 from webserver import WebServer
+from testlib.clock import DAY, HOUR, MINUTE, WEEK
+from testlib.step_case import step
+from testlib.stored_state import call
+from testlib.ticket_device import Device
 
 
 def mqtt_connection(node, *client_id, **login):

@@ -10,17 +10,17 @@ import unittest
 import requests
 
 import system_modules  # noqa: F401
-from bridge_case import BridgeCase, retained
 from certificates import Certificates
-from clock import DAY, HOUR, MINUTE
 from deployment import Deployment
 from duration_case import MARGIN_S, QUEUE, DurationCase
 from harness import PASSWORD
-from stored_state import call
-from teams import send
 from test_access_durations import mqtt_connection
-from uplink import Link
 from webserver import WebServer
+from testlib.bridge_case import BridgeCase, retained
+from testlib.clock import DAY, HOUR, MINUTE
+from testlib.stored_state import call
+from testlib.teams import send
+from testlib.uplink import Link
 
 
 class AlarmTest(DurationCase):

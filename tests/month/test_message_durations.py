@@ -2,11 +2,11 @@
 import unittest
 
 import system_modules  # noqa: F401
-from clock import DAY, HOUR, MINUTE, WEEK
 from duration_case import MARGIN_S, QUEUE, DurationCase
 from producers import verdict
-from step_case import RETRY_LATER
-from stored_state import reject_next
+from testlib.clock import DAY, HOUR, MINUTE, WEEK
+from testlib.step_case import RETRY_LATER
+from testlib.stored_state import reject_next
 
 # Stored records expire in batches, about once a minute.
 BATCH_S = 2 * MINUTE

@@ -6,10 +6,10 @@ import unittest
 import system_modules  # noqa: F401
 import events
 import tier
-from clock import HOUR
 from events import Day
 from month import FRIDAY, Month
-from stored_state import released_daemon
+from testlib.clock import HOUR
+from testlib.releases import released_daemon
 
 DAYS = 35
 

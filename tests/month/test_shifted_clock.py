@@ -3,8 +3,8 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
-from clock import DAY, HOUR, Clock
 from harness import Cluster
+from testlib.clock import DAY, HOUR, Clock
 
 
 class ShiftedClockTest(unittest.TestCase):

@@ -9,7 +9,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 from harness import AVOCETD, Cluster, wait_until
-from step_case import step, user_properties  # noqa: F401
+from testlib.step_case import step, user_properties  # noqa: F401
 
 HOUR = 3600
 DAY = 24 * HOUR

@@ -10,10 +10,10 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from api_case import ApiCase
-from clock import DAY, MINUTE, Clock
 from ctl import AVOCETCTL, ctl
 from harness import PASSWORD, Cluster, wait_until
 from webserver import WebServer
+from testlib.clock import DAY, MINUTE, Clock
 
 PATIENCE_S = 40
 CHECKS_S = 6  # an alarm needs a sample and three checks, one a second

@@ -4,7 +4,6 @@ import os
 import re
 import shutil
 import struct
-import subprocess
 import threading
 import time
 import unittest
@@ -13,10 +12,11 @@ import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
 from harness import Cluster, bulk_options, wait_until
-from incident import (consume, declare, get, jobs, submit, verified_at, volume, wait_alarm,
-                      wait_logged, wait_whole, worker)
 from test_storage import FAULTY_DISK, daemon, small_disk
 from tier import deep_only
+from testlib.incident import (consume, declare, get, jobs, submit, verified_at, volume, wait_alarm,
+                              wait_logged, wait_whole, worker)
+from testlib.releases import released_daemon
 
 
 def checkpoint(node):
@@ -159,8 +159,7 @@ class DamageTest(unittest.TestCase):
 
     @deep_only
     def test_the_advice_works_under_a_leader_that_repairs_nothing(self):
-        script = os.path.join(os.path.dirname(__file__), "../deploy/released.sh")
-        program = subprocess.check_output([script, "0.3.0"], text=True).strip()
+        program = released_daemon("0.3.0")
         sent = jobs("job", 100, 100)
         cluster = Cluster(3)
         for node in cluster.nodes:

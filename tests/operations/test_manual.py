@@ -10,9 +10,9 @@ import subprocess
 import unittest
 
 import system_modules  # noqa: F401
-import page as performance
 import tier
 from manual import ROOT, Quickstart, blocks, check_output, script_of
+from testlib import page as performance
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
 ALL_PAGES = [*PAGES, ROOT / "CONTRIBUTING.md", *ROOT.glob("tests/*/README.md"),

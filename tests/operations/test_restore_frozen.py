@@ -10,11 +10,13 @@ import threading
 import time
 import unittest
 
+import system_modules  # noqa: F401
 from clock_case import DAY, PATIENCE_S, ClockCase, step, user_properties
 import tier
 from ctl import AVOCETCTL, ctl
 from harness import PASSWORD
 from manual import ROOT, blocks
+from testlib.releases import released_daemon
 
 JOBS = "$queue/jobs/#"
 
@@ -113,8 +115,8 @@ class RestoreTest(ClockCase):
 
     @tier.deep_only
     def test_the_runbook_reconciles_a_cluster_from_a_backup_of_0_3_0(self):
-        old = subprocess.check_output([ROOT / "tests/deploy/released.sh", "0.3.0"], text=True)
-        self.reconcile(3, old.strip())
+        old = released_daemon("0.3.0")
+        self.reconcile(3, old)
 
     @tier.deep_only
     def test_the_runbook_cancels_the_time_outs_of_an_api_key(self):

@@ -10,8 +10,8 @@ import unittest
 import system_modules  # noqa: F401
 from ctl import ctl
 from harness import Cluster, wait_until
-from incident import consume, declare, get, jobs, submit, volume, wait_logged, wait_whole
 from tier import deep_only
+from testlib.incident import consume, declare, get, jobs, submit, volume, wait_logged, wait_whole
 
 CAUSE = "cannot start a thread"
 

@@ -1,47 +1,22 @@
 """TLS session tickets across nodes, restarts and reloads, with TLS 1.2 and 1.3."""
 import pathlib
 import signal
-import socket
 import ssl
 import struct
-import subprocess
 import tempfile
 import time
 import unittest
 
 import system_modules  # noqa: F401
-import mqtt
 import tier
 from certificates import Certificates
 from ctl import ctl
 from harness import Cluster, make_certificates, wait_until
 from ports import free_ports
+from testlib.releases import released_daemon, upgrade
+from testlib.ticket_device import MUTUAL, OPEN, OTHER, Device
 
 VERSIONS = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
-CONNECT = mqtt.packet(1, 0, mqtt.text("MQTT") + b"\x04\x02\x00\x3c" + mqtt.text(""))
-OPEN, OTHER, MUTUAL = range(3)  # the TLS listeners of each node
-
-
-class Device:
-    """A client that presents the same ticket on every connection."""
-
-    def __init__(self, certificates, version):
-        self.context = ssl.create_default_context(cafile=certificates.path("ca.pem"))
-        self.context.minimum_version = self.context.maximum_version = version
-        self.ticket = None
-
-    def connect(self, node, listener=OPEN):
-        """Returns whether the session was resumed, and the newest session."""
-        with socket.create_connection((node.host, node.tls[listener]), 30) as tcp:
-            with self.context.wrap_socket(tcp, server_hostname="localhost",
-                                          session=self.ticket) as tls:
-                tls.sendall(CONNECT)
-                if tls.recv(4) != b"\x20\x02\x00\x00":
-                    raise ConnectionError("no CONNACK")
-                return tls.session_reused, tls.session
-
-    def resumes(self, node, listener=OPEN):
-        return self.connect(node, listener)[0]
 
 
 def key_file(node):
@@ -167,10 +142,9 @@ class TicketTest(unittest.TestCase):
 
     @tier.deep_only
     def test_keys_are_shared_once_a_rolling_upgrade_ends(self):
-        script = pathlib.Path(__file__).parents[1] / "deploy" / "released.sh"
         cluster = Cluster(3)
         old, first, second = cluster.nodes
-        old.program = subprocess.check_output([script, "0.2.0"], text=True).strip()
+        old.program = released_daemon("0.2.0")
         self.start(cluster)
         devices = self.devices(first)
         time.sleep(3)  # several rounds of the exchange, if there were one
@@ -179,9 +153,7 @@ class TicketTest(unittest.TestCase):
         self.assert_resume(devices, old, False)
         self.assert_resume(self.devices(old), first, False)
 
-        old.terminate()
-        old.program = None
-        old.start()
+        upgrade(old)
         for node in cluster.nodes:
             wait_until(lambda n=node: self.resume_once_serving(devices, n), 60, "shared keys")
 

@@ -1,13 +1,13 @@
 """The clocks of all nodes are wrong, or are set."""
 import struct
-import subprocess
 import time
 import unittest
 
+import system_modules  # noqa: F401
 from clock_case import DAY, HOUR, ClockCase, seconds_of, user_properties
 import tier
 from ctl import ctl
-from manual import ROOT
+from testlib.releases import released_daemon, upgrade
 
 
 class WrongClocksTest(ClockCase):
@@ -152,16 +152,12 @@ class WrongClocksTest(ClockCase):
 
     @tier.deep_only
     def test_a_cluster_that_0_3_0_left_in_the_future_heals(self):
-        old = subprocess.check_output([ROOT / "tests/deploy/released.sh", "0.3.0"], text=True)
-        self.found(3, 360 * DAY, old.strip())
+        old = released_daemon("0.3.0")
+        self.found(3, 360 * DAY, old)
         self.restart(0)
         self.publish("$delayed/900/delay")
         self.publish("$delayed/0/tick", delayed_cron="@daily")
-        for node in self.cluster.nodes:
-            node.terminate()
-            node.program = None
-            node.start()
-            node.wait_serving()
+        upgrade(*self.cluster.nodes)
         self.step_clocks(0)
         self.assert_remaining("delay", 900)
         self.assertLessEqual(self.pending()["tick"]["delayed_remaining"], DAY)

@@ -2,7 +2,6 @@
 import os
 import pathlib
 import shutil
-import subprocess
 import time
 import unittest
 
@@ -11,11 +10,12 @@ import mqtt
 from clock_case import user_properties
 from ctl import ctl
 from harness import Cluster, wait_until
-from incident import (QUEUE, attach, consume, declare, get, jobs, state, submit, volume,
-                      wait_alarm, wait_whole, worker)
 from ports import free_ports
 from test_storage import daemon
 from tier import deep_only
+from testlib.incident import (QUEUE, attach, consume, declare, get, jobs, state, submit, volume,
+                              wait_alarm, wait_whole, worker)
+from testlib.releases import released_daemon
 
 
 def kill(nodes):
@@ -167,8 +167,7 @@ class ReleasedVolumeTest(unittest.TestCase):
     sent = jobs("job", 20)
 
     def stopped_cluster(self):
-        script = pathlib.Path(__file__).parents[1] / "deploy" / "released.sh"
-        program = subprocess.check_output([script, "0.3.0"], text=True).strip()
+        program = released_daemon("0.3.0")
         cluster = Cluster(3)
         for node in cluster.nodes:
             node.program = program

@@ -11,8 +11,8 @@ import mqtt
 import tier
 from ctl import ctl
 from harness import Cluster, wait_until
-from incident import QUEUE, consume, declare, jobs, submit, volume, worker
 from test_storage import offline
+from testlib.incident import QUEUE, consume, declare, jobs, submit, volume, worker
 
 PAGE, SECTOR = 4096, 512
 JOBS_IN_SECTOR = 20

@@ -4,9 +4,10 @@ import contextlib
 import time
 import unittest
 
-from shop_case import ShopCase
-import shops
+import system_modules  # noqa: F401
 import tier
+from testlib import shops
+from testlib.shop_case import ShopCase
 
 ORDERS = range(100)
 PAID, UNPAID = ORDERS[::2], ORDERS[1::2]

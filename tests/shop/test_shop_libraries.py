@@ -3,11 +3,11 @@ import concurrent.futures
 import subprocess
 import unittest
 
-from shop_case import ROOT, ShopCase
-import libraries
-import shops
+import system_modules  # noqa: F401
 import tier
-from test_shop import ORDERS, PAID, UNPAID, Scenarios
+from shop.test_shop import ORDERS, PAID, UNPAID, Scenarios
+from testlib import libraries, shops
+from testlib.shop_case import ROOT, ShopCase
 
 NODE, PYTHON = (ROOT / "tests/shop" / name for name in ("library_shop.js", "library_shop.py"))
 

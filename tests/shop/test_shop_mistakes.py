@@ -5,12 +5,13 @@ import shlex
 import time
 import unittest
 
-from shop_case import PATIENCE_S, ShopCase, call
-import shops
+import system_modules  # noqa: F401
 import mqtt
 import tier
 from ctl import ctl
 from harness import free_ports
+from testlib import shops
+from testlib.shop_case import PATIENCE_S, ShopCase, call
 
 QUOTA_EXCEEDED = 0x97
 

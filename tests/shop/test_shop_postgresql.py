@@ -9,10 +9,11 @@ import urllib.parse
 
 import psycopg
 
-from shop_case import PATIENCE_S, ROOT, ShopCase, call
+import system_modules  # noqa: F401
 import harness
-import postgres
 import tier
+from testlib import postgres
+from testlib.shop_case import PATIENCE_S, ROOT, ShopCase, call
 
 sys.path.insert(0, str(ROOT / "deploy/examples"))
 sys.dont_write_bytecode = True  # the package installs that folder

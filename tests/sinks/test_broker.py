@@ -7,10 +7,11 @@ import subprocess
 import sys
 import unittest
 
+import system_modules  # noqa: F401
 from driver import PATIENCE_S
 from harness import Cluster, wait_until
-from kafka import MockKafka
-from postgres import PASSWORD, Postgres
+from testlib.kafka import MockKafka
+from testlib.postgres import PASSWORD, Postgres
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MANUAL = (ROOT / "docs/guides/sink-postgresql.md").read_text()

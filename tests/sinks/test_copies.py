@@ -6,16 +6,17 @@ import pathlib
 import shutil
 import unittest
 
+import system_modules  # noqa: F401
 from driver import PATIENCE_S  # which also makes tests/system importable
 import mqtt
 import tier
 from consumers import publish_all
 from ctl import ctl
 from harness import Cluster, wait_until
-from http_service import Service
 from test_recovery import offline
 from test_salvage import ONE_BIT, SMALL_HEADS, STATE, SalvageCase, damage, path, without
 from test_sinks import wait_for_status
+from testlib.http_service import Service
 
 PAYLOADS = {name: [f"<{name} message {n:03} with its end>" for n in range(60)]
             for name in ("unordered", "ordered")}

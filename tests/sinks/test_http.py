@@ -10,10 +10,11 @@ import threading
 import time
 import unittest
 
+import system_modules  # noqa: F401
 from driver import DestinationCase, PATIENCE_S, message, numbered
 from harness import wait_until
-from http_service import Service
 from webserver import Http2Server
+from testlib.http_service import Service
 
 
 def id_of(request):

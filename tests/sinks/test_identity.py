@@ -8,15 +8,16 @@ import time
 import unittest
 import urllib.parse
 
+import system_modules  # noqa: F401
 from databases import InfluxDb
 from driver import PATIENCE_S
 from ctl import ctl
 from harness import wait_until
-from http_service import Service
-from kafka import MockKafka
-from postgres import PASSWORD, Postgres
 from test_templates import NodeCase, example
 import tier
+from testlib.http_service import Service
+from testlib.kafka import MockKafka
+from testlib.postgres import PASSWORD, Postgres
 
 KEPT = ("original_id", "published_at", "published_ns", "clientid", "username")
 

@@ -2,10 +2,11 @@
 import ssl
 import unittest
 
+import system_modules  # noqa: F401
 from driver import DestinationCase, PATIENCE_S, message, numbered
 from harness import wait_until
-from kafka import MockKafka, SecureProxy, call
 import tier
+from testlib.kafka import MockKafka, SecureProxy, call
 
 UNKNOWN_TOPIC, NOT_LEADER, TOO_LARGE, NOT_ENOUGH_REPLICAS = 3, 6, 10, 19
 TOPIC_FORBIDDEN, OUT_OF_ORDER, INVALID_RECORD = 29, 45, 87

@@ -2,9 +2,10 @@
 import json
 import unittest
 
+import system_modules  # noqa: F401
 from driver import DestinationCase, message
-from http_service import Service
-from otlp import attributes_of, spans_of
+from testlib.http_service import Service
+from testlib.otlp import attributes_of, spans_of
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 JOB = {"kind": "job", "outcome": "acknowledged", "msgid": "ab" * 16, "topic": "orders/close",

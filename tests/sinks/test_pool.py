@@ -4,11 +4,12 @@ import threading
 import time
 import unittest
 
+import system_modules  # noqa: F401
 from driver import PATIENCE_S  # which also makes tests/system importable
 import tier
 from harness import wait_until
-from http_service import Service
 from test_sinks import SinkCase, numbers
+from testlib.http_service import Service
 
 
 class PoolTest(SinkCase):

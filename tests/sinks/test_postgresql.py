@@ -4,10 +4,11 @@ import random
 import subprocess
 import unittest
 
+import system_modules  # noqa: F401
 from driver import DestinationCase, PATIENCE_S, message, numbered
 from harness import wait_until
-from postgres import PASSWORD, Postgres
 import tier
+from testlib.postgres import PASSWORD, Postgres
 
 
 class PostgresqlTest(DestinationCase):

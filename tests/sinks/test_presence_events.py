@@ -6,12 +6,13 @@ import re
 import tempfile
 import unittest
 
+import system_modules  # noqa: F401
 from driver import PATIENCE_S
 from harness import Cluster, wait_until
-from kafka import MockKafka
-from postgres import PASSWORD, Postgres
 import mqtt
 import tier
+from testlib.kafka import MockKafka
+from testlib.postgres import PASSWORD, Postgres
 
 MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/guides/presence.md").read_text()
 

@@ -4,13 +4,14 @@ import threading
 import time
 import unittest
 
+import system_modules  # noqa: F401
 from driver import PATIENCE_S  # which also makes tests/system importable
 import tier
 from consumers import publish_all
 from ctl import ctl
 from harness import wait_until
-from postgres import PASSWORD, Postgres
 from test_sinks import SinkCase, numbers
+from testlib.postgres import PASSWORD, Postgres
 
 
 def bad(count):

@@ -6,9 +6,10 @@ import random
 import time
 import unittest
 
+import system_modules  # noqa: F401
 from driver import DestinationCase, message, numbered
-from http_service import Service
 import tier
+from testlib.http_service import Service
 
 
 def numbers_in(request):

@@ -6,13 +6,14 @@ import re
 import unittest
 import urllib.parse
 
+import system_modules  # noqa: F401
 from databases import ClickHouse, InfluxDb
 from driver import DestinationCase, PATIENCE_S, message
 from ctl import ctl
 from harness import Cluster, wait_until
-from http_service import Service
 import mqtt
 import tier
+from testlib.http_service import Service
 
 MANUAL = (pathlib.Path(__file__).resolve().parents[2] / "docs/guides/sink-templates.md").read_text()
 

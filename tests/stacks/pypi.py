@@ -4,7 +4,7 @@ import pathlib
 import sys
 
 import system_modules  # noqa: F401
-from jvm import ROOT, outdated, run
+from testlib.jvm import ROOT, outdated, run
 
 REQUIREMENTS = pathlib.Path(__file__).resolve().with_name("requirements.txt")
 

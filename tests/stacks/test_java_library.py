@@ -2,12 +2,12 @@
 import unittest
 
 import system_modules  # noqa: F401
-import jvm
 import tier
-from library_case import JAVA, JAVA_FUTURES, LibraryCase
-from test_library_calls import Calls
-from test_library_features import Features
-from test_library_workers import WAIT, Workers
+from clients.test_library_calls import Calls
+from clients.test_library_features import Features
+from clients.test_library_workers import WAIT, Workers
+from testlib import jvm
+from testlib.library_case import JAVA, JAVA_FUTURES, LibraryCase
 
 
 class LinterTest(unittest.TestCase):

@@ -3,8 +3,8 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from shop_case import ROOT, ShopCase
-from test_shop_libraries import NODE, PYTHON, LibraryScenarios
+from shop.test_shop_libraries import NODE, PYTHON, LibraryScenarios
+from testlib.shop_case import ROOT, ShopCase
 
 JAVA = ROOT / "tests/shop/LibraryShop.java"
 

@@ -9,11 +9,11 @@ import unittest
 
 import system_modules  # noqa: F401
 import harness
-import jvm
 import mqtt
 import tier
 from ctl import ctl
-from stored_state import call
+from testlib import jvm
+from testlib.stored_state import call
 
 PATIENCE_S = 180
 PASSWORD = "only-for-this-test"

@@ -9,13 +9,12 @@ import unittest
 
 import system_modules  # noqa: F401
 import harness
-import jvm
 import mqtt
 import pypi
-import shops
 import tier
-from shop_case import PATIENCE_S, ShopCase, call
-from test_shop import Scenarios
+from shop.test_shop import Scenarios
+from testlib import jvm, shops
+from testlib.shop_case import PATIENCE_S, ShopCase, call
 
 HERE = jvm.ROOT / "tests/stacks"
 QUEUE, SHARE = "$queue/orders/+/+", "$share/shop/orders/+/+"

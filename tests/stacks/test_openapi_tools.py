@@ -10,10 +10,10 @@ import system_modules  # noqa: F401
 import pypi
 import tier
 from harness import Cluster, PASSWORD, free_ports, wait_until
-from jvm import ROOT, outdated, run
-from nginx import Nginx
-from route_samples import Samples
 from webserver import WebServer
+from testlib.jvm import ROOT, outdated, run
+from testlib.nginx import Nginx
+from testlib.route_samples import Samples
 
 SOURCES = pathlib.Path(__file__).resolve().with_name("openapi")
 CHECKS = "status_code_conformance,content_type_conformance,response_schema_conformance"

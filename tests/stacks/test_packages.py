@@ -10,10 +10,10 @@ import requests
 
 import system_modules  # noqa: F401
 import harness
-import jvm
 import tier
-from library_case import PATIENCE_S
-from test_library_programs import CLIENTS, ProgramCase
+from clients.test_library_programs import CLIENTS, ProgramCase
+from testlib import jvm
+from testlib.library_case import PATIENCE_S
 
 BUILT = shutil.ignore_patterns("target", "build", "__pycache__", "*.egg-info")
 

@@ -10,12 +10,11 @@ import requests
 
 import system_modules  # noqa: F401
 import harness
-import libraries
 import mqtt
-import postgres
 import pypi
 import tier
-from library_case import PATIENCE_S, LibraryCase, wait_until
+from testlib import libraries, postgres
+from testlib.library_case import PATIENCE_S, LibraryCase, wait_until
 
 
 @tier.deep_only

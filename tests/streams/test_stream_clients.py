@@ -9,8 +9,8 @@ import mqtt
 import tier
 from api_case import RULES
 from harness import wait_until
-from http_service import Service
 from stream_case import PATIENCE_S, StreamCase, group_path, number_in, user_property
+from testlib.http_service import Service
 
 SMALL_HEAD = ("max_queue_head_messages 16",)  # so that readers fall behind at once
 

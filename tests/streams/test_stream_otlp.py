@@ -4,9 +4,9 @@ import unittest
 import system_modules  # noqa: F401
 import tier
 from harness import Cluster, wait_until
-from http_service import Service
-from otlp import attributes_of, spans_of
 from stream_case import PATIENCE_S, StreamCase, user_property
+from testlib.http_service import Service
+from testlib.otlp import attributes_of, spans_of
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 STEPS = ["job acknowledged", "timer fired", "timer scheduled"]

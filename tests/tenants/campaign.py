@@ -12,7 +12,7 @@ import time
 
 import system_modules  # noqa: F401
 from harness import Cluster
-from teams import ROUNDS_MAX, Runaway, Shop
+from testlib.teams import ROUNDS_MAX, Runaway, Shop
 
 OPTIONS = ("memory_limit 192MiB", "storage_map_size 256MiB", "max_dedup_keys 50000")
 FILLING_LOOPS = ("timeouts", "retained", "keys")

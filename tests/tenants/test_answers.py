@@ -4,7 +4,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase
-from teams import connect
+from testlib.teams import connect
 
 
 class AnswerTest(ApiCase):

@@ -9,7 +9,7 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from harness import Node, free_ports, wait_until
-from teams import PATIENCE_S, TeamsCase, connect, device, send
+from testlib.teams import PATIENCE_S, TeamsCase, connect, device, send
 
 DISK = 8 << 20
 SMALL_DISK = (f"max_queue_disk {DISK}", "max_queue_head_messages 1")

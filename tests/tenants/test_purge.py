@@ -9,7 +9,7 @@ import unittest
 import system_modules  # noqa: F401
 import tier
 from harness import AVOCETD, PASSWORD, is_sanitized, wait_until
-from teams import PATIENCE_S, TeamsCase, connect, device, send
+from testlib.teams import PATIENCE_S, TeamsCase, connect, device, send
 
 
 class Purge(TeamsCase):

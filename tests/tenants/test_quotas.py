@@ -8,7 +8,7 @@ import mqtt
 import tier
 from api_case import send as request
 from harness import AVOCETD, PASSWORD, is_sanitized, wait_until
-from teams import PATIENCE_S, REFUSED, Runaway, TeamsCase, connect, device, send
+from testlib.teams import PATIENCE_S, REFUSED, Runaway, TeamsCase, connect, device, send
 
 SHARE = 'tenant "b" is at its share of '
 DISK = 8 << 20

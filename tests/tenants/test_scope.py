@@ -6,7 +6,7 @@ from urllib.parse import quote
 import system_modules  # noqa: F401
 import tier
 from harness import wait_until
-from teams import PATIENCE_S, TeamsCase
+from testlib.teams import PATIENCE_S, TeamsCase
 
 
 def message(topic, **fields):

@@ -7,8 +7,8 @@ from urllib.parse import quote
 import system_modules  # noqa: F401
 from ctl import ctl
 from harness import wait_until
-from teams import PATIENCE_S, TeamsCase, connect, send
 from webserver import WebServer
+from testlib.teams import PATIENCE_S, TeamsCase, connect, send
 
 PUBLIC = {"/status", "/login", "/load_rebalance/availability_check"}
 NAMED = "/mqtt/delayed/names/{name}"

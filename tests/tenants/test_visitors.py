@@ -6,11 +6,11 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from api_case import send as request
-from clock import DAY, Clock
 from ctl import ctl
 from harness import Cluster, is_sanitized, wait_until
 from ports import free_ports
-from teams import PATIENCE_S, REFUSED, Runaway, TeamsCase, connect, device, send
+from testlib.clock import DAY, Clock
+from testlib.teams import PATIENCE_S, REFUSED, Runaway, TeamsCase, connect, device, send
 
 
 class VisitorsCase(TeamsCase):

@@ -2,11 +2,11 @@
 import signal
 
 from actions import action, nodes
-from admin_api import AdminApi
-from ending import GROUP
 from harness import Cluster
 from model import Bridge
 from world import AREAS
+from testlib.admin_api import AdminApi
+from testlib.ending import GROUP
 
 NAME = "hub"
 

@@ -1,5 +1,5 @@
 """Subscribers and members of groups, which come, hang, leave and return."""
-import wire
+from conformance import wire
 from actions import action
 from clients import GUEST, HABITS, Consumer
 from model import DEAD, Group, Stream, Subscription

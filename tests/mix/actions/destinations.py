@@ -1,8 +1,8 @@
 """Sinks and streams."""
 from actions import action
-from ending import GROUP
 from model import DEAD, Group, Sink, Stream
 from world import AREAS
+from testlib.ending import GROUP
 
 SINK = "/sinks/{name}"
 STREAM = "/stream/{name}"

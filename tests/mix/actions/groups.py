@@ -3,9 +3,9 @@ import base64
 
 from actions import action, consumers
 from actions.messages import publish_burst
-from ending import GROUP, LETTER_LISTS, letters, letters_route
 from model import DEAD, Group, Sink, Stream
 from world import AREAS
+from testlib.ending import GROUP, LETTER_LISTS, letters, letters_route
 
 BOTH = (True, False)
 KEYWORDS = {

@@ -3,7 +3,7 @@ import base64
 import dataclasses
 import time
 
-import wire
+from conformance import wire
 from actions import action
 from clients import GUEST, QUOTA_EXCEEDED, SERVER_BUSY, Client, properties_of, user_properties
 from model import Fate, area_of

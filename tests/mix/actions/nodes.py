@@ -5,8 +5,8 @@ import subprocess
 
 from actions import action
 from actions.messages import start_burst
-from admin_api import PATIENCE_S
 from ctl import AVOCETCTL, ctl
+from testlib.admin_api import PATIENCE_S
 
 MEMBER = "/cluster/members/{id}"
 

@@ -8,6 +8,13 @@ NODES = 64  # as in delay_line.c
 GIGABIT_BYTES_PER_S = 125_000_000
 
 
+def command(*words):
+    done = subprocess.run(words, capture_output=True, text=True)
+    if done.returncode != 0:
+        raise RuntimeError("%s: %s" % (" ".join(words), done.stderr.strip()))
+    return done.stdout
+
+
 class Links:
     """`round_trip_ms` is the distance between any two healthy nodes."""
 

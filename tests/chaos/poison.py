@@ -13,10 +13,10 @@ import tempfile
 import time
 
 import system_modules  # noqa: F401
-import brokers
 import harness
 import history
 import workloads_jobs as jobs
+from bench import brokers
 from load import Load
 from workloads import Producer
 

@@ -9,7 +9,6 @@ import socket
 import subprocess
 import tempfile
 
-import system_modules  # noqa: F401
 from harness import free_ports, wait_until
 
 PASSWORD = "pg secret'@/1"

@@ -3,7 +3,6 @@ import struct
 import unittest
 import urllib.parse
 
-import system_modules  # noqa: F401
 import mqtt
 from consumers import Consumer, Crowd
 from harness import Cluster, bulk_options, is_sanitized, wait_until

@@ -2,7 +2,6 @@
 import threading
 import time
 
-import system_modules  # noqa: F401
 import mqtt
 
 

@@ -4,8 +4,8 @@ import os
 import subprocess
 import sys
 
-import jvm
-from jvm import ROOT
+from testlib import jvm
+from testlib.jvm import ROOT
 
 
 @functools.cache

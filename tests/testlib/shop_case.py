@@ -3,9 +3,8 @@ import pathlib
 import time
 import unittest
 
-import system_modules  # noqa: F401
 import harness
-from stored_state import call, set_clock
+from testlib.stored_state import call, set_clock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PATIENCE_S = 60

@@ -1,9 +1,9 @@
 """One sample of everything that a broker stores.
 
 populate() writes it to a node of a release. Checks.assert_state() reads it back from any later
-version. Both cover the parts that the release's feature level has. The files in fixtures/ hold the
-same sample, so extend it only for a new level, together with a new set of fixtures."""
-import collections
+version. Both cover the parts that the release's feature level has. The files in
+tests/deploy/fixtures hold the same sample, so extend it only for a new level, together with a new
+set of fixtures."""
 import datetime
 import hashlib
 import hmac
@@ -18,19 +18,11 @@ import unittest
 import urllib.parse
 import zoneinfo
 
-import system_modules  # noqa: F401
 import harness
 import mqtt
-from step_case import pairs, step, user_properties
 from webserver import WebServer
+from testlib.step_case import pairs, step, user_properties
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-Release = collections.namedtuple("Release", "commit level")
-RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
-            "0.3.0": Release("8807237", 3), "0.4.0": Release("a56e704", 4)}
-PREVIOUS_RELEASE = "0.4.0"
-UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
-OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 6
 OPTIONS = ["user_database true"]
 FOREVER = 0xFFFFFFFF
 YEAR_2090 = 3786912000
@@ -59,19 +51,6 @@ FAIR_GROUP, FAILED_GROUP = "$queue/fair/+", "$queue/charges"
 FIXTURE_TIME = 1798416000
 
 
-def released_daemon(release=PREVIOUS_RELEASE):
-    """The path of that release's avocetd, or "" if the git history lacks it."""
-    return subprocess.run([ROOT / "tests/deploy/released.sh", release], check=True, text=True,
-                          stdout=subprocess.PIPE).stdout.strip()
-
-
-def release_below(feature_level):
-    """The avocetd and the level of the newest release, up to UPGRADE_FROM, without that level."""
-    old_level = min(OLD_LEVEL, feature_level - 1)
-    name, = (name for name, release in RELEASES.items() if release.level == old_level)
-    return released_daemon(name), old_level
-
-
 def set_clock(node, unix_time):
     """From its next start on, the node's wall clock runs as if it were this time now."""
     offset = pathlib.Path(node.dir, "clock")
@@ -96,11 +75,6 @@ def call(node, method, path, body=None):
     status, answer = node.api("/api/v5/" + path, method, body)
     assert status in (200, 204), (path, status, answer)
     return answer
-
-
-def level(node):
-    status, cluster = node.api("/api/v5/cluster")
-    return cluster["level"] if status == 200 else None
 
 
 def cluster_counter(node, name):

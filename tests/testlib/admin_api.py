@@ -8,7 +8,6 @@ import re
 import time
 import urllib.parse
 
-import system_modules  # noqa: F401
 from harness import PASSWORD
 
 PATIENCE_S = int(os.environ.get("AVOCET_TEST_PATIENCE_S", "45"))

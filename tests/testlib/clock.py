@@ -17,7 +17,6 @@ import re
 import subprocess
 import time
 
-import system_modules  # noqa: F401
 from harness import AVOCETD, wait_until
 
 MINUTE = 60

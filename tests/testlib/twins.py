@@ -1,5 +1,4 @@
 """Mosquitto and Avocet as the site that runs a bridge, with one interface."""
-import system_modules  # noqa: F401
 from harness import Cluster
 from test_bridge import Mosquitto
 

@@ -1,7 +1,6 @@
 """A base class for the tests of job control. Each test has its own group."""
 import urllib.parse
 
-import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase
 from harness import wait_until

@@ -12,11 +12,11 @@ import time
 import system_modules  # noqa: F401
 import brokers
 import mqtt
-import page
-from bridge_case import bridge, numbers, publish_all
 from harness import wait_until
-from twins import Avocet, mosquitto
-from uplink import Link, Server
+from testlib import page
+from testlib.bridge_case import bridge, numbers, publish_all
+from testlib.twins import Avocet, mosquitto
+from testlib.uplink import Link, Server
 
 SIZE = 100  # of a payload, in bytes
 

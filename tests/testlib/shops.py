@@ -14,11 +14,11 @@ import requests
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-from shop_case import PATIENCE_S
 from harness import PASSWORD, free_ports, wait_until
 from webserver import WebServer
+from testlib.shop_case import PATIENCE_S
 
-WORKER = pathlib.Path(__file__).with_name("worker.py")
+WORKER = pathlib.Path(__file__).parents[1] / "shop/worker.py"
 WORKERS = 3
 
 

@@ -11,9 +11,8 @@ import time
 import unittest
 import urllib.parse
 
-import system_modules  # noqa: F401
 import harness
-import libraries
+from testlib import libraries
 
 PATIENCE_S = 60
 BAD_ARGUMENT = "TypeError|RangeError|ValueError|IllegalArgumentError"

@@ -4,7 +4,6 @@ import signal
 import unittest
 import urllib.parse
 
-import system_modules  # noqa: F401
 import mqtt
 from harness import Cluster, wait_until
 

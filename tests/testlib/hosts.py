@@ -7,9 +7,11 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import time
 
-from chart_release import wait_until
+import harness
 
+PROGRAMS = pathlib.Path(harness.AVOCETD).resolve().parent
 AVAILABLE = os.geteuid() == 0 and all(map(shutil.which, ("systemd-nspawn", "ip")))
 NAMES = ("a", "b", "c", "d", "e")
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
@@ -30,6 +32,11 @@ printf %s "$2" >root/etc/hosts
 exec systemd-nspawn --quiet --register=no --console=pipe --link-journal=no --directory=root \
     --resolv-conf=off "${@:4}" --boot systemd.unit=basic.target
 """
+
+
+def wait_until(condition, what):
+    """For conditions that start a process, and so must not be polled quickly."""
+    harness.wait_until(lambda: condition() or time.sleep(0.2), 90, what)
 
 
 def address_of(name):

@@ -6,7 +6,6 @@ import struct
 import threading
 import time
 
-import system_modules  # noqa: F401
 import mqtt
 
 CLOSE, IGNORE = "close", "ignore"

@@ -1,7 +1,6 @@
 """Helpers for the tests of atomic steps."""
-import system_modules  # noqa: F401
 import mqtt
-from control_case import PATIENCE_S, ControlCase
+from testlib.control_case import PATIENCE_S, ControlCase
 
 FINISHED, NOT_PENDING, NOT_AUTHORIZED, MALFORMED, RETRY_LATER = 0x80, 0x83, 0x87, 0x90, 0x97
 

@@ -10,12 +10,11 @@ import subprocess
 import tempfile
 import unittest
 
-import system_modules  # noqa: F401
-import chart
-import hosts
-from chart_release import PROGRAMS, wait_until
+from testlib import hosts
+from testlib.hosts import PROGRAMS, wait_until
+from testlib.releases import ROOT
 
-BUILD = pathlib.Path(os.environ.get("AVOCET_BUILD", chart.ROOT / "build/dev"))
+BUILD = pathlib.Path(os.environ.get("AVOCET_BUILD", ROOT / "build/dev"))
 LOGIN = '-V 5 -p 8883 --cafile /etc/avocet/api-ca.crt -u app -P "$(cat /etc/avocet/mqtt-password)"'
 MAIN_PID = "systemctl show avocet --property MainPID --value"
 AWAIT_SERVING = "timeout 90 sh -c 'until avocetctl status; do sleep 0.2; done'"
@@ -41,7 +40,7 @@ def as_user(host, script, stdin=b"", status=0):
 
 def manual(page, heading):
     """The bash blocks of a section, for the hosts a.test, b.test and c.test."""
-    text = (chart.ROOT / "docs" / page).read_text().split(f"# {heading}\n")[1].split("\n##")[0]
+    text = (ROOT / "docs" / page).read_text().split(f"# {heading}\n")[1].split("\n##")[0]
     for number, name in enumerate("abc", 1):
         text = text.replace(f"10.0.0.{number}", f"{name}.test")
     return [block.strip() for block in re.findall("```bash(.*?)```", text, re.S)]

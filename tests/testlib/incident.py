@@ -3,7 +3,6 @@ import pathlib
 import re
 import shutil
 
-import system_modules  # noqa: F401
 import mqtt
 from harness import wait_until
 
