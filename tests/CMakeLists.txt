@@ -412,6 +412,7 @@ if(TARGET avocetd AND PYTHON3)
   first_tier(system_groups system_work_queues system_durable_queues system_library_workers)
   first_tier(system_delayed system_timeout_names system_shop system_shop_libraries)
   first_tier(system_admin system_admin_queues system_admin_timeouts)
+  first_tier(system_harness)
   first_tier(system_month mix_short mix_coverage)
 
   # The most expensive files take turns, so that the second tier keeps to its time.

@@ -8,13 +8,12 @@ import select
 import signal
 import socket
 import struct
-import subprocess
 import tempfile
 import threading
 import time
 import unittest
 
-from abuse import (AVOCETD, Base, Cluster, SLACK, V4, V5, Witness, cpu_seconds,
+from abuse import (Base, Cluster, SLACK, V4, V5, Witness, cpu_seconds,
                    mqtt, raw, reset, until_closed, wait_until)
 from scram import line
 
@@ -377,13 +376,9 @@ class Descriptors(unittest.TestCase):
         cluster = Cluster(1, workers=2, options=options)
         self.addCleanup(cluster.__exit__, None, None, None)
         node = cluster.nodes[0]
-        cap = lambda: resource.setrlimit(resource.RLIMIT_NOFILE,
-                                         (limit, limit))
-        with open(node.log, "ab") as log:
-            node.process = subprocess.Popen(
-                [AVOCETD, "--config", node.config], preexec_fn=cap,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                env=dict(os.environ, AVOCET_ADMIN_PASSWORD="test-password-1"))
+        command = node.command()
+        node.command = lambda: ["prlimit", "--nofile=%d" % limit] + command
+        node.start()
         node.wait_serving()
         return node
 

@@ -68,6 +68,7 @@ class Node(brokers.Node):
 class Cluster(harness.Cluster):
     """Samples the anonymous memory of its nodes while it runs."""
     node = Node
+    stop_seconds = 600
 
     def __init__(self, count, args, memory_bytes=0, program=brokers.AVOCETD):
         self.memory_bytes, self.program = memory_bytes, program

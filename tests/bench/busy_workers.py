@@ -25,6 +25,7 @@ Run = collections.namedtuple("Run", "job received start end")
 
 class Cluster(harness.Cluster):
     node = brokers.Node
+    workers = 1
 
 
 class Pool:

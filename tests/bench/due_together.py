@@ -38,7 +38,7 @@ def fired(node):
 def measure(program, options, args):
     with zones.zones() as network:
         cluster = harness.Cluster(
-            3, options=["shared_group $queue/orders/# declared=true", *options])
+            3, workers=1, options=["shared_group $queue/orders/# declared=true", *options])
         for node in cluster.nodes:
             node.program = program
             node.env.update(network.env)

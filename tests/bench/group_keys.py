@@ -56,7 +56,7 @@ def healthy_job_us(leader, crowd):
 def blocked(count=10000):
     costs = []
     for keys in (1, count):
-        with Cluster(3, options=SMALL_NODES) as cluster:
+        with Cluster(3, workers=1, options=SMALL_NODES) as cluster:
             leader = declare(cluster, strategy="hash_topic", ordered=True, on_reject="retry",
                              retry_min_s=3600)
             crowd = Crowd()
@@ -76,7 +76,7 @@ def blocked(count=10000):
 
 def finish_s(strategy, members, count):
     """All members but one join when that is busy."""
-    with Cluster(3) as cluster:
+    with Cluster(3, workers=1) as cluster:
         leader = declare(cluster, strategy=strategy, ordered=True)
         publish_keyed(leader.mqtt, ((f"j/{n % 64}", b"job") for n in range(count)))
         workers = [Worker(leader.mqtt, "w0", GROUP, 0.05)]
@@ -99,7 +99,7 @@ def scale(count=640):
 
 
 def fair(count=1000000):
-    with Cluster(3, options=SMALL_NODES) as cluster:
+    with Cluster(3, workers=1, options=SMALL_NODES) as cluster:
         leader = declare(cluster, fair=True)
         publish_keyed(leader.mqtt, (("j/large", b"large") for _ in range(count)))
         worker = Worker(leader.mqtt, "w", GROUP, 0.02)
@@ -116,7 +116,7 @@ def fair(count=1000000):
 def drain(count=500000):
     for policy in ({"declared": True}, {"ordered": True}, {"strategy": "hash_topic"},
                    {"fair": True}):
-        with Cluster(1, options=SMALL_NODES) as cluster:
+        with Cluster(1, workers=1, options=SMALL_NODES) as cluster:
             leader, crowd = declare(cluster, **policy), Crowd()
             publish_keyed(leader.mqtt, ((f"j/{n % (count // 100)}", b"job".ljust(500))
                                         for n in range(count)))
@@ -158,7 +158,7 @@ def keyed_job_us(leader, selector, keys=10000, burst=1000):
 def member_costs(size):
     """The first run with many keys finds no key's member in a cache. The second does."""
     costs = {}
-    with Cluster(1) as cluster:
+    with Cluster(1, workers=1) as cluster:
         leader, selector = cluster.leader(), selectors.DefaultSelector()
         with ThreadPoolExecutor(50) as pool:
             for client in pool.map(lambda n: join(leader, f"m{n}"), range(size)):
@@ -198,7 +198,7 @@ def operate(count=100000):
     """Each key of a stream's reader is in a back-off."""
     reader = "$share/g/$stream/s"
     path = "/api/v5/shared_groups/" + urllib.parse.quote(reader, safe="")
-    with Cluster(1, options=["max_queue_head_messages 1000"]) as cluster:
+    with Cluster(1, workers=1, options=["max_queue_head_messages 1000"]) as cluster:
         leader, crowd = cluster.leader(), Crowd()
         stream = {"name": "s", "topic_filter": "j/#"}
         wait_until(lambda: leader.api("/api/v5/streams", "POST", stream)[0] == 200, 10, "a stream")

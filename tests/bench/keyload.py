@@ -53,6 +53,7 @@ class Node(brokers.Node):
 
 class Cluster(harness.Cluster):
     node = Node
+    workers = 1
     tls = None
 
     def pids(self):

@@ -49,7 +49,7 @@ def cpu_seconds(node):
 
 def measure(count, program, load):
     """Returns schedules/s, cancellations/s, and CPU microseconds for one of each."""
-    cluster = harness.Cluster(count, options=["max_ended_names 1000000"])
+    cluster = harness.Cluster(count, workers=1, options=["max_ended_names 1000000"])
     for node in cluster.nodes:
         node.program = program
     seconds = [0.0, 0.0]

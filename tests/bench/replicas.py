@@ -24,6 +24,7 @@ class Node(brokers.Node):
 
 class Cluster(harness.Cluster):
     node = Node
+    workers = 1
 
 
 def measure(replicas, args):

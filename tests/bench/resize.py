@@ -19,6 +19,7 @@ from audit import Audit
 
 class Cluster(harness.Cluster):
     node = brokers.Node
+    workers = 1
 
     def __init__(self):
         super().__init__(1)

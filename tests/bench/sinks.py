@@ -33,6 +33,7 @@ PHASE_S = 12
 
 class Cluster(harness.Cluster):
     node = brokers.Node
+    workers = 1
 
 
 def open_destination(kind, count, unique):

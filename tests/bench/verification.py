@@ -23,7 +23,7 @@ def main():
     parser.add_argument("--jobs", type=int, default=300_000)
     parser.add_argument("--bytes", type=int, default=100)
     args = parser.parse_args()
-    with Cluster(1) as cluster:
+    with Cluster(1, workers=1) as cluster:
         node = cluster.nodes[0]
         incident.declare(node)
         incident.submit(node, incident.jobs("job", args.jobs, args.bytes))

@@ -39,6 +39,8 @@ def preloaded():
 
 
 class Node(harness.Node):
+    may_fail = True  # rounds.py knows which faults may end a node, and checks the others (I14)
+
     def __init__(self, cluster, number, ports):
         self.host = address(number)
         super().__init__(cluster, number, ports)

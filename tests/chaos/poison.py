@@ -27,6 +27,7 @@ DOWNTIME_S = 3
 
 class Cluster(harness.Cluster):
     node = brokers.Node
+    workers = 1
 
 
 class Steady:

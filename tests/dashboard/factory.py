@@ -103,7 +103,7 @@ class Factory:
         self.closing.set()
         if self.thread.is_alive():
             self.thread.join()
-        self.cluster.stop()
+        self.cluster.__exit__(None, None, None)
 
 
 if __name__ == "__main__":

@@ -82,7 +82,7 @@ class RollbackTest(stored_state.Checks):
         stored_state.publish_all(node, client_id, LATER)
 
     def assert_stops_with_the_cause(self, node, offset):
-        self.assertNotIn(node.process.wait(PATIENCE_S), (0, -signal.SIGSEGV))
+        self.assertNotIn(node.wait_ended(PATIENCE_S), (0, -signal.SIGSEGV))
         log = log_of(node, offset)
         self.assertRegex(log, CAUSE)
         self.assertNotRegex(log, HARMFUL_ADVICE)
@@ -131,7 +131,7 @@ class RollbackTest(stored_state.Checks):
         node.kill()
         config.write_text(held)
         offset = start(node, NEW)
-        self.assertGreater(node.process.wait(PATIENCE_S), 0)
+        self.assertGreater(node.wait_ended(PATIENCE_S), 0)
         self.assertIn("remove the option", log_of(node, offset))
         config.write_text(plain)
         self.serve(node, NEW)

@@ -178,7 +178,7 @@ class UpgradeTest(stored_state.Checks):
         self.assertEqual(first.terminate(60), 0)
         first.program = OLD
         first.start()
-        self.assertNotEqual(first.process.wait(30), 0)
+        self.assertNotEqual(first.wait_ended(30), 0)
         self.assertIn("was written by a newer version",
                       first.tail())
         first.program = NEW

@@ -49,12 +49,15 @@ class CrashTest(PlantedCase):
         """As systemd would. A node applies the command once a quorum has confirmed it."""
         def all_repeat():
             for node in self.nodes:
+                node.may_fail = True
                 if not node.alive():
                     node.start()
             return all("a restart will not help" in log_of(node) for node in self.nodes)
         wait_until(all_repeat, 120, "every node recognises the repeat")
         for node in self.nodes:
             node.kill()
+            node.wait_ended()
+            node.may_fail = False
 
     def salvage(self, node):
         """Returns the commands that had to be skipped, and the report."""
@@ -79,7 +82,7 @@ class CrashTest(PlantedCase):
         sensor.send(b"".join(
             mqtt.packet(mqtt.PUBLISH, 2, mqtt.text("jobs") + bytes([0, n + 1]) + payload)
             for n, payload in enumerate(burst)))
-        self.assertEqual(first.process.wait(30), -signal.SIGSEGV)
+        self.assertEqual(first.wait_ended(30), -signal.SIGSEGV)
         self.restart_until_all_repeat()
 
         (place,), report = self.salvage(first)
@@ -112,7 +115,7 @@ class CrashTest(PlantedCase):
         client = mqtt.Client(node.mqtt)
         client.publish("$delayed/3;id=good/jobs", b"good", 1)
         client.publish("$delayed/1;id=bad/jobs", b"planted abort", 1)
-        self.assertEqual(node.process.wait(30), -signal.SIGABRT)
+        self.assertEqual(node.wait_ended(30), -signal.SIGABRT)
         self.restart_until_all_repeat()
         self.assertIn("type=FIRE", self.salvage(node)[1])
         ctl(node, "delayed", "cancel", "--name", "bad")
@@ -138,7 +141,7 @@ class CrashTest(PlantedCase):
         worker = mqtt.Client(node.mqtt)
         with contextlib.suppress(mqtt.Closed, OSError):
             worker.subscribe(QUEUE, 1)
-        self.assertEqual(node.process.wait(30), -signal.SIGSEGV)
+        self.assertEqual(node.wait_ended(30), -signal.SIGSEGV)
         self.skip_message("REFILL", b"planted refill", backlog=QUEUE)
         self.assert_jobs(node, JOBS)
 
@@ -196,7 +199,7 @@ class CrashTest(PlantedCase):
         client.publish("jobs", b"planted hang", 1, wait=False)
         self.assertIsNone(client.receive(2))
         node.process.send_signal(signal.SIGABRT)
-        self.assertEqual(node.process.wait(30), -signal.SIGABRT)
+        self.assertEqual(node.wait_ended(30), -signal.SIGABRT)
         self.assertIn("(PUBLISH)", log_of(node))
         node.program = None
         node.start()

@@ -153,7 +153,7 @@ class DamageTest(unittest.TestCase):
             self.assertEqual(consume(follower), sent)
             if not leader.alive():  # else the verification was faster
                 self.assertTrue(volume(leader, "data/state/damaged").exists())
-                leader.kill()
+                self.assertNotEqual(leader.wait_ended(), 0)
                 leader.start()
             wait_logged(leader, "data is repaired")
 
@@ -217,7 +217,7 @@ class LogTest(unittest.TestCase):
             node.kill()
             volume(node, "data/log/data.mdb").write_bytes(bytes(8192))
             node.start()
-            self.assertNotEqual(node.process.wait(30), 0)
+            self.assertNotEqual(node.wait_ended(30), 0)
             self.assertIn("--rejoin", node.tail())
 
     def assert_heals(self, sent, damage):

@@ -50,10 +50,23 @@ def make_certificates(directory, nodes):
                    check=True, capture_output=True, timeout=30)
 
 
+class Process(subprocess.Popen):
+    """Remembers the exit statuses that the test has asked for."""
+    expected = ()
+
+    def send_signal(self, sig):
+        if sig == signal.SIGKILL and self.poll() is None:
+            self.expected += (-sig,)
+        elif sig in (signal.SIGTERM, signal.SIGINT) and self.poll() is None:
+            self.expected += (0, -sig)  # a node that has just started has no handler yet
+        super().send_signal(sig)
+
+
 class Node:
     host = "127.0.0.1"
     program = None  # instead of AVOCETD
     replica = False  # has no vote
+    may_fail = False  # for a test that cannot know when to call wait_ended()
 
     def __init__(self, cluster, number, ports):
         self.cluster = cluster
@@ -67,6 +80,7 @@ class Node:
         self.log = os.path.join(self.dir, "log")
         self.process = None
         self.env = {}
+        self.failures = []  # unexpected exits and hung stops
 
     def write_config(self, members, join=False):
         lines = [
@@ -105,10 +119,11 @@ class Node:
         return [self.program or AVOCETD, "--config", self.config]
 
     def start(self):
+        self.record_exit()
         env = dict(os.environ, AVOCET_ADMIN_PASSWORD=PASSWORD)
         env.update(self.env)
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(
+            self.process = Process(
                 self.command(), stdin=subprocess.DEVNULL,
                 stdout=log, stderr=log, env=env)
 
@@ -128,6 +143,21 @@ class Node:
     def terminate(self, seconds=20):
         self.process.send_signal(signal.SIGTERM)
         return self.process.wait(seconds)
+
+    def wait_ended(self, seconds=30):
+        """For a node that must end by itself. Returns the status, which the caller checks."""
+        status = self.process.wait(seconds)
+        self.process.expected += (status,)
+        return status
+
+    def record_exit(self):
+        if self.process is None or self.alive() or self.may_fail:
+            return
+        if self.process.returncode not in self.process.expected:
+            self.record_failure("ended unexpectedly with status %d" % self.wait_ended())
+
+    def record_failure(self, what):
+        self.failures.append("node %d %s:\n%s" % (self.number, what, self.tail()))
 
     def api(self, path, method="GET", body=None, timeout=10,
             user=("admin", PASSWORD)):
@@ -206,15 +236,19 @@ class Cluster:
     """`with Cluster(3) as c:` - c.nodes[0].mqtt is a port. `relayed`: the
     nodes talk through c.network, which can cut, delay and reset.
     `certificates`: what make_certificates() made, for the links between the
-    nodes. `replicas`: so many more nodes, without a vote."""
+    nodes. `replicas`: so many more nodes, without a vote.
+    Leaving the block fails if a node has ended unexpectedly or does not stop."""
     node = Node
+    workers = 2
+    stop_seconds = 60
 
-    def __init__(self, count=1, workers=1, options=(), keep=False,
+    def __init__(self, count=1, workers=None, options=(), keep=False,
                  relayed=False, certificates=None, replicas=0):
         self.certificates = certificates
         self.network = Network() if relayed else None
         self.clustered = count + replicas > 1
-        self.workers = workers
+        if workers is not None:
+            self.workers = workers
         self.options = list(options)
         self.keep = keep or bool(os.environ.get("KEEP"))
         self.dir = self.make_directory()
@@ -268,9 +302,11 @@ class Cluster:
         for node in self.nodes:
             if node.process is not None:
                 try:
-                    node.process.wait(15)
+                    node.process.wait(self.stop_seconds)
                 except subprocess.TimeoutExpired:
+                    node.record_failure("did not stop within %s s" % self.stop_seconds)
                     node.kill()
+            node.record_exit()
         if self.network is not None:
             self.network.stop()
             self.network = None
@@ -284,7 +320,7 @@ class Cluster:
         self.stop()
         if kind is not None:
             self.print_logs()
-        findings = "".join(node.findings() for node in self.nodes)
+        findings = "".join(node.findings() + "".join(node.failures) for node in self.nodes)
         if self.keep:
             print("kept: " + self.dir)
         else:

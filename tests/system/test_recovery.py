@@ -209,7 +209,7 @@ class JournalTest(unittest.TestCase):
 
             lose(sent[10])
             node.start()
-            self.assertNotEqual(node.process.wait(20), 0)
+            self.assertNotEqual(node.wait_ended(20), 0)
             self.assertIn("corrupt", node.tail())
 
             at = after.index(sent[-1]) // BLOCK * BLOCK

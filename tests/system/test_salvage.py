@@ -47,7 +47,7 @@ class SalvageCase(unittest.TestCase):
 
     def refuses_to_start(self, node):
         node.start()
-        self.assertNotEqual(node.process.wait(20), 0)
+        self.assertNotEqual(node.wait_ended(20), 0)
         self.assertIn("avocetctl salvage", node.tail())
 
     def salvage(self, node):
@@ -329,7 +329,7 @@ class LogTest(SalvageCase):
         self.assertEqual(node.terminate(), 0)
         shutil.rmtree(path(node, "log"))
         node.start()  # creates an empty log
-        self.assertNotEqual(node.process.wait(20), 0)
+        self.assertNotEqual(node.wait_ended(20), 0)
         self.assertIn("lost: the log after", self.salvage(node))
         self.assertEqual(drain(node, "meter", "t"), [b"kept"])
 

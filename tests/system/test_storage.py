@@ -84,7 +84,7 @@ class Storage(unittest.TestCase):
 
     def stops(self, node, words):
         """It ends by itself, and the last it says holds these words."""
-        self.assertNotEqual(node.process.wait(15), 0)
+        self.assertNotEqual(node.wait_ended(15), 0)
         self.assertIn(words, node.tail())
 
     def voters(self, cluster):
