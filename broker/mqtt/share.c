@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/units.h"
+#include "broker/mqtt/share_fields.h"
 #include "broker/mqtt/tenant_name.h"
 #include "broker/mqtt/topic.h"
 
@@ -126,6 +127,7 @@ enum word_type {
     .names = (array), .name_count = sizeof(array) / sizeof *(array)
 #define RANGE(min_, max_) .min = (min_), .max = (max_)
 
+/* In the order in which the HTTP API shows them. */
 static const struct word {
     const char *name;
     enum word_type type;
@@ -136,38 +138,38 @@ static const struct word {
     size_t name_count;
     uint32_t min, max; /* WORD_U32; a `max` of 0 means UINT32_MAX */
 } known_words[] = {
-    {WORD(ack_timeout_s, WORD_U32, 1)},
+    {WORD(declared, WORD_BOOL, 1)},
+    {WORD(strategy, WORD_NAME, 1), NAMES(strategies)},
+    {WORD(key, WORD_TEXT, 1)},
+    {WORD(ordered, WORD_BOOL, 1)},
+    {WORD(max_messages, WORD_U64, 1)},
+    {WORD(max_bytes, WORD_U64, 1)},
+    {WORD(overflow, WORD_NAME, 1), NAMES(overflows)},
+    {WORD(max_age_s, WORD_U32, 1)},
+    {WORD(max_deliveries, WORD_U32, 1), .keyword = SHARE_MAX_DELIVERIES},
     {WORD(dead_letter, WORD_TOPIC, 1)},
+    {WORD(tenant, WORD_TENANT, TENANT_LEVEL)},
+    {WORD(ack_timeout_s, WORD_U32, 1)},
+    {WORD(grace_s, WORD_U32, 1)},
+    {WORD(retry_min_s, WORD_U32, 2), .keyword = SHARE_RETRY_MIN},
+    {WORD(retry_max_s, WORD_U32, 2)},
+    {WORD(linger_s, WORD_U32, 2), .keyword = SHARE_LINGER},
+    {WORD(on_reject, WORD_NAME, 2), NAMES(reject_actions)},
+    {WORD(redeliver_qos2, WORD_BOOL, 2)},
+    {WORD(keep_dead_letters, WORD_BOOL, 2)},
     {WORD(dead_letter_max_age_s, WORD_U32, 2)},
     {WORD(dead_letter_max_bytes, WORD_U64, 2)},
-    {WORD(declared, WORD_BOOL, 1)},
-    {WORD(fair, WORD_BOOL, 4)},
-    {WORD(grace_s, WORD_U32, 1)},
-    {WORD(history, WORD_BOOL, 3)},
-    {WORD(job_properties, WORD_BOOL, 3)},
-    {WORD(keep_dead_letters, WORD_BOOL, 2)},
-    {WORD(key, WORD_TEXT, 1)},
-    {WORD(linger_s, WORD_U32, 2), .keyword = SHARE_LINGER},
-    {WORD(max_age_s, WORD_U32, 1)},
-    {WORD(max_bytes, WORD_U64, 1)},
-    {WORD(max_deliveries, WORD_U32, 1), .keyword = SHARE_MAX_DELIVERIES},
-    {WORD(max_inflight, WORD_U32, 3)},
-    {WORD(max_inflight_per_key, WORD_U32, 4)},
-    {WORD(max_messages, WORD_U64, 1)},
     {WORD(on_max_age, WORD_NAME, 3), NAMES(max_age_actions)},
-    {WORD(on_reject, WORD_NAME, 2), NAMES(reject_actions)},
-    {WORD(ordered, WORD_BOOL, 1)},
-    {WORD(overflow, WORD_NAME, 1), NAMES(overflows)},
     {WORD(paused, WORD_BOOL, 3)},
     {WORD(prefetch, WORD_U32, 3), RANGE(0, SHARE_PREFETCH_MAX)},
     {WORD(priority, WORD_U32, 3), RANGE(0, SHARE_PRIORITY_MAX)},
     {WORD(rate_messages, WORD_U32, 3), RANGE(0, SHARE_RATE_MESSAGES_MAX)},
     {WORD(rate_period_s, WORD_U32, 3), RANGE(1, SHARE_RATE_PERIOD_MAX_S)},
-    {WORD(redeliver_qos2, WORD_BOOL, 2)},
-    {WORD(retry_max_s, WORD_U32, 2)},
-    {WORD(retry_min_s, WORD_U32, 2), .keyword = SHARE_RETRY_MIN},
-    {WORD(strategy, WORD_NAME, 1), NAMES(strategies)},
-    {WORD(tenant, WORD_TENANT, TENANT_LEVEL)},
+    {WORD(max_inflight, WORD_U32, 3)},
+    {WORD(max_inflight_per_key, WORD_U32, 4)},
+    {WORD(fair, WORD_BOOL, 4)},
+    {WORD(history, WORD_BOOL, 3)},
+    {WORD(job_properties, WORD_BOOL, 3)},
 };
 #define KNOWN_WORDS (sizeof known_words / sizeof *known_words)
 
@@ -179,6 +181,43 @@ static const struct word *find_word(struct bytes name)
         }
     }
     return NULL;
+}
+
+static enum share_field_type field_type(const struct word *w)
+{
+    if (w->type == WORD_U32 || w->type == WORD_U64) {
+        return SHARE_FIELD_NUMBER;
+    }
+    return w->type == WORD_BOOL ? SHARE_FIELD_BOOL : SHARE_FIELD_STRING;
+}
+
+bool share_field_at(const struct share_policy *p, size_t index,
+                    struct share_field *out)
+{
+    if (index >= KNOWN_WORDS) {
+        return false;
+    }
+    const struct word *w = &known_words[index];
+    const void *member = (const char *)p + w->offset;
+    *out = (struct share_field){.keyword = w->name, .type = field_type(w)};
+    if (w->type == WORD_NAME) {
+        out->string = bytes_str(w->names[*(const uint8_t *)member]);
+    } else if (w->type == WORD_BOOL) {
+        out->number = *(const bool *)member;
+    } else if (w->type == WORD_U32) {
+        out->number = *(const uint32_t *)member;
+    } else if (w->type == WORD_U64) {
+        out->number = *(const uint64_t *)member;
+    } else {
+        out->string = *(const struct bytes *)member;
+    }
+    return true;
+}
+
+bool share_field_is_string(struct bytes keyword)
+{
+    const struct word *w = find_word(keyword);
+    return w != NULL && field_type(w) == SHARE_FIELD_STRING;
 }
 
 static uint32_t word_max(const struct word *w)

@@ -1,6 +1,7 @@
 #include "admin/http/messages/group_row.h"
 
 #include "admin/http/core/dates.h"
+#include "broker/mqtt/share_fields.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/stream_gaps.h"
@@ -159,59 +160,29 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
 
 /* ---- policies */
 
+static json_t *field_json(const struct share_field *field)
+{
+    if (field->type == SHARE_FIELD_STRING) {
+        return json_bytes(field->string);
+    }
+    return field->type == SHARE_FIELD_BOOL ? json_boolean(field->number)
+                                           : json_uint(field->number);
+}
+
 json_t *group_policy_json(const struct share_policy *p)
 {
-    static const char *const overflows[] = {
-        [SHARE_REJECT] = "reject",
-        [SHARE_DROP_OLDEST] = "drop_oldest",
-        [SHARE_DROP_NEWEST] = "drop_newest",
-    };
     json_t *o = json_object();
-    set(o, "declared", json_boolean(p->declared));
-    set(o, "strategy", json_string(share_strategy_name(p->strategy)));
-    set(o, "key", json_bytes(p->key));
-    set(o, "ordered", json_boolean(p->ordered));
-    set(o, "max_messages", json_uint(p->max_messages));
-    set(o, "max_bytes", json_uint(p->max_bytes));
-    set(o, "overflow", json_string(overflows[p->overflow]));
-    set(o, "max_age_s", json_uint(p->max_age_s));
-    set(o, "max_deliveries", json_uint(p->max_deliveries));
-    set(o, "dead_letter", json_bytes(p->dead_letter));
-    set(o, "tenant", json_bytes(p->tenant));
-    set(o, "ack_timeout_s", json_uint(p->ack_timeout_s));
-    set(o, "grace_s", json_uint(p->grace_s));
-    set(o, "retry_min_s", json_uint(p->retry_min_s));
-    set(o, "retry_max_s", json_uint(p->retry_max_s));
-    set(o, "linger_s", json_uint(p->linger_s));
-    set(o, "on_reject",
-        json_string(p->on_reject == SHARE_ON_REJECT_RETRY ? "retry"
-                                                          : "dead_letter"));
-    set(o, "redeliver_qos2", json_boolean(p->redeliver_qos2));
-    set(o, "keep_dead_letters", json_boolean(p->keep_dead_letters));
-    set(o, "dead_letter_max_age_s", json_uint(p->dead_letter_max_age_s));
-    set(o, "dead_letter_max_bytes", json_uint(p->dead_letter_max_bytes));
-    set(o, "on_max_age",
-        json_string(p->on_max_age == SHARE_ON_MAX_AGE_DROP ? "drop"
-                                                           : "dead_letter"));
-    set(o, "paused", json_boolean(p->paused));
-    set(o, "prefetch", json_uint(p->prefetch));
-    set(o, "priority", json_uint(p->priority));
-    set(o, "rate_messages", json_uint(p->rate_messages));
-    set(o, "rate_period_s", json_uint(p->rate_period_s));
-    set(o, "max_inflight", json_uint(p->max_inflight));
-    set(o, "max_inflight_per_key", json_uint(p->max_inflight_per_key));
-    set(o, "fair", json_boolean(p->fair));
-    set(o, "history", json_boolean(p->history));
-    set(o, "job_properties", json_boolean(p->job_properties));
+    struct share_field field;
+    for (size_t i = 0; share_field_at(p, i, &field); i++) {
+        set(o, field.keyword, field_json(&field));
+    }
     return o;
 }
 
 static json_t *value_json(struct bytes name, struct bytes value)
 {
     uint64_t n;
-    bool text = bytes_equal_str(name, "key") ||
-                bytes_equal_str(name, "dead_letter") ||
-                bytes_equal_str(name, "tenant");
+    bool text = share_field_is_string(name);
     if (!text && text_number(value, &n)) {
         return json_uint(n);
     }

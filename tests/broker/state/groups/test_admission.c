@@ -16,6 +16,7 @@ enum receiver {
     OFFLINE_QUEUE,
     VACANT_QUEUE,
     DORMANT_QUEUE, /* vacant for two hours */
+    RECEIVERS
 };
 enum kind { ORDINARY, RESULT, PAYMENT, TIMEOUT, WILL, KINDS };
 
@@ -35,33 +36,33 @@ static const struct decisions {
     /*                       ordinary result   payment  time-out will */
     {ONLINE_SESSION,  2, 2, "....RRRs -------- -------- ....www. ........"},
     {ONLINE_SESSION,  3, 3, "....RRRs ....RRRR ....RRRR ....www. ........"},
-    {ONLINE_SESSION,  4, 5, "....RRRs ....RRRR ......RR ....www. ........"},
+    {ONLINE_SESSION,  4, 6, "....RRRs ....RRRR ......RR ....www. ........"},
     {OFFLINE_SESSION, 2, 2, "..ssssss -------- -------- ..sswwws ..ssssss"},
     {OFFLINE_SESSION, 3, 3, "..ssssss ..RRRRRR ..RRRRRR ..sswwws ..ssssss"},
-    {OFFLINE_SESSION, 4, 5, "..ssssss ..RRRRRR ......RR ..ssssss ..ssssss"},
+    {OFFLINE_SESSION, 4, 6, "..ssssss ..RRRRRR ......RR ..ssssss ..ssssss"},
     {DECLARED,        2, 2, "....RRR. -------- -------- ....www. ........"},
     {DECLARED,        3, 3, "....RRR. ....RRR. ....RRR. ....www. ........"},
-    {DECLARED,        4, 5, "....RRR. ....RRR. ......R. ....www. ........"},
+    {DECLARED,        4, 6, "....RRR. ....RRR. ......R. ....www. ........"},
     {LETTER_TOPIC,    2, 2, "........ -------- -------- ....www. ........"},
     {LETTER_TOPIC,    3, 3, "....RRR. ......R. ....RRR. ....www. ........"},
-    {LETTER_TOPIC,    4, 5, "....RRR. ......R. ......R. .....ww. ........"},
+    {LETTER_TOPIC,    4, 6, "....RRR. ......R. ......R. .....ww. ........"},
     {SINK,            2, 2, "....RRR. -------- -------- ....www. ........"},
     {SINK,            3, 3, "....RRR. ....RRR. ....RRR. ....www. ........"},
-    {SINK,            4, 5, "....RRR. ....RRR. ......R. ....www. ........"},
+    {SINK,            4, 6, "....RRR. ....RRR. ......R. ....www. ........"},
     {SERVED_SHARE,    2, 2, "...sssss -------- -------- ....www. ........"},
     {SERVED_SHARE,    3, 3, "...sssss ...RRRRR ...RRRRR ....www. ........"},
-    {SERVED_SHARE,    4, 5, "...sssss ...RRRRR ......RR ....www. ........"},
+    {SERVED_SHARE,    4, 6, "...sssss ...RRRRR ......RR ....www. ........"},
     {SERVED_QUEUE,    2, 2, "...sssss -------- -------- ....www. ........"},
     {SERVED_QUEUE,    3, 3, "...sssss ...RRRRR ...RRRRR ....www. ........"},
-    {SERVED_QUEUE,    4, 5, "....RRRR ....RRRR ......RR ....www. ........"},
+    {SERVED_QUEUE,    4, 6, "....RRRR ....RRRR ......RR ....www. ........"},
     {OFFLINE_QUEUE,   2, 2, "...sssss -------- -------- ...swwws ...sssss"},
     {OFFLINE_QUEUE,   3, 3, "...sssss ...RRRRR ...RRRRR ...swwws ...sssss"},
     {OFFLINE_QUEUE,   4, 4, "...sssss ...RRRRR ......RR ...sssss ...sssss"},
-    {OFFLINE_QUEUE,   5, 5, "...sssss ...RRRRR ......RR ...ssss. ...sssss"},
+    {OFFLINE_QUEUE,   5, 6, "...sssss ...RRRRR ......RR ...ssss. ...sssss"},
     {VACANT_QUEUE,    4, 4, "...sssss ...RRRRR ......RR ...swwws ...sssss"},
-    {VACANT_QUEUE,    5, 5, "...sssss ...RRRRR ......RR ...swww. ...sssss"},
+    {VACANT_QUEUE,    5, 6, "...sssss ...RRRRR ......RR ...swww. ...sssss"},
     {DORMANT_QUEUE,   4, 4, "...sssss ...RRRRR ......RR ...swwws ...sssss"},
-    {DORMANT_QUEUE,   5, 5, ".sssssss .RRRRRRR .RRRRRRR .ssssss. .sssssss"},
+    {DORMANT_QUEUE,   5, 6, ".sssssss .RRRRRRR .RRRRRRR .ssssss. .sssssss"},
     /* clang-format on */
 };
 
@@ -129,6 +130,8 @@ static void add_receiver(enum receiver receiver)
         disconnect(subscribe("r", QUEUE, 0));
         f->at.stamp_ms += receiver == DORMANT_QUEUE ? 7200000 : 0;
         break;
+    case RECEIVERS:
+        cr_assert_fail();
     }
 }
 
@@ -268,5 +271,17 @@ Test(admission, every_decision_is_as_in_the_table)
              level++) {
             expect_decisions(&table[i], level);
         }
+    }
+}
+
+Test(admission, the_table_has_the_highest_level)
+{
+    bool covered[RECEIVERS] = {false};
+    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
+        covered[table[i].receiver] |= table[i].last_level >= MACHINE_LEVEL_MAX;
+    }
+    for (unsigned i = 0; i < RECEIVERS; i++) {
+        cr_expect(covered[i], "receiver %u has no row for level %u", i,
+                  MACHINE_LEVEL_MAX);
     }
 }
