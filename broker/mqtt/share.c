@@ -170,6 +170,7 @@ static const struct word {
     {WORD(fair, WORD_BOOL, 4)},
     {WORD(history, WORD_BOOL, 3)},
     {WORD(job_properties, WORD_BOOL, 3)},
+    {WORD(durable, WORD_BOOL, DURABLE_POLICY_LEVEL), .keyword = SHARE_DURABLE},
 };
 #define KNOWN_WORDS (sizeof known_words / sizeof *known_words)
 
@@ -323,7 +324,7 @@ int share_policy_apply(struct share_policy *p, struct bytes text, char *error)
             return refuse(error, bytes_str("ordered=true"),
                           "it belongs to the hash strategy that is replaced");
         }
-        changed.level = 4;
+        changed.level = changed.level > 4 ? changed.level : 4;
     }
     *p = changed;
     return 0;

@@ -51,6 +51,7 @@ enum share_keyword {
     SHARE_LINGER = 1U << 0,
     SHARE_MAX_DELIVERIES = 1U << 1,
     SHARE_RETRY_MIN = 1U << 2,
+    SHARE_DURABLE = 1U << 3,
 };
 
 /* Text: words `name=value` with one space between them, in any order; the names
@@ -90,6 +91,8 @@ struct share_policy {
     /* These need machine level 4, as does `ordered` without a hash strategy. */
     bool fair;                     /* keys take turns */
     uint32_t max_inflight_per_key; /* unacknowledged messages of one key */
+    /* Needs DURABLE_POLICY_LEVEL. */
+    bool durable; /* the group has the defaults of a $queue */
 
     bool sink;     /* the group is a sink's; no text can set this */
     /* The same for a stream's group, and for that of a plain subscription of a

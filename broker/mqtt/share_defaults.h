@@ -29,4 +29,10 @@ static inline bool share_is_default(const struct share_policy *p,
     return (p->defaults & keyword) != 0;
 }
 
+/* Has the operator chosen that the group ends with its last member? */
+static inline bool share_never_lingers(const struct share_policy *p)
+{
+    return (p->named & SHARE_LINGER) != 0 && p->linger_s == 0 && !p->declared;
+}
+
 #endif

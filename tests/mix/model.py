@@ -161,7 +161,8 @@ class Group(Receiver):
             "max_queue_disk", "max_backlog_bytes", "max_shared_queue_messages"}
 
     def stores(self, message):
-        waits = (self.name.startswith("$queue") or self.stream or message.awaited) \
+        is_queue = self.name.startswith("$queue") or self.policy.get("durable")
+        waits = (is_queue or self.stream or message.awaited) \
             and "linger_s" not in self.policy and not self.is_bounded() \
             and "durable_queues" not in self.model.limits
         return super().stores(message) and (self.declared or waits)

@@ -35,6 +35,8 @@ static const char *const policies[] = {
     "ack_timeout_s=1 retry_min_s=1 on_reject=retry",
     "max_age_s=1 on_max_age=dead_letter",
     "paused=true",
+    "durable=true",
+    "durable=true ack_timeout_s=1 max_deliveries=3",
 };
 enum { POLICIES = sizeof policies / sizeof policies[0] };
 

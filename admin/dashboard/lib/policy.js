@@ -19,7 +19,7 @@ const RANGES = {
 };
 const MAX_AGE_ACTIONS = ["drop", "dead_letter"];
 const OVERFLOWS = ["reject", "drop_oldest", "drop_newest"];
-const FLAGS = ["declared", "job_properties", "history", "ordered", "fair"];
+const FLAGS = ["declared", "durable", "job_properties", "history", "ordered", "fair"];
 
 const DEFAULTS = {
   ...Object.fromEntries([...NUMBERS.map((name) => [name, 0]), ...FLAGS.map((name) => [name, false])]),

@@ -547,6 +547,7 @@ export default {
   "policy.new": "Declare group",
   "policy.exists": "This group exists. You are editing its policy.",
   "policy.tenant": "Tenant",
+  "policy.durable": "Durable: a $share group behaves as a $queue does",
   "policy.declared": "Declared: store messages while no member is connected",
   "policy.zero": "0 means no limit, or never.",
   "policy.max_messages": "Max messages",

@@ -547,6 +547,7 @@ export default {
   "policy.new": "声明共享组",
   "policy.exists": "该组已存在，您正在编辑它的策略。",
   "policy.tenant": "租户",
+  "policy.durable": "持久：$share 组的行为与 $queue 相同",
   "policy.declared": "已声明：没有成员在线时也存储消息",
   "policy.zero": "0 表示不限制或永不。",
   "policy.max_messages": "最大消息数",

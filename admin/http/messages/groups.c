@@ -12,6 +12,7 @@
 
 #include "admin/http/messages/policies.h"
 #include "base/mem.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/mqtt/share_order.h"
 #include "broker/mqtt/share_rate.h"
@@ -253,6 +254,18 @@ static void warn_of_policy(struct request *q, const struct group_row *row,
     const struct share_policy policy = policies_parse(words);
     if (share_rate_is_loose(row != NULL ? &row->policy : &policy)) {
         request_warn(q, SHARE_RATE_WARNING);
+    }
+    if (policy.durable &&
+        share_never_lingers(row != NULL ? &row->policy : &policy)) {
+        request_warn(q, "linger_s=0 wins over durable=true, so a group ends "
+                        "with its last consumer; remove linger_s");
+    }
+    /* A policy that was read and sent back names linger_s too. */
+    if (row != NULL && row->durable && !policy.durable &&
+        (policy.named & (SHARE_DURABLE | SHARE_LINGER)) == SHARE_DURABLE) {
+        request_warn(q, "the group is still durable; to keep it in memory, set "
+                        "declared=false linger_s=0, and stop all its consumers "
+                        "once it is empty");
     }
     if (share_order_is_loose(row != NULL ? &row->policy : &policy)) {
         request_warn(q, SHARE_ORDER_WARNING);
@@ -497,7 +510,7 @@ static void warn_of_ignored_fields(struct request *q)
         "ack_timeout_s",  "grace_s",     "max_deliveries",
         "retry_min_s",    "retry_max_s", "on_reject",
         "redeliver_qos2", "prefetch",    "priority",
-        "job_properties", NULL};
+        "job_properties", "durable",     NULL};
     struct topic_filter t;
     if (topic_filter_parse(&t, request_parameter(q, 0)) != 0) {
         return;

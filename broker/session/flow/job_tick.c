@@ -77,6 +77,20 @@ void job_tick_progress(struct job_list *l)
     }
 }
 
+/* Moves the reservations into the log, once their group has become durable. */
+static void store_reservations(struct job_list *l)
+{
+    struct session_host *h = l->consumer->session->host;
+    LIST_FOREACH_SAFE (it, &l->reserved) {
+        struct held_job *job = held_job_of(it);
+        if (!shared_store(h, job->message, l->group)) {
+            return;
+        }
+        job_list_unreserve(job);
+        held_job_free(job);
+    }
+}
+
 /* Spreads the newest reservations evenly over this member and the takers. */
 static void pass_on(struct job_list *l)
 {
@@ -153,6 +167,7 @@ static void tick_list(struct job_list *l)
     } else if (l->member != 0) {
         job_tick_review(l);
     } else {
+        store_reservations(l);
         pass_on(l);
     }
 }

@@ -537,6 +537,15 @@ bool shared_pass_on(struct session_host *h, struct inflight_shared *sh)
     return true;
 }
 
+bool shared_store(struct session_host *h, struct message *m, uint64_t group)
+{
+    const struct router_group *g = router_group(h->router, group);
+    struct publication p;
+    publication_of(&p, h, m);
+    return g != NULL && !batch_full(h) && host_has_lease(h) &&
+           give_machine(h, &p, g);
+}
+
 static bool is_session(const struct session *s, const struct router_member *m)
 {
     return m->node == s->host->self_node && m->conn == s->conn;

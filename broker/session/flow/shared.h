@@ -40,6 +40,9 @@ void shared_deliver(struct session *s, struct exchange_delivery *d);
 /* Gives a disconnected member's unacknowledged message to another member.
  * Returns false, and counts no drop, if the group has none. */
 bool shared_pass_on(struct session_host *h, struct inflight_shared *sh);
+/* Proposes a message for the backlog of a group that has become durable. False
+ * if the group is still in memory, or if the log cannot take it now. */
+bool shared_store(struct session_host *h, struct message *m, uint64_t group);
 /* Whether the group has members, and `s` is not one of them. */
 bool shared_has_only_others(const struct session *s, uint64_t group);
 /* Finds up to `max` members that could take over a transient group's messages

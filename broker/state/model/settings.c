@@ -230,6 +230,7 @@ void settings_policy(const struct machine *m, struct bytes name,
     buf_close(&key);
     out->sink = sink_owns_group(m, name, filter);
     out->declared |= out->sink;
+    out->durable &= !sink_reserves_group(m, name);
     if (out->sink && sink_tenant(m, name).len > 0) {
         out->tenant = sink_tenant(m, name);
     }

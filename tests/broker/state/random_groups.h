@@ -19,8 +19,12 @@ static inline struct bytes random_policy(void)
          "history=true"),
         "max_age_s=9 on_max_age=dead_letter paused=true history=true",
         "declared=true fair=true max_inflight_per_key=1 ack_timeout_s=2",
-        "declared=true ordered=true ack_timeout_s=1 retry_min_s=3"};
-    static const size_t counts[] = {7, 7, 7, 9, 11, 11}; /* by level */
+        "declared=true ordered=true ack_timeout_s=1 retry_min_s=3",
+        "durable=true",
+        "durable=true linger_s=4"};
+    static const size_t counts[] = {7, 7, 7, 9, 11, 11, 13}; /* by level */
+    _Static_assert(sizeof counts / sizeof *counts == MACHINE_LEVEL_MAX + 1,
+                   "each level has its count");
     return bytes_str(texts[below(counts[w->f->at.level])]);
 }
 

@@ -10,9 +10,9 @@ from testlib.ending import GROUP, LETTER_LISTS, letters, letters_route
 BOTH = (True, False)
 KEYWORDS = {
     "ack_timeout_s": (1, 2), "dead_letter": (DEAD + "/k1",), "dead_letter_max_age_s": (1,),
-    "dead_letter_max_bytes": (2000,), "declared": BOTH, "fair": BOTH, "grace_s": (1,),
-    "history": BOTH, "job_properties": BOTH, "keep_dead_letters": BOTH, "key": ("customer",),
-    "linger_s": (0, 1, 600), "max_age_s": (1, 2), "max_bytes": (5000, 50000),
+    "dead_letter_max_bytes": (2000,), "declared": BOTH, "durable": BOTH, "fair": BOTH,
+    "grace_s": (1,), "history": BOTH, "job_properties": BOTH, "keep_dead_letters": BOTH,
+    "key": ("customer",), "linger_s": (0, 1, 600), "max_age_s": (1, 2), "max_bytes": (5000, 50000),
     "max_deliveries": (1, 2, 3), "max_inflight": (1, 4), "max_inflight_per_key": (1, 3),
     "max_messages": (5, 40), "on_max_age": ("drop", "dead_letter"),
     "on_reject": ("dead_letter", "retry"), "ordered": BOTH,

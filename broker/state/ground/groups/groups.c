@@ -355,7 +355,8 @@ void groups_take_policy(struct groups *gs, struct group *g)
     if (gs->events.policy != NULL) {
         gs->events.policy(gs->events.ctx, g->name, g->filter, &p);
     }
-    if (g->is_job_queue && !p.sink && !p.stream && !p.private_reader) {
+    if ((g->is_job_queue || p.durable) && !p.sink && !p.stream &&
+        !p.private_reader) {
         share_defaults_apply(&p, bytes_str("$queue"));
     }
     void *old = (void *)(uintptr_t)g->policy.key.p;
@@ -398,7 +399,12 @@ void groups_take_policy(struct groups *gs, struct group *g)
 void groups_review_policy(struct groups *gs, struct group *g)
 {
     bool was_declared = g->policy.declared;
+    bool was_queue = g->policy.queue;
     groups_take_policy(gs, g);
+    if (g->policy.durable && !was_queue && g->left_ms != 0 &&
+        g->policy.linger_s != 0) {
+        durable_set(gs, g); /* its consumers may just be restarting */
+    }
     if (g->charge.standalone && !g->policy.declared) {
         rows_touch(gs->rows, &g->row);
         g->charge.standalone = false;
