@@ -1,5 +1,6 @@
 #include "broker/session/flow/job_tick.h"
 
+#include "base/report/memory_groups.h"
 #include "base/report/mistake.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/handback.h"
@@ -91,6 +92,20 @@ static void store_reservations(struct job_list *l)
     }
 }
 
+static void report_backlog(struct job_list *l)
+{
+    struct session_host *h = l->consumer->session->host;
+    if (l->reserved_count == 0) {
+        l->backlog_due_ms = 0;
+    } else if (h->now_ms >= l->backlog_due_ms) {
+        if (l->backlog_due_ms != 0) {
+            memory_groups_note(MEMORY_GROUP_BACKLOG, l->group,
+                               host_cluster_ms(h));
+        }
+        l->backlog_due_ms = h->now_ms + JOB_BACKLOG_NOTICE_MS;
+    }
+}
+
 /* Spreads the newest reservations evenly over this member and the takers. */
 static void pass_on(struct job_list *l)
 {
@@ -168,6 +183,7 @@ static void tick_list(struct job_list *l)
         job_tick_review(l);
     } else {
         store_reservations(l);
+        report_backlog(l);
         pass_on(l);
     }
 }

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "base/report/memory_groups.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/flow/acks.h"
@@ -640,12 +641,18 @@ void jobs_purge_expired(struct consumer *c)
     }
 }
 
-/* False if the group has no other member. */
-static bool pass_on(const struct held_job *job)
+/* False if the job is lost: the group has no other member, or its QoS 2
+ * delivery has begun [MQTT-4.8.2-5]. */
+static bool pass_on(const struct held_job *job, bool sent)
 {
+    struct session_host *h = job->list->consumer->session->host;
     struct inflight_shared shared = {.message = job->message,
                                      .group = job->list->group};
-    return shared_pass_on(job->list->consumer->session->host, &shared);
+    if (!(sent && job->qos == 2) && shared_pass_on(h, &shared)) {
+        return true;
+    }
+    memory_groups_note(MEMORY_GROUP_DISCARD, shared.group, host_cluster_ms(h));
+    return false;
 }
 
 /* Empties the list. Returns how many jobs of a transient group are lost. */
@@ -655,7 +662,7 @@ static uint64_t give_up_reservations(struct job_list *l)
     while (l->reserved_count > 0) {
         struct held_job *job = held_job_of(l->reserved.next);
         job_list_unreserve(job);
-        lost += l->member == 0 && !pass_on(job);
+        lost += l->member == 0 && !pass_on(job, false);
         held_job_free(job);
     }
     return lost;
@@ -685,8 +692,6 @@ void jobs_unsubscribed(struct session *s)
 
 /* ---- the end */
 
-/* A job whose QoS 2 delivery has begun goes to no other member
- * [MQTT-4.8.2-5]. */
 static uint64_t give_up_sent(struct consumer *c)
 {
     uint64_t lost = 0;
@@ -696,7 +701,7 @@ static uint64_t give_up_sent(struct consumer *c)
         leave_window(e);
         inflight_remove(&c->session->receiver->outgoing, e);
         list_remove(it);
-        lost += job->id == 0 && (job->qos == 2 || !pass_on(job));
+        lost += job->id == 0 && !pass_on(job, true);
         held_job_free(job);
     }
     return lost;

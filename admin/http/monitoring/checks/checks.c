@@ -7,6 +7,7 @@
 #include "admin/http/monitoring/checks/delayed.h"
 #include "admin/http/monitoring/checks/discards.h"
 #include "admin/http/monitoring/checks/groups.h"
+#include "admin/http/monitoring/checks/in_memory.h"
 #include "admin/http/monitoring/checks/letters.h"
 #include "admin/http/monitoring/checks/mistakes.h"
 #include "admin/http/monitoring/checks/owners.h"
@@ -84,6 +85,8 @@ static void sample_run(void *owner, struct job *j)
     uint64_t now_ms = s->walk.now_ms;
     backlog_status(m, &s->backlog);
     group_alarms_sample(&s->found, m, now_ms);
+    in_memory_alarms_sample(&s->found, machine_groups(m), now_ms,
+                            replica_leads(owner));
     bridge_alarms_sample(&s->found, owner);
     sink_alarms_sample(&s->found, m, broker_sinks(j->http->broker));
     letter_alarms_sample(&s->found, &s->letters, m);

@@ -29,7 +29,7 @@ static const struct assessment assessments[] = {
     {COUNTER_DELIVERY_DROPPED_QOS0, SEVERITY_WARNING,
      "use QoS 1, or share the load in a group"},
     {COUNTER_DELIVERY_DROPPED_NODE_LOST, SEVERITY_WARNING,
-     "use a persistent session or a declared group"},
+     "use QoS 1, with a persistent session or a durable group"},
     {COUNTER_MESH_DROPPED, SEVERITY_WARNING,
      "check that node and the link to it"},
     {COUNTER_MESSAGES_DELAYED_EMPTY, SEVERITY_WARNING,

@@ -45,6 +45,7 @@ enum alarm_kind {
     ALARM_GROUP_LIMIT,
     ALARM_GROUP_NO_STREAM,
     ALARM_GROUP_QOS0,
+    ALARM_GROUP_IN_MEMORY,
     ALARM_QOS2_UNCONFIRMED,
     ALARM_BLOCKED_KEYS,
     ALARM_CONSUMER_SILENT,
@@ -72,6 +73,10 @@ enum alarm_kind {
     ALARM_TENANT_FULL,
     ALARM_KINDS
 };
+
+/* Groups in memory with an ALARM_DROPS of their own. That kind has three more
+ * places: for the further groups, for bridges, and for all other discards. */
+#define ALARM_DROPS_GROUPS_MAX 32U
 
 /* The type of object that decides which tenant an alarm concerns. */
 enum alarm_object {

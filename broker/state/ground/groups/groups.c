@@ -78,6 +78,7 @@ void groups_destroy(struct groups *gs)
     ordered_close(&gs->readers);
     ordered_close(&gs->vacant);
     groups_incidents_close(gs);
+    departures_close(gs);
     id_index_close(&gs->entries);
     wheel_destroy(gs->members_due);
     wheel_destroy(gs->groups_due);
@@ -715,6 +716,9 @@ void groups_leave(struct groups *gs, struct group_member *m)
     g->online -= m->online;
     gs->held--;
     g->held--;
+    if (g->member_count == 0) {
+        departures_note(m, DEPARTURE_LAST);
+    }
     groups_linger_leave(gs, m);
     groups_serve(gs, g);
     gs->events.changed(gs->events.ctx, g, m, false);

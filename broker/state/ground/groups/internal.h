@@ -15,6 +15,7 @@
 
 #include "base/hashmap.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/state/ground/groups/departures.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/incidents.h"
@@ -57,6 +58,7 @@ struct groups {
     size_t vacant_bytes;
     uint64_t error_bytes; /* see failures.h */
     struct event_table incidents[GROUP_INCIDENT_KINDS];
+    struct event_table departures[DEPARTURE_KINDS];
     struct buf incident_name; /* scratch */
 };
 

@@ -1,0 +1,135 @@
+#include "admin/http/monitoring/checks/in_memory.h"
+
+#include "admin/http/core/context.h"
+#include "admin/http/monitoring/checks/owners.h"
+#include "base/report/memory_groups.h"
+#include "broker/mqtt/share_defaults.h"
+#include "broker/state/ground/groups/departures.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* A member's messages can pass through other members before they are discarded.
+ * A discard within this time of an abrupt departure is attributed to it. */
+#define ATTRIBUTION_MS 10000U
+
+struct report {
+    struct findings *out;
+    const struct groups *groups;
+    uint64_t now_ms;
+    unsigned losses[SEVERITIES]; /* without those in a tenant's reserve */
+};
+
+static void advise(struct finding *f, struct bytes scope)
+{
+    finding_advise(f, "if such losses are acceptable, set declared=false "
+                      "linger_s=0; otherwise store the messages");
+    finding_command(f, "avocetctl groups set %s durable=true",
+                    SHELL_WORD(scope));
+}
+
+static void report_backlog(const struct report *r, const struct group *g)
+{
+    if (g == NULL || g->member_count == 0 ||
+        !group_is_in_memory_by_default(g)) {
+        return;
+    }
+    struct buf full = {0};
+    groups_full(&full, g);
+    struct bytes name = buf_bytes(&full);
+    advise(findings_add_for(r->out, owners_of_group(g), ALARM_GROUP_IN_MEMORY,
+                            SEVERITY_NOTICE, name,
+                            "messages of group \"%s\" wait for busy consumers "
+                            "only in memory, and are lost if a node fails or "
+                            "the last consumer leaves",
+                            BYTES_TEXT(name)),
+           name);
+    buf_close(&full);
+}
+
+static void report_loss(struct report *r, struct bytes name,
+                        enum severity severity, const char *what)
+{
+    const struct group *g = groups_named(r->groups, name);
+    if (g != NULL && share_never_lingers(&g->policy)) {
+        return;
+    }
+    struct bytes tenant = g != NULL ? owners_of_group(g) : NO_TENANT;
+    if (findings_have_reserve(r->out, tenant, ALARM_DROPS, severity) ||
+        ++r->losses[severity] <= ALARM_DROPS_GROUPS_MAX) {
+        struct finding *f = findings_add_for(
+            r->out, tenant, ALARM_DROPS, severity, name,
+            "group \"%s\" was in memory, and %s", BYTES_TEXT(name), what);
+        finding_set_object(f, OBJECT_GROUP, name);
+        advise(f, name);
+    } else if (r->losses[severity] == ALARM_DROPS_GROUPS_MAX + 1) {
+        struct finding *f = findings_add_as(
+            r->out, ALARM_DROPS, severity, bytes_str("$share"),
+            "further groups in memory may have lost messages, such as \"%s\"",
+            BYTES_TEXT(name));
+        finding_advise(f, "make all groups durable");
+        finding_command(f, "avocetctl groups set '$share' durable=true");
+    }
+}
+
+static void report_discard(struct report *r,
+                           const struct memory_group_record *record)
+{
+    struct departure d;
+    bool is_abrupt =
+        departures_find(r->groups, DEPARTURE_ABRUPT, record->group, &d) &&
+        d.last_ms + ATTRIBUTION_MS >= record->first_ms;
+    struct buf name = {0};
+    const struct group *g = groups_get(r->groups, record->group);
+    if (g != NULL) {
+        groups_full(&name, g);
+    } else if (departures_find(r->groups, DEPARTURE_LAST, record->group, &d)) {
+        buf_add(&name, d.subscription.p, d.subscription.len);
+    } else {
+        return; /* it had linger_s=0 */
+    }
+    char what[128];
+    (void)snprintf(what, sizeof what,
+                   "discarded messages (%" PRIu64 ") when a consumer %s",
+                   record->count, is_abrupt ? "lost its connection" : "left");
+    report_loss(r, buf_bytes(&name),
+                is_abrupt ? SEVERITY_WARNING : SEVERITY_NOTICE, what);
+    buf_close(&name);
+}
+
+static void report_departures(struct report *r, enum departure_kind kind,
+                              const char *what)
+{
+    struct departure d;
+    for (size_t i = 0; departures_at(r->groups, kind, i, &d); i++) {
+        if (d.last_ms + alarm_kinds[ALARM_DROPS].lasts_ms > r->now_ms) {
+            report_loss(r, d.subscription, SEVERITY_WARNING, what);
+        }
+    }
+}
+
+void in_memory_alarms_sample(struct findings *out, const struct groups *gs,
+                             uint64_t now_ms, bool is_leader)
+{
+    struct report r = {.out = out, .groups = gs, .now_ms = now_ms};
+    struct memory_group_record records[MEMORY_GROUPS_MAX];
+    size_t count = memory_groups_list(
+        MEMORY_GROUP_BACKLOG, now_ms,
+        alarm_kinds[ALARM_GROUP_IN_MEMORY].lasts_ms, records);
+    for (size_t i = 0; i < count; i++) {
+        report_backlog(&r, groups_get(gs, records[i].group));
+    }
+    count = memory_groups_list(MEMORY_GROUP_DISCARD, now_ms,
+                               alarm_kinds[ALARM_DROPS].lasts_ms, records);
+    for (size_t i = 0; i < count; i++) {
+        report_discard(&r, &records[i]);
+    }
+    if (is_leader) { /* these come last, to replace a partial count */
+        report_departures(&r, DEPARTURE_NODE_STOPPED,
+                          "may have lost messages when a consumer's node "
+                          "stopped");
+        report_departures(&r, DEPARTURE_NODE_FAILED,
+                          "lost any messages that waited for its consumers on "
+                          "a node that failed");
+    }
+}

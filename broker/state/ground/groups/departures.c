@@ -1,0 +1,73 @@
+#include "broker/state/ground/groups/departures.h"
+
+#include "broker/state/ground/groups/internal.h"
+
+#include <assert.h>
+
+bool group_is_in_memory_by_default(const struct group *g)
+{
+    return !g->durable && !g->stream.reads && !share_never_lingers(&g->policy);
+}
+
+/* A record's subject is the group's id, followed by its subscription. */
+void departures_note(const struct group_member *m, enum departure_kind kind)
+{
+    assert((unsigned)kind < DEPARTURE_KINDS);
+    if (m->qos == 0 || !group_is_in_memory_by_default(m->group)) {
+        return;
+    }
+    struct groups *gs = m->group->groups;
+    buf_clear(&gs->incident_name);
+    buf_add_u64(&gs->incident_name, m->group->row.key);
+    groups_full(&gs->incident_name, m->group);
+    (void)event_table_note(&gs->departures[kind], DEPARTURES_MAX, 0,
+                           buf_bytes(&gs->incident_name), 1, gs->now_ms);
+}
+
+void departures_note_session(const struct list *memberships,
+                             enum departure_kind kind)
+{
+    assert(kind != DEPARTURE_LAST);
+    LIST_FOREACH_LINK (it, memberships) {
+        const struct group_member *m =
+            container_of(it, const struct group_member, session_link);
+        bool others_get_all = m->qos == 1 && m->group->member_count > 1;
+        departures_note(m, DEPARTURE_ABRUPT);
+        if (kind == DEPARTURE_NODE_FAILED ||
+            (kind == DEPARTURE_NODE_STOPPED && !others_get_all)) {
+            departures_note(m, kind);
+        }
+    }
+}
+
+bool departures_at(const struct groups *gs, enum departure_kind kind,
+                   size_t index, struct departure *out)
+{
+    if (index >= gs->departures[kind].count) {
+        return false;
+    }
+    const struct event_record *e = &gs->departures[kind].v[index];
+    struct reader subject = reader_of(buf_bytes(&e->subject));
+    out->group = reader_u64(&subject);
+    out->subscription = reader_bytes(&subject, reader_left(&subject));
+    out->last_ms = e->last_ms;
+    return true;
+}
+
+bool departures_find(const struct groups *gs, enum departure_kind kind,
+                     uint64_t group, struct departure *out)
+{
+    for (size_t i = 0; departures_at(gs, kind, i, out); i++) {
+        if (out->group == group) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void departures_close(struct groups *gs)
+{
+    for (size_t kind = 0; kind < DEPARTURE_KINDS; kind++) {
+        event_table_close(&gs->departures[kind]);
+    }
+}

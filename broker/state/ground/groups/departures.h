@@ -1,0 +1,44 @@
+/* How members have lately left the groups that are in memory, for the alarms
+ * about lost messages. The records outlive their group. They are not
+ * replicated, so apply must not read them. Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_GROUPS_DEPARTURES_H
+#define BROKER_STATE_GROUND_GROUPS_DEPARTURES_H
+
+#include "broker/state/ground/groups/groups.h"
+
+/* Groups for each kind. A further one replaces the least recent. */
+#define DEPARTURES_MAX 256U
+
+enum departure_kind {
+    DEPARTURE_LAST,   /* the last member has left, in any way */
+    DEPARTURE_ABRUPT, /* a connection has ended without DISCONNECT */
+    /* These are abrupt too, and the member's node cannot report the loss. */
+    DEPARTURE_NODE_STOPPED, /* recorded only if it may have lost messages */
+    DEPARTURE_NODE_FAILED,
+    DEPARTURE_KINDS
+};
+
+struct departure {
+    uint64_t group;
+    struct bytes subscription; /* valid until the next command */
+    uint64_t last_ms;          /* cluster time */
+};
+
+/* Is the group in memory, although no policy has asked for that? */
+bool group_is_in_memory_by_default(const struct group *g);
+
+/* These two record nothing for other groups, or for a member at QoS 0.
+ * `memberships` is a session's list, before its members leave. */
+void departures_note(const struct group_member *m, enum departure_kind kind);
+void departures_note_session(const struct list *memberships,
+                             enum departure_kind kind);
+
+/* Reads the record at `index`, the most recent first. False after the last. */
+bool departures_at(const struct groups *gs, enum departure_kind kind,
+                   size_t index, struct departure *out);
+/* False if the group has no such record. */
+bool departures_find(const struct groups *gs, enum departure_kind kind,
+                     uint64_t group, struct departure *out);
+void departures_close(struct groups *gs);
+
+#endif
