@@ -285,3 +285,13 @@ void mesh_flush(struct mesh *m)
     }
     mesh_tell_settled(m);
 }
+
+bool mesh_is_idle(const struct mesh *m)
+{
+    for (uint64_t left = m->linked; left != 0; left &= left - 1) {
+        if (m->links[__builtin_ctzll(left)]->first != NULL) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -91,5 +91,7 @@ void mesh_resume(struct mesh *m);
 /* Writes what gathered: once per turn, when other workers have what was
  * received for them. */
 void mesh_flush(struct mesh *m);
+/* Have the live nodes acknowledged every frame? */
+bool mesh_is_idle(const struct mesh *m);
 
 #endif

@@ -23,6 +23,9 @@
 /* So long others' messages are taken before connections and links get their
  * turn: these are closed, and nodes given up, when they seem silent. */
 #define INBOX_US 5000u
+/* Time for the other nodes to learn that a member has left, and for their last
+ * messages to arrive. */
+#define RELAY_QUIET_MS 300U
 
 /* ---- messages */
 
@@ -210,8 +213,8 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
 static void schedule_wake(struct worker *w)
 {
     struct timeval after = {.tv_usec = SESSION_PAUSE_CHECK_MS * 1000};
-    bool waits =
-        w->host.pausing || w->draining || !list_empty(&w->connections.claims);
+    bool waits = w->host.pausing || w->draining || w->stopping ||
+                 !list_empty(&w->connections.claims);
     if (waits && !evtimer_pending(w->wake, NULL) &&
         event_add(w->wake, &after) != 0) {
         fatal("net", "cannot add an event to the event base");
@@ -324,6 +327,19 @@ static void wait(struct worker *w)
     }
 }
 
+/* The messages of a transient group exist only in memory, and its members pass
+ * them on as they are disconnected. Any worker may have to relay them, so all
+ * stay until the other nodes have those messages and have stopped sending. */
+static void review_relay(struct worker *w)
+{
+    const struct session_host *h = &w->host;
+    if (h->mesh != NULL &&
+        (router_has_transient_member(h->router) ||
+         (w->relays_until_ms != 0 && !mesh_is_idle(h->mesh)))) {
+        w->relays_until_ms = h->now_ms + RELAY_QUIET_MS;
+    }
+}
+
 /* The drain and the disconnect that follows it get grace_ms each. */
 static void continue_stop(struct worker *w)
 {
@@ -332,14 +348,18 @@ static void continue_stop(struct worker *w)
     }
     w->draining = false;
     w->stopping = true;
-    w->stop_at_ms = w->host.now_ms + w->grace_ms;
+    review_relay(w);
+    /* Another worker may still use all of its time for the drain. */
+    w->stop_at_ms = w->grace_ms +
+                    (w->relays_until_ms != 0 ? w->stop_at_ms : w->host.now_ms);
     connections_disconnect(&w->connections, REASON_SHUTTING_DOWN);
 }
 
 static bool is_over(const struct worker *w)
 {
-    return w->stopping &&
-           (w->connections.count == 0 || w->host.now_ms >= w->stop_at_ms);
+    bool is_done =
+        w->connections.count == 0 && w->host.now_ms >= w->relays_until_ms;
+    return w->stopping && (is_done || w->host.now_ms >= w->stop_at_ms);
 }
 
 static void run(void *arg)
@@ -363,6 +383,9 @@ static void run(void *arg)
             continue_stop(w);
         }
         end_turn(w);
+        if (w->draining || w->stopping) {
+            review_relay(w);
+        }
     }
     w->ended = true;
 }

@@ -90,8 +90,8 @@ void worker_start(struct worker *w);
  * as worker_listen() does. */
 int worker_wake_listener(struct worker *w, unsigned place, char *error);
 /* Any thread: stop accepting, wait up to grace_ms for the deliveries of shared
- * groups that are in flight, send DISCONNECT 0x8B to all, flush for up to
- * grace_ms, end. */
+ * groups that are in flight, send DISCONNECT 0x8B to all, flush and pass on
+ * the messages of transient groups, end. It takes at most twice grace_ms. */
 void worker_stop(struct worker *w, unsigned grace_ms);
 /* After worker_stop: waits for the thread's end. Workers post to one another,
  * so join all of them before the first is destroyed. */

@@ -38,6 +38,7 @@ struct worker {
     bool ended;    /* the loop is left */
     bool draining; /* a stop waits for the consumers of shared groups */
     bool stopping; /* DISCONNECT was sent to all */
+    uint64_t relays_until_ms; /* see review_relay(); 0: it need not */
     uint64_t stop_at_ms;
     atomic_flag stop_asked;
     struct exchange_call stop;

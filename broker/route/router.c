@@ -519,6 +519,22 @@ struct bytes router_stream_filter(const struct router *r, struct bytes name)
     return (struct bytes){0};
 }
 
+bool router_has_transient_member(const struct router *r)
+{
+    size_t cursor = 0;
+    uint64_t id = 0;
+    const struct group_place *place = NULL;
+    while ((place = u64map_next(&r->groups, &cursor, &id)) != NULL) {
+        const struct router_group *g = place->group;
+        for (size_t i = 0; !g->durable && i < g->member_count; i++) {
+            if (g->members[i].node == r->self_node && g->members[i].qos > 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 const struct router_group *router_group(const struct router *r, uint64_t id)
 {
     const struct group_place *place = u64map_get(&r->groups, id);

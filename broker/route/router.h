@@ -174,6 +174,9 @@ const struct router_member *router_pick(const struct router *r,
                                         const struct router_group *g,
                                         const struct router_choice *c);
 
+/* Has a transient group a member at QoS 1 or 2 on this node? Linear in the
+ * members of all groups. */
+bool router_has_transient_member(const struct router *r);
 /* The group of that id; NULL: it is not known here. */
 const struct router_group *router_group(const struct router *r, uint64_t id);
 /* Whether its strategy sends related messages to the same member. */
