@@ -69,6 +69,13 @@ class WrongClocksTest(ClockCase):
             self.assert_remaining(f"before{wrong_s}", 900)
             self.assert_remaining(f"after{wrong_s}", 900)
 
+    def test_a_start_an_hour_ahead_counts_as_an_outage(self):
+        self.found(1)
+        self.fill("old")
+        self.assert_remaining("old/delay", 900)
+        self.restart(3600)
+        self.wait(lambda: not self.pending(), "the delay ends early")
+
     def test_an_outage_of_29_days_counts_at_once(self):
         self.found(1)
         self.fill("old")

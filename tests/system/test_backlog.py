@@ -124,6 +124,10 @@ class BoundTest(Base):
             self.assertEqual(reasons, [0] * 9 + [0x97] * 3)
             self.assertEqual(counter(cluster, "delivery.dropped.backlog_full"), 3)
             wait_until(lambda: "abandoned" in node.tail(), 5, "a log line with the queue's name")
+            device = mqtt.Client(node.mqtt)  # MQTT 3 would repeat a refused message for ever
+            for qos in (1, 2):
+                device.publish("t", "x" * 10000, qos)
+            self.assertEqual(counter(cluster, "delivery.dropped.backlog_full"), 5)
 
     def test_a_persistent_qos_2_publisher_is_told_and_may_reuse_its_packet_id(self):
         with Cluster(1, options=["max_queued_messages 1"]) as cluster:
