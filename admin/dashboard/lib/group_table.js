@@ -29,7 +29,7 @@ const COLUMNS = [
     sort: "subscription",
     show: (g) => [
       linkTo("groups", g, code(g.subscription)),
-      !g.durable && !g.ending && [" ", badge(t("groups.transient.short"))],
+      !g.ending && [" ", g.durable ? badge(t("durable"), "blue") : badge(t("groups.transient.short"))],
       g.paused && [" ", badge(t("groups.paused"), "bad")],
     ],
   },
