@@ -411,6 +411,7 @@ if(TARGET avocetd AND PYTHON3)
   # The four main uses: deploy three nodes, scale consumers, schedule time-outs, manage over HTTP.
   first_tier(system_cluster system_node system_readme conformance_tcp conformance_table)
   first_tier(system_groups system_work_queues system_durable_queues system_library_workers)
+  first_tier(system_group_kinds)
   first_tier(system_delayed system_timeout_names system_shop system_shop_libraries)
   first_tier(system_admin system_admin_queues system_admin_timeouts)
   first_tier(system_harness)

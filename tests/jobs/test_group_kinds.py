@@ -1,0 +1,247 @@
+"""Groups in memory and durable groups, side by side through the same faults, at default settings.
+All consumers use MQTT 3.1.1 and clean sessions."""
+import base64
+import collections
+import contextlib
+import itertools
+import shlex
+import threading
+import time
+import unittest
+import urllib.parse
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from api_case import ApiCase
+from ctl import ctl
+from harness import wait_until
+
+PATIENCE_S = 60
+JOB_S = 0.4
+BACKLOG = 80  # for each consumer
+QUEUE, DURABLE, MEMORY, SILENCED = "$queue", "$share/durable", "$share/memory", "$share/silenced"
+
+
+def disconnect(client):
+    """Closing a socket that has unread data would reset the connection."""
+    client.send(mqtt.packet(mqtt.DISCONNECT, 0, b""))
+    while client.receive():
+        pass
+
+
+class Consumer(threading.Thread):
+    """Handles one job at a time, and moves to the next node when it loses its connection."""
+
+    def __init__(self, group, nodes):
+        super().__init__(daemon=True)
+        self.group, self.nodes = group, itertools.cycle(nodes)
+        self.subscribed = False
+        self.leave = None  # what ends its connection
+        self.start()
+
+    def run(self):
+        while not self.leave:
+            with contextlib.suppress(OSError, mqtt.Closed), contextlib.closing(
+                    mqtt.Client(next(self.nodes).mqtt, timeout=PATIENCE_S)) as client:
+                client.subscribe(self.group.name, self.group.qos, wait=False)
+                self.consume(client)
+            self.subscribed = False
+            time.sleep(0.05)
+
+    def consume(self, client):
+        jobs, began = collections.deque(), 0
+        while not self.leave:
+            while jobs and time.monotonic() >= began + self.group.job_s:
+                job, began = jobs.popleft(), time.monotonic()
+                self.group.handled.append(int(job.payload))
+                client.ack(mqtt.PUBACK if job.qos == 1 else mqtt.PUBREC, job.id)
+            if (packet := client.receive(0.1)) is None:
+                continue
+            if packet.kind == mqtt.PUBLISH:
+                self.group.begun.add(int(packet.payload))
+                jobs.append(packet)
+            elif packet.kind == mqtt.PUBREL:
+                client.ack(mqtt.PUBCOMP, packet.id)
+            elif packet.kind == mqtt.SUBACK:
+                self.subscribed = True
+        self.leave(client)
+
+
+class Group:
+    def __init__(self, prefix, test, qos, size):
+        self.prefix, self.qos, self.size = prefix, qos, size
+        self.topic = f"{test}/{prefix[1:]}/qos{qos}/{size}"
+        self.name = f"{prefix}/{self.topic}"
+        self.path = "/shared_groups/" + urllib.parse.quote(self.name, safe="")
+        self.durable = prefix in (QUEUE, DURABLE)
+        self.job_s = JOB_S
+        self.consumers, self.acknowledged, self.begun, self.handled = [], 0, set(), []
+
+    def unhandled(self):
+        return set(range(self.acknowledged)) - set(self.handled)
+
+
+class GroupKindsTest(ApiCase):
+    node_count = 3
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        ctl(cls.node, "groups", "set", DURABLE, "durable=true")
+        ctl(cls.node, "groups", "set", SILENCED, "linger_s=0")
+
+    def begin(self, prefixes=(QUEUE, DURABLE, MEMORY, SILENCED)):
+        """Leaves each group with a backlog. A single consumer is on the leader, nodes[0]."""
+        self.nodes = [self.cluster.leader(), *self.cluster.followers()]
+        self.node = self.nodes[1]
+        self.groups = [Group(prefix, self._testMethodName, qos, size)
+                       for prefix in prefixes for qos in (1, 2) for size in (1, 3)]
+        self.addCleanup(self.stop_consumers, disconnect)
+        self.start_consumers()
+        self.publish(self.groups, BACKLOG)
+
+    def start_consumers(self):
+        for group in self.groups:
+            group.consumers = [Consumer(group, self.nodes[i:] + self.nodes[:i])
+                               for i in range(group.size)]
+        wait_until(lambda: all(c.subscribed for g in self.groups for c in g.consumers), PATIENCE_S,
+                   "the consumers have subscribed")
+
+    def stop_consumers(self, leave):
+        consumers = [consumer for group in self.groups for consumer in group.consumers]
+        for consumer in consumers:
+            consumer.leave = leave
+        for consumer in consumers:
+            consumer.join()
+
+    def publish(self, groups, per_consumer):
+        client = mqtt.Client(self.node.mqtt, timeout=PATIENCE_S)
+        for group in groups:
+            count = per_consumer * group.size
+            for number in range(group.acknowledged, group.acknowledged + count):
+                client.publish(group.topic, str(number), group.qos, wait=False)
+            for _ in range(count * group.qos):
+                if (answer := client.receive()).kind == mqtt.PUBREC:
+                    client.ack(mqtt.PUBREL, answer.id)
+            group.acknowledged += count
+        client.disconnect()
+
+    def of(self, *prefixes):
+        return [group for group in self.groups if group.prefix in prefixes]
+
+    def alarms(self, kind):
+        names = {f"{kind}/{group.name}": group for group in self.groups}
+        return [(names[alarm["name"]], alarm) for alarm in self.get("/alarms?limit=1000")["data"]
+                if alarm["name"] in names]
+
+    def expect_alarms(self, kind, severity, text, groups):
+        """Exactly these groups get the alarm. Returns the commands that it advises."""
+        def raised():
+            return {group for group, alarm in self.alarms(kind)
+                    if alarm["severity"] == severity and text in alarm["message"]}
+        wait_until(lambda: raised() >= set(groups), PATIENCE_S, f"{kind}: {text}")
+        alarms = self.alarms(kind)
+        self.assertEqual({group.name for group, _ in alarms}, {group.name for group in groups})
+        for group, alarm in alarms:
+            self.assertEqual(alarm["commands"], [f"avocetctl groups set '{group.name}' durable=true"])
+        return {alarm["commands"][0] for _, alarm in alarms}
+
+    def dead_letters(self, group):
+        rows = self.get(group.path + "/dead_letters?limit=1000")["data"]
+        self.assertLessEqual({row["reason"] for row in rows}, {"unconfirmed"}, group.name)
+        return {int(base64.b64decode(row["payload"])) for row in rows}
+
+    def finish(self):
+        """Each job of a durable group is handled, or at QoS 2 may be a dead letter."""
+        for group in self.groups:
+            group.job_s = 0
+        for group in self.groups:
+            if group.durable:
+                wait_until(lambda g=group: self.get(g.path)["unfinished"] == 0, PATIENCE_S,
+                           f"{group.name} is empty")
+                letters = self.dead_letters(group) if group.qos == 2 else set()
+                self.assertEqual(group.unhandled() - letters, set(), group.name)
+                self.assertLess(len(letters), group.acknowledged // 4, group.name)
+            if group.qos == 2:
+                self.assertEqual(len(group.handled), len(set(group.handled)), group.name)
+
+    def restart(self, node):
+        node.start()
+        node.wait_serving(PATIENCE_S)
+
+    def test_redeploy(self):
+        self.begin()
+        listed = {row["subscription"]: row["durable"] for row in self.get("/shared_groups")["data"]}
+        self.assertLessEqual({(g.name, g.durable) for g in self.groups}, listed.items())
+        self.expect_alarms("group_in_memory", "notice", "only in memory", self.of(MEMORY))
+        self.stop_consumers(disconnect)
+        self.publish(self.of(QUEUE, DURABLE), 5)
+        self.expect_alarms("messages_dropped", "notice", "a consumer left", self.of(MEMORY))
+        self.start_consumers()
+        self.finish()
+
+    @tier.deep_only
+    def test_crashed_consumers(self):
+        self.begin()
+        self.stop_consumers(mqtt.Client.close)
+        self.expect_alarms("messages_dropped", "warning", "lost its connection", self.of(MEMORY))
+        self.start_consumers()
+        self.finish()
+
+    def test_killed_node(self):
+        self.begin()
+        self.nodes[0].kill()
+        self.addCleanup(self.restart, self.nodes[0])
+        self.cluster.leader(PATIENCE_S)
+        self.expect_alarms("messages_dropped", "warning", "a node that failed", self.of(MEMORY))
+        self.publish(self.of(QUEUE, DURABLE), 5)
+        self.finish()
+
+    def test_rolling_restart(self):
+        self.begin()
+        for node in self.nodes:
+            self.assertEqual(node.terminate(PATIENCE_S), 0)
+            self.restart(node)
+            if node is self.nodes[0]:
+                self.expect_alarms("messages_dropped", "warning", "node stopped",
+                                   [g for g in self.of(MEMORY) if g.size == 1 or g.qos == 2])
+            self.publish(self.of(QUEUE, DURABLE), 5)
+        self.finish()
+
+    def test_stopped_node(self):
+        """The other consumers get each message, unless its delivery at QoS 2 has begun."""
+        self.begin([MEMORY])
+        groups = [group for group in self.groups if group.size == 3]
+        stopping = self.nodes[0].process
+        stopping.terminate()
+        self.addCleanup(self.restart, self.nodes[0])
+        wait_until(lambda: self.publish(groups, 2) or stopping.poll() == 0, PATIENCE_S, "the stop")
+        self.finish()
+        for group in groups:
+            excused = group.begun if group.qos == 2 else set()
+            wait_until(lambda g=group, e=excused: g.unhandled() <= e, PATIENCE_S,
+                       f"{group.name} has all its messages")
+
+    def test_advised_command(self):
+        """It stores the backlog that was in memory. Jobs that had been sent stay there."""
+        self.begin([MEMORY])
+        for command in self.expect_alarms("group_in_memory", "notice", "", self.groups):
+            ctl(self.node, *shlex.split(command)[1:])
+        wait_until(lambda: not self.alarms("group_in_memory"), PATIENCE_S, "the notices end")
+        for group in self.groups:
+            group.durable = True
+            sent = set(group.begun)
+            wait_until(lambda g=group, s=sent: s <= set(g.handled), PATIENCE_S, "the sent jobs")
+        self.nodes[0].kill()
+        self.restart(self.nodes[0])
+        self.finish()
+
+    def test_a_policy_without_effect_gets_a_warning(self):
+        for scope, policy, text in (("$share%2Fx", {"durable": True, "linger_s": 0}, "wins"),
+                                    ("$queue%2Fx", {"durable": False}, "still durable")):
+            self.assertIn(text, self.call(200, "PUT", "/shared_groups/" + scope, policy).warnings[0])
+
+
+if __name__ == "__main__":
+    unittest.main()
