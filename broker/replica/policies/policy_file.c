@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "broker/config/config.h"
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/share.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/state/machine/machine.h"
 
@@ -137,6 +138,14 @@ static bool retire_unlisted(void *ctx, struct bytes record,
     return true;
 }
 
+static unsigned level_of(struct bytes line)
+{
+    char error[256];
+    struct share_policy policy = share_policy_default();
+    (void)share_policy_apply(&policy, line, error); /* the file was valid */
+    return policy.level;
+}
+
 void policy_file_propose(struct policy_file *f, const struct machine *m,
                          struct buf *out)
 {
@@ -151,7 +160,13 @@ void policy_file_propose(struct policy_file *f, const struct machine *m,
     while (reader_left(&r) > 0) {
         struct bytes name = reader_blob(&r);
         struct bytes line = reader_blob(&r);
-        if (f->level >= FILE_DEFINITIONS_LEVEL) {
+        if (f->level >= FILE_DEFINITIONS_LEVEL && f->level < level_of(line)) {
+            /* Apply would ignore the line, but record it as applied. */
+            log_warning("config",
+                        "this node's line for %s applies only from feature "
+                        "level %u; finish the upgrade of the cluster",
+                        LOG_TEXT(name.p, name.len), level_of(line));
+        } else if (f->level >= FILE_DEFINITIONS_LEVEL) {
             propose_line(out, m, name, line);
         } else if (machine_setting(m, name).len == 0) {
             put(out, name, line);
