@@ -321,6 +321,12 @@ void cluster_want_prompt(struct cluster *c)
     core_want_prompt(c->core);
 }
 
+void cluster_read(struct cluster *c, struct cluster_read *r)
+{
+    cluster_enter(c);
+    core_read(c->core, r);
+}
+
 void cluster_unreachable(struct cluster *c, uint64_t node)
 {
     cluster_enter(c);

@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 
 struct cluster;
+struct cluster_read;
 struct event_base;
 
 /* Default of entry_bytes_max, and its upper limit: a frame on a link holds at
@@ -82,6 +83,7 @@ void cluster_barrier(struct cluster *c, uint64_t index, uint64_t cookie);
 void cluster_published(struct cluster *c, uint64_t index);
 void cluster_concerns(struct cluster *c, uint64_t nodes);
 void cluster_want_prompt(struct cluster *c);
+void cluster_read(struct cluster *c, struct cluster_read *r);
 void cluster_unreachable(struct cluster *c, uint64_t node);
 void cluster_position(struct cluster *c, struct buf *out);
 void cluster_checkpointed(struct cluster *c, struct bytes position);

@@ -22,6 +22,7 @@ import {passwordDialog} from "./password.js";
 const GROUPS = ["watch", "messages", "work", "tools"];
 const FIRST = "overview";
 const COUNT_MS = 10000;
+const STALE_NOTICE_MS = 12000;
 const RETRY_MS = 3000;
 const SERVICE_CHECK_S = 5;
 
@@ -36,6 +37,8 @@ class Page {
   #closing = new AbortController();
   #notice = h("p", {class: "notice", role: "alert", hidden: true});
   #problems = new Map();  // work → what went wrong
+  #stale = h("p", {class: "notice stale", role: "status"}, t("stale"));
+  #staleTimer;
   element = h("div", {}, h("header", {class: "top"}, this.#heading, this.#aside), this.#notice, this.root);
 
   constructor(title, args) {
@@ -91,6 +94,13 @@ class Page {
     const [text = ""] = this.#problems.values();
     setText(this.#notice, text);
     this.#notice.hidden = text === "";
+  }
+
+  /** Behind a load balancer, only some answers are stale, so the notice stays for a while. */
+  markStale() {
+    if (!this.#stale.isConnected) this.root.before(this.#stale);
+    clearTimeout(this.#staleTimer);
+    this.#staleTimer = setTimeout(() => this.#stale.remove(), STALE_NOTICE_MS);
   }
 
   focus() {
@@ -244,6 +254,7 @@ function leave(why) {
 document.documentElement.lang = language;
 api.whenEnded(leave);
 api.whenWarned((text) => say(text, "warning"));
+api.whenStale(() => open?.markStale());
 addEventListener("hashchange", route);
 setInterval(countAll, COUNT_MS);
 if (api.loggedIn()) enter();

@@ -23,4 +23,11 @@
 /* The log records its lineage, which tells copies of a cluster apart. */
 #define LINEAGE_LEVEL 4U
 
+/* ---- level 6: version 0.6.0 */
+
+/* Every node answers the rounds of a read index. */
+#define READ_INDEX_LEVEL 6U
+/* The log records the longest lease that a leader may grant. */
+#define LEASE_LIMIT_LEVEL 6U
+
 #endif

@@ -236,6 +236,7 @@ struct cluster_status {
     uint32_t paused_ms;  /* for how long publishers have been waiting */
     uint32_t stalled_ms; /* entries wait here, and none was applied so long */
     uint32_t waited_ms;  /* age of this node's oldest unapplied proposal */
+    uint32_t write_ms;   /* the longest recent or pending write to the log */
     struct cluster_health health; /* empty while no leader answers */
     enum cluster_refusal refusal;
     uint64_t refusal_node; /* a node that causes the refusal, else 0 */

@@ -154,6 +154,7 @@ static struct core *core_blank(const struct core_options *opt)
     c->events = opt->events;
     c->ctx = opt->events_ctx;
     barrier_init(&c->barrier);
+    read_index_init(&c->reads);
     proposer_init(&c->proposer, opt->proposal_bytes_max,
                   opt->proposal_count_max);
     time_init(&c->time, 0);
@@ -366,6 +367,7 @@ bool core_apply(struct core *c, unsigned max)
     core_replicate_step(c);
     checkpoint_ask(c);
     core_role_sync(c);
+    read_index_step(c);
     return can_apply(c);
 }
 
@@ -397,6 +399,7 @@ void core_timeout(struct core *c)
     }
     monitor_tick(c);
     repair_tick(c);
+    read_index_tick(c);
     /* Members that were left behind (offline.h) have yet to be declared down.
      */
     bool quiet =
@@ -484,6 +487,12 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         break;
     case CORE_FRAME_PROMPT:
         core_replicate_receive_prompt(c, node);
+        break;
+    case CORE_FRAME_READ:
+        read_index_receive_request(c, node, &in);
+        break;
+    case CORE_FRAME_READ_REPLY:
+        read_index_receive_reply(c, node, &in);
         break;
     default:
         break; /* of a later version */

@@ -19,6 +19,7 @@
 #define CORE_LAG_MS    10u
 #define CORE_LAG_BYTES (32u << 10)
 
+struct cluster_read;
 struct core;
 
 struct core_options {
@@ -204,6 +205,8 @@ void core_report_store(struct core *c, const struct store_report *r);
 const struct cluster_stores *core_stores(const struct core *c);
 
 /* ---- reading */
+/* See cluster/common/read.h. The caller limits the number of reads. */
+void core_read(struct core *c, struct cluster_read *r);
 void core_status(const struct core *c, struct cluster_status *out);
 enum cluster_role core_role(const struct core *c);
 /* Is another node known to be the leader? */

@@ -15,6 +15,7 @@
 #include "cluster/core/lease.h"
 #include "cluster/core/monitor.h"
 #include "cluster/core/proposer.h"
+#include "cluster/core/read_index.h"
 #include "cluster/core/repair.h"
 #include "cluster/core/roster.h"
 #include "cluster/core/time.h"
@@ -33,6 +34,8 @@ enum core_frame {
     CORE_FRAME_MEET = 7, /* first on each link: meet.c */
     CORE_FRAME_PROBE = 8, /* measures a round trip: monitor.c */
     CORE_FRAME_PROMPT = 9, /* empty; see core_want_prompt() */
+    CORE_FRAME_READ = 10,  /* read_index.h */
+    CORE_FRAME_READ_REPLY = 11,
 };
 
 struct replication {
@@ -89,6 +92,7 @@ struct core {
     uint64_t moved; /* when an ask last found it further on, or up to date, … */
     uint64_t moved_to; /* … and where it was */
     struct lease lease;
+    struct read_index reads;
     struct barrier barrier;
     struct barrier_debts debts;
     uint64_t next_reask;

@@ -101,6 +101,8 @@ void lease_granted(struct lease *l, const struct lease_answer *a, uint64_t now)
     if (a->grant == 0 || a->boot == 0 || a->boot > now) {
         return;
     }
+    l->since = a->boot;
+    l->commit = a->commit;
     uint64_t until = a->boot + a->grant;
     if (until > l->until) {
         l->until = until;

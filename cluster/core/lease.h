@@ -70,6 +70,8 @@ int lease_answer_decode(struct lease_answer *a, struct reader *in);
 /* ---- at the node */
 struct lease {
     uint64_t until; /* own clock; 0: none */
+    uint64_t since;  /* when the latest grant was requested */
+    uint64_t commit; /* the leader's commit index at that grant */
     uint64_t next_ask;
     uint64_t heard; /* leader's clock, to be echoed */
     uint64_t heard_term;

@@ -101,6 +101,10 @@ class BehindProxyTest(unittest.TestCase):
         for node in nodes[1:]:
             node.kill()
         self.wait("[role=alert]", "(no_quorum)")
+        self.driver.get(f"{self.proxy.url}/#/delayed")
+        self.wait(".stale", "may be out of date")
+        self.driver.get(f"{self.proxy.url}/#/publish")
+        self.wait("[role=alert]", "(no_quorum)")
         nodes[0].kill()
         self.wait("main input").send_keys("1", Keys.ENTER)
         self.wait(".toast", "(HTTP 502 from the proxy). The outcome is unknown")

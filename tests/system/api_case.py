@@ -10,7 +10,7 @@ from harness import Cluster, PASSWORD
 USERS = "/authentication/password_based:built_in_database/users"
 RULES = "/authorization/sources/built_in_database/rules"
 
-Response = collections.namedtuple("Response", "status body warnings")
+Response = collections.namedtuple("Response", "status body warnings headers")
 
 
 def send(node, method, path, body=None, user=("admin", PASSWORD),
@@ -34,7 +34,7 @@ def send(node, method, path, body=None, user=("admin", PASSWORD),
         connection.close()
     is_json = reply.headers["Content-Type"] == "application/json"
     return Response(reply.status, json.loads(text) if is_json else text.decode(),
-                    reply.headers.get_all("Avocet-Warning", []))
+                    reply.headers.get_all("Avocet-Warning", []), reply.headers)
 
 
 class ApiCase(unittest.TestCase):

@@ -57,6 +57,10 @@ let warned;
 /** `then` gets the warnings of each change that has succeeded. */
 export const whenWarned = (then) => warned = then;
 
+let markedStale;
+/** `then` is called for each answer that the node marks as possibly stale. */
+export const whenStale = (then) => markedStale = then;
+
 function request(method, path, body, signal) {
   const headers = {Authorization: `Bearer ${session.token ?? ""}`};
   if (body !== undefined) headers["Content-Type"] = "application/json";
@@ -88,6 +92,7 @@ async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_
     const warning = answer.headers.get("Avocet-Warning");
     // Deferred, because a login replaces the whole page.
     if (warning !== null && answer.ok && method !== "GET") setTimeout(() => warned?.(warning));
+    if (answer.headers.has("Avocet-Stale")) markedStale?.();
     const {status, ok} = answer;
     if (!ok) return {status, ok, json: parseError(status, text)};
     return {status, ok, json: text === "" ? null : parse(text)};

@@ -30,6 +30,7 @@ export default {
   "theme": "Switch between light and dark theme",
   "language": "Language",
   "logout": "Log out",
+  "stale": "This page may be out of date: the node has no quorum or is catching up.",
   "unreached": "This node is not responding. Retrying.",
   "gone": "This item no longer exists.",
   "uncertain": "No node answered ({reason}). The outcome is unknown: check it before you try again.",

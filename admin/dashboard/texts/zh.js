@@ -30,6 +30,7 @@ export default {
   "theme": "浅色或深色",
   "language": "语言",
   "logout": "退出登录",
+  "stale": "此页面的数据可能已过时：节点未达到法定人数，或正在追赶日志。",
   "unreached": "该节点没有响应，正在重试。",
   "gone": "该对象已不存在。",
   "uncertain": "没有节点响应（{reason}）。结果未知，请先确认再重试。",

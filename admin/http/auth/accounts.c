@@ -244,11 +244,6 @@ static bool is_being_hashed(const struct http *h, const struct check *c)
     return false;
 }
 
-static void catch_up(struct request *q)
-{
-    fresh_wait(q, q->again);
-}
-
 /* A copy of a stored key saves a visit to the cluster thread. It is valid until
  * any setting changes. These return a new reference, or NULL. */
 static json_t *copy_key(struct http *h, const struct check *c)
@@ -319,7 +314,7 @@ static void found(struct request *q, struct job *j)
     } else if (q->again == NULL) {
         /* It may have been made on another node a moment ago. */
         q->again = c->what.again;
-        nodes_refresh(q, catch_up);
+        fresh_wait(q, q->again);
     } else if (c->account.role == ROLE_NONE && node_is_starting(h) &&
                key_from_file(h, buf_bytes(&c->name)) == NULL) {
         /* The account may be in the log that this node has yet to apply. */

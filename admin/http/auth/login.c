@@ -124,11 +124,6 @@ static bool password_is_unchanged(const struct token_state *token,
     return token->login.changed_ms == a->changed_ms;
 }
 
-static void catch_up(struct request *q)
-{
-    fresh_wait(q, q->again);
-}
-
 static void token_user_found(struct request *q, const struct account *a)
 {
     char id[AUTH_ID_SIZE];
@@ -138,7 +133,7 @@ static void token_user_found(struct request *q, const struct account *a)
     } else if (q->again == NULL) {
         /* The password may have been set on another node a moment ago. */
         q->again = login_check;
-        nodes_refresh(q, catch_up);
+        fresh_wait(q, q->again);
     } else {
         refuse_token(q);
     }

@@ -1,84 +1,84 @@
-/* Reads that see what was done before on any node: a follower asks the leader
- * how far the log is committed and waits until it has applied that far. When
- * the leader does not answer in time, or it takes too long, the answer is what
- * this node knows. */
 #include "admin/http/core/fresh.h"
 
 #include "admin/http/core/node_names.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "cluster/common/read.h"
 
-#define LEADER_TIMEOUT_MS 500u
-#define WAIT_MS           300u /* for the log, at most */
-#define POLL_MS           2
+#define BRIEF_WAIT_MS  800u
+#define MARGIN_MS      750u  /* a node that has forwarded gives up earlier */
+#define HANDLER_MIN_MS 3000u /* after a long wait, the deadline moves */
 
 #define START_WAIT_MS  1500u /* of one request */
 #define START_ALONE_MS 3000u /* no leader by then: there may be no quorum */
 #define START_POLL_MS  20u
 
-struct applied_job {
+struct read_job {
     struct job job;
-    uint64_t wanted, applied;
-    uint64_t until_ms;
+    struct cluster_read read;
+    bool current;
 };
 
-static void applied_run(void *owner, struct job *j)
+static void read_done(struct cluster_read *r, bool current)
 {
-    struct applied_job *a = (struct applied_job *)j;
-    struct cluster *cluster = replica_cluster(owner);
-    a->applied = cluster_applied(cluster);
-    if (a->applied < a->wanted) {
-        cluster_want_prompt(cluster);
-    }
+    struct read_job *j = container_of(r, struct read_job, read);
+    j->current = current;
+    job_back(&j->job);
 }
 
-static void polled(struct request *q, struct job *j);
+static void read_run(void *owner, struct job *j)
+{
+    cluster_read(replica_cluster(owner), &((struct read_job *)j)->read);
+}
+
+static void start_read(struct request *q, bool is_brief, job_done_fn *done)
+{
+    struct read_job *j = mem_zalloc(1, sizeof *j);
+    j->read.done = read_done;
+    j->read.deadline_ms = is_brief ? clock_boot_ms() + BRIEF_WAIT_MS
+                                   : q->deadline_ms - MARGIN_MS;
+    job_cluster_on(q->http, q, &j->job, read_run, done);
+}
 
 static void waited(struct request *q, struct job *j)
 {
-    j->done = polled;
-    job_cluster_again(j);
+    nodes_refresh(q, q->next);
 }
 
-static void polled(struct request *q, struct job *j)
+static void confirmed(struct request *q, struct job *j)
 {
-    const struct applied_job *a = (struct applied_job *)j;
-    if (a->applied >= a->wanted || clock_boot_ms() >= a->until_ms) {
-        q->next(q);
-        return;
+    bool current = ((const struct read_job *)j)->current;
+    q->freshness = current ? FRESHNESS_CURRENT : FRESHNESS_STALE;
+    if (q->deadline_ms < clock_boot_ms() + HANDLER_MIN_MS) {
+        request_hurry(q, HANDLER_MIN_MS);
     }
-    job_pause(j, POLL_MS, waited);
+    waited(q, j);
 }
 
-static void told(struct request *q, struct job *j)
+bool fresh_is_required(const struct request *q)
 {
-    struct ask *ask = (struct ask *)j;
-    if (!ask->ok || ask->status != 200) {
-        q->next(q);
+    return (q->route->flags & ROUTE_CURRENT) != 0 ||
+           (q->method != HTTP_GET && (q->route->flags & ROUTE_ACTION) == 0);
+}
+
+void fresh_confirm(struct request *q, void (*then)(struct request *q))
+{
+    bool required = fresh_is_required(q);
+    /* Another node that reads here has confirmed its own data. */
+    if (q->freshness != FRESHNESS_UNCHECKED ||
+        (q->client == NULL && !required)) {
+        nodes_refresh(q, then);
         return;
     }
-    struct applied_job *a = mem_zalloc(1, sizeof *a);
-    a->wanted = (uint64_t)json_integer_value(
-        json_object_get(ask->body, "commit_index"));
-    a->until_ms = clock_boot_ms() + WAIT_MS;
-    job_cluster(q->http, q, &a->job, applied_run, polled);
+    bool may_be_404 = q->parameters.count > 0;
+    q->next = then;
+    start_read(q, !required && !may_be_404, confirmed);
 }
 
 void fresh_wait(struct request *q, void (*then)(struct request *q))
 {
-    struct http *h = q->http;
     q->next = then;
-    /* Another node that asks has waited itself. */
-    if (h->status.leader == 0 || h->status.leader == http_self(h) ||
-        q->client == NULL) {
-        then(q);
-        return;
-    }
-    struct ask_what what = {.node = h->status.leader,
-                            .method = HTTP_GET,
-                            .path = bytes_str("/internal/commit"),
-                            .timeout_ms = LEADER_TIMEOUT_MS};
-    job_ask(h, q, &what, told);
+    start_read(q, true, waited);
 }
 
 struct start_job {

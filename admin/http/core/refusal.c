@@ -44,3 +44,11 @@ void request_refuse_change(struct request *q)
     request_refuse(q, REASON_SERVER_BUSY,
                    "too many changes are waiting for a quorum; retry later");
 }
+
+json_t *refusal_stale_json(void)
+{
+    return refusal_json(REASON_SERVER_UNAVAILABLE,
+                        "this node cannot confirm that its data is current: it "
+                        "has no quorum or no leader, or is catching up; retry, "
+                        "or use another node");
+}

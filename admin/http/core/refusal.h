@@ -22,4 +22,7 @@ void request_refuse(struct request *q, uint8_t reason, const char *fmt, ...)
 /* The same, after job_may_submit() has returned false. */
 void request_refuse_change(struct request *q);
 
+/* A new error object for a request with FRESHNESS_STALE. */
+json_t *refusal_stale_json(void);
+
 #endif

@@ -279,6 +279,11 @@ static void send_http(struct request *q, int status, const char *type,
     if (type != NULL) {
         add_header(q, "Content-Type", type);
     }
+    if (q->freshness == FRESHNESS_STALE && status < 300) {
+        add_header(q, "Avocet-Stale", "true");
+        request_warn(q, "this answer may be stale, because the node has no "
+                        "quorum or is catching up");
+    }
     if (status == 401 && !asked_with_bearer(q)) {
         add_header(q, "WWW-Authenticate", "Basic realm=\"avocet\"");
     }
@@ -324,6 +329,11 @@ void request_reply(struct request *q, int status, json_t *body)
 {
     assert(!q->answered);
     q->answered = true;
+    if (status == 404 && q->freshness == FRESHNESS_STALE) {
+        json_decref(body);
+        body = refusal_stale_json();
+        status = 503;
+    }
     if (q->dialect != NULL) {
         body = q->dialect->response(q, &status, body);
     }

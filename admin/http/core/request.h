@@ -37,6 +37,13 @@ struct request_dialect {
     json_t *(*response)(struct request *q, int *status, json_t *body);
 };
 
+/* Whether this node's replicated data is current for a request; see fresh.h. */
+enum freshness {
+    FRESHNESS_UNCHECKED,
+    FRESHNESS_CURRENT,
+    FRESHNESS_STALE, /* possibly: answers say so, and a 404 becomes 503 */
+};
+
 struct request {
     struct list link; /* http->requests, by deadline */
     struct http *http;
@@ -53,6 +60,7 @@ struct request {
     struct query query;
     struct route_parameters parameters;
     const struct route *route;
+    enum freshness freshness;
     json_t *body;    /* NULL: none */
     const char *unenforced; /* see request_warn_unenforced() */
     /* A bulk deletion has begun, and has deleted so many. For the audit log. */

@@ -41,13 +41,15 @@ enum route_flags {
     ROUTE_MEMBERS = 2,     /* needs the members and the names of the nodes */
     ROUTE_USER_ONLY = 4,   /* not for API keys */
     ROUTE_LARGE = 8,       /* its body may be as large as a packet */
-    ROUTE_FRESH = 16,      /* sees what was done on other nodes; and members */
+    ROUTE_FRESH = 16,      /* uses replicated data (fresh.h), and members */
     ROUTE_FIRST = 32,      /* may be called with a password that must change */
     ROUTE_UPLOAD = 64,     /* accepts a large file */
     ROUTE_DATABASE = 128,  /* has an effect only with user_database true */
     ROUTE_METRICS = 256,   /* admin_prometheus_anonymous makes it public */
     ROUTE_UNAUDITED = 512, /* application traffic, as is ROUTE_LARGE */
     ROUTE_NODE = 1024,     /* ?node= selects the node that answers */
+    ROUTE_CURRENT = 2048,  /* a read that is refused if the data may be stale */
+    ROUTE_ACTION = 4096,   /* not a read, but changes no replicated data */
 };
 
 struct route {

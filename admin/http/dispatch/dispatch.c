@@ -162,10 +162,21 @@ bool request_is_on_leader(struct request *q)
     return false;
 }
 
+static void to_handler(struct request *q)
+{
+    if (q->freshness == FRESHNESS_STALE && fresh_is_required(q)) {
+        request_reply(q, 503, refusal_stale_json());
+    } else if ((q->route->flags & ROUTE_LEADER) == 0 ||
+               request_is_on_leader(q)) {
+        q->route->handler(q);
+    }
+}
+
+/* A leader may have been deposed without knowing it. */
 static void to_leader(struct request *q)
 {
     if (request_is_on_leader(q)) {
-        q->route->handler(q);
+        fresh_confirm(q, to_handler);
     }
 }
 
@@ -179,15 +190,13 @@ static void to_named_node(struct request *q)
     }
 }
 
-/* What was waited for may have changed the members. */
-static void caught_up(struct request *q)
+/* Status and metrics never wait for the cluster. */
+static void with_members(struct request *q)
 {
-    nodes_refresh(q, q->route->handler);
-}
-
-static void to_fresh(struct request *q)
-{
-    fresh_wait(q, caught_up);
+    if (q->method == HTTP_GET && !node_is_current(q->http)) {
+        q->freshness = FRESHNESS_STALE;
+    }
+    q->route->handler(q);
 }
 
 static void dispatch(struct request *q)
@@ -208,12 +217,17 @@ static void dispatch(struct request *q)
                query_has(&q->query, "node")) {
         nodes_refresh(q, to_named_node);
     } else if ((route->flags & ROUTE_FRESH) != 0) {
-        nodes_refresh(q, to_fresh);
+        fresh_confirm(q, to_handler);
     } else if ((route->flags & ROUTE_MEMBERS) != 0) {
-        nodes_refresh(q, route->handler);
+        nodes_refresh(q, with_members);
     } else {
         route->handler(q);
     }
+}
+
+static void authorize_scope(struct request *q)
+{
+    scope_authorize(q, dispatch);
 }
 
 void request_route(struct request *q)
@@ -244,8 +258,10 @@ void request_route(struct request *q)
             "passwd admin, or POST /api/v5/users/admin/change_pwd");
         return;
     }
-    if (q->scoped) {
-        scope_authorize(q, dispatch);
+    if (q->scoped && (route->flags & ROUTE_FRESH) != 0) {
+        fresh_confirm(q, authorize_scope); /* which looks the target up */
+    } else if (q->scoped) {
+        authorize_scope(q);
     } else {
         dispatch(q);
     }

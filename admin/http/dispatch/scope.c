@@ -1,6 +1,7 @@
 #include "admin/http/dispatch/scope.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/open_routes.h"
 #include "admin/http/dispatch/visible.h"
 #include "base/mem.h"
@@ -160,6 +161,13 @@ static void check_done(struct request *q, struct job *j)
     const struct scope_job *s = (const struct scope_job *)j;
     assert(q->scope == NULL);
     q->scope = copy_tenant(s);
+    /* A tenant gets 403 where other callers get 404. */
+    if ((q->scope == NULL || s->refusal != NULL) &&
+        q->freshness == FRESHNESS_STALE &&
+        route_scope_check(q->route) != SCOPE_CLOSED) {
+        request_reply(q, 503, refusal_stale_json());
+        return;
+    }
     if (q->scope == NULL) {
         request_error(q, 403, "UNAUTHORIZED_TENANT",
                       "this login no longer belongs to a tenant with topics; "

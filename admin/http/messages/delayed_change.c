@@ -123,6 +123,11 @@ static bool find(void *ctx, const struct delayed_view *v)
 static void find_run(void *owner, struct job *j)
 {
     struct sweep_job *s = (struct sweep_job *)j;
+    if (s->begun_ms == 0) { /* a follower's estimate can lag behind the log */
+        uint64_t now_ms = replica_now_ms(owner);
+        uint64_t stamp_ms = machine_stamp_ms(replica_machine(owner));
+        s->begun_ms = now_ms > stamp_ms ? now_ms : stamp_ms;
+    }
     delayed_walk_on(&s->walk, machine_delayed(replica_machine(owner)));
 }
 
@@ -152,6 +157,7 @@ static void found(struct request *q, struct job *j)
         return;
     }
     sweep->walk = s->walk;
+    sweep->begun_ms = s->begun_ms;
     if (!job_may_submit(q->http, s->found, 0)) {
         request_refuse_change(q);
         return;
@@ -212,7 +218,6 @@ static void sweep_begin(struct request *q, const struct delayed_filter *filter,
     delayed_walk_init(&sweep->walk, filter);
     sweep->by_path = by_path;
     q->deletes = true;
-    sweep->begun_ms = replica_now_ms(q->http->replica);
     sweep_on(q);
 }
 

@@ -214,6 +214,11 @@ struct retained *machine_retained(struct machine *m)
     return m->retained;
 }
 
+uint64_t machine_stamp_ms(const struct machine *m)
+{
+    return m->at.stamp_ms;
+}
+
 struct delayed *machine_delayed(struct machine *m)
 {
     return m->delayed;

@@ -81,6 +81,8 @@ const struct group_entry *machine_queued_job(const struct machine *m,
 struct retained *machine_retained(struct machine *m);
 struct delayed *machine_delayed(struct machine *m);
 struct groups *machine_groups(struct machine *m);
+/* Cluster time of the last applied entry; may be 0 after a load. */
+uint64_t machine_stamp_ms(const struct machine *m);
 struct machine_counts {
     uint64_t sessions, online, durable_sessions, subscriptions, routes;
     uint64_t retained, delayed, bodies, body_bytes, queued, groups, members;
