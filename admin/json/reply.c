@@ -223,16 +223,32 @@ json_t *page_render(const struct page *p, json_t *rows, uint64_t count,
     return o;
 }
 
+int json_compare_field(const json_t *a, const json_t *b, const char *name)
+{
+    const char *left = json_string_value(json_object_get(a, name));
+    const char *right = json_string_value(json_object_get(b, name));
+    return strcmp(left != NULL ? left : "", right != NULL ? right : "");
+}
+
 struct stamped {
     const char *time;
     json_t *row;
+    size_t position;
 };
 
-/* Times are written so that they sort as texts. */
+/* Times are written so that they sort as texts. Rows of the same time must have
+ * the same order on every node, whichever it has asked first. */
 static int later_first(const void *a, const void *b)
 {
-    return strcmp(((const struct stamped *)b)->time,
-                  ((const struct stamped *)a)->time);
+    const struct stamped *left = a;
+    const struct stamped *right = b;
+    int order = strcmp(right->time, left->time);
+    if (order == 0) {
+        order = json_compare_field(left->row, right->row, "node");
+    }
+    return order != 0 ? order
+                      : (left->position > right->position) -
+                            (left->position < right->position);
 }
 
 json_t *page_cut(const struct page *p, json_t *rows)
@@ -254,7 +270,7 @@ json_t *page_latest_first(const struct page *p, json_t *rows, const char *time)
     for (size_t i = 0; i < n; i++) {
         json_t *row = json_array_get(rows, i);
         const char *text = json_string_value(json_object_get(row, time));
-        v[i] = (struct stamped){.time = text == NULL ? "" : text, .row = row};
+        v[i] = (struct stamped){text == NULL ? "" : text, row, i};
     }
     qsort(v, n, sizeof *v, later_first);
     for (size_t i = 0; i < n; i++) {

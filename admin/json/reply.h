@@ -32,6 +32,8 @@ int json_parse_time(const json_t *value, uint64_t now_ms, uint64_t *unix_ms,
 /* Parses a member as a time. Leaves *unix_ms unchanged if the member is absent
  * or "infinity". Returns false if it is invalid. */
 bool json_get_time(const json_t *object, const char *name, uint64_t *unix_ms);
+/* strcmp() of a string member of two objects. A missing one is empty. */
+int json_compare_field(const json_t *a, const json_t *b, const char *name);
 /* How many values a text has at most, before it is parsed: each takes far more
  * memory than the two bytes that it may be written with. */
 size_t json_count(struct bytes text);

@@ -160,9 +160,10 @@ static uint64_t rank(const json_t *row)
 
 static int farther_first(const void *a, const void *b)
 {
-    uint64_t x = rank(*(json_t *const *)a);
-    uint64_t y = rank(*(json_t *const *)b);
-    return (x < y) - (x > y);
+    const json_t *left = *(json_t *const *)a;
+    const json_t *right = *(json_t *const *)b;
+    int order = (rank(left) < rank(right)) - (rank(left) > rank(right));
+    return order != 0 ? order : json_compare_field(left, right, "clientid");
 }
 
 /* A silent client may also have a row for its queue, which says more. Returns

@@ -1,5 +1,6 @@
 /* GET /subscriptions, /topics, /clients/{clientid}/subscriptions: the machine
- * first, then the workers of this node, then the other nodes, one by one. */
+ * first, then the workers of each node by id. The order is the same on every
+ * node, because a proxy may ask another one for each page. */
 #include "admin/http/clients/handlers.h"
 #include "admin/http/clients/sessions.h"
 #include "admin/http/clients/subs.h"
@@ -184,9 +185,10 @@ static void scanned_worker(struct request *q, struct job *j)
         finish(q);
     } else if (!scan->end) {
         sub_scan_again(scan);
-    } else {
-        w->worker++;
+    } else if (++w->worker < broker_worker_count(q->http->broker)) {
         walk_workers(q);
+    } else {
+        walk_peers(q); /* a local walk has none, and finishes */
     }
 }
 
@@ -194,26 +196,21 @@ static void walk_workers(struct request *q)
 {
     struct walk *w = q->state;
     struct sub_window window = scan_window(w);
-    if (w->worker < broker_worker_count(q->http->broker)) {
-        sub_scan_worker(q, w->worker, &w->filter, &window, scanned_worker);
-    } else if (w->local) {
-        finish(q);
-    } else {
-        w->peers = peers_live(q->http);
-        walk_peers(q);
-    }
+    sub_scan_worker(q, w->worker, &w->filter, &window, scanned_worker);
 }
 
 static void scanned_machine(struct request *q, struct job *j)
 {
     struct sub_scan *scan = (struct sub_scan *)j;
+    struct walk *w = q->state;
     take_rows(q, scan);
-    if (is_over(q->state)) {
+    if (is_over(w)) {
         finish(q);
     } else if (!scan->end) {
         sub_scan_again(scan);
     } else {
-        walk_workers(q);
+        w->peers = peers_live(q->http) | CLUSTER_NODE_BIT(http_self(q->http));
+        walk_peers(q);
     }
 }
 
@@ -338,6 +335,12 @@ static void walk_peers(struct request *q)
     }
     if (w->asked == 0 || is_over(w)) {
         finish(q);
+        return;
+    }
+    if (w->asked == http_self(q->http)) {
+        w->peers &= ~CLUSTER_NODE_BIT(w->asked);
+        w->asked = 0;
+        walk_workers(q);
         return;
     }
     ask_path(q, w, &path);

@@ -97,11 +97,6 @@ json_t *alarm_rows_of_tenant(json_t *rows, struct bytes tenant)
 
 /* ---- one row for each cause */
 
-static int compare_field(const json_t *a, const json_t *b, const char *field)
-{
-    return strcmp(text_of(a, field), text_of(b, field));
-}
-
 static bool is_per_node(const json_t *row)
 {
     return alarm_kind_of(json_get_bytes(row, "name"))->per_node;
@@ -141,7 +136,7 @@ static void take_field(json_t *to, const json_t *from, const char *field)
 static void absorb(json_t *merged, const json_t *row)
 {
     add_once(merged, "nodes", json_object_get(row, "node"));
-    if (compare_field(row, merged, "activate_at") < 0) {
+    if (json_compare_field(row, merged, "activate_at") < 0) {
         take_field(merged, row, "activate_at");
         take_field(merged, row, "deactivate_at");
         take_field(merged, row, "duration");
@@ -153,7 +148,8 @@ static json_t *find_twin(const json_t *namesakes, const json_t *row)
     for (size_t i = 0; i < json_array_size(namesakes); i++) {
         json_t *other = json_array_get(namesakes, i);
         if (overlap(other, row) &&
-            (!is_per_node(row) || compare_field(other, row, "summary") == 0)) {
+            (!is_per_node(row) ||
+             json_compare_field(other, row, "summary") == 0)) {
             return other;
         }
     }
@@ -205,7 +201,7 @@ static int by_node(const void *left, const void *right)
     const struct ranked *a = left;
     const struct ranked *b = right;
     int order = (int)b->severity - (int)a->severity;
-    return order != 0 ? order : compare_field(a->row, b->row, "node");
+    return order != 0 ? order : json_compare_field(a->row, b->row, "node");
 }
 
 static int by_urgency(const void *left, const void *right)
@@ -214,8 +210,9 @@ static int by_urgency(const void *left, const void *right)
     const struct ranked *b = right;
     bool active = strcmp(text_of(a->row, "deactivate_at"), "infinity") == 0;
     int order = active ? (int)b->severity - (int)a->severity : 0;
-    order = order != 0 ? order : compare_field(b->row, a->row, "activate_at");
-    return order != 0 ? order : compare_field(a->row, b->row, "name");
+    order =
+        order != 0 ? order : json_compare_field(b->row, a->row, "activate_at");
+    return order != 0 ? order : json_compare_field(a->row, b->row, "name");
 }
 
 json_t *alarm_rows_merge(json_t *rows)
