@@ -94,6 +94,7 @@ void monitor_written(struct core *c)
 {
     struct monitor *m = &c->monitor;
     peak_note(&m->disk, elapsed(c, m->write_since), c->now);
+    peak_note(&m->write, elapsed(c, m->write_since), c->now);
     uint64_t pending = consensus_pending_write(c->raft);
     if (pending != m->write_op) {
         m->write_op = pending;
@@ -313,6 +314,7 @@ void monitor_status(const struct core *c, struct cluster_status *out)
         out->health = m->verdict.nodes;
         out->paused_ms = elapsed(c, m->paused_since);
     }
+    out->write_ms = peak(&m->write);
     out->stalled_ms = elapsed(c, m->idle_or_applied_at);
     if (core_pending(c) > 0) {
         const struct proposer *p = &c->proposer;

@@ -34,6 +34,7 @@ struct monitor_backoff {
 /* All zeros is the initial state. */
 struct monitor {
     struct monitor_peak disk, loop, apply;
+    struct monitor_peak write;      /* the part of `disk` that the log causes */
     uint64_t write_op, write_since; /* the log write being timed; op 0: none */
     uint64_t behind_since;          /* this node; 0: it is not behind */
     uint64_t applying_since;        /* 0: no committed entry waits */

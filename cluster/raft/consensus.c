@@ -210,6 +210,9 @@ static void update_handle(struct consensus *c, struct raft_update *u)
             frames_vote(&c->outbox, w, raft_current_term(&c->raft),
                         raft_voted_for(&c->raft));
         }
+        if (vote && raft_voted_for(&c->raft) != 0) {
+            election_vote_cast(c, w->w.op);
+        }
         if (entries) {
             entries_take(c, w, u);
         }
@@ -254,6 +257,8 @@ int consensus_step(struct consensus *c, struct raft_event *e, unsigned *flags)
     }
     if (raft_state(&c->raft) != RAFT_LEADER) {
         c->deferring = 0;
+    } else {
+        election_decided(c);
     }
     c->stepping = false;
     return rv;
@@ -456,6 +461,7 @@ static int append_receive(struct consensus *c, uint64_t node,
     if (m->term >= raft_current_term(&c->raft)) {
         c->leader_heard = c->now;
         c->lost = (struct lost_leader){0};
+        election_decided(c);
     }
     if (c->throttled && m->count > 0) {
         /* What is left is a heartbeat; the leader sends the entries again. */
@@ -525,7 +531,7 @@ void consensus_turn(struct consensus *c, uint64_t now_ms)
 /* H6: libraft's timeout may lie in the past for good. */
 uint64_t consensus_next_timeout(const struct consensus *c)
 {
-    uint64_t due = raft_timeout(&c->raft);
+    uint64_t due = election_timeout_at(c);
     uint64_t spaced = c->timeout_at + TIMEOUT_SPACING_MS;
     uint64_t early = election_due(c);
     due = due > spaced ? due : spaced;
@@ -614,6 +620,7 @@ static void persisted_snapshot(struct consensus *c)
 void consensus_written(struct consensus *c, uint64_t op)
 {
     frames_written(&c->outbox, op);
+    election_written(c, op);
     uint64_t reached = 0;
     bool installed = false;
     struct frames_write_op *w = frames_done(&c->outbox);

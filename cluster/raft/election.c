@@ -1,5 +1,5 @@
-/* An election that begins when the connection to the leader closes, instead of
- * after the election timeout.
+/* When elections begin: before the election timeout if the connection to the
+ * leader closes, and after it while slow disks store the votes of the last one.
  *
  * A closed connection does not prove that the leader is dead. It only makes
  * this node grant pre-votes and ask for them. A voter that still has its
@@ -8,8 +8,9 @@
 #include "cluster/raft/internal.h"
 
 enum {
-    FIRST_DELAY_MS = 2, /* for the other voters to notice it too */
-    RANK_DELAY_MS = 10, /* between two voters, so that one goes first */
+    FIRST_DELAY_MS = 2,       /* for the other voters to notice it too */
+    RANK_DELAY_MS = 10,       /* between two voters, so that one goes first */
+    EXTRA_WAIT_MAX_MS = 8000, /* for the other nodes' votes */
 };
 
 void consensus_link_closed(struct consensus *c, uint64_t node)
@@ -55,6 +56,51 @@ void election_link_opened(struct consensus *c, uint64_t node)
     }
 }
 
+static uint64_t capped(uint64_t wait_ms)
+{
+    return wait_ms < EXTRA_WAIT_MAX_MS ? wait_ms : EXTRA_WAIT_MAX_MS;
+}
+
+void election_vote_cast(struct consensus *c, uint64_t op)
+{
+    const struct ballot *last = &c->ballot;
+    uint64_t backoff_ms =
+        last->undecided ? capped(2 * last->backoff_ms + c->opt.election_ms) : 0;
+    c->ballot = (struct ballot){.term = raft_current_term(&c->raft),
+                                .op = op,
+                                .cast_at = c->now,
+                                .backoff_ms = backoff_ms,
+                                .undecided = true};
+}
+
+void election_written(struct consensus *c, uint64_t op)
+{
+    if (c->ballot.op != 0 && op >= c->ballot.op) {
+        c->ballot.op = 0;
+        c->ballot.write_ms = c->now - c->ballot.cast_at;
+    }
+}
+
+void election_decided(struct consensus *c)
+{
+    c->ballot = (struct ballot){0};
+}
+
+/* H9: libraft's timer starts with the vote, but nothing is sent until that is
+ * durable. The other voters' disks probably take as long again. If they take
+ * longer, the election fails, and the wait doubles for the next one. A voter
+ * waits like a candidate, or it would interrupt the one that it has chosen. */
+uint64_t election_timeout_at(const struct consensus *c)
+{
+    const struct ballot *b = &c->ballot;
+    uint64_t due = raft_timeout(&c->raft);
+    if (b->term != raft_current_term(&c->raft)) {
+        return due;
+    }
+    return b->op != 0 ? UINT64_MAX
+                      : due + b->write_ms + capped(b->write_ms + b->backoff_ms);
+}
+
 uint64_t election_due(const struct consensus *c)
 {
     /* libraft lets no follower stand while it is writing entries. */
@@ -66,6 +112,7 @@ uint64_t election_due(const struct consensus *c)
 
 void election_start_if_due(struct consensus *c)
 {
+    c->ballot.term = 0; /* pre-votes repeat at the usual rate */
     if (c->now >= election_due(c)) {
         c->lost.stand_at = 0;
         libraft_expire_election_timer(&c->raft);

@@ -103,6 +103,14 @@ struct consensus {
         bool has_yielded;  /* to a candidate whose log is at least as long */
         bool is_back;      /* it has a new connection */
     } lost;
+    /* This node's latest vote, for itself or another node; see election.c. */
+    struct ballot {
+        uint64_t term; /* 0: its election is over */
+        uint64_t op;   /* the write that stores it; 0: it is durable */
+        uint64_t cast_at, write_ms;
+        uint64_t backoff_ms;
+        bool undecided; /* this node has known no leader since */
+    } ballot;
     struct {
         uint64_t term, index, at; /* term 0: none */
     } confirmed;                  /* the last positive answer to the leader */
@@ -169,6 +177,14 @@ bool election_leader_is_silent(const struct consensus *c);
 bool election_ignores(const struct consensus *c,
                       const struct raft_request_vote *v);
 void election_link_opened(struct consensus *c, uint64_t node);
+/* This node has voted, and the write `op` stores that. */
+void election_vote_cast(struct consensus *c, uint64_t op);
+/* The writes up to `op` are durable. */
+void election_written(struct consensus *c, uint64_t op);
+/* This node leads, or has heard a leader. */
+void election_decided(struct consensus *c);
+/* raft_timeout(), or later during an election; UINT64_MAX: after a write. */
+uint64_t election_timeout_at(const struct consensus *c);
 /* When this node stands early, in ms; UINT64_MAX if it does not. */
 uint64_t election_due(const struct consensus *c);
 /* Call before each RAFT_TIMEOUT. */

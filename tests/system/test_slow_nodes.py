@@ -25,12 +25,13 @@ def set_disk(node, sync_ms=0, bytes_per_s=0):
 
 
 @contextlib.contextmanager
-def faulty_cluster(**options):
+def faulty_cluster(env=(), **options):
     cluster = Cluster(3, **options)
     for node in cluster.nodes:
         node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
                     "FAULTY_DISK": os.path.join(node.dir, "disk"),
                     "ASAN_OPTIONS": "verify_asan_link_order=0"}
+        node.env.update(env)
         set_disk(node)
     with cluster:
         try:
@@ -128,6 +129,32 @@ class SlowNodesTest(unittest.TestCase):
                    "node %d drops out" % node.number)
         code, body = status(node)
         self.assertEqual((code, body["health"]), (503, cause))
+
+    def restart_leader_on_slow_disks(self, sync_ms):
+        """Returns the no_quorum alarms that a follower has shown."""
+        with faulty_cluster(env={"FAULTY_DISK_DSYNC": "1"}) as cluster:
+            leader, follower = cluster.leader(), cluster.followers()[0]
+            term, seen = membership(follower)[0], set()
+            for node in cluster.nodes:
+                set_disk(node, sync_ms)
+            leader.kill()
+            leader.start()
+
+            def has_recovered():
+                time.sleep(0.2)
+                seen.add(alarms(follower).get("no_quorum", ""))
+                return all(node.serving() for node in cluster.nodes)
+            wait_until(has_recovered, 90, "all nodes serve")
+            self.assertLessEqual(membership(follower)[0], term + 5)
+            mqtt.Client(follower.mqtt, "after", timeout=30).publish("t", b"x", 1, retain=True)
+            return " ".join(seen)
+
+    def test_slow_disks_elect_a_leader(self):
+        self.restart_leader_on_slow_disks(300)
+
+    @deep_only
+    def test_a_slow_election_is_blamed_on_the_disks(self):
+        self.assertIn("its disk has needed", self.restart_leader_on_slow_disks(1000))
 
     def test_a_leader_whose_disk_hangs_is_replaced(self):
         with faulty_cluster() as c:

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #define CLOCK_SKEW_MAX_MS 5000
+#define SLOW_WRITE_MS     250u
 #define DAY_MS            86400000
 
 static bool reaches_majority(const struct cluster_status *s)
@@ -60,15 +61,26 @@ static void check_quorum(struct http *h, struct findings *out)
             "there is no leader, and this node lacks data that node %llu has",
             (unsigned long long)s->ahead_node);
         finding_advise(f, "start the missing voters, and check the network");
+    } else if (!s->lease && s->write_ms >= SLOW_WRITE_MS &&
+               reaches_majority(s) && !node_health_is_dropped(s, s->id)) {
+        struct finding *f = findings_add(
+            out, ALARM_NO_QUORUM, NO_SUBJECT,
+            "this node is linked to a majority of the cluster, but "
+            "acknowledges no messages yet: its disk has needed %u ms for one "
+            "write, which delays elections and commits",
+            (unsigned)s->write_ms);
+        finding_advise(f, "check the latency and the IOPS limits of all "
+                          "nodes' disks");
     } else if (!s->lease && s->leader == 0 && reaches_majority(s)) {
         struct finding *f =
             findings_add(out, ALARM_NO_QUORUM, NO_SUBJECT,
                          "this node is linked to a majority of the cluster, "
                          "but has no leader and acknowledges no messages");
         finding_advise(
-            f, "check the other nodes' alarms and the network. A node without "
-               "its data cannot vote: attach its volume. Only if a majority of "
-               "the volumes is lost for good, run avocetctl cluster recover");
+            f, "check the other nodes' alarms, their disks and the network. A "
+               "node without its data cannot vote: attach its volume. Only if "
+               "a majority of the volumes is lost for good, run avocetctl "
+               "cluster recover");
     } else if (!s->lease && !node_health_is_dropped(s, s->id)) {
         struct finding *f =
             findings_add(out, ALARM_NO_QUORUM, NO_SUBJECT,
