@@ -8,8 +8,7 @@
 #define ELECTION_MS        500u
 #define HEARTBEAT_MS       50u
 #define LEASE_MS           1200u
-#define LEASE_ASK_MS       200u /* at most, and */
-#define LEASE_ASKS         6u   /* at least so many in a lease */
+#define LEASE_ASK_MS       200u /* at most */
 #define PROPOSAL_BYTES_MAX (16u << 20)
 #define PROPOSAL_COUNT_MAX 16384u
 #define CACHE_BYTES_MAX    (64u << 20)
@@ -23,7 +22,7 @@ static unsigned or_default(unsigned value, unsigned otherwise)
 
 static unsigned lease_ask_ms(const struct cluster_options *opt)
 {
-    unsigned ms = or_default(opt->lease_ms, LEASE_MS) / LEASE_ASKS;
+    unsigned ms = or_default(opt->lease_ms, LEASE_MS) / CORE_ASKS_PER_LEASE;
     return ms < LEASE_ASK_MS ? ms : LEASE_ASK_MS;
 }
 

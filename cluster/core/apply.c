@@ -139,6 +139,10 @@ static void apply_entry(struct core *c, const struct log_entry *raw,
     case ENTRY_LEVEL:
         apply_level(c, &e, &at);
         break;
+    case ENTRY_LEASE:
+        c->roster.lease_max_ms = (uint32_t)e.number;
+        lessor_limit(&c->lessor, c->opt.lease_ms, c->roster.lease_max_ms);
+        break;
     case ENTRY_TIME:
         if (entry_has_first_command(&e, at.level)) {
             at.payload = e.payload;

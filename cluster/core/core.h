@@ -19,6 +19,9 @@
 #define CORE_LAG_MS    10u
 #define CORE_LAG_BYTES (32u << 10)
 
+/* A node renews its lease at least so often within its length. */
+#define CORE_ASKS_PER_LEASE 6u
+
 struct cluster_read;
 struct core;
 

@@ -29,7 +29,7 @@ int entry_decode(struct bytes in, struct entry *e)
     if (r.failed || e->node > CLUSTER_NODES_MAX) {
         return ERR_CORRUPT;
     }
-    if (e->kind < ENTRY_COMMAND || e->kind > ENTRY_TIME) {
+    if (e->kind < ENTRY_COMMAND || e->kind > ENTRY_LEASE) {
         return ERR_VERSION;
     }
     bool of_node = e->kind <= ENTRY_DOWN;

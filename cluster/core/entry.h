@@ -14,6 +14,7 @@ enum entry_kind {
     ENTRY_DOWN = 3,
     ENTRY_LEVEL = 4, /* number: the new machine level */
     ENTRY_TIME = 5,  /* nothing but a stamp: a leader's first */
+    ENTRY_LEASE = 6, /* number: the new roster.lease_max_ms */
 };
 
 struct entry {

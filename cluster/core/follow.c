@@ -203,6 +203,13 @@ void core_follow_receive_answer(struct core *c, uint64_t node,
     resume_submit(c, &a);
 }
 
+/* The leader may grant far shorter leases than this node would. */
+static uint64_t ask_interval_ms(const struct core *c)
+{
+    uint32_t ms = c->roster.lease_max_ms / CORE_ASKS_PER_LEASE;
+    return ms != 0 && ms < c->opt.lease_ask_ms ? ms : c->opt.lease_ask_ms;
+}
+
 void core_follow_tick(struct core *c)
 {
     core_grow_tick(c);
@@ -210,7 +217,7 @@ void core_follow_tick(struct core *c)
     if (core_is_leader(c)) {
         c->lease.next_ask = c->now + c->opt.lease_ask_ms;
     } else if (c->now >= c->lease.next_ask) {
-        c->lease.next_ask = c->now + c->opt.lease_ask_ms;
+        c->lease.next_ask = c->now + ask_interval_ms(c);
         ask(c, core_change_wish(c));
     }
     if (c->now >= c->next_reask) {

@@ -136,6 +136,7 @@ struct core {
     uint64_t readings_since; /* when it first had a majority's clocks, or 0 */
     uint64_t downs;       /* nodes whose `down` is in the log */
     uint32_t level_proposed;
+    bool lease_proposed; /* ENTRY_LEASE */
     uint64_t outdated; /* members that were logged as below the feature level */
     uint64_t barrier_index; /* somebody waits for entries up to here */
     uint64_t push;          /* nodes to tell the commit index at once: whoever

@@ -37,6 +37,7 @@ uint64_t core_lead_mark(struct core *c)
 void core_lead_begin(struct core *c)
 {
     lessor_init(&c->lessor, c->opt.lease_ms, c->now);
+    lessor_limit(&c->lessor, c->opt.lease_ms, c->roster.lease_max_ms);
     c->lessor.nodes[c->opt.id].parted = c->parted;
     monitor_lead_begin(c);
     c->intake = (struct intake){0};
@@ -51,6 +52,7 @@ void core_lead_begin(struct core *c)
     c->readings_since = 0;
     c->downs = 0;
     c->level_proposed = 0;
+    c->lease_proposed = false;
     c->outdated = 0;
     c->transfer_to = 0;
     c->removing = 0;
@@ -135,6 +137,24 @@ static bool raise_level(struct core *c)
     return true;
 }
 
+/* Makes this leader's lease the limit. It lowers the limit only when the longer
+ * grants of earlier leaders have ended. */
+static void record_lease(struct core *c)
+{
+    uint32_t limit_ms = c->roster.lease_max_ms;
+    bool has_level = c->roster.level >= LEASE_LIMIT_LEVEL ||
+                     c->level_proposed >= LEASE_LIMIT_LEVEL;
+    if (limit_ms == c->opt.lease_ms || c->lease_proposed || !has_level ||
+        !c->ready || !taking(c)) {
+        return;
+    }
+    if (limit_ms < c->opt.lease_ms ||
+        lessor_succeeded(&c->lessor, consensus_voters(c->raft), c->now)) {
+        struct entry e = {.kind = ENTRY_LEASE, .number = c->opt.lease_ms};
+        c->lease_proposed = submit_entry(c, &e);
+    }
+}
+
 /* A barrier asks the live nodes only. If this leader is not one of them, a live
  * node that still has the previous leader's lease would not notice what is
  * acknowledged here. It soon asks this leader, or is declared down. */
@@ -170,6 +190,7 @@ static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
     if (!raise_level(c) && is_new_cluster(c)) {
         return;
     }
+    record_lease(c);
     /* The entry repeats the nonce, and makes the others read the address. */
     if ((c->level_proposed >= LINEAGE_LEVEL && c->lineage.nonce == 0) ||
         (core_relocate_members(c) & CLUSTER_NODE_BIT(node)) != 0) {
@@ -206,6 +227,7 @@ void core_lead_settle(struct core *c)
     if (!c->ready && c->applied >= c->ready_index && core_clocks_find_time(c)) {
         become_ready(c);
     }
+    record_lease(c);
     if (c->wanted != 0) {
         core_meet_claim(c, c->wanted);
         propose_up(c, c->opt.id, c->wanted);

@@ -118,7 +118,14 @@ void lease_drop(struct lease *l)
 
 void lessor_init(struct lessor *s, uint64_t lease_ms, uint64_t now)
 {
-    *s = (struct lessor){.d = lease_ms, .since = now, .seen = now};
+    *s = (struct lessor){.since = now, .seen = now};
+    lessor_limit(s, lease_ms, 0);
+}
+
+void lessor_limit(struct lessor *s, uint64_t lease_ms, uint64_t limit_ms)
+{
+    s->d_max = limit_ms != 0 ? limit_ms : lease_ms;
+    s->d = lease_ms < s->d_max ? lease_ms : s->d_max;
 }
 
 void lessor_awake(struct lessor *s, uint64_t now)
@@ -208,7 +215,7 @@ bool lessor_expired(const struct lessor *s, uint64_t node, uint64_t now)
 {
     uint64_t from = s->nodes[node].granted;
     from = from > s->since ? from : s->since;
-    return s->nodes[node].returned || now > from + s->d + s->d / 100;
+    return s->nodes[node].returned || now > from + s->d_max + s->d_max / 100;
 }
 
 /* Every majority that let an earlier leader grant something has a node in
@@ -229,7 +236,7 @@ bool lessor_succeeded(const struct lessor *s, uint64_t voters, uint64_t now)
         return false;
     }
     qsort(parted, n, sizeof(parted[0]), compare_down);
-    return now > parted[n - majority] + s->d + s->d / 50;
+    return now > parted[n - majority] + s->d_max + s->d_max / 50;
 }
 
 void lessor_condemn(struct lessor *s, uint64_t node)

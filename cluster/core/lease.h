@@ -7,6 +7,9 @@
  * its voters tell the successor: who is plainly gone is declared down then. The
  * same frames carry what else the leader should know of a node.
  *
+ * Nodes may be configured with different values of D. The log records a limit
+ * that no grant exceeds, and a successor waits for that long.
+ *
  * Owner: the cluster thread. Times are CLOCK_BOOTTIME in ms; those of the node
  * and of the leader are never compared with each other. */
 #ifndef CLUSTER_LEASE_H
@@ -83,7 +86,8 @@ void lease_drop(struct lease *l);
 
 /* ---- at the leader */
 struct lessor {
-    uint64_t d;     /* D in ms */
+    uint64_t d;     /* D in ms, for this leader's grants */
+    uint64_t d_max; /* the same for any leader's; at least `d` */
     uint64_t since; /* elected, or woken up after a pause */
     uint64_t seen;  /* last call of lessor_awake() */
     uint64_t replicas; /* live nodes without a vote, bit per id */
@@ -110,6 +114,8 @@ struct lessor {
 };
 
 void lessor_init(struct lessor *s, uint64_t lease_ms, uint64_t now);
+/* Adopts the limit that the log has recorded; 0: none. */
+void lessor_limit(struct lessor *s, uint64_t lease_ms, uint64_t limit_ms);
 /* Every turn: a leader that was stopped for long has not heard the others; it
  * counts anew. */
 void lessor_awake(struct lessor *s, uint64_t now);

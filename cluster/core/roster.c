@@ -1,6 +1,7 @@
 #include "cluster/core/roster.h"
 
 #include "base/error.h"
+#include "cluster/common/levels.h"
 
 #include <assert.h>
 
@@ -66,6 +67,9 @@ void roster_encode(const struct roster *r, struct buf *out)
         known += r->nodes[i].incarnation != 0;
     }
     buf_add_u32(out, r->level);
+    if (r->level >= LEASE_LIMIT_LEVEL) {
+        buf_add_u32(out, r->lease_max_ms);
+    }
     buf_add_u8(out, (uint8_t)known);
     for (uint64_t i = 1; i <= CLUSTER_NODES_MAX; i++) {
         const struct roster_node *n = &r->nodes[i];
@@ -82,6 +86,7 @@ void roster_encode(const struct roster *r, struct buf *out)
 int roster_decode(struct roster *r, struct reader *in)
 {
     *r = (struct roster){.level = reader_u32(in)};
+    r->lease_max_ms = r->level >= LEASE_LIMIT_LEVEL ? reader_u32(in) : 0;
     unsigned known = reader_u8(in);
     for (unsigned i = 0; i < known; i++) {
         uint64_t id = reader_u8(in);

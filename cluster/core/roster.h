@@ -15,6 +15,7 @@ struct roster {
     } nodes[CLUSTER_NODES_MAX + 1];
     uint64_t live; /* bit per node */
     uint32_t level;
+    uint32_t lease_max_ms; /* no running lease is longer; 0: not recorded */
 };
 
 /* Opens an incarnation. False: it is not newer than the last one (a repeated

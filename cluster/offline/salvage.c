@@ -86,6 +86,8 @@ static int apply_entry(struct replay *r, const struct entry_record *rec)
     } else if (e.kind == ENTRY_LEVEL && e.number > roster->level) {
         roster->level = at.level = (uint32_t)e.number;
         user->events->level(user->ctx, &at, at.level);
+    } else if (e.kind == ENTRY_LEASE) {
+        roster->lease_max_ms = (uint32_t)e.number;
     }
     return 0;
 }
