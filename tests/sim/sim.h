@@ -61,6 +61,7 @@ struct sim_machine {
 
 extern const struct sim_machine sim_append;
 extern const struct sim_machine sim_mistakes;
+extern const struct sim_machine sim_elections;
 extern const struct sim_machine sim_mqtt;
 extern const struct sim_machine sim_progress;
 extern const struct sim_machine sim_jobs;
@@ -68,6 +69,7 @@ extern const struct sim_machine sim_streams;
 extern const struct sim_machine sim_clocks;
 
 void sim_mistakes_drive(struct sim *s);
+void sim_elections_drive(struct sim *s);
 
 enum { SIM_SCENARIO_SIZE = 64, SIM_PROPERTIES = 7 };
 /* Draws a scenario of sim_progress that has the words of `wish` (may be NULL)
@@ -79,6 +81,8 @@ bool sim_progress_scenario(const char *wish, uint64_t seed, char *out);
 int sim_node_propose(struct sim_node *n, struct bytes payload, uint64_t cookie);
 /* As core_barrier(). */
 void sim_node_barrier(struct sim_node *n, uint64_t index, uint64_t cookie);
+/* Starts a checked core_read(), unless one is pending. */
+void sim_node_read(struct sim_node *n);
 uint64_t sim_node_id(const struct sim_node *n);
 /* It is in another cluster, or on another branch of the history. */
 bool sim_node_is_outsider(const struct sim_node *n);
@@ -111,6 +115,7 @@ struct sim_totals {
     uint64_t events, commits, elections, crashes, installs, changes, transfers,
         downs, barriers, lost, acked, resets, truncations, hangs, failures,
         losses;             /* of disks */
+    uint64_t reads;         /* that were confirmed */
     uint64_t mistakes;      /* wrong or damaged disks */
     uint64_t torn, corrupt; /* records */
     uint64_t replayed;      /* entries read from disk for a peer */

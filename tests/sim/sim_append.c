@@ -162,6 +162,7 @@ static void append_step(void *m, struct rand *random, bool calm)
         }
     }
     if (calm || rand_below(random, 4) == 0) {
+        sim_node_read(a->node);
         a->barriers++;
         uint64_t back = rand_below(random, 4);
         uint64_t applied = sim_node_applied(a->node);
@@ -227,5 +228,20 @@ const struct sim_machine sim_mistakes = {
     .save = append_save,
     .step = append_step,
     .drive = sim_mistakes_drive,
+    .forget = append_forget,
+};
+
+const struct sim_machine sim_elections = {
+    .name = "elections",
+    .entry_bytes_max = 4096,
+    .create = append_create,
+    .load = append_load,
+    .destroy = append_destroy,
+    .events = &append_events,
+    .hash = append_hash,
+    .hash_every = 1,
+    .save = append_save,
+    .step = append_step,
+    .drive = sim_elections_drive,
     .forget = append_forget,
 };

@@ -177,6 +177,29 @@ uint64_t sim_check_barrier_done(struct sim_node *n, uint64_t id, bool ok)
     return cookie;
 }
 
+/* A confirmed read sees whatever any node had applied before it began. */
+static void read_done(struct cluster_read *r, bool current)
+{
+    struct sim_node *n = container_of(r, struct sim_node, read);
+    if (current && core_applied(n->core) < n->read_top) {
+        sim_fail("node %d reads at %d, but %d was applied before", (int)n->id,
+                 (int)core_applied(n->core), (int)n->read_top);
+    }
+    sim_totals.reads += current;
+    r->done = NULL;
+}
+
+void sim_node_read(struct sim_node *n)
+{
+    /* Wrong disks can fork the history. */
+    if (n->read.done == NULL && n->sim->opt.machine != &sim_mistakes) {
+        n->read = (struct cluster_read){.deadline_ms = sim_boot_ms(n) + 1000,
+                                        .done = read_done};
+        n->read_top = n->sim->top;
+        core_read(n->core, &n->read);
+    }
+}
+
 void sim_check_close(struct sim *s)
 {
     size_t cursor = 0;

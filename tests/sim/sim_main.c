@@ -1,6 +1,6 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
- *     [--machine append|mqtt|jobs|streams|clocks|mistakes] [--disks] [--damage]
- *     [--flaps] [--verbose]
+ *     [--machine append|mqtt|jobs|streams|clocks|mistakes|elections]
+ *     [--disks] [--damage] [--flaps] [--verbose]
  * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
@@ -14,8 +14,8 @@
  * fourth has disks that hang and fail, every
  * eighth torn and corrupt records as well. Every tenth is a progress run, every
  * tenth a jobs run, about every tenth a mistakes run, and every 25th a streams
- * run. Every 20th is a clocks run. Links flap in every fourth. A run that fails
- * is printed as a line for the file.
+ * run. Every 20th is a clocks run, and every 20th an elections run. Links flap
+ * in every fourth. A run that fails is printed as a line for the file.
  */
 #include "tests/sim/sim.h"
 
@@ -60,14 +60,15 @@ static uint64_t passed, failed;
 
 static const struct sim_machine *machine_named(const char *name)
 {
-    return strcmp(name, sim_append.name) == 0     ? &sim_append
-           : strcmp(name, sim_mqtt.name) == 0     ? &sim_mqtt
-           : strcmp(name, sim_jobs.name) == 0     ? &sim_jobs
-           : strcmp(name, sim_streams.name) == 0  ? &sim_streams
-           : strcmp(name, sim_clocks.name) == 0   ? &sim_clocks
-           : strcmp(name, sim_mistakes.name) == 0 ? &sim_mistakes
-           : strcmp(name, sim_progress.name) == 0 ? &sim_progress
-                                                  : NULL;
+    static const struct sim_machine *const machines[] = {
+        &sim_append, &sim_mqtt,     &sim_jobs,     &sim_streams,
+        &sim_clocks, &sim_mistakes, &sim_progress, &sim_elections};
+    for (size_t i = 0; i < sizeof machines / sizeof *machines; i++) {
+        if (strcmp(name, machines[i]->name) == 0) {
+            return machines[i];
+        }
+    }
+    return NULL;
 }
 
 /* The run as a line for the file, which an assertion may end. */
@@ -126,6 +127,7 @@ static void run_seed(const struct wish *w, uint64_t seed)
                       : seed % 10 == 3 ? &sim_jobs
                       : seed % 20 == 8 ? &sim_clocks
                       : seed % 25 == 4 ? &sim_streams
+                      : seed % 20 == 2 ? &sim_elections
                       : seed % 10 == 9 ? &sim_mistakes
                                        : &sim_append;
     }
@@ -195,6 +197,7 @@ static void totals_print(void)
         {"transfers", t->transfers},
         {"downs", t->downs},
         {"barriers", t->barriers},
+        {"reads", t->reads},
         {"acked", t->acked},
         {"lost", t->lost},
         {"messages answered", t->answered},

@@ -107,6 +107,12 @@ static void disk_begin(struct sim_node *n)
     if (sim_below(n->sim, 200) == 0) {
         delay += sim_below(n->sim, 400 * SIM_MS);
     }
+    /* A vote goes to LMDB, which syncs twice. */
+    bool has_vote = false;
+    for (size_t i = 0; i < n->writes_n; i++) {
+        has_vote = has_vote || n->writes[i].w.vote_set;
+    }
+    delay += has_vote ? 2 * n->sync_us : n->sync_us;
     if (n->disk_hangs_until > n->sim->now) {
         delay += n->disk_hangs_until - n->sim->now;
     }
@@ -454,12 +460,15 @@ static struct core_options core_options_of(struct sim_node *n)
         first = first || (s->bootstrap[i].id == n->id && !n->wiped);
     }
     size_t listed = first ? s->bootstrap_n : s->grows ? s->opt.nodes : 0;
+    /* In half of the core's own runs, each start has another lease. */
+    bool varies = machine_of(n) == &sim_append && s->opt.seed / 20 % 2 == 1;
+    unsigned lease_ms = varies ? 1100 + (unsigned)sim_below(s, 4000) : 1500;
     return (struct core_options){.id = n->id,
                                  .seed = rand_u64(&s->random),
                                  .name_hash = 7,
                                  .election_ms = 500,
                                  .heartbeat_ms = 50,
-                                 .lease_ms = 1500,
+                                 .lease_ms = lease_ms,
                                  .lease_ask_ms = 200,
                                  .proposal_bytes_max = 1 << 16,
                                  .proposal_count_max = 1000,
@@ -578,6 +587,7 @@ static void process_end(struct sim_node *n)
     for (unsigned t = 0; t < SIM_THREADS; t++) {
         n->threads[t].wake_at = 0;
     }
+    n->read.done = NULL;
     n->core = NULL;
     n->machine = NULL;
     n->alive = false;

@@ -5,6 +5,7 @@
 
 #include "base/hashmap.h"
 #include "base/list.h"
+#include "cluster/common/read.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -102,6 +103,7 @@ struct sim_node {
     struct sim_write *writes;
     size_t writes_n, writes_cap, in_flight;
     bool disk_busy;
+    uint64_t sync_us;                   /* added to each sync of the log */
     uint64_t disk_hangs_until;          /* us */
     struct buf cut_position, cut_state; /* checkpoint on its way to disk */
     struct buf staged_position, staged_state;
@@ -115,6 +117,8 @@ struct sim_node {
     uint64_t lease_until; /* as its workers see it */
     uint64_t published;
     uint64_t last_index, last_stamp; /* applied */
+    struct cluster_read read;        /* done is NULL unless it is pending */
+    uint64_t read_top;               /* sim.top when it began */
     bool in_turn;
 };
 
