@@ -209,7 +209,8 @@ const struct ctl_command commands_messages[] = {
             "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
             "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
             "prefetch, priority, rate_messages, rate_period_s, max_inflight, "
-            "max_inflight_per_key, fair, tenant, job_properties and history.",
+            "max_inflight_per_key, fair, tenant, job_properties, history and "
+            "durable. With durable=true, a $share group behaves as a $queue.",
         .examples = "avocetctl groups set '$share/workers/jobs' "
                     "strategy=least_inflight\n"
                     "avocetctl groups set '$queue/jobs' max_deliveries=5 "
