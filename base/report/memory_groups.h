@@ -31,4 +31,9 @@ size_t memory_groups_list(enum memory_group_event event, uint64_t now_ms,
                           uint64_t age_ms,
                           struct memory_group_record out[MEMORY_GROUPS_MAX]);
 
+/* The discards between these two calls are logged, because no alarm check of a
+ * stopping node follows, and it may be the only node. */
+void memory_groups_begin_stop(void);
+void memory_groups_end_stop(void);
+
 #endif

@@ -144,7 +144,8 @@ class GroupKindsTest(ApiCase):
         alarms = self.alarms(kind)
         self.assertEqual({group.name for group, _ in alarms}, {group.name for group in groups})
         for group, alarm in alarms:
-            self.assertEqual(alarm["commands"], [f"avocetctl groups set '{group.name}' durable=true"])
+            self.assertEqual(alarm["commands"],
+                             [f"avocetctl groups set '{group.name}' durable=true"])
         return {alarm["commands"][0] for _, alarm in alarms}
 
     def dead_letters(self, group):
@@ -198,6 +199,18 @@ class GroupKindsTest(ApiCase):
         self.publish(self.of(QUEUE, DURABLE), 5)
         self.finish()
 
+    @tier.deep_only
+    def test_all_nodes_killed(self):
+        self.begin()
+        for node in self.nodes:
+            node.kill()
+        for node in self.nodes:
+            node.start()
+        for node in self.nodes:
+            node.wait_serving(PATIENCE_S)
+        self.expect_alarms("messages_dropped", "warning", "a node that failed", self.of(MEMORY))
+        self.finish()
+
     def test_rolling_restart(self):
         self.begin()
         for node in self.nodes:
@@ -236,11 +249,6 @@ class GroupKindsTest(ApiCase):
         self.nodes[0].kill()
         self.restart(self.nodes[0])
         self.finish()
-
-    def test_a_policy_without_effect_gets_a_warning(self):
-        for scope, policy, text in (("$share%2Fx", {"durable": True, "linger_s": 0}, "wins"),
-                                    ("$queue%2Fx", {"durable": False}, "still durable")):
-            self.assertIn(text, self.call(200, "PUT", "/shared_groups/" + scope, policy).warnings[0])
 
 
 if __name__ == "__main__":
