@@ -90,7 +90,7 @@ includes broker/replica "broker/(replica/(crash|policies)|auth|config|route|$sta
 includes broker/replica/bridges "broker/(replica|$state)|plugins/api|$mqtt"
 includes broker/sinks "broker/(replica|config|route|$state)|plugins/sinks(/common)?|$mqtt"
 includes broker/bridge "plugins/(kit|api)|$mqtt"
-includes broker "broker/[a-z]+|broker/replica/policies|cluster|storage|base/tls|base"
+includes broker "broker/[a-z]+|broker/replica/policies|cluster|storage|base/tls|base/report|base"
 below="(broker|cluster|plugins|storage|base)[a-z/]*"
 includes admin/json base
 includes admin/import "admin/json|$below"
