@@ -1,15 +1,13 @@
 """An MQTT 5.0 client for thousands of messages a second: it resumes its session
 at any node, resends as [MQTT-4.4.0-1] asks, and writes down all it does."""
 import asyncio
-import os
 import socket
 import struct
-import sys
 import zlib
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "system"))
-from history import now  # noqa: E402
-from mqtt import (  # noqa: E402
+import system_modules  # noqa: F401
+from history import now
+from mqtt import (
     CONNACK, CONNECT, DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBLISH,
     PUBREC, PUBREL, SUBACK, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE, packet, text,
     varint)

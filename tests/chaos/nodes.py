@@ -7,11 +7,11 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "system"))
-import harness  # noqa: E402
-from harness import wait_until  # noqa: E402
-from history import now  # noqa: E402
-from world import Disk, Wires, address, command  # noqa: E402
+import system_modules  # noqa: F401
+import harness
+from harness import wait_until
+from history import now
+from world import Disk, Wires, address, command
 
 SECRET = "the secret of a fault run"
 MEMORY_LIMIT = 384 << 20  # the default on a machine with 512 MiB
