@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 
+#include <fcntl.h>
 #include <lmdb.h>
 #include <unistd.h>
 
@@ -69,6 +70,21 @@ static uint64_t number_of(struct bytes b)
     return number;
 }
 
+static void prefetch(const struct page_file *f, uint64_t page)
+{
+    struct page_prefetch *p = f->prefetch;
+    if (p == NULL || p->blocks_left == 0) {
+        return;
+    }
+    uint64_t block = page * f->page_size / p->block_bytes;
+    if ((p->requested[block / 8] >> block % 8 & 1) == 0) {
+        p->requested[block / 8] |= (uint8_t)(1U << block % 8);
+        p->blocks_left--;
+        (void)posix_fadvise(f->fd, (off_t)(block * p->block_bytes),
+                            (off_t)p->block_bytes, POSIX_FADV_WILLNEED);
+    }
+}
+
 /* Returns `size` bytes from the start of a page for mem_free(), or NULL. */
 static uint8_t *read_pages(const struct page_file *f, uint64_t page,
                            size_t size)
@@ -76,6 +92,7 @@ static uint8_t *read_pages(const struct page_file *f, uint64_t page,
     if (page >= f->page_count || size > (f->page_count - page) * f->page_size) {
         return NULL;
     }
+    prefetch(f, page);
     uint8_t *bytes = mem_alloc(size);
     if (pread(f->fd, bytes, size, (off_t)(page * f->page_size)) !=
         (ssize_t)size) {
@@ -324,7 +341,7 @@ bool pages_open(int fd, struct page_file *file, struct page_roots *roots)
         !has_second || (has_first && first.transaction > second.transaction)
             ? &first
             : &second;
-    *file = (struct page_file){fd, m->free.page_size, m->last_page + 1};
+    *file = (struct page_file){fd, m->free.page_size, m->last_page + 1, NULL};
     *roots = (struct page_roots){m->free, m->main, m->transaction,
                                  has_first != has_second};
     return true;

@@ -7,10 +7,20 @@
 
 #include "base/bytes.h"
 
+/* Reads each aligned block of the file at once, when its first page is needed.
+ * After many updates, a tree's pages are scattered, and the kernel sees no
+ * sequence to read ahead in. */
+struct page_prefetch {
+    size_t block_bytes;
+    uint64_t blocks_left; /* so that the page cache can hold them */
+    uint8_t *requested;   /* a bit for each block of the file */
+};
+
 struct page_file {
     int fd;
     size_t page_size;
     uint64_t page_count;
+    struct page_prefetch *prefetch; /* may be NULL */
 };
 
 /* LMDB's record of a database. */

@@ -15,7 +15,9 @@ struct verify_cursor {
  * Returns 1 if rows are left, 0 at the end of the pass, ERR_CORRUPT, or an
  * error of tables_view_open(). */
 int tables_verify(struct tables *t, struct verify_cursor *at, uint64_t *bytes);
-/* Checks all tables outside [first, end) at once. 0, or an error as above. */
+/* Checks all tables outside [first, end) at once, and reads ahead for a start
+ * with an empty page cache. Nothing may write meanwhile. 0, or an error as
+ * above. */
 int tables_verify_except(struct tables *t, uint8_t first, uint8_t end);
 
 #endif
