@@ -292,7 +292,9 @@ if(TARGET avocetd AND PYTHON3)
     ${CMAKE_CURRENT_SOURCE_DIR}/chaos/test_judge_progress.py)
   add_test(NAME chaos_order_checker COMMAND ${PYTHON3}
     ${CMAKE_CURRENT_SOURCE_DIR}/chaos/test_judge_ordered.py)
-  set_tests_properties(chaos_checker chaos_order_checker
+  add_test(NAME chaos_http_checker COMMAND ${PYTHON3}
+    ${CMAKE_CURRENT_SOURCE_DIR}/chaos/test_judge_http.py)
+  set_tests_properties(chaos_checker chaos_order_checker chaos_http_checker
     PROPERTIES TIMEOUT 60 LABELS unit)
   foreach(profile short ci episodes repeats)
     add_test(NAME chaos_${profile} COMMAND ${PYTHON3}

@@ -35,6 +35,8 @@ answered; one without the second has an unknown result. MESSAGE is
     l MESSAGE TOPIC JOB            it is in the last queue, under this job id
     n READER OFFSET TOPIC|-        a stream gets a new reader, perhaps with a filter
     m READER MESSAGE TS|-          received from the stream; `reader/member` in groups
+    H NAME NODE GET|DELETE pending|absent|refused|unknown|STATUS
+                                   what an HTTP request found of a time-out
     q stop|go                      the slow readers do not read; they do again
     t MICROSECONDS                 how late the clients' own clock was
     ! SENTENCE                     the client itself saw what must not be

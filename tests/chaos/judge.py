@@ -12,6 +12,7 @@ import os
 import history
 from judge_delivery import Delivery
 from judge_failover import Failover
+from judge_http import HttpTimeouts
 from judge_jobs import Jobs
 from judge_latency import Latency
 from judge_ordered import Ordered
@@ -29,7 +30,7 @@ LEAST = {
     "w11": 6000, "w12": 100, "w12 dead letters": 1,
     "w13": 100, "w13 late steps": 1, "w13 refusals": 1,
     "w14 paid": 10, "w14 closed": 10, "w15": 100, "w15 readers": 5,
-    "w16": 100, "w16 retries": 1}
+    "w16": 100, "w16 retries": 1, "w17 GET": 20, "w17 DELETE": 5}
 
 
 class Run:
@@ -117,7 +118,7 @@ def judge(directory):
     run = Run(directory)
     judges = [run.delivery] + [J(run) for J in (
         Sessions, Passing, Minority, Rights, Delayed, Registers, Failover,
-        Latency, Jobs, Ordered, Steps, Streams, Clients)]
+        Latency, Jobs, Ordered, Steps, Streams, HttpTimeouts, Clients)]
     table = collections.defaultdict(list)
     for j in judges:
         for name in dir(j):

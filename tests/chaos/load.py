@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The clients of a fault run, in a process of their own:
 
-    load.py DIRECTORY SEED PACE WORKLOAD,... HOST:PORT...
+    load.py DIRECTORY SEED PACE WORKLOAD,... HOST:MQTT_PORT:HTTP_PORT...
 
 PACE 1 is some 3,000 messages a second.
 
@@ -17,6 +17,7 @@ import sys
 
 import workloads
 import workloads_backlog
+import workloads_http
 import workloads_jobs
 import workloads_late
 import workloads_ordered
@@ -41,6 +42,7 @@ WORKLOADS = {
     "W14": workloads_steps.payments,
     "W15": workloads_streams.readers,
     "W16": workloads_ordered.ordered,
+    "W17": workloads_http.timeouts,
 }
 PATIENCE = 800  # looks, of 10 ms and more, at something that does not move
 
@@ -51,7 +53,8 @@ class Load:
         self.random = random.Random(seed)
         self.pace = pace
         self.ticks = max(10, int(50 * pace))  # a second
-        self.nodes = nodes
+        self.nodes = [(host, int(port)) for host, port, _ in nodes]
+        self.apis = [(host, int(port)) for host, _, port in nodes]
         self.clients = []
         self.tasks = set()
         self.left_behind = []  # connections that are taken over
@@ -159,7 +162,7 @@ class Load:
 
 
 async def main(directory, seed, pace, names, *nodes):
-    nodes = [(h, int(p)) for h, _, p in (n.partition(":") for n in nodes)]
+    nodes = [n.split(":") for n in nodes]
     load = Load(directory, int(seed), float(pace), nodes)
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(load.failed)

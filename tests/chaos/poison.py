@@ -60,7 +60,7 @@ def final_dead_letters(cluster):
 
 async def run_clients(cluster, directory, args):
     """Writes the history to the directory, and returns the dead letters."""
-    load = Load(directory, 1, 1, [(node.host, node.mqtt) for node in cluster.nodes])
+    load = Load(directory, 1, 1, [(node.host, node.mqtt, node.http) for node in cluster.nodes])
     load.ticks = 200
     clock = asyncio.create_task(load.run_clock())
     await load.start([Consumer(load, "workers/%d" % i, GROUP, 1) for i in range(args.consumers)])

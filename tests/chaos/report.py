@@ -21,6 +21,7 @@ COUNTS = (
     ("orders_paid", "orders paid"),
     ("orders_closed", "orders closed"),
     ("doubled_steps", "inputs and orders with two results"),
+    ("http_answers", "HTTP answers about time-outs"),
     ("dead_letters", "dead letters"),
     ("stream_readers", "readers of a stream"),
     ("stream_deliveries", "deliveries to them"),

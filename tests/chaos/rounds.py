@@ -70,7 +70,7 @@ class Round:
             wait_for(lambda: workloads_streams.create(cluster.leader()), 20,
                      "run: the stream is created")
         self.probes = Probes(cluster, directory)
-        addresses = ["%s:%d" % (n.host, n.mqtt) for n in cluster.nodes]
+        addresses = [f"{n.host}:{n.mqtt}:{n.http}" for n in cluster.nodes]
         self.load = subprocess.Popen(
             [sys.executable, os.path.join(HERE, "load.py"), directory,
              str(seed), str(pace), ",".join(workloads)] + addresses,
