@@ -49,13 +49,6 @@ struct event_record *event_table_note(struct event_table *all, size_t max,
     return all->v;
 }
 
-const struct event_record *event_table_find(const struct event_table *all,
-                                            unsigned code, struct bytes subject)
-{
-    size_t rank = find(all, code, subject);
-    return rank < all->count ? &all->v[rank] : NULL;
-}
-
 void event_table_expire(struct event_table *all, uint64_t now_ms,
                         uint64_t age_ms)
 {

@@ -27,10 +27,6 @@ struct event_table {
 struct event_record *event_table_note(struct event_table *all, size_t max,
                                       unsigned code, struct bytes subject,
                                       uint64_t n, uint64_t now_ms);
-/* NULL if there is no such record. */
-const struct event_record *event_table_find(const struct event_table *all,
-                                            unsigned code,
-                                            struct bytes subject);
 /* Removes the records whose last event is at least `age_ms` old. */
 void event_table_expire(struct event_table *all, uint64_t now_ms,
                         uint64_t age_ms);

@@ -52,19 +52,6 @@ void mistake_note_repeated(enum mistake_kind kind, struct bytes subject,
     }
 }
 
-bool mistake_has_key(enum mistake_kind kind, uint64_t key, uint64_t max_age_ms)
-{
-    if (!is_recent(kind, max_age_ms)) {
-        return false;
-    }
-    (void)pthread_mutex_lock(&lock);
-    const struct event_record *e =
-        event_table_find(&repeats[kind], 0, bytes_of(&key, sizeof key));
-    bool found = e != NULL && clock_mono_ms() < e->last_ms + max_age_ms;
-    (void)pthread_mutex_unlock(&lock);
-    return found;
-}
-
 bool mistake_find(enum mistake_kind kind, uint64_t max_age_ms,
                   struct mistake *out)
 {

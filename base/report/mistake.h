@@ -35,8 +35,6 @@ void mistake_note(enum mistake_kind kind, struct bytes subject);
  * is remembered, so many others in between can restart the count. */
 void mistake_note_repeated(enum mistake_kind kind, struct bytes subject,
                            uint64_t key, unsigned times);
-/* Whether mistake_note_repeated() has recorded this key within `max_age_ms`. */
-bool mistake_has_key(enum mistake_kind kind, uint64_t key, uint64_t max_age_ms);
 /* False if the kind was not recorded within the last `max_age_ms`. */
 bool mistake_find(enum mistake_kind kind, uint64_t max_age_ms,
                   struct mistake *out);

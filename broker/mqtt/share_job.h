@@ -40,6 +40,7 @@ struct share_job {
     uint16_t attempt;  /* as in the property job-attempt */
     uint8_t priority;
     bool redeliver_qos2;
+    bool single_attempt; /* the group has max_deliveries=1 */
     bool ordered; /* a rejection needs a RETURN directly before it */
     bool gated;   /* the group has a rate or max_inflight */
     bool fragile; /* once it is sent, a lost connection makes a dead letter */

@@ -51,6 +51,7 @@
  * pacing/      how much a client may have in flight, and for how long
  *   window_control.c the size of the outbound window
  *   job_window.c     the size of the job window
+ *   job_client.c     consumers that may stop reading during a job
  *   job_clock.c      time-outs of sent jobs, $job/extend
  * core/        shared state, and services that route no message
  *   session_state.c  struct session; finding and ending a session

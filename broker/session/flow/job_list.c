@@ -1,31 +1,13 @@
 #include "broker/session/flow/job_list.h"
 
-#include "base/hash.h"
 #include "base/mem.h"
 #include "base/report/mistake.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/window.h"
+#include "broker/session/pacing/job_client.h"
 #include "broker/session/session.h"
 
 #include <assert.h>
-#include <ctype.h>
-#include <string.h>
-
-static uint64_t client_key(const struct session *s)
-{
-    struct bytes id = session_client_id(s);
-    return hash_bytes(id.p, id.len);
-}
-
-/* MqttClient.generateClientId() returns "paho" and a number. Nothing else that
- * Paho for Java sends distinguishes it from a pool or a batch writer. */
-static bool has_paho_java_id(const struct session *s)
-{
-    struct bytes id = session_client_id(s);
-    struct bytes prefix = bytes_str("paho");
-    return id.len > prefix.len && memcmp(id.p, prefix.p, prefix.len) == 0 &&
-           isdigit(id.p[prefix.len]);
-}
 
 struct consumer *consumer_get(struct session *s)
 {
@@ -38,14 +20,9 @@ struct consumer *consumer_get(struct session *s)
     c->due_ms = UINT64_MAX;
     job_window_init(&c->window, s->window_adapts ? 0 : r->total_max,
                     r->total_max);
-    c->window.has_hung =
-        !c->window.fixed && mistake_has_key(MISTAKE_BLOCKED_HANDLER,
-                                            client_key(s), JOB_WINDOW_HUNG_MS);
-    c->likely_paho = c->window.has_hung || has_paho_java_id(s);
-    if (c->window.has_hung) {
-        c->window.pause_ms = JOB_WINDOW_HUNG_MS;
-    } else if (c->likely_paho) {
-        c->window.pause_ms = JOB_WINDOW_PAUSE_MS;
+    if (!c->window.fixed) {
+        c->window.client =
+            job_client_classify(session_client_id(s), s->host->now_ms);
     }
     for (unsigned i = 0; i <= SHARE_PRIORITY_MAX; i++) {
         list_init(&c->ready[i]);
@@ -122,6 +99,7 @@ struct job_list *job_list_durable(struct session *s,
     }
     l->ordered = job->ordered;
     l->gated = job->gated;
+    l->single_attempt = job->single_attempt;
     l->redeliver_qos2 = job->redeliver_qos2;
     set_policy(l, job->prefetch, job->priority);
     return l;
@@ -235,13 +213,11 @@ void consumer_note_hang(const struct consumer *c)
 {
     const struct session *s = c->session;
     uint32_t silence_ms = (uint32_t)s->host->now_ms - c->window.silent_ms;
+    mistake_note(MISTAKE_BLOCKED_HANDLER, session_client_id(s));
     /* A blocked Paho closes its socket when it misses a PINGRESP. Any other end
      * may be the restart of a healthy pool, which must keep its window. */
-    if (s->parted || silence_ms < s->keep_alive * 1000U) {
-        mistake_note(MISTAKE_BLOCKED_HANDLER, session_client_id(s));
-    } else {
-        mistake_note_repeated(MISTAKE_BLOCKED_HANDLER, session_client_id(s),
-                              client_key(s), 1);
+    if (!s->parted && silence_ms >= s->keep_alive * 1000U) {
+        job_client_note_hang(session_client_id(s), s->host->now_ms);
     }
 }
 

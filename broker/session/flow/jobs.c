@@ -32,7 +32,7 @@ static uint32_t greater(uint32_t a, uint32_t b)
 INLINED uint32_t adaptive_limit(const struct consumer *c, bool resent)
 {
     uint32_t limit = job_window_limit(&c->window);
-    return resent && !c->window.has_hung ? greater(limit, JOB_WINDOW_CONCURRENT)
+    return resent && !job_window_follows_hang(&c->window) ? greater(limit, JOB_WINDOW_CONCURRENT)
                                          : limit;
 }
 
@@ -87,8 +87,7 @@ INLINED enum job_publishing publishing_of(const struct consumer *c)
 {
     const struct session *s = c->session;
     if (s->publisher->messages == c->published) {
-        /* A serial handler with several results or none looks like a pool. */
-        return c->published_several && !c->likely_paho ? JOB_PUBLISHED_EARLIER
+        return c->published_several ? JOB_PUBLISHED_EARLIER
                                                        : JOB_PUBLISHED_NOTHING;
     }
     return s->sent_packets == c->answered || acks_open(s) > 0 ||
@@ -446,6 +445,7 @@ void jobs_deliver(struct session *s, struct exchange_delivery *x)
     l->interval_ms = x->job.interval_ms;
     struct job_window *window = &l->consumer->window;
     window->fragile = x->job.fragile && !window->fixed;
+    window->once = l->single_attempt || (l->qos2 && !queued && !l->redeliver_qos2);
     bool was_idle = job_list_use(l);
     job_list_reserve(job);
     if (is_urgent_claim(job)) {

@@ -70,7 +70,7 @@ struct job_list {
     uint32_t epoch, returned_epoch;
     struct job_pace reported;
     bool stalled;
-    bool ordered, gated, redeliver_qos2;
+    bool ordered, gated, redeliver_qos2, single_attempt;
     bool refused;         /* it is ordered, and its last job was refused */
     uint32_t interval_ms; /* of its last job; see struct share_job */
     bool qos2;            /* its last job needed a second commit */
@@ -112,7 +112,6 @@ struct consumer {
     uint32_t stray_pubcomps;     /* for packet ids that were not in flight */
     uint16_t prefetch_max;       /* of the active lists */
     bool adaptive;               /* an active list has no prefetch */
-    bool likely_paho;            /* by its client id, or by a recent hang */
     bool published_several;      /* between its last two acknowledgements */
     bool unordered;         /* it has acknowledged a job before an older one */
     bool transient_stalled; /* until it has worked off its reservations */

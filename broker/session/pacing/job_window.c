@@ -43,7 +43,8 @@ void job_window_init(struct job_window *w, uint16_t prefetch,
                      uint16_t receive_max)
 {
     assert(receive_max >= 1);
-    *w = (struct job_window){.shortest_ms = UINT32_MAX,
+    *w = (struct job_window){.pause_end_ms = UINT64_MAX,
+                             .shortest_ms = UINT32_MAX,
                              .fragile_window = JOB_WINDOW_SERIAL,
                              .fixed = prefetch != 0};
     uint16_t floor = w->fixed ? prefetch : JOB_WINDOW_SERIAL;
@@ -52,10 +53,15 @@ void job_window_init(struct job_window *w, uint16_t prefetch,
                         (uint16_t)lesser(max, receive_max));
 }
 
+static bool is_in_first_job(const struct job_window *w)
+{
+    return w->shortest_ms == UINT32_MAX;
+}
+
 static void record_job_time(struct job_window *w, uint32_t job_ms)
 {
     uint64_t job_us = job_ms * UINT64_C(1000);
-    w->mean_us = w->shortest_ms == UINT32_MAX
+    w->mean_us = is_in_first_job(w)
                      ? job_us
                      : (w->mean_us * (MEAN_WEIGHT - 1) + job_us) / MEAN_WEIGHT;
     w->shortest_ms = lesser(job_ms, w->shortest_ms);
@@ -88,16 +94,31 @@ static bool ends_pair(const struct job_window *w)
 
 static void end_pause(struct job_window *w)
 {
-    w->pause_ms = 0;
-    w->has_hung = false;
+    w->pause_end_ms = 0;
 }
 
-static void advance_pause(struct job_window *w, uint32_t now_ms, bool is_full)
+/* The number of jobs at which the silence rule pauses. */
+static uint32_t pause_limit(const struct job_window *w)
 {
-    if (!w->has_paused) {
-        w->has_paused = is_full;
-        w->pause_start_ms = now_ms;
-    } else if (now_ms - w->pause_start_ms >= w->pause_ms) {
+    return w->once && is_in_first_job(w) ? JOB_WINDOW_SERIAL
+                                         : JOB_WINDOW_UNREAD;
+}
+
+static void advance_pause(struct job_window *w, uint64_t now_ms,
+                          uint32_t in_flight)
+{
+    static const uint32_t length_ms[] = {
+        [JOB_CLIENT_UNKNOWN] = JOB_WINDOW_PAUSE_MS,
+        [JOB_CLIENT_PAHO] = JOB_WINDOW_PAHO_MS,
+        [JOB_CLIENT_HUNG] = JOB_WINDOW_HUNG_MS,
+    };
+    /* A consumer that finishes jobs may never reach the pause's limit. */
+    uint32_t start = is_in_first_job(w) ? pause_limit(w) : job_window_limit(w);
+    if (w->pause_end_ms == UINT64_MAX && in_flight >= start) {
+        uint32_t silence_ms = (uint32_t)now_ms - w->silent_ms;
+        w->pause_end_ms = now_ms - silence_ms + length_ms[w->client];
+    }
+    if (now_ms >= w->pause_end_ms) {
         end_pause(w);
     }
 }
@@ -112,12 +133,14 @@ void job_window_published(struct job_window *w, uint64_t now_ms,
      */
     bool beats_round_trip =
         job_ms + 1 < c->delay_ms / (2 * JOB_WINDOW_AWAITING);
+    /* A serial handler with several results or none looks the same. */
+    bool overlaps = publishing == JOB_PUBLISHED_EARLIER && beats_round_trip &&
+                    w->client == JOB_CLIENT_UNKNOWN;
     w->reads_ahead |=
         publishing == JOB_PUBLISH_ANSWERED && in_flight >= JOB_WINDOW_UNREAD;
     if (w->fixed || w->reads_ahead) {
         w->awaiting = 0;
-    } else if (!in_order ||
-               (publishing == JOB_PUBLISHED_EARLIER && beats_round_trip)) {
+    } else if (!in_order || overlaps) {
         w->awaiting -= (uint8_t)lesser(AWAITING_POOL, w->awaiting);
     } else if (publishing == JOB_PUBLISH_PENDING) {
         end_pause(w);
@@ -125,10 +148,9 @@ void job_window_published(struct job_window *w, uint64_t now_ms,
     } else if (publishing != JOB_PUBLISH_ANSWERED || beats_round_trip) {
         w->awaiting -= (uint8_t)lesser(1, w->awaiting);
     } else {
-        bool is_first = w->shortest_ms == UINT32_MAX;
-        w->awaiting = (uint8_t)lesser(is_first ? AWAITING_MAX
-                                               : w->awaiting + AWAITING_GAIN,
-                                      AWAITING_MAX);
+        w->awaiting = (uint8_t)lesser(
+            is_in_first_job(w) ? AWAITING_MAX : w->awaiting + AWAITING_GAIN,
+            AWAITING_MAX);
     }
 }
 
@@ -163,7 +185,7 @@ void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
     if (w->fixed) {
         return;
     }
-    if (!in_order) {
+    if (!in_order || w->client == JOB_CLIENT_UNKNOWN) {
         end_pause(w);
     }
     if (!in_order && w->fragile_window < JOB_WINDOW_CONCURRENT) {
@@ -194,25 +216,25 @@ void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
     }
 }
 
-/* Whether more than JOB_WINDOW_UNREAD jobs might block the consumer. */
-static bool may_block(const struct job_window *w, uint64_t now_ms,
-                      uint64_t due_ms)
+/* The limit up to which the silence rule may raise the window now. */
+static uint32_t silence_ceiling(const struct job_window *w, uint64_t now_ms,
+                                uint64_t due_ms)
 {
     uint64_t silence_ms = (uint32_t)now_ms - w->silent_ms;
-    bool pauses =
-        w->pause_ms != 0 && now_ms + PAUSE_MARGIN * silence_ms < due_ms;
-    return pauses || w->awaiting > AWAITING_MAX / 2;
+    if (w->pause_end_ms != 0 && now_ms + PAUSE_MARGIN * silence_ms < due_ms) {
+        return pause_limit(w);
+    }
+    return w->awaiting > AWAITING_MAX / 2 ? JOB_WINDOW_UNREAD
+                                          : JOB_WINDOW_CONCURRENT;
 }
 
 bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
                      uint64_t due_ms)
 {
-    advance_pause(w, (uint32_t)now_ms, in_flight >= job_window_limit(w));
+    advance_pause(w, now_ms, in_flight);
     uint32_t limit = job_window_limit(w);
     uint32_t ceiling =
-        lesser(may_block(w, now_ms, due_ms) ? JOB_WINDOW_UNREAD
-                                            : JOB_WINDOW_CONCURRENT,
-               w->control.max);
+        lesser(silence_ceiling(w, now_ms, due_ms), w->control.max);
     uint32_t silence_ms = (uint32_t)now_ms - w->silent_ms;
     if (in_flight < limit || limit >= ceiling ||
         silence_ms < JOB_WINDOW_SILENCE_MS ||
@@ -220,7 +242,7 @@ bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
         return false;
     }
     w->silence_window = (uint16_t)lesser(limit * UINT64_C(2), ceiling);
-    if (w->silence_window > JOB_WINDOW_UNREAD) {
+    if (w->silence_window > pause_limit(w)) {
         end_pause(w);
     }
     if (w->fragile_window < w->silence_window) {

@@ -34,12 +34,11 @@
  * publishes both results of a pair before it acknowledges either job, or
  * acknowledges out of order.
  *
- * Until its first job ends, Paho looks as if it waited for a batch. The caller
- * can therefore pause the silence rule at 11 jobs, if it has other evidence of
- * Paho. The pause starts with the first full window, and is never repeated. It
- * delays a batch by at most a fifth of the time until a job times out.
- *
- * A consumer that has hung also has a window of at most 8 during the pause.
+ * Until its first job ends, any consumer looks as if it waited for a batch. The
+ * silence rule therefore pauses once: at 11 jobs, which Paho can hold, or at 2
+ * if a lost connection would make dead letters of them. The pause delays a
+ * batch by at most a fifth of the time until a job times out. Its length
+ * depends on enum job_client.
  *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
 #ifndef BROKER_SESSION_PACING_JOB_WINDOW_H
@@ -55,19 +54,27 @@
 #define JOB_WINDOW_UNREAD     11U /* that Paho holds without blocking */
 #define JOB_WINDOW_CONCURRENT 20U
 #define JOB_WINDOW_SILENCE_MS 500U
-#define JOB_WINDOW_PAUSE_MS   20000U
+#define JOB_WINDOW_PAUSE_MS   6000U
+#define JOB_WINDOW_PAHO_MS    20000U
 #define JOB_WINDOW_HUNG_MS    300000U
 #define JOB_WINDOW_PAIR_ACKS  8U
+
+/* What is known about a consumer before its first job, and so its pause. */
+enum job_client {
+    JOB_CLIENT_UNKNOWN, /* JOB_WINDOW_PAUSE_MS, or until a job ends */
+    JOB_CLIENT_PAHO,    /* JOB_WINDOW_PAHO_MS, or until it acts like a pool */
+    JOB_CLIENT_HUNG,    /* likewise JOB_WINDOW_HUNG_MS, with a window of 8 */
+};
 
 /* A job time is the interval between two acknowledgements, less idle time. */
 struct job_window {
     struct window_control control; /* see job_window_size() */
     uint64_t mean_us;              /* job time, moving average */
+    uint64_t pause_end_ms;         /* UINT64_MAX: not begun; 0: it has ended */
+    enum job_client client;        /* set by the caller, unless `fixed` */
     uint32_t shortest_ms;          /* job time; UINT32_MAX: none yet */
     uint32_t longest_ms;           /* job time, decaying */
     uint32_t silent_ms;            /* last send, acknowledgement or doubling */
-    uint32_t pause_ms;             /* length, set by the caller; 0: no pause */
-    uint32_t pause_start_ms;       /* valid if `has_paused` */
     uint32_t batch_response_ms;    /* below it, an acknowledgement is prompt */
     uint16_t silence_window;       /* 0: silence has not raised the limit */
     uint16_t fragile_window;       /* caps the window while `fragile` */
@@ -78,10 +85,9 @@ struct job_window {
     uint8_t acks;                  /* modulo 256 */
     uint8_t awaiting; /* evidence that it awaits PUBACKs; 0: it does not */
     bool reads_ahead; /* it has read a PUBACK behind many jobs */
-    bool has_paused;  /* the pause has started */
-    bool has_hung;    /* on a recent connection; set by the caller */
     bool fixed;
     bool fragile; /* the latest job is; set by the caller, unless `fixed` */
+    bool once; /* the latest job gets no second delivery; set by the caller */
 };
 
 /* `prefetch` fixes the window; 0 lets it adapt. It never exceeds `receive_max`,
@@ -121,10 +127,16 @@ static inline bool job_window_is_serial(const struct job_window *w)
            w->concurrent_acks == 0;
 }
 
+static inline bool job_window_follows_hang(const struct job_window *w)
+{
+    return w->client == JOB_CLIENT_HUNG && w->pause_end_ms != 0;
+}
+
 static inline uint32_t job_window_size(const struct job_window *w)
 {
     uint32_t window = w->control.window;
-    if ((w->awaiting > 0 || w->has_hung) && window > JOB_WINDOW_AWAITING) {
+    if ((w->awaiting > 0 || job_window_follows_hang(w)) &&
+        window > JOB_WINDOW_AWAITING) {
         window = JOB_WINDOW_AWAITING;
     }
     return w->fragile && w->fragile_window < window ? w->fragile_window

@@ -110,7 +110,7 @@ Test(jobs, silence_raises_the_limit_but_not_the_window)
 {
     struct membership m = clean_member();
     assign(&m, 1, 30);
-    pass_ms(2500);
+    pass_ms(2500 + JOB_WINDOW_PAUSE_MS);
     cr_assert_eq(count_jobs(m.client), 20);
     struct command_report pace = last_report(REPORT_PACE, m.job.member);
     cr_assert_eq(pace.window, 2);

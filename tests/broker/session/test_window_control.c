@@ -317,21 +317,30 @@ Test(job_window, silence_pauses_once_and_not_until_a_time_out)
 {
     struct job_window w;
     job_window_init(&w, 0, UINT16_MAX);
-    w.pause_ms = JOB_WINDOW_PAUSE_MS;
-    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 100 + JOB_WINDOW_PAUSE_MS);
+    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500 + 6000);
     w.silence_window = 0;
     cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500);
     job_window_init(&w, 0, UINT16_MAX);
-    w.pause_ms = JOB_WINDOW_PAUSE_MS;
     cr_assert_eq(wait_for_batch(&w, 11500), 1500 + 2000);
+}
+
+Test(job_window, only_the_pause_of_paho_outlasts_the_first_job)
+{
+    for (int is_paho = 0; is_paho <= 1; is_paho++) {
+        struct job_window w;
+        job_window_init(&w, 0, UINT16_MAX);
+        w.client = is_paho ? JOB_CLIENT_PAHO : JOB_CLIENT_UNKNOWN;
+        job_window_sent(&w, 0, 1, 1, 1);
+        job_window_acked(&w, 10, 1, 0, true);
+        cr_assert_eq(wait_for_batch(&w, UINT64_MAX), is_paho ? 20000 : 1500);
+    }
 }
 
 Test(job_window, the_limit_after_a_hang_ends_without_a_long_silence)
 {
     struct job_window w;
     job_window_init(&w, 0, UINT16_MAX);
-    w.has_hung = true;
-    w.pause_ms = JOB_WINDOW_HUNG_MS;
+    w.client = JOB_CLIENT_HUNG;
     for (uint64_t at_ms = 0; at_ms <= JOB_WINDOW_HUNG_MS; at_ms += 10000) {
         job_window_sent(&w, at_ms, 1, 1, 1);
         job_window_acked(&w, at_ms, 1, 0, true);
@@ -345,10 +354,9 @@ Test(job_window, a_consumer_that_has_hung_still_gets_a_batch)
 {
     struct job_window w;
     job_window_init(&w, 0, UINT16_MAX);
-    w.has_hung = true;
-    w.pause_ms = JOB_WINDOW_HUNG_MS;
-    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 100 + JOB_WINDOW_HUNG_MS);
-    cr_assert_not(w.has_hung);
+    w.client = JOB_CLIENT_HUNG;
+    cr_assert_eq(wait_for_batch(&w, UINT64_MAX), 1500 + JOB_WINDOW_HUNG_MS);
+    cr_assert_not(job_window_follows_hang(&w));
 }
 
 /* Feeds the controller random events, and checks its limit after each. */
@@ -391,7 +399,7 @@ Test(job_window, prefetch_and_receive_maximum_always_apply)
     expect_limit_within(50, 10, 10, 10);
 }
 
-/* The longest wait for one of 50 batches, or a minute. */
+/* The longest wait for one of 50 batches without the pause, or a minute. */
 static uint64_t longest_batch_wait_ms(uint32_t size, uint64_t ack_gap_ms)
 {
     struct job_window w;
@@ -411,6 +419,9 @@ static uint64_t longest_batch_wait_ms(uint32_t size, uint64_t ack_gap_ms)
             if (held >= size) {
                 break;
             }
+        }
+        if (batch == 0 && size > JOB_WINDOW_UNREAD) {
+            waited_ms -= JOB_WINDOW_PAUSE_MS;
         }
         longest_ms = waited_ms > longest_ms ? waited_ms : longest_ms;
         for (uint32_t i = 0; i < size && acked < sent; i++) {

@@ -231,6 +231,7 @@ struct share_job groups_job_terms(const struct group_member *m)
                               .prefetch = (uint16_t)prefetch_of(m),
                               .priority = (uint8_t)p->priority,
                               .redeliver_qos2 = p->redeliver_qos2,
+                              .single_attempt = p->max_deliveries == 1,
                               .ordered = p->ordered,
                               .gated = is_gated(p)};
 }
