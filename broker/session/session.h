@@ -402,6 +402,9 @@ void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
 /* For how long, in milliseconds, calls have found the client's window full of
  * messages other than jobs, with none acknowledged in between. */
 uint64_t session_watch_window(struct session *s);
+/* For how long, in milliseconds, such a message has been outside the window
+ * because the client has acknowledged only later ones. 0 if there is none. */
+uint64_t session_skipped_ms(const struct session *s);
 void session_subscriptions(const struct session *s,
                            void (*fn)(void *ctx,
                                       const struct exchange_filter *f),

@@ -50,8 +50,15 @@ struct inflight_entry {
     uint32_t bytes; /* of the payload, of what is sent */
     uint16_t id;    /* 0: free */
     uint8_t state;
-    uint8_t kind : 7;
+    uint8_t kind : 5;
     bool revoked : 1; /* see handback.h */
+    /* The rest belongs to send_order.h. */
+    bool awaited : 1, skipped : 1;
+    uint16_t older, newer;
+    union {
+        uint32_t passes;    /* while it is awaited */
+        uint32_t skipped_s; /* since when it is skipped */
+    };
 };
 
 /* Zero-initialised is empty and valid. */

@@ -10,6 +10,7 @@
 #include "broker/session/containers/outbox.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/containers/rate.h"
+#include "broker/session/containers/send_order.h"
 #include "broker/session/containers/window_state.h"
 #include "broker/session/session.h"
 
@@ -142,7 +143,8 @@ struct receiver {
     uint64_t unacked_bytes; /* payloads under way */
     uint64_t full_ms;       /* see session_watch_window(); 0: not seen full */
     uint64_t sent_seq; /* of the machine's deliveries, the last that was sent */
-    struct window_control control; /* session.window copies its result */
+    struct window_control control; /* see window_update() */
+    struct send_order order;       /* of the messages that are not jobs */
     uint16_t revoked; /* entries of outgoing that `unacked` leaves out */
     uint16_t jobs_in_flight; /* so are these; see flow/jobs.h */
     uint16_t total_max;      /* for `unacked` and jobs_in_flight together */

@@ -538,6 +538,15 @@ uint64_t session_watch_window(struct session *s)
     return s->host->now_ms - s->receiver->full_ms;
 }
 
+uint64_t session_skipped_ms(const struct session *s)
+{
+    const struct receiver *r = s->receiver;
+    if (r == NULL || s->state != SESSION_CONNECTED) {
+        return 0;
+    }
+    return send_order_skipped_ms(&r->order, &r->outgoing, s->host->now_ms);
+}
+
 void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
                               void (*fn)(void *ctx,
                                          const struct session_info *info),

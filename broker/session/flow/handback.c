@@ -78,7 +78,8 @@ void handback_count_revoked(struct session *s, struct inflight_entry *e)
 
 static void revoke_sent(struct session *s, struct inflight_entry *e)
 {
-    window_leave(s, e);
+    window_leave(s, e, false);
+    window_update(s);
     if (e->kind == INFLIGHT_SHARED) {
         message_unref(e->shared->message);
         e->shared->message = NULL;

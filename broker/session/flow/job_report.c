@@ -22,10 +22,12 @@ static uint32_t commit_ms(const struct session *s, bool two_commits)
     return lesser(two_commits ? 2 * one_ms : one_ms, JOB_COMMIT_MAX_MS);
 }
 
-static bool differs(uint32_t reported, uint32_t now)
+/* The state machine counts skipped messages as in flight, so each reported
+ * number includes them. A change matters if it is a quarter of the rest. */
+static bool differs(uint32_t reported, uint32_t now, uint32_t skipped)
 {
     uint32_t change = now > reported ? now - reported : reported - now;
-    return change > 0 && change * 4 >= reported;
+    return change > 0 && change * 4 + skipped >= reported;
 }
 
 static void report_pace(struct job_list *l, uint32_t window, uint32_t limit,
@@ -37,20 +39,22 @@ static void report_pace(struct job_list *l, uint32_t window, uint32_t limit,
         max = l->prefetch > JOB_TIGHT_ALLOWANCE ? l->prefetch
                                                 : JOB_TIGHT_ALLOWANCE;
     }
+    uint32_t allowance = window_allowance(limit, rate_per_s, commit_ms(s, l->qos2));
+    uint32_t skipped = l->prefetch == 0 ? l->skipped_count : 0;
     const struct job_pace pace = {
-        .window = lesser(window, max),
-        .limit = lesser(limit, max),
-        .allowance = lesser(
-            window_allowance(limit, rate_per_s, commit_ms(s, l->qos2)), max),
+        .window = (uint16_t)(lesser(window, max) + skipped),
+        .limit = (uint16_t)(lesser(limit, max) + skipped),
+        .allowance = (uint16_t)(lesser(allowance, max) + skipped),
         .stalled = l->stalled};
     const struct job_pace *last = &l->reported;
     /* The consumer may be waiting for these jobs, and acknowledge nothing. */
     bool urgent = pace.stalled != last->stalled ||
+ (skipped > 0 && pace.limit > last->allowance) ||
                   (pace.limit > last->limit &&
                    (pace.limit <= JOB_WINDOW_CONCURRENT || last->limit == 0));
-    if (!urgent && !differs(last->window, pace.window) &&
-        !differs(last->limit, pace.limit) &&
-        !differs(last->allowance, pace.allowance)) {
+    if (!urgent && !differs(last->window, pace.window, skipped) &&
+        !differs(last->limit, pace.limit, skipped) &&
+        !differs(last->allowance, pace.allowance, skipped)) {
         return;
     }
     urgent |= pace.limit > last->allowance;
@@ -99,7 +103,8 @@ void job_report_session_pace(struct session *s)
         s->host->memory != SESSION_MEMORY_AMPLE) {
         allowance = SESSION_ALLOWANCE_MIN;
     }
-    if (!differs(r->allowance, allowance)) {
+    allowance += r->order.skipped_count;
+    if (!differs(r->allowance, allowance, r->order.skipped_count)) {
         return;
     }
     r->allowance = (uint16_t)allowance;

@@ -200,7 +200,7 @@ static void tick_consumer(struct consumer *c)
         !c->window.fragile || s->received_packets != c->packets_at_send;
     if (c->adaptive && may_grow && consumer_in_flight(c) > 0) {
         (void)job_window_tick(&c->window, s->host->now_ms,
-                              consumer_in_flight(c), c->due_ms);
+                              consumer_window_used(c), c->due_ms);
     }
     LIST_FOREACH_LINK (it, &c->active) {
         job_list_wake(active_list(it));

@@ -41,7 +41,7 @@ INLINED bool list_has_room(const struct job_list *l, bool resent)
     return l->sent_count <
            (l->prefetch != 0
                 ? l->prefetch
-                : job_list_cap(l, adaptive_limit(l->consumer, resent)));
+                : job_list_cap(l, adaptive_limit(l->consumer, resent)) + l->skipped_count);
 }
 
 INLINED bool takes_jobs(const struct consumer *c)
@@ -55,7 +55,7 @@ INLINED bool connection_has_room(const struct consumer *c, bool resent)
 {
     uint32_t limit =
         greater(c->adaptive ? adaptive_limit(c, resent) : 0, c->prefetch_max);
-    return consumer_in_flight(c) < limit && takes_jobs(c);
+    return consumer_window_used(c) < limit && takes_jobs(c);
 }
 
 INLINED bool has_room(const struct job_list *l)
@@ -105,6 +105,22 @@ INLINED void forget_publishing(struct consumer *c)
     c->answered = s->sent_packets;
 }
 
+INLINED void skip_passed_jobs(struct consumer *c)
+{
+    const struct session *s = c->session;
+    const struct inflight *sent = &s->receiver->outgoing;
+    struct inflight_entry *e = NULL;
+    while ((e = send_order_pop_passed(&c->order, sent)) != NULL) {
+        struct job_list *l = e->job->list;
+        if (e->job->qos == 1 && s->window_adapts && l->prefetch == 0 &&
+            !l->single_attempt) {
+            send_order_skip(&c->order, sent, e, s->host->now_ms);
+            l->skipped_count++;
+            job_list_wake(l);
+        }
+    }
+}
+
 /* Call after leave_window(), if the consumer has ended the job. */
 INLINED void adapt_window(struct consumer *c, const struct held_job *job)
 {
@@ -118,7 +134,8 @@ INLINED void adapt_window(struct consumer *c, const struct held_job *job)
             c->session->publisher->messages > c->published + 1;
         forget_publishing(c);
     }
-    job_window_acked(&c->window, now_ms, job->packet_id, consumer_in_flight(c),
+    skip_passed_jobs(c);
+    job_window_acked(&c->window, now_ms, job->packet_id, consumer_window_used(c),
                      in_order);
 }
 
@@ -207,6 +224,7 @@ INLINED void enter_window(struct held_job *job, uint32_t bytes)
     e->kind = INFLIGHT_JOB;
     e->bytes = bytes;
     e->job = job;
+    send_order_add(&c->order, &r->outgoing, e);
     if (r->jobs_in_flight++ == 0) {
         forget_publishing(c);
     }
@@ -216,7 +234,7 @@ INLINED void enter_window(struct held_job *job, uint32_t bytes)
     c->packets_at_send = s->received_packets;
     job_clock_start(job);
     job_window_sent(&c->window, s->host->now_ms, job->packet_id, job->qos,
-                    r->jobs_in_flight);
+                    consumer_window_used(c));
     if (l->member == 0) {
         ledger_hold_sole(&s->host->pool.ledger, job->message);
         return;
@@ -228,7 +246,7 @@ INLINED void enter_window(struct held_job *job, uint32_t bytes)
     r->sent_seq = job->seq > r->sent_seq ? job->seq : r->sent_seq;
 }
 
-INLINED void leave_window(const struct inflight_entry *e)
+INLINED void leave_window(struct inflight_entry *e, bool acked)
 {
     const struct held_job *job = e->job;
     struct job_list *l = job->list;
@@ -237,6 +255,8 @@ INLINED void leave_window(const struct inflight_entry *e)
     s->receiver->jobs_in_flight--;
     s->receiver->unacked_bytes -= e->bytes;
     l->sent_count--;
+    l->skipped_count -= e->skipped;
+    send_order_remove(&l->consumer->order, &s->receiver->outgoing, e, acked);
     host_state(s->host)->shared_unacked--;
     if (l->member == 0) {
         ledger_release_sole(&s->host->pool.ledger, job->message);
@@ -321,7 +341,7 @@ static bool yields_to_rate(const struct job_list *l)
     uint64_t now_ms = c->session->host->now_ms;
     return l->priority < c->paced_priority && now_ms < c->paced_until_ms &&
            now_ms < waiting_since_ms(l) + JOB_PACED_WAIT_MAX_MS &&
-           (consumer_in_flight(c) + 1 >= jobs_window(c) ||
+           (consumer_window_used(c) + 1 >= jobs_window(c) ||
             (c->adaptive && job_window_is_serial(&c->window)));
 }
 
@@ -526,7 +546,7 @@ void jobs_acked(struct session *s, struct inflight_entry *e)
         l->revoked_count--;
         c->acked_ms = s->host->now_ms;
     } else {
-        leave_window(e);
+        leave_window(e, true);
         adapt_window(c, job);
     }
     job_clock_stop(job, e->revoked);
@@ -550,7 +570,7 @@ void jobs_revoke_sent(struct held_job *job)
     struct session *s = job->list->consumer->session;
     struct inflight_entry *e = window_find(s, job->packet_id);
     assert(e != NULL && e->job == job && job->id != 0);
-    leave_window(e);
+    leave_window(e, false);
     job_clock_revoke(job);
     job->list->revoked_count++;
     handback_count_revoked(s, e);
@@ -563,7 +583,7 @@ void jobs_fail_sent(struct held_job *job)
     struct session *s = c->session;
     struct inflight_entry *e = window_find(s, job->packet_id);
     assert(e != NULL && e->job == job && job->id != 0);
-    leave_window(e);
+    leave_window(e, true);
     adapt_window(c, job);
     c->progress_ms = job->restart_ms = s->host->now_ms;
     job_clock_revoke(job);
@@ -698,7 +718,7 @@ static uint64_t give_up_sent(struct consumer *c)
     LIST_FOREACH_SAFE (it, &c->sent) {
         struct held_job *job = held_job_of(it);
         struct inflight_entry *e = window_find(c->session, job->packet_id);
-        leave_window(e);
+        leave_window(e, false);
         inflight_remove(&c->session->receiver->outgoing, e);
         list_remove(it);
         lost += job->id == 0 && !pass_on(job, true);

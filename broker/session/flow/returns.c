@@ -301,6 +301,20 @@ report_job(struct session *s, const struct inflight_entry *e, bool rejected)
     }
 }
 
+INLINED void adapt_window(struct session *s, uint16_t acked_id)
+{
+    struct receiver *r = s->receiver;
+    struct inflight_entry *e = NULL;
+    while ((e = send_order_pop_passed(&r->order, &r->outgoing)) != NULL) {
+        if (e->state == INFLIGHT_PUBACK && e->kind != INFLIGHT_SHARED &&
+            s->window_adapts && !s->own_bridge) {
+            send_order_skip(&r->order, &r->outgoing, e, s->host->now_ms);
+        }
+    }
+    window_control_acked(&r->control, s->host->now_ms, acked_id, window_used(s));
+    window_update(s);
+}
+
 /* The message is finished: its id and its place in the window are free. */
 INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
 {
@@ -316,16 +330,15 @@ INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
     if (e->revoked) {
         s->receiver->revoked--;
     } else {
-        window_leave(s, e);
-        struct window_control *c = &s->receiver->control;
-        window_control_acked(c, s->host->now_ms, e->id, s->unacked);
-        s->window = c->window;
+        window_leave(s, e, true);
+        adapt_window(s, e->id);
     }
     if (e->kind == INFLIGHT_DURABLE) {
         add_to_range(s, e->seq,
                      rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
         add_weight(s, e, rejected);
-        if (s->receiver->control.round_acks == 0) {
+        if (s->receiver->control.round_acks == 0 ||
+            s->receiver->order.skipped_count > 0) {
             job_report_session_pace(s);
         }
     } else if (e->kind == INFLIGHT_SHARED) {

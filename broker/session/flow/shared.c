@@ -54,10 +54,10 @@ INLINED enum room_load load_of(const struct session *s)
         bool full = s->unacked >= s->window || s->waiting != NULL;
         return full ? ROOM_FULL : ROOM_OPEN;
     }
-    uint32_t jobs = consumer_in_flight(c) + c->reserved_count;
+    uint32_t jobs = consumer_window_used(c) + c->reserved_count;
     bool busy = jobs >= jobs_window(c);
     if ((busy && jobs >= JOB_WINDOW_CONCURRENT && !takes_burst(c, jobs)) ||
-        s->unacked + jobs >= s->receiver->total_max) {
+        s->unacked + jobs + c->order.skipped_count >= s->receiver->total_max) {
         return ROOM_FULL;
     }
     return !busy ? ROOM_OPEN : c->transient_stalled ? ROOM_STALLED : ROOM_BUSY;

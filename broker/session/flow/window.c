@@ -99,13 +99,14 @@ static inline struct inflight_entry *begin(struct session *s,
     }
     struct inflight_entry *e = inflight_add(&r->outgoing, d->id);
     e->state = d->qos == 1 ? INFLIGHT_PUBACK : INFLIGHT_PUBREC;
-    e->kind = kind & 0x7Fu;
+    e->kind = kind & 0x1Fu;
     e->bytes = (uint32_t)p->payload.len;
+    send_order_add(&r->order, &r->outgoing, e);
     s->unacked++;
     r->unacked_bytes += e->bytes;
     window_control_sent(&r->control, s->host->now_ms, d->id, d->qos,
-                        s->unacked);
-    s->window = r->control.window;
+                        window_used(s));
+    window_update(s);
     return e;
 }
 
@@ -650,7 +651,7 @@ static uint64_t leave_sent(struct session *s)
     while ((e = inflight_next(&s->receiver->outgoing, &cursor)) != NULL) {
         if (e->kind == INFLIGHT_SHARED) {
             if (!e->revoked) {
-                window_leave(s, e);
+                window_leave(s, e, false);
             }
             shared_free(e->shared);
         } else if (e->kind == INFLIGHT_PLAIN) {

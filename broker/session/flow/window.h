@@ -84,10 +84,23 @@ void window_replay(struct session *s, struct message *m, uint8_t qos,
 void window_queue_qos0(struct session *s, struct publication *p,
                        const struct delivery *d,
                        struct inflight_shared *shared);
+/* The messages that count against the adaptive window. */
+INLINED uint32_t window_used(const struct session *s)
+{
+    return s->unacked - s->receiver->order.skipped_count;
+}
+/* session.window is the adaptive window plus the skipped messages. */
+INLINED void window_update(struct session *s)
+{
+    const struct receiver *r = s->receiver;
+    uint32_t window = (uint32_t)r->control.window + r->order.skipped_count;
+    s->window = window < r->total_max ? (uint16_t)window : r->total_max;
+}
 /* A delivery in flight stops counting against the window. */
-INLINED void window_leave(struct session *s, const struct inflight_entry *e)
+INLINED void window_leave(struct session *s, struct inflight_entry *e, bool acked)
 {
     assert(!e->revoked && s->unacked > 0);
+    send_order_remove(&s->receiver->order, &s->receiver->outgoing, e, acked);
     s->unacked--;
     s->receiver->full_ms = 0;
     s->receiver->unacked_bytes -= e->bytes;

@@ -54,6 +54,7 @@ struct job_list {
     uint64_t group;
     uint64_t used_ms; /* when a job last arrived or ended */
     uint32_t reserved_count, sent_count, revoked_count;
+    uint32_t skipped_count; /* of sent_count; see send_order.h */
     uint32_t ack_timeout_s;
     uint16_t prefetch;
     uint8_t priority;
@@ -80,6 +81,7 @@ struct job_list {
 struct consumer {
     struct session *session;
     struct job_window window;
+    struct send_order order;
     struct u64map members; /* durable groups: member id -> struct job_list */
     struct u64map groups;  /* transient groups: group id -> struct job_list */
     struct job_list *last; /* the one that was looked up last, or NULL */
@@ -125,10 +127,16 @@ static inline struct consumer *consumer_of(const struct session *s)
     return s->receiver != NULL ? s->receiver->consumer : NULL;
 }
 
-/* Jobs in the window: sent, and neither acknowledged nor revoked. */
+/* Jobs that are sent, and neither acknowledged nor revoked. */
 static inline uint32_t consumer_in_flight(const struct consumer *c)
 {
     return c->session->receiver->jobs_in_flight;
+}
+
+/* Those that count against the adaptive window. */
+static inline uint32_t consumer_window_used(const struct consumer *c)
+{
+    return consumer_in_flight(c) - c->order.skipped_count;
 }
 
 #define CONSUMER_RETRY_PAUSE_MAX_MS 600000U

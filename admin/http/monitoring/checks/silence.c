@@ -51,7 +51,9 @@ static void report_member(void *out, const struct session_info *info)
 static void check_subscriber(struct scan *scan, struct session *s)
 {
     uint64_t stalled_ms = session_watch_window(s);
-    if (stalled_ms < scan->limit_ms) {
+    bool is_full = stalled_ms >= scan->limit_ms;
+    uint64_t waited_ms = is_full ? stalled_ms : session_skipped_ms(s);
+    if (waited_ms < scan->limit_ms) {
         return;
     }
     struct session_info info;
@@ -60,12 +62,16 @@ static void check_subscriber(struct scan *scan, struct session *s)
     struct finding *f = findings_add(
         &scan->subscribers, ALARM_SUBSCRIBER_STALLED, id,
         "client \"%s\" has left messages (%" PRIu32
-        ") unacknowledged for %" PRIu64 " s, so it gets no more at QoS 1 or 2",
-        BYTES_TEXT(id), info.inflight - info.jobs_held, stalled_ms / 1000);
-    finding_advise(
-        f, "let it acknowledge every message; to have failed messages retried, "
-           "subscribe through a group ($queue/FILTER) with ack_timeout_s");
-    if (info.durable) { /* a clean session would lose them */
+        ") unacknowledged for %" PRIu64 " s, %s",
+        BYTES_TEXT(id), info.inflight - info.jobs_held, waited_ms / 1000,
+        is_full ? "so it gets no more at QoS 1 or 2" : "but has acknowledged later ones");
+    finding_advise(f, "let it acknowledge every message; to have failed "
+"messages retried, subscribe to "
+                      "$share/GROUP/FILTER, and give that group durable=true "
+                      "ack_timeout_s=60");
+    /* A clean session would lose them, and skipped ones would fill the window
+     * of the next connection. */
+    if (info.durable && is_full) {
         finding_advise(f, "to send these again, make it reconnect");
         finding_command(f, "avocetctl clients kick %s", SHELL_WORD(id));
     }
