@@ -294,6 +294,8 @@ const struct config_option config_options[] = {
     {"remote_*", CONFIG_REST, 0, .take = config_take_bridge},
     {"require_certificate", CONFIG_BOOL, CONFIG_TLS,
      OF_LISTENER(tls.require_certificate)},
+    {"resend_interval", CONFIG_U32, CONFIG_LISTENER | CONFIG_SECONDS,
+     OF_LISTENER(policy.resend_interval_s), .max = UINT32_MAX},
     {"response_information", CONFIG_TEXT, 0,
      OF_CONFIG(limits.response_information)},
     {"restart_timeout", CONFIG_REST, 0, .take = config_take_bridge},
@@ -305,7 +307,7 @@ const struct config_option config_options[] = {
      .why = "false has no effect: the store is always on disk"},
     {"retry_interval", CONFIG_IGNORED,
      .why = "has no effect: unacknowledged messages are resent when the client "
-            "reconnects"},
+            "reconnects; see resend_interval"},
     {"round_robin", CONFIG_REST, 0, .take = config_take_bridge},
     {"server_reference", CONFIG_TEXT, 0, OF_CONFIG(limits.server_reference)},
     {"session_owner", CONFIG_EITHER, CONFIG_CLUSTER,

@@ -41,8 +41,8 @@ struct share_job {
     uint8_t priority;
     bool redeliver_qos2;
     bool single_attempt; /* the group has max_deliveries=1 */
-    bool ordered; /* a rejection needs a RETURN directly before it */
-    bool gated;   /* the group has a rate or max_inflight */
+    bool ordered;        /* a rejection needs a RETURN directly before it */
+    bool gated;          /* the group has a rate or max_inflight */
     bool fragile; /* once it is sent, a lost connection makes a dead letter */
     /* An earlier connection of the session may have sent it. It is not a
      * reservation: send it in the order of arrival, and time it. RETURN and

@@ -76,6 +76,7 @@ struct session_listener {
     char required_id_prefix[128];    /* clientid_prefixes; empty: none */
     uint16_t topic_alias_max;        /* inbound, announced */
     uint16_t topic_alias_broker_max; /* outbound, at most */
+    uint32_t resend_interval_s;      /* 0: never; see flow/resend.h */
     const char *mount_point; /* before every topic of its clients; NULL: none;
                                 owned by the configuration */
 };

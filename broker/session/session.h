@@ -35,6 +35,7 @@
  *   shared.c         delivery to shared groups
  *   forward.c        messages for the other workers of this node
  *   window.c         outbound window and its queue
+ *   resend.c         resend_interval, for MQTT 3 clients
  *   jobs.c           the window and the reservations of shared groups' jobs
  *   job_list.c       one list of reservations for each membership
  *   job_report.c     PACE, RETURN, TIMED_OUT and RIGHTS for the state machine

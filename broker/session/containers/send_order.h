@@ -70,7 +70,8 @@ send_chain_remove(struct send_chain *chain, const struct inflight *t,
 }
 
 /* `e` is a new entry of `t`. */
-static inline void send_order_add(struct send_order *o, const struct inflight *t,
+static inline void send_order_add(struct send_order *o,
+                                  const struct inflight *t,
                                   struct inflight_entry *e)
 {
     e->awaited = true;
@@ -113,7 +114,8 @@ send_order_pop_passed(struct send_order *o, const struct inflight *t)
 }
 
 /* Counts that entry as skipped. `now_ms` is any monotonic clock. */
-static inline void send_order_skip(struct send_order *o, const struct inflight *t,
+static inline void send_order_skip(struct send_order *o,
+                                   const struct inflight *t,
                                    struct inflight_entry *e, uint64_t now_ms)
 {
     assert(!e->awaited && !e->skipped);

@@ -77,6 +77,8 @@ struct host_state {
     bool draining;      /* no more of those are sent */
     uint32_t commit_ms; /* of recent batches of acknowledgements */
 
+    struct list resenders; /* see flow/resend.h */
+
     /* jobs: lists of struct consumer */
     struct list consumers;        /* those with an active job list */
     struct list refusers;         /* those that have refused a job */

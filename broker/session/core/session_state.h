@@ -57,7 +57,7 @@ enum session_taken {
 struct window_item {
     struct message *message; /* a reference */
     uint64_t seq;            /* DURABLE */
-    uint64_t group, entry;   /* SHARED */
+    uint64_t group, entry;   /* SHARED; DURABLE can have a group */
     uint32_t *ids;           /* subscription ids, owned, when > 1 */
     uint32_t id;             /* the one, or 0 */
     uint32_t id_count;
@@ -151,6 +151,7 @@ struct receiver {
     uint16_t allowance;      /* as last reported; see flow/job_report.h */
     uint64_t pace_serial;
     struct consumer *consumer; /* NULL until it has to do with a job */
+    struct resender *resender; /* see flow/resend.h; usually NULL */
     /* acknowledged sequence numbers not yet in a command */
     struct returns_range {
         struct list link; /* in host_state.returning */

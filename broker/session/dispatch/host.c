@@ -15,6 +15,7 @@
 #include "broker/session/flow/forward.h"
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/job_tick.h"
+#include "broker/session/flow/resend.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/publish/publish.h"
 #include "broker/session/session.h"
@@ -31,6 +32,7 @@ void session_host_init(struct session_host *h)
     list_init(&st->lagging);
     list_init(&st->lags);
     list_init(&st->returning);
+    list_init(&st->resenders);
     list_init(&st->consumers);
     list_init(&st->refusers);
     st->applied_wanted = UINT64_MAX;
@@ -227,4 +229,5 @@ void session_host_tick(struct session_host *h)
     rights_end_overdue(h);
     release_rate(h);
     backpressure_tick(h);
+    resend_tick(h);
 }

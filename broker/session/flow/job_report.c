@@ -39,7 +39,8 @@ static void report_pace(struct job_list *l, uint32_t window, uint32_t limit,
         max = l->prefetch > JOB_TIGHT_ALLOWANCE ? l->prefetch
                                                 : JOB_TIGHT_ALLOWANCE;
     }
-    uint32_t allowance = window_allowance(limit, rate_per_s, commit_ms(s, l->qos2));
+    uint32_t allowance =
+        window_allowance(limit, rate_per_s, commit_ms(s, l->qos2));
     uint32_t skipped = l->prefetch == 0 ? l->skipped_count : 0;
     const struct job_pace pace = {
         .window = (uint16_t)(lesser(window, max) + skipped),
@@ -49,7 +50,7 @@ static void report_pace(struct job_list *l, uint32_t window, uint32_t limit,
     const struct job_pace *last = &l->reported;
     /* The consumer may be waiting for these jobs, and acknowledge nothing. */
     bool urgent = pace.stalled != last->stalled ||
- (skipped > 0 && pace.limit > last->allowance) ||
+                  (skipped > 0 && pace.limit > last->allowance) ||
                   (pace.limit > last->limit &&
                    (pace.limit <= JOB_WINDOW_CONCURRENT || last->limit == 0));
     if (!urgent && !differs(last->window, pace.window, skipped) &&

@@ -32,8 +32,9 @@ static uint32_t greater(uint32_t a, uint32_t b)
 INLINED uint32_t adaptive_limit(const struct consumer *c, bool resent)
 {
     uint32_t limit = job_window_limit(&c->window);
-    return resent && !job_window_follows_hang(&c->window) ? greater(limit, JOB_WINDOW_CONCURRENT)
-                                         : limit;
+    return resent && !job_window_follows_hang(&c->window)
+               ? greater(limit, JOB_WINDOW_CONCURRENT)
+               : limit;
 }
 
 INLINED bool list_has_room(const struct job_list *l, bool resent)
@@ -41,7 +42,8 @@ INLINED bool list_has_room(const struct job_list *l, bool resent)
     return l->sent_count <
            (l->prefetch != 0
                 ? l->prefetch
-                : job_list_cap(l, adaptive_limit(l->consumer, resent)) + l->skipped_count);
+                : job_list_cap(l, adaptive_limit(l->consumer, resent)) +
+                      l->skipped_count);
 }
 
 INLINED bool takes_jobs(const struct consumer *c)
@@ -88,7 +90,7 @@ INLINED enum job_publishing publishing_of(const struct consumer *c)
     const struct session *s = c->session;
     if (s->publisher->messages == c->published) {
         return c->published_several ? JOB_PUBLISHED_EARLIER
-                                                       : JOB_PUBLISHED_NOTHING;
+                                    : JOB_PUBLISHED_NOTHING;
     }
     return s->sent_packets == c->answered || acks_open(s) > 0 ||
                    s->out->bytes > 0
@@ -135,8 +137,8 @@ INLINED void adapt_window(struct consumer *c, const struct held_job *job)
         forget_publishing(c);
     }
     skip_passed_jobs(c);
-    job_window_acked(&c->window, now_ms, job->packet_id, consumer_window_used(c),
-                     in_order);
+    job_window_acked(&c->window, now_ms, job->packet_id,
+                     consumer_window_used(c), in_order);
 }
 
 /* Does it hang in a job, waiting for a PUBACK behind jobs that it does not
@@ -465,7 +467,8 @@ void jobs_deliver(struct session *s, struct exchange_delivery *x)
     l->interval_ms = x->job.interval_ms;
     struct job_window *window = &l->consumer->window;
     window->fragile = x->job.fragile && !window->fixed;
-    window->once = l->single_attempt || (l->qos2 && !queued && !l->redeliver_qos2);
+    window->once =
+        l->single_attempt || (l->qos2 && !queued && !l->redeliver_qos2);
     bool was_idle = job_list_use(l);
     job_list_reserve(job);
     if (is_urgent_claim(job)) {

@@ -32,8 +32,10 @@ static uint64_t backlog_bytes(const struct session *s)
         bytes += q->qos0_bytes + q->replay_bytes + q->cap * sizeof(*q->v);
         bytes += s->durable ? 0 : q->bytes + q->live * LEDGER_MESSAGE_OVERHEAD;
     }
-    if (s->receiver != NULL && s->room_count > 0) {
-        bytes += s->receiver->unacked_bytes; /* kept for other members */
+    const struct receiver *r = s->receiver;
+    if (r != NULL &&
+        (s->room_count > 0 || (r->resender != NULL && !s->durable))) {
+        bytes += r->unacked_bytes; /* kept for other members, or to resend */
     }
     return bytes;
 }

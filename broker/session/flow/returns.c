@@ -366,6 +366,7 @@ int returns_take_puback(struct session *s, const struct packet_header *h,
     struct inflight_entry *e = window_find(s, p.id);
     if (e == NULL) {
         counter_add(COUNTER_ACKS_MISSED, 1);
+        resend_note_duplicate(s);
         return TAKEN;
     }
     if (e->state != INFLIGHT_PUBACK) {

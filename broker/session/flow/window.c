@@ -130,6 +130,9 @@ INLINED void send_transient(struct session *s, struct publication *p,
     }
     begin(s, p, d, shared != NULL ? INFLIGHT_SHARED : INFLIGHT_PLAIN)->shared =
         shared;
+    if (shared == NULL && resend_applies(s, d)) {
+        resend_keep(s, publication_message(p), d);
+    }
 }
 
 /* Has another message the packet id that follows from the number? None should:
@@ -143,7 +146,7 @@ static bool id_is_taken(const struct session *s, uint64_t seq)
 }
 
 static void send_durable(struct session *s, struct publication *p,
-                         struct delivery *d, uint64_t seq)
+                         struct delivery *d, uint64_t seq, uint64_t group)
 {
     d->id = command_delivery_id(seq);
     const struct inflight_entry *e = window_find(s, d->id);
@@ -160,6 +163,9 @@ static void send_durable(struct session *s, struct publication *p,
     }
     begin(s, p, d, INFLIGHT_DURABLE)->seq = seq;
     s->receiver->sent_seq = seq; /* they come in order */
+    if (group == 0 && resend_applies(s, d)) {
+        resend_keep(s, p->message, d);
+    }
 }
 
 /* ---- waiting */
@@ -479,6 +485,7 @@ void window_deliver(struct session *s, struct exchange_delivery *x)
         struct window_item item = {
             .message = message_ref(x->message),
             .seq = x->seq,
+            .group = x->group,
             .ids = x->subscription_ids,
             .id = x->subscription_id,
             .id_count =
@@ -502,7 +509,7 @@ void window_deliver(struct session *s, struct exchange_delivery *x)
         .retain = x->retain,
         .dup = x->dup,
     };
-    send_durable(s, &p, &d, x->seq);
+    send_durable(s, &p, &d, x->seq, x->group);
 }
 
 /* The right to it went while it waited. */
@@ -538,7 +545,7 @@ static void send_item(struct session *s, const struct window_item *item)
         .dup = item->dup,
     };
     if (item->kind == INFLIGHT_DURABLE) {
-        send_durable(s, &p, &d, item->seq);
+        send_durable(s, &p, &d, item->seq, item->group);
         return;
     }
     if (item->qos == 0) {
@@ -663,6 +670,7 @@ static uint64_t leave_sent(struct session *s)
 
 void window_close(struct session *s)
 {
+    resend_close(s);
     uint64_t lost = jobs_close(s);
     lost += s->receiver != NULL ? leave_sent(s) : 0;
     count_lost(s, lost + leave_waiting(s));

@@ -10,6 +10,7 @@
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/delivery.h"
 #include "broker/session/flow/overflow.h"
+#include "broker/session/flow/resend.h"
 
 #include <assert.h>
 
@@ -40,14 +41,18 @@ INLINED uint16_t window_take_id(struct session *s)
     s->next_id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
     return id;
 }
+INLINED bool window_has_output_room(const struct session *s)
+{
+    size_t bytes = s->out->bytes;
+    return bytes <= s->host->limits.outbox_bytes_max &&
+           (bytes <= OUTBOX_PRESSURE_BYTES || !s->host->pool.ledger.pressure);
+}
 /* Checks the limits that jobs and other messages have in common. */
 INLINED bool window_has_common_room(const struct session *s)
 {
     const struct session_limits *l = &s->host->limits;
     const struct receiver *r = s->receiver;
-    size_t bytes = s->out->bytes;
-    if (bytes > l->outbox_bytes_max ||
-        (bytes > OUTBOX_PRESSURE_BYTES && s->host->pool.ledger.pressure)) {
+    if (!window_has_output_room(s)) {
         return false;
     }
     if (r == NULL) {
@@ -97,10 +102,14 @@ INLINED void window_update(struct session *s)
     s->window = window < r->total_max ? (uint16_t)window : r->total_max;
 }
 /* A delivery in flight stops counting against the window. */
-INLINED void window_leave(struct session *s, struct inflight_entry *e, bool acked)
+INLINED void window_leave(struct session *s, struct inflight_entry *e,
+                          bool acked)
 {
     assert(!e->revoked && s->unacked > 0);
     send_order_remove(&s->receiver->order, &s->receiver->outgoing, e, acked);
+    if (s->receiver->resender != NULL) {
+        resend_forget(s, e->id);
+    }
     s->unacked--;
     s->receiver->full_ms = 0;
     s->receiver->unacked_bytes -= e->bytes;

@@ -161,10 +161,12 @@ static const struct number {
         name, "", &config.member, sizeof config.member, min, max, unit         \
     }
 #define LISTENER_NUMBER(name, member, min, max)                                \
+    LISTENER_QUANTITY(name, member, min, max, NULL)
+#define LISTENER_QUANTITY(name, member, min, max, unit)                        \
     {                                                                          \
         name, "allow_anonymous true\nlistener 1999\n",                         \
             &config.listeners[0].member, sizeof config.listeners[0].member,    \
-            min, max, NULL                                                     \
+            min, max, unit                                                     \
     }
     NUMBER("busy_poll", busy_poll_us, 0, 10000),
     NUMBER("gather_interval", gather_interval_us, 0, 5000),
@@ -214,6 +216,8 @@ static const struct number {
     NUMBER("max_topic_length", limits.topic_length_max, 0, 65535),
     NUMBER("max_topic_levels", limits.topic_levels_max, 1, 200),
     NUMBER("max_unauthenticated", limits.unauthenticated_max, 0, UINT32_MAX),
+    LISTENER_QUANTITY("resend_interval", policy.resend_interval_s, 0,
+                      UINT32_MAX, "seconds"),
     LISTENER_NUMBER("maximum_qos", policy.qos_max, 0, 2),
     QUANTITY("message_size_limit", limits.message_size_max, 0, 268435455,
              "bytes"),
