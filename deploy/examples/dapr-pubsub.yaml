@@ -1,13 +1,13 @@
 # A Dapr pub/sub component. The type is pubsub.mqtt in older Dapr
 # releases. docs/guides/clients.md shows how to create the secret "mqtt".
 #
-# Declare each group that the application subscribes to. Otherwise it loses its
-# messages while no replica is connected:
+# Make each group that the application subscribes to durable. Otherwise it loses
+# messages when a replica or a node stops. The time-out retries failed messages:
 #
-#   avocetctl groups set '$share/billing/orders/new' prefetch=20 ack_timeout_s=60 max_deliveries=5
+#   avocetctl groups set '$share/billing/orders/new' durable=true ack_timeout_s=60
 #
-# prefetch limits the handlers that run at once in each replica. After a
-# reconnect, Dapr calls the handler twice for each message: see docs/guides/clients.md.
+# After a reconnect, Dapr calls the handler twice for each message: see
+# docs/guides/clients.md.
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

@@ -1,7 +1,5 @@
 """Other projects' clients as the shop's workers: clean sessions, random ids and no policy."""
-import functools
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -12,23 +10,12 @@ import harness
 import mqtt
 import pypi
 import tier
+from foreign_programs import HERE, class_path, dapr, java
 from shop.test_shop import Scenarios
 from testlib import jvm, shops
 from testlib.shop_case import PATIENCE_S, ShopCase, call
 
-HERE = jvm.ROOT / "tests/stacks"
 QUEUE, SHARE = "$queue/orders/+/+", "$share/shop/orders/+/+"
-
-
-@functools.cache
-def class_path():
-    folder = HERE / "mqtt_clients"
-    return jvm.compiled("mqtt_workers", jvm.dependencies(folder / "pom.xml"),
-                        *folder.glob("*.java"))
-
-
-def java(main_class):
-    return ["java", *jvm.SHORT_LIVED, "-cp", class_path(), main_class]
 
 
 class ForeignShop(shops.PahoShop):
@@ -142,14 +129,7 @@ class DaprTest(Foreign, ShopCase):
     subscription = SHARE
 
     def command(self):
-        if int(re.search(r"go1\.(\d+)", jvm.run("go", "version"))[1]) < 21:
-            self.skipTest("Dapr needs Go 1.21 or later, which can fetch a newer toolchain")
-        program = jvm.ROOT / "build/dapr/worker"
-        with jvm.outdated(program.parent, *(HERE / "dapr").iterdir()) as stale:
-            if stale:
-                jvm.run("go", "build", "-buildvcs=false", "-o", program, cwd=HERE / "dapr",
-                        env={**os.environ, "CGO_ENABLED": "0"})
-        return [program]
+        return dapr("worker")
 
 
 @tier.deep_only

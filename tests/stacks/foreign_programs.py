@@ -1,0 +1,44 @@
+"""Builds the programs that use other projects' MQTT clients, and returns their commands."""
+import functools
+import os
+import re
+import shutil
+import unittest
+
+import system_modules  # noqa: F401
+from testlib import jvm
+
+HERE = jvm.ROOT / "tests/stacks"
+
+
+@functools.cache
+def class_path():
+    folder = HERE / "mqtt_clients"
+    return jvm.compiled("mqtt_workers", jvm.dependencies(folder / "pom.xml"),
+                        *folder.glob("*.java"))
+
+
+def java(main_class):
+    return ["java", *jvm.SHORT_LIVED, "-cp", class_path(), main_class]
+
+
+def dapr(program):
+    if int(re.search(r"go1\.(\d+)", jvm.run("go", "version"))[1]) < 21:
+        raise unittest.SkipTest("Dapr needs Go 1.21 or later, which can fetch a newer toolchain")
+    folder = jvm.ROOT / "build/dapr"
+    with jvm.outdated(folder, *(HERE / "dapr").rglob("*.*")) as stale:
+        if stale:
+            jvm.run("go", "build", "-buildvcs=false", "-o", folder, "./...", cwd=HERE / "dapr",
+                    env={**os.environ, "CGO_ENABLED": "0"})
+    return [folder / program]
+
+
+def quarkus(properties):
+    folder = jvm.ROOT / "build/quarkus"
+    with jvm.outdated(folder, *(HERE / "quarkus").iterdir()) as stale:
+        if stale:
+            shutil.copytree(HERE / "quarkus", folder, dirs_exist_ok=True)
+            jvm.maven(folder / "pom.xml", "-Dquarkus.analytics.disabled=true", "compile",
+                      "quarkus:build")
+    return ["java", *jvm.SHORT_LIVED, *("-D" + line for line in properties),
+            "-jar", folder / "target/quarkus-app/quarkus-run.jar"]
