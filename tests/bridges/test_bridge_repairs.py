@@ -176,6 +176,7 @@ class RepairTest(ConflictCase):
     @tier.deep_only
     def test_a_repair_waits_while_a_full_queue_holds_up_incoming_messages(self):
         self.connect(V5, "topic full in 1", "shared_group $queue/full max_bytes=15000",
+                     "cluster_feature_level 5",  # so that they are not stored
                      round_trip_s=0.2, hub=["max_inflight_messages 20"])
         time.sleep(4)  # the bridge has caught up
         self.write_both("a")
@@ -190,6 +191,7 @@ class RepairTest(ConflictCase):
     @tier.deep_only
     def test_nor_after_the_queue_was_full_for_more_than_a_minute(self):
         self.connect(V5, "topic full in 1", "shared_group $queue/full max_bytes=30000",
+                     "cluster_feature_level 5",  # so that they are not stored
                      round_trip_s=0.2, hub=["max_inflight_messages 20"])
         time.sleep(4)  # the bridge has caught up
         self.write_both("a")
@@ -201,20 +203,25 @@ class RepairTest(ConflictCase):
         self.assertEqual(len({consumer.message().payload for _ in range(600)}), 600)
         self.expect_third_value()
 
+    def cross_and_keep_changing(self, qos_of, changes, period_s, settled_after):
+        """Returns how many messages the bridge had sent after the change `settled_after`."""
+        for name in qos_of:
+            self.write_both(name)
+        began = time.monotonic()
+        for i in range(changes):
+            time.sleep(max(0, began + (i + 1) * period_s - time.monotonic()))
+            for name, qos in qos_of.items():
+                self.there.publish("site/v/" + name, str(i), qos, retain=True)
+            if i == settled_after:
+                sent = status(self.node)["sent"]
+        return sent
+
     @tier.deep_only
     def test_repairs_end_although_each_crosses_the_next_change(self):
         self.connect(V5, round_trip_s=0.2)
         time.sleep(4)  # the bridge has caught up
-        qos_of = {"a": 1, "b": 1, "c": 0}
-        for name in qos_of:
-            self.write_both(name)
-        began = time.monotonic()
-        for i in range(50):
-            time.sleep(max(0, began + (i + 1) * 1.1 - time.monotonic()))
-            for name, qos in qos_of.items():
-                self.there.publish("site/v/" + name, str(i), qos, retain=True)
-            if i == 15:
-                sent = status(self.node)["sent"]
+        sent = self.cross_and_keep_changing({"a": 1, "b": 1, "c": 0}, changes=50, period_s=1.1,
+                                            settled_after=15)
         time.sleep(3)  # a repair would be due
         self.await_status(self.node, 1, sent=sent)
         self.assertEqual(self.differences(), set())
@@ -223,13 +230,7 @@ class RepairTest(ConflictCase):
     def test_repairs_end_on_a_slow_link_too(self):
         self.connect(V5, round_trip_s=1.6)
         time.sleep(9)  # the bridge has caught up
-        self.write_both("a")
-        began = time.monotonic()
-        for i in range(14):
-            time.sleep(max(0, began + (i + 1) * 2.5 - time.monotonic()))
-            self.there.publish("site/v/a", str(i), 1, retain=True)
-            if i == 7:
-                sent = status(self.node)["sent"]
+        sent = self.cross_and_keep_changing({"a": 1}, changes=14, period_s=2.5, settled_after=7)
         self.await_equal(self.differences, set(), 20)
         self.await_status(self.node, 1, sent=sent)
 
