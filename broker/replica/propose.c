@@ -523,7 +523,7 @@ void replica_copy_result(struct exchange_result *to,
     *to = (struct exchange_result){0};
     to->reason = result->reason;
     to->routed = result->routed;
-    to->only_full = result->only_full;
+    to->only_unretained = result->only_unretained;
     to->missed = result->missed;
     to->ignored = result->ignored;
     to->refusal = result->refusal;

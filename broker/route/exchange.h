@@ -70,7 +70,8 @@ struct exchange_batch {
     uint64_t index;   /* log index at which it was applied */
     struct exchange_result {
         uint8_t reason;
-        bool routed, only_full, missed, ignored; /* struct machine_result */
+        /* See struct machine_result. */
+        bool routed, only_unretained, missed, ignored;
         uint8_t refusal, timeout_state; /* the same */
         bool duplicate;                 /* the same */
         bool unlogged;                /* answered without being proposed */

@@ -95,15 +95,13 @@ static void batch_lost(struct session_host *h, const struct exchange_batch *b)
 
 /* 3.x has no code for "routed, but not kept". Without an acknowledgement it
  * would be sent again, and again be routed. So would a message of this node's
- * bridges. That retry is needed if no receiver had room, and at older levels
- * also for a full group. */
+ * bridges. */
 static uint8_t reason_of(const struct session *s,
                          const struct exchange_result *r)
 {
-    bool would_repeat = s->version != MQTT_5_0 ||
-                        (s->own_bridge && !r->only_full &&
-                         s->host->level >= ADMITTED_JOB_LEVEL);
-    return r->routed && would_repeat ? REASON_SUCCESS : r->reason;
+    bool is_done = s->version != MQTT_5_0 ? r->routed
+                                          : s->own_bridge && r->only_unretained;
+    return is_done ? REASON_SUCCESS : r->reason;
 }
 
 /* Only an operator can help in two of the cases, so those are logged. */

@@ -111,6 +111,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         machine_route_new(m, msg, result->id, &context, whole);
     result->routed = r.routed;
     result->received = r.received;
+    result->only_unretained = r.only_unretained;
     if (p->delayed && !r.routed) {
         history_rewind(m, mark);
     } else if (p->delayed) {

@@ -169,13 +169,13 @@ struct machine_result {
                        refused, or `routed` all the same) */
     bool routed;    /* PUBLISH: whatever the reason, receivers got it */
     bool received;  /* PUBLISH: a receiver had it before any fan-out */
-    bool only_full; /* PUBLISH: only full queues matched */
     bool missed;    /* PUBLISH, 5.0: only full queues matched, but the packet id
                        is stored. Release it, and then refuse the message. */
     bool ignored;   /* not the owner at this log position, unknown …; an OPEN
                        that was refused (0x87, 0x89, 0x97) */
     bool duplicate; /* PUBLISH, STEP: its message had no effect */
-    uint8_t refusal; /* STEP: enum step_refusal, which explains `reason` */
+    bool only_unretained; /* PUBLISH: nothing but the retaining has failed */
+    uint8_t refusal;      /* STEP: enum step_refusal, which explains `reason` */
     uint8_t timeout_state; /* of a name that could not be cancelled */
     uint64_t id;           /* PUBLISH: message id; delayed: its id; KICK: the
                               session; DRAIN: how many messages still wait */

@@ -15,7 +15,7 @@ uint64_t machine_dedup_max(const struct machine *m)
 
 void machine_result_resolve(struct machine_result *r, bool matched, bool missed)
 {
-    r->only_full = missed && !matched && !r->received;
+    r->only_unretained &= !missed || matched || r->received;
     if (r->reason != REASON_NO_MATCHING_SUBSCRIBERS) {
         return;
     }

@@ -67,26 +67,27 @@ static bool may_retain(const struct machine *m, const struct message *msg,
                 NULL));
 }
 
-static void route_retained(struct routing *r,
+/* False if a limit keeps it from being retained. */
+static bool route_retained(struct routing *r,
                            const struct route_context *context)
 {
     struct machine *m = r->m;
     if (!r->msg->retain) {
-        return;
+        return true;
     }
     struct bytes topic = message_topic(r->msg);
     if (r->msg->payload_len == 0) {
         (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
-        return;
+        return true;
     }
     if (!may_retain(m, r->msg, context)) {
         machine_discarded(m, bytes_str("retained messages"),
                           COUNTER_DROPPED_QUOTA, 1);
-        r->reason = REASON_QUOTA_EXCEEDED;
-        return;
+        return false;
     }
     retained_set(m->retained, r->id, routing_body(r), m->at.index,
                  context->login);
+    return true;
 }
 
 /* ---- groups */
@@ -296,7 +297,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     uint64_t on_disk = lanes_totals(m->lanes)->queued;
     struct fanout rest = {.publisher = plan->publisher,
                           .promised = r->promised};
-    route_retained(r, plan->context);
+    bool is_unretained = !route_retained(r, plan->context);
     uint64_t interested = interested_nodes(m);
     m->concerned |= r->msg->retain ? UINT64_MAX : interested;
     r->matched = interested != 0;
@@ -316,7 +317,10 @@ static struct route_result route(struct routing *r, const struct plan *plan)
                                   .routed = true,
                                   .missed = r->missed,
                                   .received = received};
-    if (r->reason == REASON_SUCCESS && !received) {
+    if (r->reason == REASON_SUCCESS && is_unretained) {
+        result.reason = REASON_QUOTA_EXCEEDED;
+        result.only_unretained = true;
+    } else if (r->reason == REASON_SUCCESS && !received) {
         result.reason = REASON_NO_MATCHING_SUBSCRIBERS;
     }
     if (plan->deferred) {

@@ -35,6 +35,7 @@ struct route_result {
     bool routed;           /* false: refused as a whole */
     bool missed;           /* a queue was at its bound */
     bool received;         /* a receiver has it already */
+    bool only_unretained;  /* a limit on retained messages caused `reason` */
     bool lacks_group;      /* refused because of `needs_group` */
     uint32_t fanout_bytes; /* see struct machine_result */
 };
