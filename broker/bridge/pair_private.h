@@ -42,6 +42,7 @@ enum incident {
 
 struct report {
     struct bridge_status status;
+    struct bridge_stored stored; /* a copy of the port's */
     int metrics[METRICS];
     struct {
         uint64_t next_ms, unlogged;

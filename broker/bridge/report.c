@@ -1,5 +1,6 @@
 /* A bridge's log lines, metrics and status. */
 #include "base/clock.h"
+#include "base/saturating.h"
 #include "base/utf8.h"
 #include "broker/bridge/pair_private.h"
 
@@ -103,19 +104,28 @@ void report_incident(struct pair *p, enum incident kind,
 
 /* ---- the status */
 
+static void describe_oldest(char *out, const char *error, struct bytes topic,
+                            uint32_t payload_len)
+{
+    (void)snprintf(out, BRIDGE_TEXT_SIZE,
+                   "%s; oldest message: topic=%.*s bytes=%" PRIu32, error,
+                   excerpt_length(topic), (const char *)topic.p, payload_len);
+}
+
 static bool describe_stall(const struct pair *p, enum side side, char *out)
 {
     const struct sender_blockage b = sender_blockage(&p->senders[side]);
+    const struct bridge_stored *stored = &p->report.stored;
     uint8_t reason = 0;
     const char *filter = subscriber_refused(&p->subscribers[side], &reason);
     if (side == SIDE_REMOTE && p->now_ms - p->report.connected_ms >= STALL_MS) {
         (void)snprintf(out, BRIDGE_TEXT_SIZE, "not connected");
     } else if (b.first != NULL && p->now_ms - b.since_ms >= STALL_MS) {
-        struct bytes topic = message_topic(b.first->message);
-        (void)snprintf(out, BRIDGE_TEXT_SIZE,
-                       "%s; oldest message: topic=%.*s bytes=%" PRIu32, b.error,
-                       excerpt_length(topic), (const char *)topic.p,
-                       b.first->message->payload_len);
+        describe_oldest(out, b.error, message_topic(b.first->message),
+                        b.first->message->payload_len);
+    } else if (side == SIDE_LOCAL && stored->waited_ms >= STALL_MS) {
+        describe_oldest(out, SENDER_NO_ROOM, bytes_str(stored->topic),
+                        stored->payload_len);
     } else if (filter != NULL) {
         (void)snprintf(out, BRIDGE_TEXT_SIZE,
                        "a subscription was rejected: %s; filter=%.*s",
@@ -184,11 +194,13 @@ void report_step(struct pair *p, bool connected)
         out->blocked_topics > 0 && p->now_ms - out->accepted_ms >= REFUSED_MS;
     s->blocks = out->blocks;
     s->blocked_topics =
-        out->blocked_topics + p->senders[SIDE_LOCAL].blocked_topics;
+        out->blocked_topics +
+        max_u64(p->senders[SIDE_LOCAL].blocked_topics, r->stored.topics);
     if (p->now_ms - r->reviewed_ms >= REVIEW_MS) {
         review(p, runs);
     }
     pair_lock(p);
     p->port.status = *s;
+    r->stored = p->port.stored;
     pair_unlock(p);
 }

@@ -419,9 +419,9 @@ void sender_on_puback(struct sender *s, uint16_t id, uint8_t reason)
     } else {
         bool full = reason == REASON_QUOTA_EXCEEDED;
         free_id(s, t); /* [MQTT-4.4.0-2]: a retry is a new message */
-        retry_note_refused(
-            s, t, leave_flight(s, t), full ? REFUSAL_NO_ROOM : REFUSAL_REJECTED,
-            full ? "the destination is full" : reason_text(reason));
+        retry_note_refused(s, t, leave_flight(s, t),
+                           full ? REFUSAL_NO_ROOM : REFUSAL_REJECTED,
+                           full ? SENDER_NO_ROOM : reason_text(reason));
     }
 }
 

@@ -33,6 +33,7 @@
 #define SENDER_COUNT_MAX 70000U
 #define SENDER_BYTES_MAX (64U << 20)
 
+#define SENDER_NO_ROOM   "the destination is full"
 #define SENDER_TOO_LARGE "the packet exceeds the maximum packet size"
 
 struct sender;

@@ -9,6 +9,17 @@
 /* Unacknowledged messages of such a session. */
 #define BRIDGE_WINDOW 18000U
 
+/* With a bridge's local client ID, it names the session that stores the refused
+ * incoming messages. No client can connect with such an ID. */
+#define BRIDGE_INCOMING_PREFIX "$bridge-in/"
+
+static inline bool bridge_is_incoming_id(struct bytes client_id)
+{
+    struct reader r = reader_of(client_id);
+    return bytes_equal_str(reader_bytes(&r, sizeof BRIDGE_INCOMING_PREFIX - 1),
+                           BRIDGE_INCOMING_PREFIX);
+}
+
 #define BRIDGE_STATE_PREFIX "$SYS/broker/connection/"
 #define BRIDGE_STATE_SUFFIX "/state"
 

@@ -30,7 +30,8 @@ struct bridge_view {
     const struct bridge_status *status; /* NULL: not in this node's file */
     uint64_t session;                   /* 0: it has none */
     struct bridge_backlog backlog;
-    uint64_t missed; /* messages that its session has dropped */
+    struct bridge_incoming incoming;
+    uint64_t missed; /* messages that its sessions have dropped */
     struct bytes letters_name;
     uint64_t letters;
     /* Blobs: the session's subscriptions that this node's file does not have.

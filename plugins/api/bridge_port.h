@@ -27,12 +27,22 @@ struct bridge_status {
     uint64_t sent, received; /* messages that their destination has accepted */
     uint64_t dropped, connects;
     uint64_t blocks; /* how often an outgoing topic has become blocked */
-    uint64_t blocked_topics; /* in the bridge's memory, in both directions */
+    uint64_t blocked_topics; /* except outgoing ones that are only on disk */
     double send_rate, receive_rate; /* messages per second */
     uint64_t error_ms;              /* UNIX time of `error`; 0: none */
     char error[BRIDGE_TEXT_SIZE];
     char stall[BRIDGE_TEXT_SIZE]; /* the cause; empty: it is not stalled */
     char address[BRIDGE_TEXT_SIZE];
+};
+
+/* The incoming messages that the cluster has stored, because a queue is full.
+ */
+struct bridge_stored {
+    uint64_t topics;
+    /* Of the message that has been refused longest. */
+    uint64_t waited_ms;
+    uint32_t payload_len;
+    char topic[BRIDGE_TEXT_SIZE];
 };
 
 /* Takes unacknowledged messages out of the local session's window. */
@@ -115,6 +125,7 @@ struct bridge_port {
     bool has_held;       /* blocked topics wait on disk */
     bool was_subscribed; /* `subscribed` has been true for these filters */
     struct buf obsolete; /* an incoming filter that no voter has, or empty */
+    struct bridge_stored stored;
 
     struct bridge_request request;
     struct bridge_scan scan;

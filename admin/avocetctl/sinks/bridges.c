@@ -11,6 +11,7 @@ int bridges_list(const struct control *c)
                                             {"OUT/S", "rate_out"},
                                             {"IN/S", "rate_in"},
                                             {"DEAD LETTERS", "dead_letters"},
+                                            {"BACKLOG IN", "incoming_backlog"},
                                             {"LAST ERROR", "last_error"}};
     return control_list(c, "/bridges", columns, COUNT(columns));
 }

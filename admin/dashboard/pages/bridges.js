@@ -23,6 +23,7 @@ const columns = [
     kind: "number",
     show: (bridge) => [
       link(`clients/${encodeURIComponent(bridge.local_clientid)}`, number(bridge.backlog)),
+      bridge.incoming_backlog > 0 && h("small", {}, t("bridges.incoming", {n: number(bridge.incoming_backlog)})),
       bridge.blocked_topics > 0 && h("small", {}, t("bridges.blocked", {n: number(bridge.blocked_topics)})),
     ],
   },

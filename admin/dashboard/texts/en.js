@@ -610,6 +610,7 @@ export default {
   "bridges.none": "There are no bridges.",
   "bridges.out": "Out/s",
   "bridges.in": "In/s",
+  "bridges.incoming": "Incoming: {n}",
   "bridges.blocked": "Blocked topics: {n}",
   "bridges.removed": "Restore its configuration to send its backlog, or run avocetctl bridges delete.",
   "bridges.state.connected": "Connected",

@@ -610,6 +610,7 @@ export default {
   "bridges.none": "没有桥接。",
   "bridges.out": "发出/秒",
   "bridges.in": "收到/秒",
+  "bridges.incoming": "入站积压：{n}",
   "bridges.blocked": "受阻主题：{n}",
   "bridges.removed": "恢复其配置以发送积压消息，或运行 avocetctl bridges delete。",
   "bridges.state.connected": "已连接",

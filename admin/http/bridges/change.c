@@ -13,15 +13,16 @@ struct deletion {
     struct job job;
     struct bytes name;
     struct bytes topic; /* p is NULL for the whole bridge */
-    bool exists;
-    uint64_t session; /* 0: nothing of that name can be deleted */
-    uint64_t backlog;
-    struct buf local_id;
+    bool exists, is_deletable;
+    uint64_t session; /* 0: only its incoming messages are left */
+    uint64_t backlog; /* in both directions */
+    struct buf local_id, incoming_id; /* the second may be empty */
 };
 
 static void drop_deletion(struct job *j)
 {
     buf_close(&((struct deletion *)j)->local_id);
+    buf_close(&((struct deletion *)j)->incoming_id);
 }
 
 static bool is_leftover(const struct bridge_view *v, struct bytes topic)
@@ -38,13 +39,16 @@ static bool is_leftover(const struct bridge_view *v, struct bytes topic)
 static void consider(void *ctx, const struct bridge_view *v)
 {
     struct deletion *d = ctx;
-    if (!bytes_equal(v->name, d->name) || d->session != 0) {
+    if (!bytes_equal(v->name, d->name) || d->is_deletable) {
         return;
     }
     d->exists = true;
     if (d->topic.p != NULL ? is_leftover(v, d->topic) : v->status == NULL) {
         d->session = v->session;
-        d->backlog = v->backlog.messages;
+        d->is_deletable = true;
+        d->backlog = v->backlog.messages + v->incoming.messages;
+        buf_add(&d->incoming_id, v->incoming.client_id.p,
+                v->incoming.client_id.len);
         buf_add(&d->local_id, v->local_id.p, v->local_id.len);
     }
 }
@@ -54,23 +58,42 @@ static void find_bridge(void *owner, struct job *j)
     replica_bridges_each(owner, consider, j);
 }
 
+static void on_deleted(struct request *q, struct job *j)
+{
+    if (q->jobs == 0 || ((const struct submit *)j)->status != 0) {
+        record_changed(q, j);
+    }
+}
+
+static void delete_session(struct request *q, const struct buf *client_id)
+{
+    const struct command c = {.type = COMMAND_KICK,
+                              .kick = {buf_bytes(client_id), true}};
+    job_submit(q, &c, 0, on_deleted);
+}
+
 static void submit_deletion(struct request *q, const struct deletion *d)
 {
-    struct command c = {.type = COMMAND_KICK,
-                        .kick = {buf_bytes(&d->local_id), true}};
-    if (d->topic.p != NULL) {
-        c = (struct command){.type = COMMAND_BRIDGE,
-                             .bridge = {.action = COMMAND_BRIDGE_UNSUBSCRIBE,
-                                        .session = d->session,
-                                        .text = d->topic}};
-    } else {
-        q->deletes = true;
-        q->deleted = d->backlog;
-    }
-    if (job_may_submit(q->http, 1, d->topic.len + d->local_id.len)) {
-        job_submit(q, &c, 0, record_changed);
-    } else {
+    if (!job_may_submit(q->http, 2, d->topic.len + d->local_id.len)) {
         request_refuse_change(q);
+        return;
+    }
+    if (d->topic.p != NULL) {
+        const struct command c = {
+            .type = COMMAND_BRIDGE,
+            .bridge = {.action = COMMAND_BRIDGE_UNSUBSCRIBE,
+                       .session = d->session,
+                       .text = d->topic}};
+        job_submit(q, &c, 0, record_changed);
+        return;
+    }
+    q->deletes = true;
+    q->deleted = d->backlog;
+    if (d->incoming_id.len > 0) {
+        delete_session(q, &d->incoming_id);
+    }
+    if (d->session != 0) {
+        delete_session(q, &d->local_id);
     }
 }
 
@@ -80,13 +103,13 @@ static void decide(struct request *q, struct job *j)
     if (!d->exists) {
         request_error(q, 404, "NOT_FOUND", "bridge \"%s\" not found",
                       BYTES_TEXT(d->name));
-    } else if (d->session == 0 && d->topic.p != NULL) {
+    } else if (!d->is_deletable && d->topic.p != NULL) {
         request_error(
             q, 409, "CONFLICT",
             "\"%s\" is not one of the bridge's leftover_topics; remove "
             "its topic line from the leader's configuration and reload",
             BYTES_TEXT(d->topic));
-    } else if (d->session == 0) {
+    } else if (!d->is_deletable) {
         request_error(q, 409, "CONFLICT",
                       "the leader's configuration still has bridge \"%s\"; "
                       "remove it there and reload",

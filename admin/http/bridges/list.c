@@ -57,6 +57,8 @@ static void add_row(void *rows, const struct bridge_view *v)
     set(o, "remote_clientid", text_or_null(v->remote_id));
     set(o, "backlog", json_uint(v->backlog.messages));
     set(o, "backlog_bytes", json_uint(v->backlog.bytes));
+    set(o, "incoming_backlog", json_uint(v->incoming.messages));
+    set(o, "incoming_backlog_bytes", json_uint(v->incoming.bytes));
     /* A topic can be in memory and on disk. */
     set(o, "blocked_topics",
         json_uint(s->blocked_topics > v->backlog.held_topics

@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/replica/bridges/private.h"
+#include "broker/state/backlog/incoming_plan.h"
 #include "broker/state/model/clock.h"
 #include "plugins/api/bridge_node.h"
 
@@ -145,6 +146,13 @@ static bool holds_logins(struct replica_bridges *b, bool ready)
     return !b->settled && now < b->hold_until_ms;
 }
 
+/* Also for a bridge that is disconnected or removed. */
+static void retry_incoming(void *ctx, const struct bridge_record *record)
+{
+    struct replica *r = ctx;
+    incoming_plan_grant(r->machine, record->local_id, replica_now_ms(r));
+}
+
 static void on_poll(evutil_socket_t fd, short what, void *ctx)
 {
     struct replica_bridges *b = ctx;
@@ -170,6 +178,9 @@ static void on_poll(evutil_socket_t fd, short what, void *ctx)
     forget_local(b);
     bool ready = access_poll_bridges(r->access, &node);
     access_hold_logins(r->access, holds_logins(b, ready));
+    if (b->leads) {
+        bridge_each(r->machine, retry_incoming, r);
+    }
     /* A plugin that is stopping reports none of its bridges. */
     if (r->incarnation != 0 &&
         (b->local_count > 0 || !access_has_bridges(r->access))) {

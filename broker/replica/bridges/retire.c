@@ -156,6 +156,16 @@ static bool is_published(const struct replica_bridges *b, struct bytes topic)
     return found;
 }
 
+static void retire_session(struct replica_bridges *b,
+                           const struct bridge_record *record,
+                           struct bytes client_id)
+{
+    if (bridges_kept_by(b, record, NULL) == 0) {
+        (void)bridges_propose(b, &(struct command){.type = COMMAND_KICK,
+                                                   .kick = {client_id, true}});
+    }
+}
+
 static void retire(void *ctx, const struct bridge_record *record)
 {
     struct replica_bridges *b = ctx;
@@ -169,6 +179,8 @@ static void retire(void *ctx, const struct bridge_record *record)
     if (bridges_local(b, record->local_id) != NULL) {
         return;
     }
+    const struct bridge_incoming in =
+        bridge_incoming_of(b->replica->machine, record->local_id);
     if (!record->absent) {
         struct bridge_record stopped = *record;
         stopped.absent = true;
@@ -176,13 +188,14 @@ static void retire(void *ctx, const struct bridge_record *record)
         if (!is_published(b, record->state_topic)) {
             bridges_publish(b, record->state_topic, "0");
         }
+    } else if (in.client_id.len > 0) {
+        if (in.messages == 0) {
+            retire_session(b, record, in.client_id);
+        }
     } else if (!has_session) {
         (void)bridges_store(b, record->local_id, NULL);
-    } else if (s.subscriptions + s.queued + s.inflight == 0 &&
-               bridges_kept_by(b, record, NULL) == 0) {
-        (void)bridges_propose(
-            b, &(struct command){.type = COMMAND_KICK,
-                                 .kick = {record->local_id, true}});
+    } else if (s.subscriptions + s.queued + s.inflight == 0) {
+        retire_session(b, record, record->local_id);
     }
 }
 

@@ -1,5 +1,6 @@
 /* Serves one bridge on the leader. */
 #include "base/clock.h"
+#include "base/utf8.h"
 #include "broker/mqtt/id_set.h"
 #include "broker/replica/bridges/private.h"
 #include "broker/state/backlog/held_plan.h"
@@ -178,12 +179,13 @@ static void review_destinations(struct bridge_port *port, struct bytes stored,
 }
 
 static void review_record(struct replica_bridges *b, struct bridge_port *port,
-                          struct bytes configured,
+                          struct bytes configured, uint64_t session,
                           const struct bridge_record *old)
 {
     uint64_t now_ms = clock_mono_ms();
     if (b->ended < port->record_ticket ||
-        (now_ms < port->review_ms && old->absent == port->status.absent)) {
+        (now_ms < port->review_ms && old->absent == port->status.absent &&
+         old->session == session)) {
         return;
     }
     struct buf filters = {0};
@@ -203,7 +205,8 @@ static void review_record(struct replica_bridges *b, struct bridge_port *port,
         .state_topic = bytes_str(port->state_topic),
         .filters = buf_bytes(&filters),
         .deletions = buf_bytes(&deletions),
-        .destinations = buf_bytes(&destinations)};
+        .destinations = buf_bytes(&destinations),
+        .session = session};
     port->record_ticket = bridges_store(b, record.local_id, &record);
     port->review_ms = now_ms + BRIDGES_REVIEW_MS;
     buf_close(&filters);
@@ -267,6 +270,21 @@ static void return_held(struct replica *r, struct bridge_port *port,
                     1 + port->return_pace);
 }
 
+static void describe_stored(const struct replica *r, struct bridge_port *port)
+{
+    const struct bridge_incoming in =
+        bridge_incoming_of(r->machine, bytes_str(port->local_id));
+    struct bridge_stored *out = &port->stored;
+    uint64_t now_ms = replica_now_ms(r);
+    *out = (struct bridge_stored){.topics = in.topics};
+    if (in.refused_ms != 0 && in.refused_ms < now_ms) {
+        out->waited_ms = now_ms - in.refused_ms;
+        out->payload_len = in.payload_len;
+        (void)bytes_put((uint8_t *)out->topic,
+                        utf8_truncate(in.topic, sizeof out->topic - 1));
+    }
+}
+
 void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
                    const struct local_bridge *local)
 {
@@ -281,12 +299,13 @@ void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
     port->has_lanes = backlog.has_lanes;
     port->has_backlog = backlog.waiting > 0;
     port->has_held = backlog.held_topics > 0;
+    describe_stored(b->replica, port);
     bridges_collect_deletions(port, record.deletions);
     if (is_stored && b->ended >= port->record_ticket && port->scan.running &&
         port->scan.is_wanted) {
         bridges_scan(b->replica, port, session.id, &record);
     }
-    review_record(b, port, buf_bytes(&local->filters), &record);
+    review_record(b, port, buf_bytes(&local->filters), session.id, &record);
     bridges_look_up(b->replica->machine, &port->lookup);
     serve_request(b, &port->request, &session);
     if (port->status.connected) {

@@ -36,9 +36,13 @@ static void describe(const struct replica_bridges *b,
     struct buf letters = {0};
     struct buf leftovers = {0};
     (void)machine_session_get(m, record->local_id, &s);
+    const struct bridge_incoming in = bridge_incoming_of(m, record->local_id);
     if (local == NULL &&
         (!bytes_equal_str(s.username, BRIDGE_USERNAME) || s.expiry_s == 0)) {
-        return; /* it has been deleted */
+        if (in.messages == 0) {
+            return; /* it has been deleted */
+        }
+        s = (struct machine_session){0};
     }
     bridge_letters_name(&letters, record->name);
     bridges_leftovers(m, s.id, local, &leftovers);
@@ -50,7 +54,8 @@ static void describe(const struct replica_bridges *b,
         .status = local != NULL ? &local->status : NULL,
         .session = s.id,
         .backlog = bridge_backlog_of(m, s.id),
-        .missed = s.dropped,
+        .incoming = in,
+        .missed = s.dropped + in.expired,
         .letters_name = buf_bytes(&letters),
         .letters = list != NULL ? list->count : 0,
         .leftovers = buf_bytes(&leftovers),

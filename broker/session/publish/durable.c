@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/topic.h"
@@ -131,6 +132,12 @@ int publish_log(struct publishing *w, const struct router_match *match)
     }
     c.publish.wanted = s->host->alone && command_needs_subscriber(&c.publish) &&
                        s->host->level >= 4 && has_subscriber(s->host, match);
+    if (s->own_bridge && s->host->level >= BRIDGE_INCOMING_LEVEL &&
+        !c.publish.delayed && !w->is_step) {
+        c.publish.bridged = true;
+        c.publish.client_id = session_client_id(s);
+        c.publish.wanted = has_subscriber(s->host, match);
+    }
     if (p->qos == 0 || is_answered_early(w)) {
         pending_add(&w->publisher->pending, topic_hash(w), PENDING_LOG);
         batch_add(s->host, s->conn, &c, BATCH_UNANSWERED, topic_hash(w));

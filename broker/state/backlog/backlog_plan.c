@@ -10,6 +10,7 @@
 #include "broker/state/backlog/held_plan.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/ground/store/lane_sweeps.h"
+#include "broker/state/model/held_topics.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letter_flood.h"
@@ -134,7 +135,8 @@ static bool plan_refill(const struct machine *m, struct lane *lane,
     }
     struct head_size room = head_room(m, lane);
     if (room.count > 0) {
-        bool fits = lane->count < room.count && lane->bytes < room.bytes;
+        bool fits = lane->count < room.count && lane->bytes < room.bytes &&
+                    !held_key_is_incoming(lane->topic_key);
         range->span = (uint32_t)min_u64(range->span, room.count);
         range->max_bytes = room.bytes;
         range->purpose = fits ? REFILL_CATCH_UP : REFILL_HEAD;
@@ -303,7 +305,7 @@ struct shelf_use {
 };
 
 struct building {
-    const struct machine *m;
+    struct machine *m;
     struct buf runs;
     struct machine_judge *judge;
     struct buf wanted, allowed; /* see struct letter_answers */
@@ -425,6 +427,10 @@ static bool add_record(void *ctx, const struct lane_item *item)
     if (b->run.action == REFILL_REQUEST && b->with_values &&
         !prepare_replay(b, item)) {
         return false;
+    }
+    if (b->with_values && held_key_is_incoming(b->lane->topic_key) &&
+        machine_route_is_subscribed(b->m, item->record.message.topic)) {
+        buf_add_uvarint(&b->wanted, item->record.id);
     }
     if (item->record.shelf != 0) {
         use_shelf(b, item, use);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/mqtt/identity.h"
+#include "broker/state/backlog/incoming_plan.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/backlog/unusable.h"
 #include "broker/state/commands/handlers.h"
@@ -15,6 +16,7 @@
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/routing/incoming.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/stalls/observer.h"
@@ -336,7 +338,9 @@ static bool run_fits(const struct lane *lane, const struct refill_run *run)
     if (run->action == REFILL_REQUEST) {
         return requested && lane->kind == LANE_NAMED;
     }
-    if (run->action == REFILL_OVERFLOW && lane->kind != LANE_SIDE) {
+    if ((run->action == REFILL_OVERFLOW && lane->kind != LANE_SIDE) ||
+        (run->action == REFILL_CATCH_UP &&
+         held_key_is_incoming(lane->topic_key))) {
         return false;
     }
     return run->from == lane->front && end <= lane_span(lane) &&
@@ -392,6 +396,20 @@ static enum verdict replay(struct refilling *f, const struct lane *lane,
     return of_letter[fate];
 }
 
+static enum verdict retry_incoming(struct refilling *f, const struct lane *lane,
+                                   const struct lane_record *record)
+{
+    const struct observed_message observed = {.parts = &record->message,
+                                              .lane = lane};
+    if (!observer_begin_message(f->m, &observed)) {
+        return RECORD_LEAVES;
+    }
+    bool leaves = incoming_retry(
+        f->m, lane, record, machine_is_wanted(&f->answers.wanted, record->id));
+    observer_end_message(f->m);
+    return leaves ? RECORD_LEAVES : RECORD_ENDS_RUN;
+}
+
 /* Handles the message of a record. */
 static enum verdict consume(struct refilling *f, struct lane *lane,
                             const struct refill_run *run, struct bytes value)
@@ -410,6 +428,9 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
     }
     if (run->action == REFILL_REQUEST) {
         return replay(f, lane, &record);
+    }
+    if (held_key_is_incoming(lane->topic_key)) {
+        return retry_incoming(f, lane, &record);
     }
     if ((run->action == REFILL_OVERFLOW && !overflows(f->m, lane)) ||
         (run->action == REFILL_SEARCH &&
@@ -561,8 +582,10 @@ static bool apply_run(struct refilling *f, struct reader *r)
     bool whole = !out.malformed;
     bool is_request =
         run.action == REFILL_REQUEST || run.action == REFILL_SEARCH;
+    bool is_retry = refills && held_key_is_incoming(lane->topic_key);
     stall_note(m, key,
-               out.removed > 0 || (whole && (is_request || out.cleared > 0)));
+               out.removed > 0 ||
+                   (whole && (is_request || is_retry || out.cleared > 0)));
     if (run.action == REFILL_TRIM) {
         count_trimmed(m, lane, out.removed);
     } else if (whole && is_request) {
@@ -576,6 +599,9 @@ static bool apply_run(struct refilling *f, struct reader *r)
     (void)lane_advance(lane, run.from, whole ? out.cleared : 0);
     if (topic_key != 0) {
         held_topics_update(session_by_id(m, owner), topic_key);
+    }
+    if (is_retry) {
+        incoming_plan_note(session_by_id(m, owner), topic_key, out.removed);
     }
     resume(m, kind, owner);
     return whole || (isolates(m) && !r->failed);

@@ -1,5 +1,6 @@
 #include "broker/state/backlog/held_plan.h"
 
+#include "broker/state/backlog/incoming_plan.h"
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/queue_ring.h"
 
@@ -84,8 +85,11 @@ void held_plan_grant(struct machine *m, uint64_t session, uint64_t now_ms,
 struct head_size held_plan_room(const struct machine *m,
                                 const struct lane *lane)
 {
-    const struct queue *q = &session_by_id(m, lane->owner)->durable->queue;
-    const struct held_topic *topic =
-        u64map_get(&q->held->by_key, lane->topic_key);
-    return (struct head_size){topic->allowance, BATCH_BYTES};
+    const struct session *s = session_by_id(m, lane->owner);
+    if (held_key_is_incoming(lane->topic_key) &&
+        incoming_plan_is_suspended(m, s)) {
+        return (struct head_size){0};
+    }
+    return (struct head_size){held_topic_at(s, lane->topic_key)->allowance,
+                              BATCH_BYTES};
 }

@@ -12,6 +12,7 @@
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/incoming.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
@@ -108,7 +109,9 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         context.username = p->username;
     }
     struct route_result r =
-        machine_route_new(m, msg, result->id, &context, whole);
+        incoming_applies(m, p)
+            ? incoming_route(m, msg, result->id, context, p->wanted)
+            : machine_route_new(m, msg, result->id, &context, whole);
     result->routed = r.routed;
     result->received = r.received;
     result->only_unretained = r.only_unretained;

@@ -210,6 +210,9 @@ struct command_publish {
     struct bytes address, address_error;
     struct holder_id
         retainer; /* publisher of a retained message, unless delayed */
+    /* Its publisher is the bridge `client_id`: see routing/incoming.h. With it,
+     * `wanted` covers all connected subscribers. Needs BRIDGE_INCOMING_LEVEL. */
+    bool bridged;
 };
 
 /* Is it a delayed or retained message that counts for its publisher? A payment

@@ -5,12 +5,13 @@ enum {
     MISADDRESSED = 1U << 1,
     ONCE = 1U << 2,
     HAS_MOUNT = 1U << 3,
+    BRIDGED = 1U << 4,
     HAS_RETAINER = 1U << 7,
 };
 
 static unsigned flags_of(const struct command_publish *p)
 {
-    return (p->wanted ? WANTED : 0U) |
+    return (p->wanted ? WANTED : 0U) | (p->bridged ? BRIDGED : 0U) |
            (p->address.len > 0 ? MISADDRESSED : 0U) |
            (p->naming.once ? ONCE : 0U) |
            (p->retainer.kind != HOLDER_UNKNOWN ? HAS_RETAINER : 0U) |
@@ -42,6 +43,7 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
     }
     unsigned flags = reader_u8(r);
     p->wanted = (flags & WANTED) != 0;
+    p->bridged = (flags & BRIDGED) != 0;
     if ((flags & MISADDRESSED) != 0) {
         p->address = reader_blob(r);
         p->address_error = reader_blob(r);

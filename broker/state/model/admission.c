@@ -235,6 +235,17 @@ enum backlog_route admission_place_session(const struct machine *m,
     return route(m, &q, message_size(n->body->message), n->accepted);
 }
 
+bool admission_may_store_incoming(const struct machine *m,
+                                  const struct session *s, size_t size)
+{
+    const struct quotas *q = m->quotas;
+    uint64_t max = q->max[QUOTA_BACKLOG];
+    uint64_t percent = max != 0 ? (uint64_t)size * q->page_percent / max : 0;
+    return percent < MARK_DORMANT_AWAITED &&
+           quota_disk_is_ample(q, s->charge.holder,
+                               MARK_DORMANT_AWAITED - (unsigned)percent);
+}
+
 /* ---- groups: the disk */
 
 static bool is_full_at(const struct machine *m, const struct group *g,

@@ -111,5 +111,9 @@ enum backlog_fit admission_fit(const struct machine *m, const struct group *g,
 bool admission_is_nearly_full(const struct machine *m, const struct group *g);
 /* Is there disk space to which this group may move blocked jobs? */
 bool admission_may_shelve(const struct machine *m, const struct group *g);
+/* May this session store a further incoming message of a bridge? That must not
+ * cost a dead letter. */
+bool admission_may_store_incoming(const struct machine *m,
+                                  const struct session *s, size_t size);
 
 #endif

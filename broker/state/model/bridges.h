@@ -1,6 +1,6 @@
 /* Bridges in the state machine. A bridge is a session, and a setting that the
  * leader maintains for it. From BRIDGE_LEVEL on, apply reads that setting's
- * name and flags. Owner: the machine's thread. */
+ * name, flags and session. Owner: the machine's thread. */
 #ifndef BROKER_STATE_MODEL_BRIDGES_H
 #define BROKER_STATE_MODEL_BRIDGES_H
 
@@ -23,6 +23,7 @@ struct bridge_record {
     /* Likewise: the outgoing filters at the last connect. The mark is a digest
      * of the remote filter that has their retained values, or 0 if none has. */
     struct bytes destinations;
+    uint64_t session; /* the id of its local session, which may be unlogged */
 };
 
 struct bridge_filter {
@@ -65,6 +66,27 @@ struct bridge_backlog {
 };
 struct bridge_backlog bridge_backlog_of(const struct machine *m,
                                         uint64_t session);
+
+/* The session of the bridge's stored incoming messages (routing/incoming.h), or
+ * NULL. The first function appends its client ID. */
+void bridge_incoming_id(struct buf *out, struct bytes local_id);
+struct session *bridge_incoming_session(const struct machine *m,
+                                        struct bytes local_id);
+/* The inverse: a view of the local client ID of that session's bridge. */
+struct bytes bridge_of_incoming(const struct session *s);
+/* All zero without that session. The views last until the next apply. */
+struct bridge_incoming {
+    struct bytes client_id;
+    uint64_t messages, bytes, topics;
+    uint64_t expired;
+    /* The message that has been refused longest. */
+    uint64_t refused_ms; /* cluster time; 0: none */
+    struct bytes topic;
+    uint32_t payload_len;
+};
+struct bridge_incoming bridge_incoming_of(const struct machine *m,
+                                          struct bytes local_id);
+
 /* Adds the packet ids whose acknowledgement would complete a message. That
  * includes jobs that have timed out. */
 void bridge_add_in_flight(const struct machine *m, uint64_t session,

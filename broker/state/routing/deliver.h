@@ -22,6 +22,7 @@ struct routing {
     /* The session or group that gets the message even if it is full by now,
      * because it had room when the message was accepted; 0: none. */
     uint64_t promised;
+    uint64_t refuser; /* as in struct route_result */
 };
 
 struct body *routing_body(struct routing *r);

@@ -72,7 +72,7 @@ static bool route_retained(struct routing *r,
                            const struct route_context *context)
 {
     struct machine *m = r->m;
-    if (!r->msg->retain) {
+    if (!r->msg->retain || context->was_retained) {
         return true;
     }
     struct bytes topic = message_topic(r->msg);
@@ -88,6 +88,15 @@ static bool route_retained(struct routing *r,
     retained_set(m->retained, r->id, routing_body(r), m->at.index,
                  context->login);
     return true;
+}
+
+void machine_route_retain(struct machine *m, struct message *msg, uint64_t id,
+                          const struct route_context *context)
+{
+    struct routing r = {.m = m, .msg = msg, .id = id};
+    (void)route_retained(&r, context);
+    m->concerned |= msg->retain ? UINT64_MAX : 0;
+    routing_close(&r);
 }
 
 /* ---- groups */
@@ -554,6 +563,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         struct group *g = groups_get(m->groups, m->group_ids[i]);
         met =
             g != NULL && admission_of_limits(m, g, msg, whole) == ADMIT_REFUSE;
+        r->refuser = met ? g->row.key : 0;
     }
     if (met) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
@@ -626,6 +636,22 @@ static bool promise_group(struct routing *r, const struct plan *plan,
     return false;
 }
 
+/* Like promise_queue(), without the promise. An idle consumer accepts even a
+ * message that is too large to wait. */
+static bool finds_room(struct routing *r, const struct plan *plan)
+{
+    for (size_t i = 0; i < plan->groups; i++) {
+        const struct group *g = planned_group(r->m, plan, i);
+        if (g != NULL && g->durable && g->ready.count > 0 &&
+            group_waiting(g) == 0 && groups_gate_admits(r->m->groups, g)) {
+            return true;
+        }
+    }
+    bool found = promise_queue(r, plan);
+    r->promised = 0;
+    return found;
+}
+
 struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       uint64_t id,
                                       const struct route_context *context,
@@ -639,7 +665,9 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (meets_limit(&r, &plan, whole) ||
         (context->needs_group && !promise_group(&r, &plan, &result)) ||
-        (context->step && !promise_queue(&r, &plan))) {
+        (context->step && !promise_queue(&r, &plan)) ||
+        (context->can_wait && !finds_room(&r, &plan))) {
+        result.refuser = r.refuser;
         charge(m, &plan, 0);
         routing_close(&r);
     } else {

@@ -17,7 +17,10 @@ struct route_context {
     /* Of an atomic step, whose outcome must be known at once. It is refused if
      * only full queues match. Otherwise one queue is sure to store it. */
     bool step;
-    /* With `step`: a connected subscriber may get the message instead. */
+    /* It is refused likewise, because its bridge can store it. */
+    bool can_wait;
+    bool was_retained; /* machine_route_retain() has handled its retain flag */
+    /* With `step` or `can_wait`: a connected subscriber may get it instead. */
     bool needs_no_queue;
     bool needs_group;   /* with `step`: that queue must be a durable group */
     bool completes_job; /* with `step` */
@@ -38,6 +41,7 @@ struct route_result {
     bool only_unretained;  /* a limit on retained messages caused `reason` */
     bool lacks_group;      /* refused because of `needs_group` */
     uint32_t fanout_bytes; /* see struct machine_result */
+    uint64_t refuser;      /* the group whose own limit refused it, or 0 */
 };
 
 /* Routes a message whose publisher can still be refused. With `whole`, every
@@ -46,6 +50,9 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       uint64_t id,
                                       const struct route_context *context,
                                       bool whole);
+/* Only sets or deletes the retained value, if the message has that flag. */
+void machine_route_retain(struct machine *m, struct message *msg, uint64_t id,
+                          const struct route_context *context);
 /* Routes a message that was accepted earlier to this group alone. Returns the
  * reason code. */
 uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,

@@ -22,18 +22,23 @@ struct sampling {
     struct buf stalls; /* all bridges share one alarm */
 };
 
+static uint64_t waiting_in(const struct bridge_view *v)
+{
+    return v->backlog.messages + v->incoming.messages;
+}
+
 static void add_leftover(struct findings *out, const struct bridge_view *v)
 {
     struct reader leftovers = reader_of(v->leftovers);
     struct bytes filter = reader_blob(&leftovers);
-    bool is_idle = v->status == NULL && v->backlog.messages == 0;
+    bool is_idle = v->status == NULL && waiting_in(v) == 0;
     struct finding *f = findings_add_as(
         out, ALARM_BRIDGE_REMOVED, is_idle ? SEVERITY_NOTICE : SEVERITY_WARNING,
         v->name,
         "the leader's configuration lacks %s \"%s\", which holds %" PRIu64
         " messages and %s%s",
         v->status == NULL ? "bridge" : "a topic line of bridge",
-        BYTES_TEXT(v->name), v->backlog.messages + v->letters,
+        BYTES_TEXT(v->name), waiting_in(v) + v->letters,
         filter.len > 0 ? "still collects " : "collects no more",
         BYTES_TEXT(filter));
     if (v->kept_by != 0) {
@@ -63,7 +68,7 @@ static void sample_bridge(void *ctx, const struct bridge_view *v)
                    s->stalls.len > 0 ? ", " : "", BYTES_TEXT(v->name),
                    LOG_TEXT(v->status->stall, strlen(v->status->stall)));
     }
-    if (v->kept_by != 0 || (v->status == NULL && v->backlog.messages > 0)) {
+    if (v->kept_by != 0 || (v->status == NULL && waiting_in(v) > 0)) {
         add_leftover(s->out, v);
     }
 }

@@ -62,6 +62,7 @@ void bridge_record_encode(struct buf *out, const struct bridge_record *record)
     buf_add_blob(out, record->filters);
     buf_add_blob(out, record->deletions);
     buf_add_blob(out, record->destinations);
+    buf_add_uvarint(out, record->session);
 }
 
 /* A later version may append fields. */
@@ -78,7 +79,9 @@ static bool decode(struct bridge_record *out, struct bytes value)
     out->deletions = reader_blob(&r);
     out->destinations =
         reader_left(&r) > 0 ? reader_blob(&r) : (struct bytes){0};
-    return !r.failed;
+    bool is_valid = !r.failed;
+    out->session = reader_left(&r) > 0 ? reader_uvarint(&r) : 0;
+    return is_valid;
 }
 
 bool bridge_find(const struct machine *m, struct bytes local_id,
@@ -183,4 +186,52 @@ void bridge_add_in_flight(const struct machine *m, uint64_t session,
 uint64_t bridge_position(const struct machine *m)
 {
     return m->last_id;
+}
+
+/* ---- stored incoming messages */
+
+void bridge_incoming_id(struct buf *out, struct bytes local_id)
+{
+    buf_add_str(out, BRIDGE_INCOMING_PREFIX);
+    buf_add(out, local_id.p, local_id.len);
+}
+
+struct session *bridge_incoming_session(const struct machine *m,
+                                        struct bytes local_id)
+{
+    struct buf id = {0};
+    bridge_incoming_id(&id, local_id);
+    struct session *s = session_by_name(m, buf_bytes(&id));
+    buf_close(&id);
+    return s != NULL && s->durable != NULL ? s : NULL;
+}
+
+struct bytes bridge_of_incoming(const struct session *s)
+{
+    struct reader id = reader_of(session_text(s, SESSION_CLIENT_ID));
+    (void)reader_bytes(&id, sizeof BRIDGE_INCOMING_PREFIX - 1);
+    return reader_bytes(&id, reader_left(&id));
+}
+
+struct bridge_incoming bridge_incoming_of(const struct machine *m,
+                                          struct bytes local_id)
+{
+    const struct session *s = bridge_incoming_session(m, local_id);
+    if (s == NULL) {
+        return (struct bridge_incoming){0};
+    }
+    const struct queue *q = &s->durable->queue;
+    struct bridge_incoming in = {.client_id =
+                                     session_text(s, SESSION_CLIENT_ID),
+                                 .messages = held_count(q),
+                                 .bytes = held_bytes(q),
+                                 .expired = q->dropped};
+    if (q->held != NULL) {
+        const struct held_topic *oldest = held_topic_at(s, q->held->oldest.key);
+        in.topics = q->held->by_key.count;
+        in.refused_ms = oldest != NULL ? oldest->refused_ms : 0;
+        in.topic = buf_bytes(&q->held->oldest.topic);
+        in.payload_len = q->held->oldest.payload_len;
+    }
+    return in;
 }

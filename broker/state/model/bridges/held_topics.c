@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/model/backlog_private.h"
 
 #include <assert.h>
@@ -22,11 +23,21 @@ struct held_topic *held_topic_of(const struct session *s,
     return held != NULL ? u64map_get(&held->by_key, held_key_of(msg)) : NULL;
 }
 
+struct held_topic *held_topic_at(const struct session *s, uint64_t key)
+{
+    const struct held_topics *held = s->durable->queue.held;
+    return held != NULL ? u64map_get(&held->by_key, key) : NULL;
+}
+
+uint64_t held_topics_max(const struct machine *m)
+{
+    return min_u64(HELD_TOPICS_MAX, backlog_key_lanes_max(m));
+}
+
 bool held_topics_have_room(const struct machine *m, const struct session *s)
 {
     const struct held_topics *held = s->durable->queue.held;
-    return held == NULL || (held->by_key.count < HELD_TOPICS_MAX &&
-                            held->by_key.count < backlog_key_lanes_max(m));
+    return held == NULL || held->by_key.count < held_topics_max(m);
 }
 
 static struct held_topic *open_topic(struct queue *q, uint64_t key)
@@ -48,6 +59,18 @@ static struct held_topic *open_topic(struct queue *q, uint64_t key)
 struct lane **held_topics_slot(struct session *s, uint64_t key)
 {
     return &open_topic(&s->durable->queue, key)->lane;
+}
+
+struct held_topic *held_topics_open(struct machine *m, struct session *s,
+                                    uint64_t key)
+{
+    struct held_topic *topic = open_topic(&s->durable->queue, key);
+    assert(topic->lane == NULL);
+    struct lane *lane =
+        lanes_open(m->lanes, LANE_SESSION, s->row.key, &topic->lane);
+    lane->topic_key = key;
+    lane_set_holder(lane, s->charge.holder);
+    return topic;
 }
 
 void held_topics_update(struct session *s, uint64_t key)
@@ -80,11 +103,7 @@ bool held_topics_take(struct machine *m, struct entry *e)
         return false;
     }
     if (topic == NULL) {
-        topic = open_topic(&s->durable->queue, held_key_of(e->body->message));
-        struct lane *lane =
-            lanes_open(m->lanes, LANE_SESSION, s->row.key, &topic->lane);
-        lane->topic_key = topic->key;
-        lane_set_holder(lane, s->charge.holder);
+        topic = held_topics_open(m, s, held_key_of(e->body->message));
     }
     const struct queue_new n = {.body = e->body,
                                 .qos = e->qos,
@@ -151,6 +170,7 @@ void held_topics_close(struct queue *q)
         mem_free(topic_at(it));
     }
     u64map_close(&q->held->by_key);
+    buf_close(&q->held->oldest.topic);
     mem_free(q->held);
     q->held = NULL;
 }

@@ -1,0 +1,201 @@
+#include "broker/state/routing/incoming.h"
+
+#include "base/counter.h"
+#include "base/hash.h"
+#include "base/saturating.h"
+#include "broker/mqtt/bridge_names.h"
+#include "broker/state/model/admission.h"
+#include "broker/state/model/bridges.h"
+#include "broker/state/model/held_topics.h"
+
+#include <assert.h>
+
+#define BACK_OFF_MAX_MS 5000U
+
+/* ---- keys; they are stored, so they must never change */
+
+static uint64_t key_of(uint64_t hash)
+{
+    return hash << 2 | 2;
+}
+
+static uint64_t topic_key(const struct message *msg)
+{
+    return key_of(held_key_of(msg));
+}
+
+/* Each topic may be used only once, as orders/ID is. So when lanes get short,
+ * the topics that have the same durable receivers share one. Those are refused
+ * together anyway. A filter's oldest session stands for all of its sessions. */
+static uint64_t receivers_key(struct machine *m, const struct message *msg)
+{
+    size_t groups = machine_route_match(m, message_topic(msg));
+    uint64_t sum = 0;
+    for (size_t i = 0; i < groups; i++) {
+        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+        sum += g != NULL && g->durable ? hash_u64(g->row.key) : 0;
+    }
+    for (size_t i = 0; i < m->matches.count; i++) {
+        const struct filter *f = filter_node_value(m->matches.nodes[i]);
+        if (f->durable > 0) {
+            const struct subscription *first = ordered_nth(&f->subs, 0);
+            sum += hash_u64(first->session->row.key);
+        }
+    }
+    return key_of(sum);
+}
+
+/* ---- storing */
+
+/* The lane that may have earlier messages of this topic, or NULL. */
+static struct held_topic *find_lane(struct machine *m, const struct session *s,
+                                    const struct message *msg)
+{
+    if (s == NULL || s->durable->queue.held == NULL) {
+        return NULL;
+    }
+    struct held_topic *own = held_topic_at(s, topic_key(msg));
+    return own != NULL ? own : held_topic_at(s, receivers_key(m, msg));
+}
+
+static struct held_topic *open_lane(struct machine *m, struct session *s,
+                                    const struct message *msg)
+{
+    const struct held_topics *held = s->durable->queue.held;
+    bool shares = held != NULL && held->by_key.count >= held_topics_max(m) / 2;
+    return held_topics_open(m, s,
+                            shares ? receivers_key(m, msg) : topic_key(msg));
+}
+
+/* NULL if the leader has not recorded the bridge, and so would not retry. */
+static struct session *open_session(struct machine *m, struct bytes local_id)
+{
+    struct bridge_record record;
+    struct session *s = NULL;
+    struct buf id = {0};
+    bridge_incoming_id(&id, local_id);
+    if (bridge_find(m, local_id, &record) &&
+        session_by_name(m, buf_bytes(&id)) == NULL) {
+        s = session_register(m, machine_new_id(m), true, buf_bytes(&id));
+        session_set(
+            m, s,
+            &(struct command_open){.username = bytes_str(BRIDGE_USERNAME),
+                                   .expiry_s = MACHINE_EXPIRY_NEVER,
+                                   .version = MQTT_5_0});
+        s->disconnected_ms = m->at.stamp_ms;
+        s->durable->end_ms = MACHINE_NEVER;
+    }
+    buf_close(&id);
+    return s;
+}
+
+/* `topic` is NULL if the message needs a new lane. */
+static bool can_store(const struct machine *m, const struct session *s,
+                      const struct held_topic *topic, const struct message *msg)
+{
+    bool is_deleted = s->durable->end_ms != MACHINE_NEVER;
+    return !is_deleted &&
+           admission_may_store_incoming(m, s, message_size(msg)) &&
+           (topic != NULL ? lane_span(topic->lane) < LANE_COUNT_MAX
+                          : held_topics_have_room(m, s));
+}
+
+/* It changes no replicated state. */
+static void note_refusal(const struct machine *m, const struct session *s,
+                         struct held_topic *topic, const struct message *msg,
+                         uint64_t refuser)
+{
+    struct held_topics *held = s->durable->queue.held;
+    uint64_t now_ms = m->at.stamp_ms;
+    topic->refused_ms = topic->refused_ms != 0 ? topic->refused_ms : now_ms;
+    topic->due_ms =
+        now_ms + min_u64(now_ms - topic->refused_ms, BACK_OFF_MAX_MS);
+    topic->refuser = refuser;
+    topic->refused_size = message_size(msg);
+    const struct held_topic *oldest = held_topic_at(s, held->oldest.key);
+    if (oldest == NULL || oldest->refused_ms == 0 ||
+        oldest->refused_ms >= topic->refused_ms) {
+        struct bytes name = message_topic(msg);
+        held->oldest.key = topic->key;
+        held->oldest.payload_len = msg->payload_len;
+        buf_clear(&held->oldest.topic);
+        buf_add(&held->oldest.topic, name.p, name.len);
+    }
+}
+
+struct route_result incoming_route(struct machine *m, struct message *msg,
+                                   uint64_t id, struct route_context context,
+                                   bool is_wanted)
+{
+    struct session *s = bridge_incoming_session(m, context.publisher);
+    struct held_topic *topic = find_lane(m, s, msg);
+    struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
+    if (topic == NULL) {
+        context.can_wait = !is_wanted;
+        result = machine_route_new(m, msg, id, &context, false);
+    }
+    if (result.routed) {
+        return result;
+    }
+    s = s != NULL ? s : open_session(m, context.publisher);
+    if (s == NULL || !can_store(m, s, topic, msg)) {
+        return result;
+    }
+    if (topic == NULL) {
+        topic = open_lane(m, s, msg);
+        note_refusal(m, s, topic, msg, result.refuser);
+    }
+    const struct lane_record record = {
+        .id = id, .time_ms = msg->expires_ms, .message = message_parts_of(msg)};
+    backlog_append(m, topic->lane, &record);
+    held_topics_update(s, topic->key);
+    machine_route_retain(m, msg, machine_new_id(m), &context);
+    return (struct route_result){.routed = true, .received = true};
+}
+
+/* ---- retrying */
+
+/* Has a retained value passed this message, instead of waiting after it? With
+ * its flag, the message would replace that value beyond a further bridge. */
+static bool is_overtaken(const struct machine *m,
+                         const struct message_parts *stored)
+{
+    const struct retained_item *item = retained_get(m->retained, stored->topic);
+    if (item == NULL) {
+        return stored->payload.len > 0;
+    }
+    const struct message *value = item->body->message;
+    return value->origin != stored->origin || value->qos == 0;
+}
+
+bool incoming_retry(struct machine *m, const struct lane *lane,
+                    const struct lane_record *record, bool is_wanted)
+{
+    struct session *s = session_by_id(m, lane->owner);
+    struct held_topic *topic = held_topic_at(s, lane->topic_key);
+    struct message_parts parts = record->message;
+    assert(topic != NULL && held_key_is_incoming(topic->key));
+    if (parts.expires_ms != 0 && parts.expires_ms <= m->at.stamp_ms) {
+        machine_session_dropped(m, s, COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
+        return true;
+    }
+    const struct route_context context = {.publisher = bridge_of_incoming(s),
+                                          .can_wait = true,
+                                          .was_retained = true,
+                                          .needs_no_queue = is_wanted};
+    struct bridge_record bridge;
+    (void)bridge_find(m, context.publisher, &bridge);
+    parts.retain = parts.retain && !is_overtaken(m, &parts);
+    parts.origin = bridge.session; /* for No Local; a clean session changes */
+    parts.published_ms = m->at.stamp_ms;
+    struct message *msg = message_create(&parts);
+    const struct route_result result =
+        machine_route_new(m, msg, machine_new_id(m), &context, false);
+    if (result.routed) {
+        topic->refused_ms = 0;
+    } else {
+        note_refusal(m, s, topic, msg, result.refuser);
+    }
+    message_unref(msg);
+    return result.routed;
+}
