@@ -44,6 +44,7 @@
     X(PACKETS_AUTH_RECEIVED, "packets.auth.received")                          \
     X(PACKETS_MALFORMED, "packets.malformed")                                  \
     X(MESSAGES_RECEIVED, "messages.received")                                  \
+    X(MESSAGES_ACCEPTED, "messages.accepted")                                  \
     X(PAYLOAD_BYTES_RECEIVED, "messages.received.bytes")                       \
     X(PAYLOAD_BYTES_SENT, "messages.sent.bytes")                               \
     X(MESSAGES_SENT, "messages.sent")                                          \

@@ -27,7 +27,7 @@ function speeds(before, now) {
     return [
       node.node,
       same ? {
-        received: went("messages.received"),
+        received: went("messages.accepted" in old ? "messages.accepted" : "messages.received"),
         sent: went("messages.sent"),
         dropped: went("messages.dropped") + went("delivery.dropped"),
       } :

@@ -265,6 +265,7 @@ static void scheduled(struct request *q, struct job *j)
                        has(q, "cron") ? ", and that all nodes are upgraded"
                                       : "");
     } else {
+        counter_add(COUNTER_MESSAGES_ACCEPTED, 1);
         counter_add(COUNTER_MESSAGES_PUBLISH, 1);
         counter_add(COUNTER_MESSAGES_PERSISTED, 1);
         counter_add(COUNTER_MESSAGES_DELAYED, 1);

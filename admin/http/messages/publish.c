@@ -476,6 +476,7 @@ static void published(struct request *q, struct job *j)
         json_object_set_new(answer, "reason", json_string(s->cause));
     }
     api_step_put_state(answer, (enum timeout_state)s->timeout_state);
+    counter_add(COUNTER_MESSAGES_ACCEPTED, http < 300 && !s->duplicate);
     settle(q, s->number, http, answer);
 }
 

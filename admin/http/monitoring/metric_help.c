@@ -192,6 +192,8 @@ static const struct {
     {"mesh.received", "Messages received directly from other nodes."},
     {"mesh.resent", "Messages sent to another node again after a reconnect."},
     {"mesh.sent", "Messages sent directly to other nodes."},
+    {"messages.accepted",
+     "Messages accepted over MQTT or HTTP, without duplicates."},
     {"messages.acked", "Deliveries acknowledged by subscribers."},
     {"messages.delayed", "Delayed messages received."},
     {"messages.delayed.cancelled", "Delayed messages cancelled."},

@@ -17,7 +17,7 @@
 void metrics_sample(struct http *h)
 {
     uint64_t *s = h->samples[h->sample_count++ % SAMPLES];
-    s[SAMPLED_RECEIVED] = counter_sum(COUNTER_MESSAGES_RECEIVED);
+    s[SAMPLED_RECEIVED] = counter_sum(COUNTER_MESSAGES_ACCEPTED);
     s[SAMPLED_SENT] = counter_sum(COUNTER_MESSAGES_SENT);
     s[SAMPLED_DROPPED] = counter_sum(COUNTER_MESSAGES_DROPPED) +
                          counter_sum(COUNTER_DELIVERY_DROPPED);

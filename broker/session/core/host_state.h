@@ -103,7 +103,7 @@ struct host_state {
     /* counted per packet, given to the counters at the flush */
     uint64_t payload_received, payload_sent; /* bytes */
     uint64_t received[3], sent[3], acked, delivered, pubacks_sent;
-    uint64_t pubacks_received;
+    uint64_t pubacks_received, accepted;
 };
 
 static inline struct host_state *host_state(const struct session_host *h)

@@ -132,9 +132,11 @@ static void count_messages(struct session_host *h)
     counter_add(COUNTER_PACKETS_PUBACK_RECEIVED, st->pubacks_received);
     counter_add(COUNTER_PACKETS_PUBACK_SENT, st->pubacks_sent);
     counter_add(COUNTER_MESSAGES_ACKED, st->acked);
+    counter_add(COUNTER_MESSAGES_ACCEPTED, st->accepted);
     st->pubacks_received = 0;
     st->pubacks_sent = 0;
     st->acked = 0;
+    st->accepted = 0;
 }
 
 /* Clients that may send again. */

@@ -168,6 +168,18 @@ name_tenant(struct session *s, const struct exchange_batch *b, uint32_t i)
     }
 }
 
+/* Of a batch's commands, only those with a message get an id. */
+static void count_accepted(const struct exchange_batch *b)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < b->count; i++) {
+        const struct exchange_result *r = &b->results[i];
+        count += r->id != 0 && !r->duplicate && !r->missed &&
+                 (r->reason < REASON_UNSPECIFIED || r->only_unretained);
+    }
+    counter_add(COUNTER_MESSAGES_ACCEPTED, count);
+}
+
 void batch_back(struct session_host *h, struct exchange_batch *b)
 {
     assert(h->batch_bytes_in_flight >= b->commands.len);
@@ -177,6 +189,7 @@ void batch_back(struct session_host *h, struct exchange_batch *b)
         batch_lost(h, b);
     } else {
         latency_add(LATENCY_COMMIT, b->sent_ms, h->now_ms);
+        count_accepted(b);
         for (uint32_t i = 0; i < b->count; i++) {
             struct session *s = session_by_conn(h, b->waiters[i].conn);
             if (s != NULL && s->state == SESSION_CONNECTED) {

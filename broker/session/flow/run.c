@@ -233,6 +233,7 @@ size_t run_take(struct session *s, struct bytes in, int *taken)
         return 0;
     }
     st->received[0] += r.count;
+    st->accepted += r.count;
     st->payload_received += r.payload;
     s->publisher->messages += r.count;
     s->received_packets += r.count;

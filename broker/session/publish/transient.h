@@ -125,6 +125,7 @@ static inline int publish_transient(struct publishing *w,
         return hold_session(s, HOLD_MESH, TAKEN_NOT);
     }
     count_received(w);
+    host_state(h)->accepted++;
     begin_qos2(w);
     backpressure_begin(s);
     bool found = route_here(w, &m, match, waiter) || nodes != 0;
