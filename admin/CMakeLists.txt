@@ -7,7 +7,7 @@ file(GLOB_RECURSE client_sources CONFIGURE_DEPENDS avocetctl/*.c import/*.c)
 # JSON and URL helpers that the server and the client share.
 add_library(admin_json STATIC ${json_sources}
   ${PROJECT_SOURCE_DIR}/plugins/kit/rights_json.c)
-target_link_libraries(admin_json PUBLIC plugins base PkgConfig::JANSSON OpenSSL::Crypto)
+target_link_libraries(admin_json PUBLIC plugins sink_common base PkgConfig::JANSSON OpenSSL::Crypto)
 
 # avocetctl without main(). It needs libcurl, so the daemon must not link it.
 list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/cli/avocetctl.c)

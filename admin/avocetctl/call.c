@@ -5,6 +5,7 @@
 #include "admin/json/text.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "plugins/sinks/common/decimals.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -128,8 +129,9 @@ int control_look(const struct control *c, const char *path,
 
 void control_print_json(const json_t *body)
 {
-    (void)json_dumpf(body, stdout, JSON_INDENT(2) | JSON_ENCODE_ANY);
-    (void)fputc('\n', stdout);
+    char *text = decimals_dump(body, JSON_INDENT(2) | JSON_ENCODE_ANY);
+    (void)puts(text != NULL ? text : "");
+    mem_free(text);
 }
 
 void control_print_rows(const struct control *c, const json_t *body,

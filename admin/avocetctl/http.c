@@ -376,19 +376,25 @@ static int exchange(struct transfer *t, struct api_reply *out, char *error)
 
 /* ---- interface */
 
-int api_call(const struct api *api, const char *method, const char *path,
-             json_t *body, struct api_reply *out, char *error)
+int api_call_text(const struct api *api, const char *method, const char *path,
+                  const char *text, struct api_reply *out, char *error)
 {
-    char *text = json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY);
     struct transfer t = {.api = api,
                          .method = method,
                          .path = path,
                          .type = text != NULL ? "application/json" : NULL,
                          .content = bytes_str(text)};
+    return exchange(&t, out, error);
+}
+
+int api_call(const struct api *api, const char *method, const char *path,
+             json_t *body, struct api_reply *out, char *error)
+{
+    char *text = json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY);
     json_decref(body);
-    int rc = exchange(&t, out, error);
+    int rc = api_call_text(api, method, path, text, out, error);
     if (text != NULL) {
-        explicit_bzero(text, t.content.len);
+        explicit_bzero(text, strlen(text));
     }
     free(text);
     return rc;

@@ -39,6 +39,9 @@ bool api_address(const char *url, struct node_address *out);
  * (API_ERROR_SIZE) if no complete response arrived. */
 int api_call(const struct api *api, const char *method, const char *path,
              json_t *body, struct api_reply *out, char *error);
+/* Like api_call(), with a body that is JSON text already. */
+int api_call_text(const struct api *api, const char *method, const char *path,
+                  const char *text, struct api_reply *out, char *error);
 /* Like api_call(), but POSTs `data` with the given media type. */
 int api_upload(const struct api *api, const char *path, const char *type,
                struct bytes data, struct api_reply *out, char *error);

@@ -154,11 +154,23 @@ static int print_raw(struct bytes body)
     return DONE;
 }
 
+/* Parsing the body would round its numbers. */
+static int call_verbatim(const struct control *c, const char *method,
+                         const char *path, const char *body,
+                         struct api_reply *out)
+{
+    char error[API_ERROR_SIZE];
+    if (api_call_text(&c->api, method, path, body, out, error) != 0) {
+        (void)control_error("%s", error);
+        return UNREACHABLE;
+    }
+    return control_check(c, out);
+}
+
 int call_any(const struct control *c)
 {
     const char *method = c->words[0];
     json_error_t error;
-    json_t *body = NULL;
     if (method[strspn(method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ")] != '\0') {
         return control_usage(
             "invalid method '%s'; use GET, POST, PUT or DELETE", method);
@@ -167,14 +179,16 @@ int call_any(const struct control *c)
         return control_usage("the path must start with '/', as in /topics");
     }
     if (c->count == 3) {
-        body = json_loads(c->words[2], JSON_DECODE_ANY, &error);
+        json_t *body = json_loads(c->words[2], JSON_DECODE_ANY, &error);
         if (body == NULL) {
             return control_usage("the body is not valid JSON: %s", error.text);
         }
+        json_decref(body);
     }
     struct api_reply r;
     char *path = encode_path(c->words[1]);
-    int rc = control_call(c, method, path, body, &r);
+    int rc = c->count == 3 ? call_verbatim(c, method, path, c->words[2], &r)
+                           : control_call(c, method, path, NULL, &r);
     /* A bulk request that fails has a result for each item. */
     if (rc == DONE ? r.body != NULL : json_is_array(r.body)) {
         control_print_json(r.body);

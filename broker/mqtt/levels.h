@@ -162,5 +162,7 @@
 #define TENANT_TOPICS_LEVEL 6U
 /* A bridge stores the incoming messages that a full queue refuses. */
 #define BRIDGE_INCOMING_LEVEL 6U
+/* A payment can be recognized by another text than its payload. */
+#define COMPARED_PAYLOAD_LEVEL 6U
 
 #endif

@@ -1,5 +1,6 @@
 #include "broker/mqtt/step.h"
 
+#include "base/hash.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/schedule.h"
@@ -314,4 +315,9 @@ bool step_put_relayed(struct buf *out, struct bytes list)
         }
     }
     return true;
+}
+
+uint64_t step_payload_digest(struct bytes key, struct bytes payload)
+{
+    return hash_stable(hash_stable(0, key.p, key.len), payload.p, payload.len);
 }

@@ -109,4 +109,7 @@ struct bytes step_key_of(struct bytes list);
  * relayed. */
 bool step_put_relayed(struct buf *out, struct bytes list);
 
+/* Part of a stored settlement, so it must never change. */
+uint64_t step_payload_digest(struct bytes key, struct bytes payload);
+
 #endif

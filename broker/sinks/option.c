@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/units.h"
+#include "plugins/sinks/common/decimals.h"
 
 #include <stdbool.h>
 #include <stdlib.h>
@@ -105,7 +106,7 @@ static void make_body_text(json_t *options)
 {
     const json_t *body = json_object_get(options, "body");
     if (json_is_object(body)) {
-        char *text = json_dumps(body, JSON_COMPACT);
+        char *text = decimals_dump(body, JSON_COMPACT);
         (void)json_object_set_new(options, "body", json_string(text));
         mem_free(text);
     }

@@ -5,7 +5,9 @@
 #include "admin/avocetctl/import/console.h"
 #include "admin/avocetctl/tenants/lost_access.h"
 #include "admin/json/reply.h"
+#include "base/mem.h"
 #include "broker/mqtt/levels.h"
+#include "plugins/sinks/common/decimals.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -147,7 +149,9 @@ static void print_value(char sign, const char *field, const json_t *value)
 {
     if (value != NULL) {
         printf("  %c %s: ", sign, field);
-        (void)json_dumpf(value, stdout, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
+        char *text = decimals_dump(value, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
+        (void)fputs(text != NULL ? text : "", stdout);
+        mem_free(text);
         putchar('\n');
     }
 }

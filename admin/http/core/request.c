@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
+#include "plugins/sinks/common/decimals.h"
 
 #include <assert.h>
 #include <event2/buffer.h>
@@ -104,6 +105,7 @@ void request_destroy(struct request *q)
         mem_free(q->state);
     }
     json_decref(q->body);
+    json_decref(q->rounded_payloads);
     json_decref(q->peer_warnings);
     mem_free(q->token);
     query_close(&q->query);
@@ -317,6 +319,12 @@ static int add_text(const char *p, size_t len, void *ctx)
 /* Jansson writes token by token, which is slow with an evbuffer. */
 static void add_json(struct evbuffer *out, const json_t *value)
 {
+    if (decimals_occur_in(value)) {
+        char *text = decimals_dump(value, JSON_COMPACT | JSON_ENCODE_ANY);
+        (void)evbuffer_add(out, text, bytes_str(text).len);
+        mem_free(text);
+        return;
+    }
     struct json_output o;
     o.to = out;
     o.len = 0;

@@ -62,6 +62,7 @@ struct request {
     const struct route *route;
     enum freshness freshness;
     json_t *body;    /* NULL: none */
+    json_t *rounded_payloads; /* see validate/payloads.h; may be NULL */
     const char *unenforced; /* see request_warn_unenforced() */
     /* A bulk deletion has begun, and has deleted so many. For the audit log. */
     bool deletes;

@@ -6,6 +6,7 @@
 #include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/open_routes.h"
 #include "admin/http/dispatch/scope.h"
+#include "admin/http/validate/payloads.h"
 #include "admin/http/validate/validate.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
@@ -62,6 +63,8 @@ static bool parse_json(struct request *q, struct bytes text)
         request_error(q, 400, "BAD_REQUEST",
                       "request body is not valid JSON: line %d, column %d: %s",
                       error.line, error.column, json_error_cause(&error));
+    } else if ((q->route->flags & ROUTE_LARGE) != 0) { /* it publishes */
+        q->rounded_payloads = payloads_keep_decimals(q->body, text);
     }
     return q->body != NULL;
 }

@@ -490,6 +490,22 @@ static void count_message(const struct command_publish *p)
                 p->message.retain && p->message.payload.len > 0);
 }
 
+/* Earlier versions rounded the numbers of a payload, and have remembered their
+ * payments by that text. A repeat must match it, whichever node receives it. */
+static void compare_as_rounded(const struct request *q, struct api_message *m)
+{
+    struct command_publish *p = &m->command.publish;
+    struct bytes exact = p->message.payload;
+    const char *rounded = json_string_value(json_object_getn(
+        q->rounded_payloads, (const char *)exact.p, exact.len));
+    if (rounded != NULL && q->http->status.level >= COMPARED_PAYLOAD_LEVEL) {
+        p->payload_digest =
+            step_payload_digest(m->step.request.key, bytes_str(rounded));
+    } else if (rounded != NULL) {
+        p->message.payload = bytes_str(rounded);
+    }
+}
+
 /* Each caller is a publisher of its own, which waits for no other's fan-outs.
  * For a delayed message the name would ask for a client's permissions, so
  * `listener` names its owner; versions without owners ignore that field. */
@@ -501,6 +517,9 @@ static void submit(struct request *q, struct api_message *m, size_t number)
     if (!step_is_empty(&m->step.request)) {
         step_describe(c, &m->step.request,
                       (struct delayed_owner){true, buf_bytes(&caller)});
+    }
+    if (m->step.request.cancel.len > 0) {
+        compare_as_rounded(q, m);
     }
     if (c->publish.delayed) {
         c->publish.listener = buf_bytes(&caller);

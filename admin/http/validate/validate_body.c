@@ -1,4 +1,5 @@
 /* Validation of JSON request bodies; see validate.h. */
+#include "admin/http/validate/payloads.h"
 #include "admin/http/validate/validate_common.h"
 #include "admin/json/reply.h"
 #include "base/log.h"
@@ -42,22 +43,6 @@ static const char *type_name(const json_t *value)
     return names[json_typeof(value)];
 }
 
-/* Compact JSON text, with 0.1 written as 0.1 whenever that loses nothing. */
-static json_t *serialize(const json_t *value)
-{
-    const size_t flags = JSON_COMPACT | JSON_ENCODE_ANY;
-    char *text = json_dumps(value, flags | JSON_REAL_PRECISION(15));
-    json_t *again = json_loads(text, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
-    if (!json_equal(value, again)) {
-        mem_free(text);
-        text = json_dumps(value, flags);
-    }
-    json_t *string = json_string(text);
-    json_decref(again);
-    mem_free(text);
-    return string;
-}
-
 /* The text that a scalar is compared and converted by: 1.0 is "1". NULL for
  * other values. */
 static json_t *spelling(json_t *value)
@@ -71,7 +56,7 @@ static json_t *spelling(json_t *value)
         !(real > (double)(json_int_t)real)) {
         return json_sprintf("%lld", (long long)real);
     }
-    return json_is_integer(value) || json_is_boolean(value) ? serialize(value)
+    return json_is_integer(value) || json_is_boolean(value) ? payload_serialize(value)
                                                             : NULL;
 }
 
@@ -107,7 +92,7 @@ static json_t *convert(const json_t *schema, json_t *value)
         return json_incref(value);
     }
     if (flag(schema, "x-serialize")) {
-        return serialize(value);
+        return payload_serialize(value);
     }
     json_t *text = spelling(value);
     json_t *converted = text == NULL ? NULL : convert_text(schema, value, text);
@@ -128,7 +113,7 @@ static void fail_value(struct context *c, const json_t *schema,
         struct bytes text = string_bytes(value);
         buf_printf(&shown, "\"%s\"", LOG_TEXT(text.p, text.len));
     } else {
-        json_t *text = serialize(value);
+        json_t *text = payload_serialize(value);
         buf_add_str(&shown, json_string_value(text));
         json_decref(text);
     }

@@ -213,6 +213,9 @@ struct command_publish {
     /* Its publisher is the bridge `client_id`: see routing/incoming.h. With it,
      * `wanted` covers all connected subscribers. Needs BRIDGE_INCOMING_LEVEL. */
     bool bridged;
+    /* Unless 0, it replaces step_payload_digest() of the message when payments
+     * are compared. Needs COMPARED_PAYLOAD_LEVEL. */
+    uint64_t payload_digest;
 };
 
 /* Is it a delayed or retained message that counts for its publisher? A payment

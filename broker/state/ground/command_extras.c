@@ -6,6 +6,7 @@ enum {
     ONCE = 1U << 2,
     HAS_MOUNT = 1U << 3,
     BRIDGED = 1U << 4,
+    HAS_DIGEST = 1U << 5,
     HAS_RETAINER = 1U << 7,
 };
 
@@ -13,6 +14,7 @@ static unsigned flags_of(const struct command_publish *p)
 {
     return (p->wanted ? WANTED : 0U) | (p->bridged ? BRIDGED : 0U) |
            (p->address.len > 0 ? MISADDRESSED : 0U) |
+           (p->payload_digest != 0 ? HAS_DIGEST : 0U) |
            (p->naming.once ? ONCE : 0U) |
            (p->retainer.kind != HOLDER_UNKNOWN ? HAS_RETAINER : 0U) |
            (p->naming.has_mount ? HAS_MOUNT : 0U);
@@ -33,6 +35,9 @@ void command_extras_encode(struct buf *out, const struct command_publish *p)
     }
     if ((flags & HAS_MOUNT) != 0) {
         buf_add_uvarint(out, p->naming.mount_len);
+    }
+    if ((flags & HAS_DIGEST) != 0) {
+        buf_add_u64(out, p->payload_digest);
     }
 }
 
@@ -55,6 +60,7 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
     p->naming.has_mount = (flags & HAS_MOUNT) != 0;
     uint64_t mount_len = p->naming.has_mount ? reader_uvarint(r) : 0;
     p->naming.mount_len = (uint16_t)mount_len;
+    p->payload_digest = (flags & HAS_DIGEST) != 0 ? reader_u64(r) : 0;
     r->failed |= mount_len > p->message.topic.len || mount_len > UINT16_MAX;
     r->failed |= flags == 0 || flags != flags_of(p);
 }

@@ -115,14 +115,18 @@ uint64_t timeout_schedule_fingerprint(const struct command_publish *p)
     return p->delay_absolute ? fingerprint_at(&p->message, p->delay) : 0;
 }
 
-static uint64_t settlement_fingerprint(const struct message_parts *message)
+static uint64_t settlement_fingerprint(const struct machine *m,
+                                       const struct command_publish *p)
 {
+    const struct message_parts *message = &p->message;
     struct bytes key = step_key_of(message->properties);
     if (key.len == 0) {
         return 0;
     }
-    uint64_t content = hash_stable(hash_stable(0, key.p, key.len),
-                                   message->payload.p, message->payload.len);
+    uint64_t content =
+        p->payload_digest != 0 && machine_level(m) >= COMPARED_PAYLOAD_LEVEL
+            ? p->payload_digest
+            : step_payload_digest(key, message->payload);
     return (timeout_key_fingerprint(message) & SETTLED_TOPIC_MASK) |
            (content & ENDED_KEY_MASK & ~SETTLED_TOPIC_MASK);
 }
@@ -162,7 +166,7 @@ enum settlement timeout_settlement(const struct machine *m,
     if (stored == 0) {
         return SETTLEMENT_OTHER;
     }
-    uint64_t difference = stored ^ settlement_fingerprint(&p->message);
+    uint64_t difference = stored ^ settlement_fingerprint(m, p);
     if ((difference & SETTLED_TOPIC_MASK) == 0) {
         return SETTLEMENT_SAME;
     }
@@ -178,7 +182,7 @@ bool timeout_settlement_repeats(const struct machine *m,
         return false;
     }
     const struct timeout_name n = timeout_name_of_step(p);
-    uint64_t fingerprint = settlement_fingerprint(&p->message);
+    uint64_t fingerprint = settlement_fingerprint(m, p);
     struct delayed_owner peers[TENANT_MEMBERS_MAX];
     size_t count = tenant_peers(m, n.owner, peers);
     for (size_t i = 0; i < count; i++) {
@@ -244,7 +248,7 @@ void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
         end.schedule = fingerprint_at(&v->message, v->due_ms);
     }
     bool by_step = by != NULL && state == TIMEOUT_SETTLED;
-    end.settled_by = by_step ? settlement_fingerprint(&by->message) : 0;
+    end.settled_by = by_step ? settlement_fingerprint(m, by) : 0;
     put_end(m, &e->name, e->digest, end);
     /* The caller must find the end of a name that it reached elsewhere. */
     if (by != NULL && (by->naming.mount_len != v->mount_len ||

@@ -1,11 +1,11 @@
 #include "plugins/sinks/common/body.h"
 
+#include "plugins/sinks/common/decimals.h"
 #include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/common/quote.h"
 #include "plugins/sinks/common/result.h"
 
 #include <assert.h>
-#include <float.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -112,24 +112,12 @@ const char *sink_body_content_type(const struct sink_body *body)
 
 /* ---- writing */
 
-/* Jansson would write 0.1 as 0.10000000000000001. */
-static void write_real(struct buf *out, double value)
-{
-    char text[32];
-    int digits = DBL_DIG;
-    do {
-        (void)snprintf(text, sizeof text, "%.*g", digits++, value);
-    } while (digits <= DBL_DECIMAL_DIG && strtod(text, NULL) != value);
-    buf_add_str(out, text);
-    buf_add_str(out, strpbrk(text, ".e") == NULL ? ".0" : "");
-}
-
 static void write_constant(struct buf *out, const json_t *node)
 {
     if (json_is_integer(node)) {
         buf_printf(out, "%" JSON_INTEGER_FORMAT, json_integer_value(node));
     } else if (json_is_real(node)) {
-        write_real(out, json_real_value(node));
+        decimals_write(out, json_real_value(node));
     } else {
         buf_add_str(out, json_is_null(node)   ? "null"
                          : json_is_true(node) ? "true"

@@ -1,5 +1,6 @@
 #include "plugins/sinks/common/payload.h"
 
+#include "plugins/sinks/common/decimals.h"
 #include "plugins/sinks/common/number.h"
 #include "plugins/sinks/common/quote.h"
 #include "plugins/sinks/common/result.h"
@@ -9,15 +10,6 @@
 #define INDEX_DIGITS_MAX 9u
 
 /* ---- parsing */
-
-/* `at` is the opening quote. Returns the position after the closing one. */
-static size_t skip_string(struct bytes text, size_t at)
-{
-    for (at++; at < text.len && text.p[at] != '"'; at++) {
-        at += text.p[at] == '\\' ? 1 : 0;
-    }
-    return at < text.len ? at + 1 : text.len;
-}
 
 static int check_limits(struct bytes text, char *error)
 {
@@ -32,7 +24,7 @@ static int check_limits(struct bytes text, char *error)
     for (size_t at = 0; at < text.len;) {
         uint8_t c = text.p[at];
         bool opens = c == '[' || c == '{';
-        at = c == '"' ? skip_string(text, at) : at + 1;
+        at = c == '"' ? decimals_skip_string(text, at) : at + 1;
         depth -= depth > 0 && (c == ']' || c == '}') ? 1 : 0;
         if (opens && ++depth > SINK_PAYLOAD_DEPTH_MAX) {
             return sink_error(error,
@@ -50,54 +42,21 @@ static int check_limits(struct bytes text, char *error)
     return 0;
 }
 
-/* The spaces keep it apart from a malformed neighbour, as in "01" or "1.". */
-static void add_offset(struct buf *out, size_t offset, size_t length)
-{
-    char text[24];
-    char *start = text + sizeof text;
-    *--start = ' ';
-    do {
-        *--start = (char)('0' + offset % 10);
-        offset /= 10;
-    } while (offset > 0);
-    *--start = ' ';
-    buf_add(out, start, (size_t)(text + sizeof text - start));
-}
-
 /* Keeps the length, and with it the position of an error. */
-static void add_zero(struct buf *out, size_t offset, size_t length)
+static void add_zero(struct buf *out, struct bytes number, const void *ctx)
 {
     buf_add_u8(out, '0');
-    memset(buf_reserve(out, length), ' ', length - 1);
-    out->len += length - 1;
+    memset(buf_reserve(out, number.len), ' ', number.len - 1);
+    out->len += number.len - 1;
 }
 
-static json_t *load(struct bytes text,
-                    void (*replace)(struct buf *, size_t, size_t),
-                    json_error_t *failure)
+static void locate_error(struct bytes text, json_error_t *failure)
 {
     struct buf copy = {0};
-    size_t copied = 0;
-    (void)buf_reserve(&copy, text.len);
-    for (size_t at = 0; at < text.len;) {
-        size_t length =
-            sink_number_length(bytes_of(text.p + at, text.len - at));
-        if (length > 0) {
-            buf_add(&copy, text.p + copied, at - copied);
-            replace(&copy, at, length);
-            at += length;
-            copied = at;
-        } else {
-            at = text.p[at] == '"' ? skip_string(text, at) : at + 1;
-        }
-    }
-    if (copied < text.len) {
-        buf_add(&copy, text.p + copied, text.len - copied);
-    }
-    json_t *root = json_loadb((const char *)copy.data, copy.len,
-                              JSON_DECODE_ANY | JSON_ALLOW_NUL, failure);
+    decimals_rewrite(&copy, text, add_zero, NULL);
+    json_decref(json_loadb((const char *)copy.data, copy.len,
+                           JSON_DECODE_ANY | JSON_ALLOW_NUL, failure));
     buf_close(&copy);
-    return root;
 }
 
 /* Firmware in C often publishes its string with the terminator, and Windows
@@ -129,11 +88,11 @@ enum sink_payload_status sink_payload_parse(struct sink_payload *out,
     if (nul != NULL) {
         failure.position = (int)(nul - text.p) + 1;
     } else {
-        out->root = load(text, add_offset, NULL);
+        out->root = decimals_load_offsets(text);
         if (out->root != NULL) {
             return SINK_PAYLOAD_PARSED;
         }
-        json_decref(load(text, add_zero, &failure));
+        locate_error(text, &failure);
     }
     (void)sink_error(error, "the payload is not valid JSON (near byte %d)",
                      failure.position);
