@@ -52,3 +52,15 @@ bool typo_resembles_delayed(struct bytes topic)
            schedule_parse_duration(delay, &parsed.delay) && parsed.delay > 0 &&
            schedule_take_words(&parsed, level) && parsed.id.len > 0;
 }
+
+static bool contains(struct bytes text, const char *part)
+{
+    return memmem(text.p, text.len, part, strlen(part)) != NULL;
+}
+
+bool typo_splits_name(const struct topic_publish *parsed)
+{
+    return parsed->kind == TOPIC_DELAYED && parsed->id.len > 0 &&
+           (contains(parsed->topic, ";once/") ||
+            contains(parsed->topic, ";once;"));
+}

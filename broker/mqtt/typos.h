@@ -11,4 +11,11 @@ bool typo_matches(struct bytes text, const char *name);
  * That includes an empty prefix, which is what a shell makes of "$delayed". */
 bool typo_resembles_delayed(struct bytes topic);
 
+/* Has a / in the name moved `once` into the target topic? All names with the
+ * same beginning would replace each other: $delayed/9;id=INV/1;once/close. */
+struct topic_publish;
+bool typo_splits_name(const struct topic_publish *parsed);
+#define TYPO_SPLIT_NAME                                                        \
+    "the target topic contains ;once/, because a name cannot contain /"
+
 #endif

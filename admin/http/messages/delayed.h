@@ -51,9 +51,6 @@ struct delayed_walk {
 void delayed_walk_init(struct delayed_walk *w, const struct delayed_filter *f);
 void delayed_walk_on(struct delayed_walk *w, struct delayed *all);
 
-/* A JSON number of seconds, or a duration such as "1h30m", in milliseconds.
- * Returns false after answering 400 with the name of the field. */
-bool delayed_duration(struct request *q, const char *field, uint64_t *out_ms);
 /* Creates a job that reads the message with this name, including a payload of
  * up to 1 MiB, and passes its JSON row to `then`, or NULL and how the name has
  * ended. The strings must outlive the request. */

@@ -3,6 +3,7 @@
 #include "admin/http/messages/delayed.h"
 
 #include "admin/http/messages/handlers.h"
+#include "admin/http/messages/publish_timing.h"
 #include "base/mem.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/topic.h"
@@ -65,7 +66,10 @@ static bool take_due(struct request *q, uint64_t *due_ms)
         }
         return true;
     }
-    if (!delayed_duration(q, "delayed_remaining", &delay_ms)) {
+    char error[API_MESSAGE_ERROR_SIZE];
+    if (api_duration_parse(q->body, "delayed_remaining", &delay_ms, error) !=
+        NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", error);
         return false;
     }
     *due_ms = replica_now_ms(q->http->replica) + delay_ms;

@@ -7,10 +7,9 @@
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
 #include "admin/http/messages/handlers.h"
-#include "admin/http/messages/publish.h"
+#include "admin/http/messages/publish_timing.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
-#include "broker/session/delayed.h"
 #include "broker/session/step.h"
 
 struct target {
@@ -23,26 +22,14 @@ static void target_close(void *state)
     buf_close(&((struct target *)state)->id);
 }
 
-static bool is_valid_name(struct bytes name)
-{
-    for (size_t i = 0; i < name.len; i++) {
-        if (strchr("/;+#", name.p[i]) != NULL) { /* also matches NUL */
-            return false;
-        }
-    }
-    return name.len <= SCHEDULE_ID_MAX && utf8_valid(name);
-}
-
 /* Sets the request's state. Returns NULL after answering. */
 static const struct target *find_target(struct request *q)
 {
     struct bytes name = request_parameter(q, 0);
     struct bytes username = query_get(&q->query, "username");
-    if (!is_valid_name(name)) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "invalid name \"%s\": use 1 to %u bytes of UTF-8 without "
-                      "/ ; + and #",
-                      BYTES_TEXT(name), SCHEDULE_ID_MAX);
+    char error[API_MESSAGE_ERROR_SIZE];
+    if (api_name_check(name, error) != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", error);
         return NULL;
     }
     if (username.p != NULL && q->role != ROLE_ADMINISTRATOR) {
@@ -151,75 +138,9 @@ void api_delayed_name_delete(struct request *q)
 
 /* ---- PUT */
 
-static bool refuse(struct request *q, const char *why)
-{
-    request_error(q, 400, "BAD_REQUEST", "%s", why);
-    return false;
-}
-
 static bool has(const struct request *q, const char *field)
 {
     return json_object_get(q->body, field) != NULL;
-}
-
-static bool parse_due_time(struct request *q, struct command_publish *p)
-{
-    if (has(q, "cron") && !has(q, "delay_s") && !has(q, "due_at")) {
-        return true; /* the schedule starts now */
-    }
-    if (has(q, "delay_s") == has(q, "due_at")) {
-        return refuse(q, "give either delay_s (seconds from now) or due_at");
-    }
-    if (has(q, "delay_s")) {
-        return delayed_duration(q, "delay_s", &p->delay);
-    }
-    p->delay_absolute = true;
-    (void)json_get_time(q->body, "due_at", &p->delay); /* validated */
-    if (schedule_is_too_old(p->delay, has(q, "every_s") || has(q, "cron"),
-                            q->now_ms)) {
-        return refuse(q, "due_at is more than a year in the past; to publish "
-                         "at once, set delay_s to 0");
-    }
-    return p->delay <= q->now_ms + TOPIC_DELAY_MAX_MS ||
-           refuse(q, "due_at is more than ten years in the future");
-}
-
-static bool parse_cron(struct request *q, struct api_message *m)
-{
-    if (has(q, "every_s")) {
-        return refuse(q, "give either every_s or cron");
-    }
-    const char *error =
-        delayed_compile_cron(&m->cron, json_get_bytes(q->body, "cron"),
-                             json_get_bytes(q->body, "timezone"), q->now_ms);
-    m->command.publish.cron = buf_bytes(&m->cron);
-    return error == NULL || refuse(q, error);
-}
-
-static bool parse_repetition(struct request *q, struct api_message *m)
-{
-    struct command_publish *p = &m->command.publish;
-    uint64_t every_ms = 0;
-    p->times = (uint32_t)json_integer_value(json_object_get(q->body, "times"));
-    (void)json_get_time(q->body, "until", &p->until_ms); /* validated */
-    if (has(q, "cron")) {
-        return parse_cron(q, m);
-    }
-    if (has(q, "timezone")) {
-        return refuse(q, "timezone requires cron");
-    }
-    if (!has(q, "every_s")) {
-        return (!has(q, "times") && !has(q, "until")) ||
-               refuse(q, "times and until require every_s or cron");
-    }
-    if (!delayed_duration(q, "every_s", &every_ms)) {
-        return false;
-    }
-    if (every_ms == 0 || every_ms % 1000 != 0) {
-        return refuse(q, "every_s must be a positive whole number of seconds");
-    }
-    p->every_s = (uint32_t)(every_ms / 1000);
-    return true;
 }
 
 static void refuse_routed(struct request *q, const struct submit *s)
@@ -256,7 +177,7 @@ static void scheduled(struct request *q, struct job *j)
         }
         request_reply(q, http, answer);
     } else if (s->reason == REASON_IMPLEMENTATION_SPECIFIC && has(q, "until")) {
-        (void)refuse(q, "until is earlier than the first due time");
+        request_error(q, 400, "BAD_REQUEST", "until is earlier than the first due time");
     } else if (s->reason >= REASON_UNSPECIFIED) {
         request_refuse(q, s->reason,
                        "the message was refused: %s; check the alarms and "
@@ -280,28 +201,35 @@ static struct delayed_owner owner_of(const struct target *t)
                                                    .for_anonymous = true});
 }
 
+static const char *parse_timeout(struct api_message *m, const struct request *q)
+{
+    const struct api_limits limits = api_limits_now(q->http);
+    const char *error = api_message_parse(m, q->body, &limits);
+    if (error != NULL) {
+        return error;
+    }
+    if (m->command.publish.delayed) {
+        return "topic must be the destination, without $delayed/";
+    }
+    if (m->step.request.cancel.len > 0) {
+        return "delayed-cancel requires POST /publish, which also takes name and delay_s";
+    }
+    if (m->command.publish.message.payload.len == 0) {
+        return "payload must not be empty; to cancel, use DELETE";
+    }
+    return api_timing_parse(m, q->body, &limits, q->now_ms);
+}
+
 void api_delayed_name_put(struct request *q)
 {
     if (find_target(q) == NULL || !request_wants_object(q)) {
         return;
     }
     struct api_message m;
-    struct command_publish *p = &m.command.publish;
-    const struct api_limits limits = api_limits_now(q->http);
-    const char *error = api_message_parse(&m, q->body, &limits);
+    const char *error = parse_timeout(&m, q);
     if (error != NULL) {
         request_reply(q, 400, api_message_refusal(m.reason, error));
-    } else if (p->delayed) {
-        (void)refuse(q, "topic must be the destination, without $delayed/");
-    } else if (m.step.request.cancel.len > 0) {
-        (void)refuse(q, "delayed-cancel requires POST /publish; "
-                        "use the topic $delayed/SECONDS;id=NAME/TOPIC there");
-    } else if (p->message.payload.len == 0) {
-        (void)refuse(q, "payload must not be empty; to cancel, use DELETE");
-    } else if (parse_due_time(q, p) && parse_repetition(q, &m)) {
-        api_message_default_to_qos_1(&m, q->body);
-        p->expiry_from_publish = q->http->limits.delayed_expiry_from_publish;
-        p->naming.once = json_is_true(json_object_get(q->body, "once"));
+    } else {
         if (m.step.request.key.len > 0) {
             step_describe(&m.command, &m.step.request, owner_of(q->state));
         }

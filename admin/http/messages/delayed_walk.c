@@ -6,35 +6,10 @@
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/walk/slice.h"
 #include "base/clock.h"
-#include "base/log.h"
 #include "broker/mqtt/topic.h"
 
 /* Left of a request's time for the last slice and the answer. */
 #define LATE_MS 2000u
-
-bool delayed_duration(struct request *q, const char *field, uint64_t *out_ms)
-{
-    char error[UNITS_ERROR_SIZE];
-    char number[24];
-    const json_t *value = json_object_get(q->body, field);
-    (void)snprintf(number, sizeof number, "%lld",
-                   (long long)json_integer_value(value));
-    struct bytes text = json_is_integer(value) ? bytes_str(number)
-                                               : json_get_bytes(q->body, field);
-    if (units_parse_duration(text, UNITS_SECOND_MS, out_ms, error) != 0) {
-        request_error(q, 400, "BAD_REQUEST", "invalid duration in %s: %s",
-                      field, error);
-        return false;
-    }
-    if (*out_ms > TOPIC_DELAY_MAX_MS) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "%s is %s; the limit is %llu seconds", field,
-                      LOG_TEXT(text.p, text.len),
-                      (unsigned long long)(TOPIC_DELAY_MAX_MS / 1000));
-        return false;
-    }
-    return true;
-}
 
 /* "<due time>-<id>-<skip>", hexadecimal. */
 static bool parse_cursor(struct bytes text, struct delayed_cursor *out)

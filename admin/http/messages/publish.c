@@ -6,10 +6,12 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/handlers.h"
+#include "admin/http/messages/publish_timing.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"
+#include "broker/mqtt/typos.h"
 #include "broker/session/delayed.h"
 #include "broker/session/step.h"
 #include "broker/state/model/presence_sinks.h"
@@ -63,6 +65,9 @@ static const char *parse_topic(struct topic_publish *t, struct bytes topic,
     }
     if (topic_publish_parse(t, topic) != 0) {
         return topic_delayed_error(topic);
+    }
+    if (typo_splits_name(t)) {
+        return TYPO_SPLIT_NAME;
     }
     if (t->kind == TOPIC_RESERVED ||
         (limits->events_reserved && topic_is_brokers(t->topic))) {
@@ -547,11 +552,20 @@ static void refuse(struct request *q, const char *place, const json_t *message,
     mem_free(text);
 }
 
+static const char *parse_message(struct api_message *out,
+                                 const struct request *q, const json_t *object)
+{
+    const struct api_limits limits = api_limits_now(q->http);
+    const char *wrong = api_message_parse(out, object, &limits);
+    return wrong != NULL
+               ? wrong
+               : api_timing_parse_optional(out, object, &limits, q->now_ms);
+}
+
 void api_publish_post(struct request *q)
 {
     struct api_message p;
-    const struct api_limits limits = api_limits_now(q->http);
-    const char *wrong = api_message_parse(&p, q->body, &limits);
+    const char *wrong = parse_message(&p, q, q->body);
     if (wrong != NULL) {
         refuse(q, "", q->body, p.reason, wrong);
     } else if (!job_may_submit(q->http, 1, size_of(&p))) {
@@ -581,11 +595,9 @@ static void refuse_all(struct request *q, size_t number, uint8_t reason,
 static void submit_all(struct request *q, struct bulk *b,
                        struct api_message *all, size_t count)
 {
-    const struct api_limits limits = api_limits_now(q->http);
     size_t bytes = 0;
     for (size_t i = 0; i < count; i++) {
-        const char *wrong =
-            api_message_parse(&all[i], json_array_get(q->body, i), &limits);
+        const char *wrong = parse_message(&all[i], q, message_of(q, i));
         if (wrong != NULL) {
             refuse_all(q, i, all[i].reason, wrong);
             return;

@@ -5,10 +5,13 @@
 #include "admin/http/core/limits.h"
 #include "admin/http/messages/publish_step.h"
 #include "base/bytes.h"
+#include "base/units.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/state/ground/command.h"
 
 #include <jansson.h>
+
+#define API_MESSAGE_ERROR_SIZE (UNITS_ERROR_SIZE + 128)
 
 struct config;
 struct http;
@@ -20,6 +23,7 @@ struct api_message {
     char delayed_id[SCHEDULE_ID_MAX];
     struct api_step step;
     uint8_t reason; /* of what is wrong */
+    char error[API_MESSAGE_ERROR_SIZE]; /* for an error that is not static */
 };
 struct api_limits api_limits_of(const struct config *cfg);
 /* The server's limits, and those that depend on the feature level. */

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/request.h"
 #include "base/clock.h"
+#include "broker/mqtt/topic.h"
 
 #include <assert.h>
 #include <time.h>
@@ -41,6 +42,19 @@ static void move_user_properties(json_t *message)
     }
 }
 
+/* The validator ignores timing fields beside a $delayed topic. So it gets one
+ * of the listed topics, and a delayed one only if they all are. */
+static json_t *representative_topic(const json_t *list)
+{
+    struct bytes topics =
+        bytes_of(json_string_value(list), json_string_length(list));
+    struct bytes topic = next_topic(&topics);
+    while (topics.len > 0 && topic_starts_with(topic, "$delayed")) {
+        topic = next_topic(&topics);
+    }
+    return json_stringn((const char *)topic.p, topic.len);
+}
+
 json_t *v4_take_topics(json_t *messages)
 {
     json_t *lists = json_array();
@@ -58,7 +72,8 @@ json_t *v4_take_topics(json_t *messages)
         json_array_append(lists, json_object_get(message, "topics"));
         json_object_del(message, "topics");
         if (!json_is_string(json_object_get(message, "topic"))) {
-            json_object_set_new(message, "topic", json_string(""));
+            json_object_set_new(message, "topic",
+                                representative_topic(json_array_get(lists, i)));
         }
     }
     return lists;

@@ -9,6 +9,7 @@
  *
  * Extensions of the description:
  *   top level  "unsupported"    like "x-unsupported", for every change
+ *              "unsupported_timing"  likewise, but not with a $delayed topic
  *   operation  "strict"         every undeclared parameter is refused
  *              "file"           the body is a file that the handler parses
  *              "any_query"      the query is not checked
@@ -19,10 +20,14 @@
  *              "x-aliases"      {alias: declared name}
  *              "x-unsupported"  {names without a unit, separated by spaces:
  *                               what to do instead}; covers their variants
+ *              "x-unsupported-timing"  likewise, but not with a $delayed topic;
+ *                               it marks a message that can be scheduled
  *              "x-misplaced"    {exact name: the field that must contain it}
  *   property   "x-not-null"     null is an error, because the default is unsafe
  *              "x-numeric"      a boolean that may also be the number 0 or 1
  *              "x-serialize"    any JSON value is converted to its text
+ *              "x-timing"       declared only if a timing field schedules the
+ *                               message; otherwise it is removed
  *              "x-time"         "point", "bound" (or 0), "deadline" (or
  *                               infinity); a body gets the time in RFC 3339
  *
@@ -41,6 +46,8 @@
 struct validation {
     uint64_t now_ms; /* UNIX time that relative times refer to */
     bool read_only;  /* the request changes nothing */
+    /* Private: what schedules the current message. */
+    enum timing { TIMING_NONE, TIMING_FIELDS, TIMING_TOPIC } timing;
     char error[VALIDATE_ERROR_SIZE];     /* why the request is refused */
     char ignored[VALIDATE_IGNORED_SIZE]; /* the first ignored names, escaped */
 };

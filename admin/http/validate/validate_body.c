@@ -4,6 +4,9 @@
 #include "admin/json/reply.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/schedule.h"
+#include "broker/mqtt/step.h"
+#include "broker/mqtt/topic.h"
 
 #include <stdlib.h>
 
@@ -56,8 +59,9 @@ static json_t *spelling(json_t *value)
         !(real > (double)(json_int_t)real)) {
         return json_sprintf("%lld", (long long)real);
     }
-    return json_is_integer(value) || json_is_boolean(value) ? payload_serialize(value)
-                                                            : NULL;
+    return json_is_integer(value) || json_is_boolean(value)
+               ? payload_serialize(value)
+               : NULL;
 }
 
 static json_t *convert_text(const json_t *schema, json_t *value, json_t *text)
@@ -231,9 +235,45 @@ static bool describes_past(const json_t *object, const char *name)
             strcmp(name, "expected_at") == 0 || strcmp(name, "due_at") == 0);
 }
 
+static bool has_delayed_topic(const json_t *message)
+{
+    struct bytes topic = json_get_bytes(message, "topic");
+    struct step step = {0};
+    return topic.len > 0 && step_parse_topic(&step, &topic) == STEP_OK &&
+           topic_starts_with(topic, "$delayed");
+}
+
+/* Serializers write zero for an unset field. So a delay of zero counts only for
+ * a time-out, which it fires. */
+static enum timing timing_of(const json_t *message)
+{
+    static const char *const fields[] = {"delay_s", "due_at", "every_s",
+                                         "cron"};
+    if (has_delayed_topic(message)) {
+        return TIMING_TOPIC;
+    }
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
+        const json_t *value = json_object_get(message, fields[i]);
+        if (value != NULL && !is_blank_or_zero(value) &&
+            !describes_past(message, fields[i])) {
+            return TIMING_FIELDS;
+        }
+    }
+    bool is_timeout = flag(message, "once") ||
+                      schedule_id_valid(json_get_bytes(message, "name"));
+    return is_timeout && json_is_integer(json_object_get(message, "delay_s"))
+               ? TIMING_FIELDS
+               : TIMING_NONE;
+}
+
+static bool is_inactive(const struct context *c, const json_t *field)
+{
+    return c->out->timing != TIMING_FIELDS && flag(field, "x-timing");
+}
+
 /* The declared field, absent from `object`, that `name` misspells, or NULL. */
-static const char *misspelled(const json_t *schema, const json_t *object,
-                              const char *name)
+static const char *misspelled(const struct context *c, const json_t *schema,
+                              const json_t *object, const char *name)
 {
     json_t *properties = json_object_get(schema, "properties");
     bool asks = !is_blank_or_zero(json_object_get(object, name));
@@ -241,6 +281,7 @@ static const char *misspelled(const json_t *schema, const json_t *object,
          it = json_object_iter_next(properties, it)) {
         const char *declared = json_object_iter_key(it);
         if (json_object_get(object, declared) == NULL &&
+            !is_inactive(c, json_object_iter_value(it)) &&
             (name_is_misspelling(bytes_str(name), bytes_str(declared)) ||
              (asks && name_is_variant(bytes_str(name), bytes_str(declared))))) {
             return declared;
@@ -254,7 +295,7 @@ static bool check_undeclared(struct context *c, const json_t *schema,
 {
     const json_t *value = json_object_get(object, name);
     const char *advice = name_advice(c->spec, schema, c->out, bytes_str(name));
-    const char *meant = misspelled(schema, object, name);
+    const char *meant = misspelled(c, schema, object, name);
     if (json_is_null(value)) {
         return true;
     }
@@ -337,6 +378,10 @@ static bool check_field(struct context *c, const json_t *schema, json_t *object,
         return json_object_get(schema, "properties") == NULL ||
                check_undeclared(c, schema, object, name);
     }
+    if (is_inactive(c, field)) {
+        return check_undeclared(c, schema, object, name) &&
+               json_object_del(object, name) == 0;
+    }
     if (declared != NULL && json_is_null(value) && !flag(field, "x-not-null")) {
         json_object_del(object, name);
         return true;
@@ -350,6 +395,9 @@ static bool check_object(struct context *c, const json_t *schema,
                          json_t *object)
 {
     size_t parent = c->path.len;
+    if (json_object_get(schema, "x-unsupported-timing") != NULL) {
+        c->out->timing = timing_of(object);
+    }
     bool valid = apply_aliases(c, schema, object);
     void *it = json_object_iter(object);
     while (valid && it != NULL) {

@@ -169,11 +169,18 @@ const char *name_advice(const json_t *spec, const json_t *schema,
         return NULL;
     }
     struct folded wanted = stem(name);
-    const char *advice =
-        find_advice(json_object_get(schema, "x-unsupported"), wanted);
-    return advice != NULL
-               ? advice
-               : find_advice(json_object_get(spec, "unsupported"), wanted);
+    bool checks_timing = v->timing != TIMING_TOPIC;
+    json_t *const tables[] = {
+        json_object_get(schema, "x-unsupported"),
+        json_object_get(spec, "unsupported"),
+        checks_timing ? json_object_get(schema, "x-unsupported-timing") : NULL,
+        checks_timing ? json_object_get(spec, "unsupported_timing") : NULL};
+    const char *advice = NULL;
+    for (size_t i = 0; advice == NULL && i < sizeof tables / sizeof(json_t *);
+         i++) {
+        advice = find_advice(tables[i], wanted);
+    }
+    return advice;
 }
 
 /* ---- schemas */

@@ -5,6 +5,7 @@
 #include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/topic.h"
+#include "broker/mqtt/typos.h"
 #include "broker/session/containers/alias.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/containers/pending.h"
@@ -131,6 +132,10 @@ static bool may_be_published(struct publishing *w)
     struct bytes topic = w->packet.topic;
     if (topic.p[0] == '$' && topic_publish_parse(&w->topic, topic) != 0) {
         host_state(s->host)->refusal = topic_delayed_error(topic);
+        return false;
+    }
+    if (w->topic.kind == TOPIC_DELAYED && typo_splits_name(&w->topic)) {
+        host_state(s->host)->refusal = TYPO_SPLIT_NAME;
         return false;
     }
     if (w->topic.kind == TOPIC_DELAYED &&
