@@ -127,6 +127,12 @@ int control_look(const struct control *c, const char *path,
     return call(c, "GET", path, NULL, out, 404);
 }
 
+int control_look_despite(const struct control *c, const char *path, int status,
+                         struct api_reply *out)
+{
+    return call(c, "GET", path, NULL, out, status);
+}
+
 void control_print_json(const json_t *body)
 {
     char *text = decimals_dump(body, JSON_INDENT(2) | JSON_ENCODE_ANY);

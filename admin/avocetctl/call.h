@@ -31,7 +31,7 @@ struct control {
     bool once, force, dry_run, all, prune, discard;
     const char *keep;                       /* backups */
     const char *topic, *client, *from, *to; /* of delayed messages */
-    const char *username;
+    const char *username, *owner;
     const char *reason, *error;         /* of dead letters */
     const char *names[CERTS_NAMES_MAX]; /* each --name */
     const char *nodes;                  /* how many get a certificate */
@@ -66,6 +66,9 @@ int control_call(const struct control *c, const char *method, const char *path,
 /* GET of what need not be there: with status 404 it is DONE, too. */
 int control_look(const struct control *c, const char *path,
                  struct api_reply *out);
+/* The same with another status that is no failure. */
+int control_look_despite(const struct control *c, const char *path, int status,
+                         struct api_reply *out);
 /* For calls whose answer says nothing. */
 int control_change(const struct control *c, const char *method,
                    const char *path, json_t *body);

@@ -6,9 +6,11 @@
 #include "admin/json/reply.h"
 #include "admin/json/text.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/schedule.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -256,15 +258,118 @@ int delayed_reschedule(const struct control *c)
 /* ---- named time-outs */
 
 /* The caller frees the result. */
-static char *timeout_path(const struct control *c)
+static char *timeout_path(const struct control *c, const char *action)
 {
-    char *query = c->username != NULL
-                      ? control_path("?username=", c->username, "")
-                      : NULL;
+    struct buf rest = {0};
+    buf_add_str(&rest, action);
+    if (c->username != NULL) {
+        buf_add_str(&rest, "?username=");
+        text_encode(&rest, bytes_str(c->username));
+    }
+    if (c->owner != NULL) {
+        buf_add_str(&rest, c->username != NULL ? "&owner=" : "?owner=");
+        text_encode(&rest, bytes_str(c->owner));
+    }
+    buf_add_u8(&rest, 0);
     char *path = control_path("/mqtt/delayed/names/", c->words[0],
-                              query != NULL ? query : "");
-    mem_free(query);
+                              (const char *)rest.data);
+    buf_close(&rest);
     return path;
+}
+
+/* A user chooses its name, and the operator may paste it into a shell. */
+static bool needs_quoting(struct bytes word)
+{
+    bool needs = false;
+    for (size_t i = 0; i < word.len; i++) {
+        needs |= !isalnum(word.p[i]) && strchr(":._@-", word.p[i]) == NULL;
+    }
+    return needs;
+}
+
+static void print_owner(const struct control *c, const json_t *row)
+{
+    struct bytes owner = json_get_bytes(row, "owner");
+    struct bytes topic = json_get_bytes(row, "topic");
+    (void)control_error("the time-out '%s' on topic '%s' belongs to %s; select "
+                        "it with --owner %s",
+                        c->words[0], LOG_TEXT(topic.p, topic.len),
+                        LOG_TEXT(owner.p, owner.len),
+                        needs_quoting(owner) ? "OWNER" : (const char *)owner.p);
+}
+
+/* Prints an error, and sets *found, if any owner has the name. `topic` may be
+ * NULL. A caller that cannot list messages, or an older node, shows none. */
+static int report_owner(const struct control *c, const char *topic, bool *found)
+{
+    char *rest = topic != NULL ? control_path("&topic=", topic, "") : NULL;
+    char *first = control_path(MESSAGES "?limit=1&delayed_id=", c->words[0],
+                               rest != NULL ? rest : "");
+    char *path = mem_strdup(first);
+    int rc = DONE;
+    while (path != NULL) {
+        struct api_reply r;
+        rc = control_look_despite(c, path, 403, &r);
+        const json_t *row = json_array_get(json_object_get(r.body, "data"), 0);
+        const char *cursor = json_string_value(
+            json_object_get(json_object_get(r.body, "meta"), "cursor"));
+        *found = json_get_bytes(row, "owner").len > 0;
+        if (*found) {
+            print_owner(c, row);
+        }
+        mem_free(path);
+        path = row == NULL && cursor != NULL
+                   ? mem_printf("%s&cursor=%s", first, cursor)
+                   : NULL;
+        api_reply_close(&r);
+    }
+    mem_free(first);
+    mem_free(rest);
+    return rc;
+}
+
+/* A payment cancels only its own time-out, so a second one would close the paid
+ * order. */
+static int check_no_other_owner(const struct control *c)
+{
+    if (c->force || c->owner != NULL || c->username != NULL) {
+        return DONE;
+    }
+    struct api_reply own;
+    bool found = false;
+    char *path = timeout_path(c, "");
+    int rc = control_look(c, path, &own);
+    if (rc == DONE &&
+        !bytes_equal_str(json_get_bytes(own.body, "topic"), c->words[1])) {
+        rc = report_owner(c, c->words[1], &found);
+    }
+    api_reply_close(&own);
+    mem_free(path);
+    return found ? control_error("nothing was set; to add a second time-out of "
+                                 "your own, use --force")
+                 : rc;
+}
+
+/* Takes ownership of `body`, which may be NULL. */
+static int call_timeout(const struct control *c, const char *method,
+                        const char *action, json_t *body)
+{
+    struct api_reply r;
+    bool found = false;
+    char *path = timeout_path(c, action);
+    int rc = control_call(c, method, path, body, &r);
+    if (rc == DONE && r.body != NULL && c->json) {
+        control_print_json(r.body);
+    } else if (rc == DONE && r.body != NULL) {
+        table_print_object(stdout, r.body);
+    } else if (rc == DONE && !c->json) {
+        puts("done");
+    } else if (rc == FAILED && r.status == 404) {
+        (void)report_owner(c, NULL, &found);
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
 }
 
 /* The API's fields for TIME and the settings after it. NULL after an error. */
@@ -301,7 +406,9 @@ int timeouts_set(const struct control *c)
     json_t *body = timeout_schedule(c);
     int rc = body == NULL ? USAGE
                           : ctl_message(c, c->words[1], c->words[2], &message);
+    rc = rc == DONE ? check_no_other_owner(c) : rc;
     if (rc != DONE) {
+        json_decref(message);
         json_decref(body);
         return rc;
     }
@@ -315,31 +422,31 @@ int timeouts_set(const struct control *c)
                             json_bytes(bytes_str(c->dedup_id)));
     }
     (void)json_object_update_new(body, message);
-    struct api_reply r;
-    char *path = timeout_path(c);
-    rc = control_call(c, "PUT", path, body, &r);
-    if (rc == DONE && c->json) {
-        control_print_json(r.body);
-    } else if (rc == DONE) {
-        table_print_object(stdout, r.body);
-    }
-    api_reply_close(&r);
-    mem_free(path);
-    return rc;
+    return call_timeout(c, "PUT", "", body);
 }
 
 int timeouts_show(const struct control *c)
 {
-    char *path = timeout_path(c);
-    int rc = control_get_object(c, path);
-    mem_free(path);
-    return rc;
+    return call_timeout(c, "GET", "", NULL);
+}
+
+int timeouts_move(const struct control *c)
+{
+    struct due_time due;
+    if (!parse_new_time(&due, c->words[1], false)) {
+        return USAGE;
+    }
+    return call_timeout(c, "POST", "/move",
+                        json_pack("{s:s}", "expected_at", due.text));
+}
+
+int timeouts_fire(const struct control *c)
+{
+    return call_timeout(c, "POST", "/move",
+                        json_pack("{s:i}", "delayed_remaining", 0));
 }
 
 int timeouts_cancel(const struct control *c)
 {
-    char *path = timeout_path(c);
-    int rc = control_change(c, "DELETE", path, NULL);
-    mem_free(path);
-    return rc;
+    return call_timeout(c, "DELETE", "", NULL);
 }

@@ -12,6 +12,8 @@ int delayed_reschedule(const struct control *c);
 /* Named time-outs: delayed messages that are addressed by name. */
 int timeouts_set(const struct control *c);
 int timeouts_show(const struct control *c);
+int timeouts_move(const struct control *c);
+int timeouts_fire(const struct control *c);
 int timeouts_cancel(const struct control *c);
 
 #endif

@@ -218,6 +218,8 @@ const struct route http_routes[] = {
      api_delayed_name_put},
     {HTTP_DELETE, "/mqtt/delayed/names/{name}", ROLE_PUBLISHER, ROUTE_UNAUDITED,
      api_delayed_name_delete},
+    {HTTP_POST, "/mqtt/delayed/names/{name}/move", ROLE_PUBLISHER,
+     ROUTE_FRESH | ROUTE_UNAUDITED, api_delayed_name_move},
     READ("/mqtt/retainer/messages", ROUTE_FRESH, api_retained_list_messages),
     CHANGE(HTTP_DELETE, "/mqtt/retainer/messages", ROUTE_FRESH,
            api_retained_delete_all),

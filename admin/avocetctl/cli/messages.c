@@ -107,7 +107,8 @@ const struct ctl_command commands_messages[] = {
         .arguments =
             "NAME TOPIC PAYLOAD TIME [every=DURATION] [times=N] [until=TIME]",
         .options = OPTION(QOS) | OPTION(RETAIN) | OPTION(BASE64) |
-                   OPTION(USERNAME) | OPTION(DEDUP_ID) | OPTION(ONCE),
+                   OPTION(USERNAME) | OPTION(DEDUP_ID) | OPTION(ONCE) |
+                   OPTION(OWNER) | OPTION(FORCE),
         .run = timeouts_set,
         .summary = "Schedule or replace a named delayed message",
         .details =
@@ -116,7 +117,10 @@ const struct ctl_command commands_messages[] = {
             "it is read from standard input.\n"
             "Each API user and API key has its own names; 'delayed list' shows "
             "them as user:USER/NAME or key:KEY/NAME. With --username, an "
-            "administrator works on the names of an MQTT user.\n" HELP_TIME,
+            "administrator works on the names of an MQTT user.\n"
+            "The command stops if another owner has this NAME and TOPIC, and "
+            "you have not. Select that time-out with --owner, or add a second "
+            "one with --force.\n" HELP_TIME,
         .examples =
             "avocetctl timeouts set order-17 orders/timeout 17 +15m\n"
             "avocetctl timeouts set report reports/run daily 2030-01-02 "
@@ -125,16 +129,33 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "timeouts show",
         .arguments = "NAME",
-        .options = OPTION(USERNAME),
+        .options = OPTION(OWNER) | OPTION(USERNAME),
         .run = timeouts_show,
         .summary = "Show a named delayed message",
         .examples = "avocetctl timeouts show order-17\n"
-                    "avocetctl timeouts show order-17 --username shop",
+                    "avocetctl timeouts show order-17 --owner key:shop",
+    },
+    {
+        .name = "timeouts move",
+        .arguments = "NAME TIME",
+        .options = OPTION(OWNER) | OPTION(USERNAME),
+        .run = timeouts_move,
+        .summary = "Change the due time of a named delayed message",
+        .details = HELP_TIME,
+        .examples = "avocetctl timeouts move order-17 +1h --owner key:shop",
+    },
+    {
+        .name = "timeouts fire",
+        .arguments = "NAME",
+        .options = OPTION(OWNER) | OPTION(USERNAME),
+        .run = timeouts_fire,
+        .summary = "Publish a named delayed message now",
+        .examples = "avocetctl timeouts fire order-17 --owner mqtt:shop",
     },
     {
         .name = "timeouts cancel",
         .arguments = "NAME",
-        .options = OPTION(USERNAME),
+        .options = OPTION(OWNER) | OPTION(USERNAME),
         .run = timeouts_cancel,
         .summary = "Cancel a named delayed message",
         .details = "Exits with 1 if there is none, for example because it was "

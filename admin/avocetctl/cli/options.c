@@ -47,6 +47,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                        "Only messages from this client."},
     [OPTION_USERNAME] = {"username", 0, "NAME", AT(username),
                          "Select the messages of this MQTT user."},
+    [OPTION_OWNER] = {"owner", 0, "OWNER", AT(owner),
+                      "Select a pending time-out of key:API_KEY, user:API_USER "
+                      "or mqtt:MQTT_USER."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
                      "For delayed, dead-letters and history: only this "
                      "name. For certs and cluster init: a host name or IP "
@@ -110,7 +113,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_FORCE] =
         {"force", 0, NULL, AT(force),
          "Replace what already exists: a backup file, imported users and "
-         "rules, or a key's newer secret. For cluster install: also move the "
+         "rules, or a key's newer secret. For timeouts set: add a time-out "
+         "beside another owner's. For cluster install: also move the "
          "host's data aside, and restart the node empty. For cluster restore: "
          "continue while other nodes run, and lose what they acknowledge."},
     [OPTION_DRY_RUN] =

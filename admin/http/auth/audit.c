@@ -113,7 +113,8 @@ static json_t *row_json(const struct request *q, int status, struct bytes path)
 static bool is_change(const struct request *q)
 {
     return q->method != HTTP_GET && q->route != NULL && q->who.len > 0 &&
-           (q->route->flags & (ROUTE_LARGE | ROUTE_UNAUDITED)) == 0 &&
+           ((q->route->flags & (ROUTE_LARGE | ROUTE_UNAUDITED)) == 0 ||
+            (q->role == ROLE_ADMINISTRATOR && query_has(&q->query, "owner"))) &&
            !definition_is_dry_run(q);
 }
 

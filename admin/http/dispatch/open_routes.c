@@ -13,6 +13,7 @@ static const struct {
     {"/publish/bulk", HTTP_POST, SCOPE_MESSAGES},
     {"/mqtt/delayed/names/{name}", HTTP_GET | HTTP_PUT | HTTP_DELETE,
      SCOPE_MESSAGES},
+    {"/mqtt/delayed/names/{name}/move", HTTP_POST, SCOPE_MESSAGES},
     {"/mqtt/delayed/messages", HTTP_GET | HTTP_DELETE, SCOPE_TOPIC_LIST},
     {"/mqtt/delayed/messages/{node}/{msgid}", HTTP_GET | HTTP_PUT | HTTP_DELETE,
      SCOPE_DELAYED},

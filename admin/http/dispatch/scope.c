@@ -92,7 +92,7 @@ static const char *check_target(struct machine *m, const struct tenant *t,
                        "it can change only its own password");
     case SCOPE_MESSAGES:
         return require(query_get(&q->query, "username").p == NULL,
-                       "it cannot use ?username=");
+                       "it cannot use ?username=; use ?owner=mqtt:NAME");
     case SCOPE_TOPIC_LIST:
         return require(!query_has(&q->query, "topic") ||
                            scope_has_topic(t, query_get(&q->query, "topic")),
@@ -223,7 +223,7 @@ bool scope_authorize_body(struct request *q)
 {
     const struct tenant *t = q->scope;
     if (t == NULL || route_scope_check(q->route) != SCOPE_MESSAGES ||
-        q->body == NULL) {
+        (q->route->flags & ROUTE_LARGE) == 0 || q->body == NULL) {
         return true;
     }
     for (size_t i = 0; i < json_array_size(q->body); i++) {

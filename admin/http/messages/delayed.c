@@ -20,6 +20,7 @@
 struct delayed_row {
     struct message_row message;
     struct bytes name;
+    struct delayed_owner owner;
     struct cron_source cron;
     uint32_t every_s, left;
     uint64_t until_ms;
@@ -39,6 +40,9 @@ static void row_put(struct buf *out, const struct delayed_view *v, bool payload)
     };
     message_row_put(out, &row);
     buf_add_blob(out, v->name);
+    const struct delayed_owner owner = delayed_owner_of(v);
+    buf_add_u8(out, owner.api);
+    buf_add_blob(out, owner.name);
     struct cron_source cron = cron_source(v->cron);
     buf_add_blob(out, cron.expression);
     buf_add_blob(out, cron.zone);
@@ -53,6 +57,8 @@ static bool row_next(struct reader *r, struct delayed_row *out)
         return false;
     }
     out->name = reader_blob(r);
+    out->owner.api = reader_u8(r) != 0;
+    out->owner.name = reader_blob(r);
     out->cron.expression = reader_blob(r);
     out->cron.zone = reader_blob(r);
     out->every_s = reader_u32(r);
@@ -71,6 +77,16 @@ static json_t *number_or_null(uint64_t n)
     return n == 0 ? json_null() : json_uint(n);
 }
 
+static json_t *owner_json(struct delayed_owner owner)
+{
+    struct buf text = {0};
+    buf_add_str(&text, owner.api ? "" : DELAYED_MQTT_OWNER);
+    buf_add(&text, owner.name.p, owner.name.len);
+    json_t *value = text.len > 0 ? json_bytes(buf_bytes(&text)) : json_null();
+    buf_close(&text);
+    return value;
+}
+
 static json_t *row_json(struct http *h, const struct delayed_row *row,
                         uint64_t now_ms)
 {
@@ -85,6 +101,7 @@ static json_t *row_json(struct http *h, const struct delayed_row *row,
     set(o, "expected_at", json_deadline(m->due_ms));
     set(o, "delayed_id",
         row->name.len == 0 ? json_null() : json_bytes(row->name));
+    set(o, "owner", owner_json(row->owner));
     set(o, "delayed_every", number_or_null(row->every_s));
     if (row->cron.expression.len > 0) {
         set(o, "delayed_cron", json_bytes(row->cron.expression));

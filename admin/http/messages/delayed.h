@@ -51,6 +51,11 @@ struct delayed_walk {
 void delayed_walk_init(struct delayed_walk *w, const struct delayed_filter *f);
 void delayed_walk_on(struct delayed_walk *w, struct delayed *all);
 
+/* The API writes an owner as key:NAME, user:NAME, or with this prefix. */
+#define DELAYED_MQTT_OWNER "mqtt:"
+
+/* Reads the new time from the body. Returns false after answering 400. */
+bool delayed_parse_move(struct request *q, struct command_move *out);
 /* Creates a job that reads the message with this name, including a payload of
  * up to 1 MiB, and passes its JSON row to `then`, or NULL and how the name has
  * ended. The strings must outlive the request. */

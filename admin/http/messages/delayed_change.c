@@ -76,17 +76,20 @@ static bool take_due(struct request *q, uint64_t *due_ms)
     return true;
 }
 
+bool delayed_parse_move(struct request *q, struct command_move *out)
+{
+    out->on_calendar = q->http->status.level >= CLOCK_LEVEL &&
+                       json_object_get(q->body, "expected_at") != NULL;
+    return take_due(q, &out->due_ms);
+}
+
 void api_delayed_move(struct request *q)
 {
     struct command c = {.type = COMMAND_MOVE};
-    if (!request_wants_object(q) || !delayed_take_id(q, &c.move.id)) {
+    if (!request_wants_object(q) || !delayed_take_id(q, &c.move.id) ||
+        !delayed_parse_move(q, &c.move)) {
         return;
     }
-    if (!take_due(q, &c.move.due_ms)) {
-        return;
-    }
-    c.move.on_calendar = q->http->status.level >= CLOCK_LEVEL &&
-                         json_object_get(q->body, "expected_at") != NULL;
     if (!job_may_submit(q->http, 1, 0)) {
         request_refuse_change(q);
     } else {

@@ -1,20 +1,28 @@
-/* PUT, GET and DELETE /mqtt/delayed/names/{name}: time-outs by name.
+/* /mqtt/delayed/names/{name}: time-outs by name.
  *
  * The state machine keys a name by its MQTT user. The names of an API caller
  * are stored without a user, as "key:CALLER/NAME" or "user:CALLER/NAME". MQTT
- * clients cannot reach them, because their names cannot contain a '/'. */
+ * clients cannot reach them, because their names cannot contain a '/'.
+ *
+ * With ?owner=, a request reads the message first. So it reaches only a pending
+ * one, and only within the caller's topics. */
 #include "admin/http/core/caller.h"
+#include "admin/http/core/fresh.h"
 #include "admin/http/core/refusal.h"
+#include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/delayed.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish_timing.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
 #include "broker/session/step.h"
+#include "broker/state/model/tenants.h"
 
 struct target {
     struct bytes username; /* points into the query */
     struct buf id;
+    bool by_owner;
+    struct command_move move;
 };
 
 static void target_close(void *state)
@@ -22,30 +30,70 @@ static void target_close(void *state)
     buf_close(&((struct target *)state)->id);
 }
 
+static bool skip_prefix(struct bytes *text, const char *prefix)
+{
+    size_t len = strlen(prefix);
+    bool found = text->len >= len && memcmp(text->p, prefix, len) == 0;
+    *text = found ? bytes_of(text->p + len, text->len - len) : *text;
+    return found;
+}
+
+static bool parse_owner(struct target *t, struct bytes owner)
+{
+    struct bytes name = owner;
+    if (skip_prefix(&name, DELAYED_MQTT_OWNER)) {
+        t->username = name;
+        return true;
+    }
+    buf_add(&t->id, owner.p, owner.len);
+    return (skip_prefix(&name, "key:") || skip_prefix(&name, "user:")) &&
+           name.len > 0;
+}
+
+/* Returns false after answering. */
+static bool select_owner(struct request *q, struct target *t)
+{
+    struct bytes owner = query_get(&q->query, "owner");
+    t->username = query_get(&q->query, "username");
+    t->by_owner = owner.p != NULL;
+    if (!t->by_owner && t->username.p == NULL) {
+        caller_put(&t->id, q);
+    } else if (q->role != ROLE_ADMINISTRATOR) {
+        request_error(q, 403, "UNAUTHORIZED_ROLE",
+                      "only an administrator may use ?%s=",
+                      t->by_owner ? "owner" : "username");
+        return false;
+    } else if (t->by_owner && t->username.p != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "give either owner or username");
+        return false;
+    } else if (!utf8_valid(t->username)) {
+        request_error(q, 400, "BAD_REQUEST", "invalid username \"%s\"",
+                      BYTES_TEXT(t->username));
+        return false;
+    } else if (t->by_owner && !parse_owner(t, owner)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid owner \"%s\": use key:API_KEY, user:API_USER or "
+                      "mqtt:MQTT_USER",
+                      BYTES_TEXT(owner));
+        return false;
+    }
+    return true;
+}
+
 /* Sets the request's state. Returns NULL after answering. */
-static const struct target *find_target(struct request *q)
+static struct target *find_target(struct request *q)
 {
     struct bytes name = request_parameter(q, 0);
-    struct bytes username = query_get(&q->query, "username");
     char error[API_MESSAGE_ERROR_SIZE];
     if (api_name_check(name, error) != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", error);
         return NULL;
     }
-    if (username.p != NULL && q->role != ROLE_ADMINISTRATOR) {
-        request_error(q, 403, "UNAUTHORIZED_ROLE",
-                      "only an administrator may use ?username=");
-        return NULL;
-    }
-    if (!utf8_valid(username)) {
-        request_error(q, 400, "BAD_REQUEST", "invalid username \"%s\"",
-                      BYTES_TEXT(username));
-        return NULL;
-    }
     struct target *t = request_state(q, sizeof *t, target_close);
-    t->username = username;
-    if (username.p == NULL) {
-        caller_put(&t->id, q);
+    if (!select_owner(q, t)) {
+        return NULL;
+    }
+    if (t->username.p == NULL) {
         buf_add_u8(&t->id, '/');
     }
     buf_add(&t->id, name.p, name.len);
@@ -68,10 +116,6 @@ static void not_found(struct request *q, enum timeout_state state)
 
 static void reply_row(struct request *q, json_t *row, enum timeout_state state)
 {
-    if (row == NULL && q->method == HTTP_GET) {
-        not_found(q, state);
-        return;
-    }
     if (row == NULL) { /* it was due at once */
         row = json_pack("{s:b}", "published", true);
     } else {
@@ -84,15 +128,6 @@ static void reply_row(struct request *q, json_t *row, enum timeout_state state)
 static struct job *read_job(const struct target *t)
 {
     return delayed_named_job(t->username, buf_bytes(&t->id), reply_row);
-}
-
-void api_delayed_name_get(struct request *q)
-{
-    const struct target *t = find_target(q);
-    if (t != NULL) {
-        struct job *read = read_job(t);
-        job_cluster(q->http, q, read, read->run, read->done);
-    }
 }
 
 static void submit(struct request *q, struct command *c, job_done_fn *done)
@@ -126,14 +161,12 @@ static void cancelled(struct request *q, struct job *j)
     }
 }
 
-void api_delayed_name_delete(struct request *q)
+static void cancel(struct request *q)
 {
     struct command c = {.type = COMMAND_PUBLISH,
                         .publish = {.expiry_s = UINT32_MAX,
                                     .message = {.topic = bytes_str("cancel")}}};
-    if (find_target(q) != NULL) {
-        submit(q, &c, cancelled);
-    }
+    submit(q, &c, cancelled);
 }
 
 /* ---- PUT */
@@ -177,7 +210,8 @@ static void scheduled(struct request *q, struct job *j)
         }
         request_reply(q, http, answer);
     } else if (s->reason == REASON_IMPLEMENTATION_SPECIFIC && has(q, "until")) {
-        request_error(q, 400, "BAD_REQUEST", "until is earlier than the first due time");
+        request_error(q, 400, "BAD_REQUEST",
+                      "until is earlier than the first due time");
     } else if (s->reason >= REASON_UNSPECIFIED) {
         request_refuse(q, s->reason,
                        "the message was refused: %s; check the alarms and "
@@ -212,7 +246,8 @@ static const char *parse_timeout(struct api_message *m, const struct request *q)
         return "topic must be the destination, without $delayed/";
     }
     if (m->step.request.cancel.len > 0) {
-        return "delayed-cancel requires POST /publish, which also takes name and delay_s";
+        return "delayed-cancel requires POST /publish, which also takes name "
+               "and delay_s";
     }
     if (m->command.publish.message.payload.len == 0) {
         return "payload must not be empty; to cancel, use DELETE";
@@ -220,20 +255,144 @@ static const char *parse_timeout(struct api_message *m, const struct request *q)
     return api_timing_parse(m, q->body, &limits, q->now_ms);
 }
 
-void api_delayed_name_put(struct request *q)
+static void put(struct request *q)
 {
-    if (find_target(q) == NULL || !request_wants_object(q)) {
-        return;
-    }
+    const struct target *t = q->state;
     struct api_message m;
     const char *error = parse_timeout(&m, q);
     if (error != NULL) {
         request_reply(q, 400, api_message_refusal(m.reason, error));
     } else {
         if (m.step.request.key.len > 0) {
-            step_describe(&m.command, &m.step.request, owner_of(q->state));
+            step_describe(&m.command, &m.step.request, owner_of(t));
         }
+        /* A payment may have ended it since it was read. */
+        m.command.publish.naming.once |= t->by_owner;
         submit(q, &m.command, scheduled);
     }
     api_message_close(&m);
+}
+
+/* ---- requests that read the message first */
+
+static void look_up(struct request *q);
+
+static void changed(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+    } else if (s->ignored) {
+        look_up(q); /* it has been replaced, or has ended */
+    } else {
+        request_no_content(q);
+    }
+}
+
+static void move_or_cancel(struct request *q, const json_t *row)
+{
+    const struct target *t = q->state;
+    uint64_t id = 0;
+    (void)text_hex(json_get_bytes(row, "msgid"), &id);
+    struct command c = {.type = COMMAND_CANCEL, .cancel = {.id = id}};
+    if (q->method == HTTP_POST) {
+        c = (struct command){.type = COMMAND_MOVE, .move = t->move};
+        c.move.id = id;
+    }
+    if (job_may_submit(q->http, 1, 0)) {
+        job_submit(q, &c, 0, changed);
+    } else {
+        request_refuse_change(q);
+    }
+}
+
+/* An ended name has no topic, so a team learns only those of its members. */
+static bool is_visible(const struct request *q, const json_t *row)
+{
+    const struct target *t = q->state;
+    if (!t->by_owner || q->scope == NULL) {
+        return true;
+    }
+    if (row != NULL) {
+        return scope_has_topic(q->scope, json_get_bytes(row, "topic"));
+    }
+    bool is_member = false;
+    for (size_t i = 0; i < q->scope->member_count; i++) {
+        is_member |= delayed_owner_equal(q->scope->members[i], owner_of(t));
+    }
+    return is_member;
+}
+
+static void looked_up(struct request *q, json_t *row, enum timeout_state state)
+{
+    if (!is_visible(q, row)) {
+        not_found(q, TIMEOUT_UNKNOWN);
+    } else if (row == NULL) {
+        not_found(q, state);
+    } else if (q->method == HTTP_GET) {
+        reply_row(q, json_incref(row), state);
+    } else if (q->method == HTTP_PUT) {
+        put(q);
+    } else {
+        move_or_cancel(q, row);
+    }
+    json_decref(row);
+}
+
+static void look_up(struct request *q)
+{
+    const struct target *t = q->state;
+    struct job *read =
+        delayed_named_job(t->username, buf_bytes(&t->id), looked_up);
+    job_cluster(q->http, q, read, read->run, read->done);
+}
+
+/* ---- routes */
+
+void api_delayed_name_get(struct request *q)
+{
+    if (find_target(q) != NULL) {
+        look_up(q);
+    }
+}
+
+static void look_up_if_current(struct request *q)
+{
+    if (q->freshness == FRESHNESS_STALE) {
+        request_reply(q, 503, refusal_stale_json());
+    } else {
+        look_up(q);
+    }
+}
+
+/* A caller's own changes need no read, so these routes lack ROUTE_FRESH. */
+static void change(struct request *q, void (*at_once)(struct request *q))
+{
+    const struct target *t = find_target(q);
+    if (t != NULL && t->by_owner) {
+        fresh_confirm(q, look_up_if_current);
+    } else if (t != NULL) {
+        at_once(q);
+    }
+}
+
+void api_delayed_name_put(struct request *q)
+{
+    if (request_wants_object(q)) {
+        change(q, put);
+    }
+}
+
+void api_delayed_name_delete(struct request *q)
+{
+    change(q, cancel);
+}
+
+void api_delayed_name_move(struct request *q)
+{
+    struct target *t = find_target(q);
+    if (t != NULL && request_wants_object(q) &&
+        delayed_parse_move(q, &t->move)) {
+        look_up(q);
+    }
 }

@@ -29,6 +29,7 @@ void api_delayed_density(struct request *q);
 /* delayed_names.c */
 void api_delayed_name_get(struct request *q);
 void api_delayed_name_put(struct request *q);
+void api_delayed_name_move(struct request *q);
 void api_delayed_name_delete(struct request *q);
 
 /* group_jobs.c */
