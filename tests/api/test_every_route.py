@@ -93,7 +93,7 @@ class UnknownFieldTest(RouteCase):
     def test_a_time_out_is_not_published_at_once(self):
         self.call(200, "PUT", "/shared_groups/%24queue%2Fclose", {})
         order = {"topic": "close", "payload": "42"}
-        for name, value in (("delay_s", 900), ("due_at", "+15m"), ("cron", "0 3 * * *")):
+        for name, value in (("delay", 900), ("run_at", "+15m"), ("schedule", "0 3 * * *")):
             message = {**order, "qos": 1, name: value}
             self.refused(f'"{name}"', "POST", "/publish", message)
             self.refused("PUT /mqtt/delayed/names/", "POST", "/publish/bulk", [message])

@@ -217,8 +217,10 @@ class RefusalTest(BridgeCase):
         self.assertEqual(here.message().payload, bytes(1000))
 
     def check_incoming_flood(self, topic, bystanders):
+        """It exceeds both the disk and the bridge's memory."""
         hub = self.own(mosquitto())
         node = self.start_bridge(hub.port, V5, "topic up out 1", "topic down/# in 1",
+                                 "max_queue_disk 32MiB",
                                  "shared_group $queue/down/full/# max_messages=100")
         here, there = self.client(node.mqtt), self.client(hub.port)
         publish_all(there, ((topic.format(i), p) for i, p in enumerate(numbers(900, 100000))))

@@ -5,7 +5,7 @@
 #include "admin/http/auth/token_state.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
-#include "admin/http/messages/publish.h"
+#include "admin/http/messages/publish_timing.h"
 #include "admin/http/monitoring/traces.h"
 #include "admin/http/operations/listener_spec.h"
 #include "admin/http/routes.h"
@@ -69,7 +69,8 @@ static void check_message(const json_t *body)
                                       .topic_levels_max = 8,
                                       .retain_available = true};
     struct api_message m = {0};
-    if (api_message_parse(&m, body, &limits) == NULL) {
+    if (api_message_parse(&m, body, &limits) == NULL &&
+        api_timing_parse_optional(&m, body, &limits, 1798706606000) == NULL) {
         const struct message_parts *said = &m.command.publish.message;
         assert(topic_name_valid(said->topic));
         assert(said->qos <= 2 && said->payload.len <= limits.message_size_max);

@@ -89,6 +89,7 @@ class RoutesTest(TwoTeams):
         bodies = {("POST", "/publish"): message("rival/jobs"),
                   ("POST", "/publish/bulk"): [message("shop/jobs"), message("rival/jobs")],
                   ("PUT", NAMED): message("rival/jobs", delay_s=600),
+                  ("POST", NAMED + "/move"): {"delayed_remaining": 0},
                   ("POST", UNMATCHED + "/replay"): {**letters, "ignore_missing": True},
                   ("DELETE", UNMATCHED): letters}
         routes = {(method.upper(), pattern.removeprefix("/api/v5"))
@@ -127,6 +128,7 @@ class RoutesTest(TwoTeams):
         self.assertEqual(self.open_routes(), {
             **{("GET", path): 200 for path in (*LISTS, "/whoami")},
             ("DELETE", DELAYED): 200, ("GET", NAMED): 404, ("DELETE", NAMED): 404,
+            ("POST", NAMED + "/move"): 404,
             ("DELETE", UNMATCHED): 404, ("POST", UNMATCHED + "/replay"): 404})
         self.assertEqual(self.call(UNMATCHED, "DELETE")[0], 403)
         self.assertEqual(self.call("/mqtt/delayed/names/rival?username=rival")[0], 403)

@@ -140,6 +140,15 @@ def cancel_timeout(world):
         world.timeouts.remove(timeout)
 
 
+@action(2, "POST " + NAME + "/move")
+def fire_timeout(world):
+    if (timeout := draw_timeout(world)) and timeout.message.distant:
+        timeout.message.distant, timeout.message.not_before = False, time.monotonic()
+        owner = {} if timeout.user == HTTP else {"owner": "mqtt:" + (timeout.user or "")}
+        world.api.call("POST " + NAME + "/move", timeout.name, body={"delayed_remaining": 0},
+                       allow=(404,), **owner)
+
+
 def look_up(world, row):
     """The message of a row of the list, or None if it has fired since."""
     answer = world.api.call("GET " + MESSAGE, row["node"], row["msgid"], allow=(404,))

@@ -1,0 +1,241 @@
+"""Publishing over HTTP: timing fields, decimal numbers, other owners, and what is counted."""
+import base64
+import decimal
+import json
+import random
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from api_case import ApiCase, send
+from ctl import ctl
+from harness import Cluster, wait_until
+from testlib.releases import NEW_LEVEL, released_daemon, upgrade, wait_for_level
+
+NAMES = "/mqtt/delayed/names/"
+PRICE = '{"amount":19.99,"at":1798706606.123456}'
+
+
+def with_payload(text, **fields):
+    return json.dumps({**fields, "payload": None}).replace("null", text).encode()
+
+
+class PublishTest(ApiCase):
+    def setUp(self):
+        self.topic = self.id().rpartition(".")[2]
+        self.order = {"topic": self.topic, "payload": "close"}
+        self.reader = mqtt.Client(self.node.mqtt, version=5, username="shop", timeout=60)
+        self.addCleanup(self.reader.close)
+        self.reader.subscribe(self.topic, 1)
+
+    def pending(self):
+        return self.get("/mqtt/delayed/messages?topic=" + self.topic)["data"]
+
+    def key(self, name, **fields):
+        return name, self.call(200, "POST", "/api_key", {"name": name, **fields}).body["api_secret"]
+
+    def pay(self, status, name, **how):
+        return self.call(status, "POST", "/publish", {
+            "topic": self.topic, "payload": "paid", "dedup_id": name, "delayed_cancel": name},
+            **how).body
+
+    # ---- numbers
+
+    def test_every_route_keeps_the_numbers_of_a_payload(self):
+        for text in (PRICE, "0.1", '["1.10\\"2.5",0.123456789012345678901,1e-400,-7,{"1.0":2.0}]'):
+            body = with_payload(text, topic=self.topic, qos=1)
+            self.call(200, "POST", "/publish", body)
+            self.call(200, "POST", "/publish/bulk", b"[%s,%s]" % (body, body))
+            self.call(200, "PUT", NAMES + "n", with_payload(text, topic=self.topic, delay_s=0))
+            send(self.node, "POST", "/api/v4/mqtt/publish", with_payload(text, topics=self.topic))
+            ctl(self.node, "call", "POST", "/publish", body.decode())
+            self.assertEqual([self.reader.message().payload.decode() for _ in range(6)], [text] * 6)
+
+    def test_random_numbers_keep_their_value(self):
+        draw = random.Random(1).randrange
+        text = "[%s]" % ", ".join(f"{draw(-999, 999)}.{draw(10 ** draw(1, 25))}E{draw(-330, 300)}"
+                                  for _ in range(2000))
+        self.call(200, "POST", "/publish", with_payload(text, topic=self.topic))
+        self.assertEqual(json.loads(self.reader.message().payload, parse_float=decimal.Decimal),
+                         json.loads(text, parse_float=decimal.Decimal))
+
+    def test_a_definition_is_shown_with_its_numbers(self):
+        self.call(200, "PUT", "/sinks/prices", {
+            "type": "http", "filter": "unused", "body": json.loads(PRICE),
+            "url": f"http://127.0.0.1:{self.node.http}/"})
+        self.assertRegex(ctl(self.node, "call", "GET", "/sinks/prices").stdout,
+                         r'"amount": 19.99,\s+"at": 1798706606.123456\n')
+
+    # ---- timing fields
+
+    def test_a_bulk_request_takes_the_fields_of_put(self):
+        orders = [{**self.order, "name": f"INV-{i}", "delay_s": "15m", "once": True}
+                  for i in range(50)]
+        self.call(200, "POST", "/publish/bulk", orders)
+        self.assertEqual([(m["delayed_interval"], m["qos"]) for m in self.pending()],
+                         [(900, 1)] * 50)
+        self.pay(200, "INV-0")
+        self.call(204, "DELETE", NAMES + "INV-1")
+        self.call(200, "POST", "/publish", {**self.order, "name": "INV-2", "delay_s": 0})
+        answers = self.call(200, "POST", "/publish/bulk", orders).body
+        self.assertEqual(["duplicate" in a for a in answers], [True] * 3 + [False] * 47)
+        self.assertEqual(len(self.pending()), 47)
+        self.call(200, "POST", "/publish/bulk", [
+            {**self.order, "name": "a", "due_at": "+1h", "every_s": 60, "times": 3},
+            {**self.order, "name": "b", "cron": "0 3 1 6 *", "timezone": "Europe/Berlin"}])
+        self.assertEqual(self.get(NAMES + "a")["delayed_times"], 3)
+        self.assertEqual(self.get(NAMES + "b")["delayed_timezone"], "Europe/Berlin")
+
+    def test_one_invalid_time_out_refuses_the_request(self):
+        valid, before = {**self.order, "delay_s": 900}, self.get("/mqtt/delayed")["count"]
+        split = [{**self.order, "topic": f"$delayed/15m;id=INV/2026/{i:03};once/orders/{i}/close"}
+                 for i in range(50)]
+        self.refused("contains ;once/", "POST", "/publish/bulk", split)
+        self.assertEqual(self.reader.publish(split[0]["topic"], "x", 1).reason, 0x90)
+        for error, fields in (("invalid name", {"name": "INV/2026/001"}),
+                              ("once requires name", {"once": True}),
+                              ("give either", {"due_at": "+1h"}),
+                              ("invalid duration", {"delay_s": "soon"}),
+                              ("payload must not be empty", {"name": "n", "payload": ""})):
+            self.refused("message 2: " + error, "POST", "/publish/bulk", [valid, valid | fields])
+        self.assertEqual(self.get("/mqtt/delayed")["count"], before)
+
+    def test_the_callers_own_fields_do_not_schedule(self):
+        for fields in ({"name": {"first": "A/B"}, "once": True, "timezone": 2, "time": 5},
+                       {"Name": "n", "delay_s": 0, "cron": "", "due_at": None, "times": 0}):
+            self.call(200, "POST", "/publish/bulk", [{**self.order, **fields}])
+            self.assertEqual(self.reader.message().qos, 0)
+        self.refused("delayTime", "POST", "/publish", {**self.order, "delayTime": 2})
+
+    def test_a_delayed_topic_ignores_all_timing_fields(self):
+        own = {"payload": "close", "delayTime": 2, "delay_s": "soon", "due_at": 1, "name": "a/b",
+               "once": 7, "interval": 5, "times": 3}
+        topic, began = "$delayed/2/" + self.topic, time.monotonic()
+        self.assertIn("delayTime",
+                      self.call(200, "POST", "/publish", {**own, "topic": topic}).warnings[0])
+        self.call(200, "POST", "/publish/bulk", [{**own, "topic": "$dedup/1/" + topic}])
+        send(self.node, "POST", "/api/v4/mqtt/publish", {**own, "topics": topic})
+        for _ in range(3):
+            self.assertEqual(self.reader.message().payload, b"close")
+            self.assertGreater(time.monotonic() - began, 1.9)
+        self.assertEqual(self.pending(), [])
+        self.refused("dry_run", "POST", "/publish", {**own, "topic": topic, "dry_run": True})
+
+    # ---- owners
+
+    def timeouts(self, *words, code=0):
+        done = ctl(self.node, "timeouts", *words, code=code)
+        return done.stdout + done.stderr
+
+    def test_an_operator_postpones_the_shops_order(self):
+        shop, owner = self.key("shop", role="publisher"), ("--owner", "key:shop")
+        self.call(200, "PUT", NAMES + "order-42", {**self.order, "delay_s": 900}, user=shop)
+        postpone = "set", "order-42", self.topic, "close", "+1h"
+        for words in (postpone, ("show", "order-42"), ("cancel", "order-42"), ("fire", "order-42"),
+                      (*postpone, "--owner", "key:shpo")):
+            self.assertIn("--owner key:shop", self.timeouts(*words, code=1))
+        for words, seconds in ((postpone, 3600), (("move", "order-42", "+2h"), 7200)):
+            self.timeouts(*words, *owner)
+            row, = self.pending()
+            self.assertAlmostEqual(row["delayed_remaining"], seconds, delta=120)
+        self.assertIn(self.topic, self.timeouts("show", "order-42", *owner))
+        self.assertIn("order-42/move", str(self.get("/audit")))
+        self.call(403, "GET", NAMES + "order-42?owner=user:admin", user=shop)
+        self.refused("invalid owner", "GET", NAMES + "order-42?owner=shop")
+        self.pay(200, "order-42", user=shop)
+        self.assertIn("settled", self.timeouts(*postpone, *owner, code=1))
+        self.assertEqual(self.pending(), [])
+
+    def test_an_operator_fires_and_cancels_the_time_outs_of_an_mqtt_user(self):
+        for name, action in (("cancelled", "cancel"), ("fired", "fire")):
+            self.reader.publish(f"$delayed/900;id={name}/{self.topic}", name, 1)
+            self.timeouts(action, name, "--owner", "mqtt:shop")
+        self.assertEqual(self.reader.message().payload, b"fired")
+        for name in "cancelled", "fired":
+            self.refused("state is " + name, "GET", NAMES + name + "?owner=mqtt:shop", status=404)
+
+    def test_a_second_time_out_of_the_same_name_is_still_possible(self):
+        for name in "xyz":
+            self.reader.publish(f"$delayed/900;id={name}/{self.topic}", "close", 1)
+        self.timeouts("set", "x", "another/topic", "close", "+1h")
+        self.timeouts("set", "y", self.topic, "close", "+1h", "--force")
+        self.call(200, "PUT", NAMES + "z", {**self.order, "delay_s": 900})
+        self.timeouts("set", "z", self.topic, "close", "+1h")
+        self.assertEqual([m["owner"] for m in self.pending()],
+                         ["mqtt:shop"] * 3 + ["user:admin"] * 2)
+
+    def test_a_team_reaches_other_owners_only_within_its_topics(self):
+        ctl(self.node, "call", "PUT", "/tenants/team", '{"topics": ["team/#"]}')
+        team = self.key("team", role="administrator", tenant="team")
+        own = {"topic": "team/close", "payload": "replaced", "delay_s": 900}
+        self.call(200, "PUT", NAMES + "inside", own)
+        self.call(200, "PUT", NAMES + "outside", {**self.order, "delay_s": 900})
+        for status, method, action, body in (
+                (200, "GET", "", None), (200, "PUT", "", own),
+                (204, "POST", "/move", {"delayed_remaining": 600}), (204, "DELETE", "", None)):
+            self.call(status, method, f"{NAMES}inside{action}?owner=user:admin", body, user=team)
+            self.call(404, method, f"{NAMES}outside{action}?owner=user:admin", body, user=team)
+        self.assertEqual(base64.b64decode(self.get(NAMES + "outside")["payload"]), b"close")
+        self.call(204, "DELETE", NAMES + "outside")
+        self.refused("is unknown", "GET", NAMES + "outside?owner=user:admin", status=404, user=team)
+
+
+class MonitorTest(ApiCase):
+    options = ("shared_group $queue/jobs", "shared_group $queue/full max_messages=1")
+
+    def test_received_counts_accepted_messages(self):
+        wait_until(lambda: self.get("/monitor"), 60, "the history begins")
+        job = {"topic": "jobs", "payload": "x", "qos": 1}
+        self.call(200, "POST", "/publish/bulk", [job] * 1000)
+        self.call(200, "POST", "/publish/bulk", [{**job, "dedup_id": "once"}] * 3)
+        worker = mqtt.Client(self.node.mqtt, version=5, timeout=60)
+        self.addCleanup(worker.close)
+        worker.subscribe("$queue/jobs", 1)
+        worker.message(ack=False)
+        for topic in ["$job/extend"] * 20 + ["full"] * 3 + ["transient"]:
+            worker.publish(topic, "", 1)
+
+        def counters():
+            row, = self.get("/metrics")
+            return row["messages.accepted"], row["messages.received"]
+        wait_until(lambda: counters() == (1003, 24), 30, "the counters")
+        wait_until(lambda: sum(s["received"] for s in self.get("/monitor")) == 1003, 60, "a sample")
+
+
+@tier.deep_only
+class UpgradeTest(unittest.TestCase):
+    def test_a_repeated_payment_does_not_pay_the_next_order_of_that_name(self):
+        cluster = Cluster(3, options=["shared_group $queue/paid", "duplicate_window 1"])
+        for node in cluster.nodes:
+            node.program = released_daemon("0.5.0")
+        first, *others = self.enterContext(cluster).nodes
+
+        def order_and_pay(node, name):
+            send(node, "PUT", "/api/v5" + NAMES + name,
+                 {"topic": "close", "payload": "x", "delay_s": 900})
+            answer = send(node, "POST", "/api/v5/publish",
+                          with_payload(PRICE, topic="paid", dedup_id=name, delayed_cancel=name))
+            self.assertEqual(answer.status, 200)
+            return "duplicate" in answer.body
+
+        def check_repeats(*names):
+            self.assertFalse(order_and_pay(first, names[-1]))
+            time.sleep(3)  # the key is forgotten
+            self.assertTrue(all(order_and_pay(n, name) for n in cluster.nodes for name in names))
+        check_repeats("old")
+        upgrade(first)
+        check_repeats("old", "mixed")
+        upgrade(*others)
+        wait_for_level(cluster.nodes, NEW_LEVEL)
+        check_repeats("old", "mixed", "new")
+        worker = mqtt.Client(first.mqtt, timeout=60)
+        self.addCleanup(worker.close)
+        worker.subscribe("$queue/paid", 1)
+        self.assertEqual([worker.message().payload.decode() == PRICE for _ in range(3)],
+                         [False, False, True])
+
+
+if __name__ == "__main__":
+    unittest.main()
