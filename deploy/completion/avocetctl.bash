@@ -15,7 +15,7 @@ _avocetctl()
         mapfile -t COMPREPLY < <(compgen -W "0 1 2" -- "$cur")
         return
         ;;
-    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --error | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
+    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --owner | --name | --reason | --error | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
         return
         ;;
     esac
@@ -24,7 +24,7 @@ _avocetctl()
     local i typed=()
     for ((i = 1; i < cword; i++)); do
         case ${words[i]} in
-        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --error | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
+        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --owner | --name | --reason | --error | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations | --keep)
             ((i++))
             ;;
         -*) ;;
@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --algorithm --salt-position --mac --iterations --prune --keep" ;;
+        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --algorithm --salt-position --mac --iterations --prune --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -66,9 +66,11 @@ _avocetctl()
         "retained delete "*) next="--yes --dry-run" ;;
         "delayed list "*) next="--page --limit --topic --client --username --name --from --to" ;;
         "delayed cancel "*) next="--topic --client --username --name --from --to --yes --dry-run" ;;
-        "timeouts set "*) next="--username --qos --retain --base64 --dedup-id --once" ;;
-        "timeouts show "*) next="--username" ;;
-        "timeouts cancel "*) next="--username" ;;
+        "timeouts set "*) next="--username --owner --qos --retain --base64 --dedup-id --once --force" ;;
+        "timeouts show "*) next="--username --owner" ;;
+        "timeouts move "*) next="--username --owner" ;;
+        "timeouts fire "*) next="--username --owner" ;;
+        "timeouts cancel "*) next="--username --owner" ;;
         "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
@@ -121,7 +123,7 @@ _avocetctl()
         ban) next="list add remove" ;;
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
-        timeouts) next="set show cancel" ;;
+        timeouts) next="set show move fire cancel" ;;
         groups) next="list show queue inflight keys set pause resume unset retry delete-message delete move purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;

@@ -15,7 +15,7 @@ _avocetctl_argument() {
     ban) _values 'subcommand' list add remove ;;
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
-    timeouts) _values 'subcommand' set show cancel ;;
+    timeouts) _values 'subcommand' set show move fire cancel ;;
     groups) _values 'subcommand' list show queue inflight keys set pause resume unset retry delete-message delete move purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
@@ -50,6 +50,7 @@ _avocetctl() {
         --topic'[Only messages whose topic matches FILTER]:FILTER:' \
         --client'[Only messages from this client]:CLIENTID:' \
         --username'[Select the messages of this MQTT user]:NAME:' \
+        --owner'[Select a pending time-out of key\:API_KEY, user\:API_USER or mqtt\:MQTT_USER]:OWNER:' \
         \*--name'[For delayed, dead-letters and history\: only this name]:NAME:' \
         --reason'[Only dead letters with this reason, such as rejected or max_deliveries]:REASON:' \
         --error'[Only dead letters whose error contains this text]:TEXT:' \
@@ -104,7 +105,7 @@ _avocetctl() {
             publish\:"Publish a message"
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
-            timeouts\:"set, show, cancel"
+            timeouts\:"set, show, move, fire, cancel"
             history\:"Show what happened to time-outs and jobs, oldest first"
             groups\:"list, show, queue, inflight, keys, set, pause, resume, unset, retry, delete-message, delete, move, purge, drain"
             dead-letters\:"list, replay, delete"
