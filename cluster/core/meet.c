@@ -87,8 +87,11 @@ static bool defers_greeting(const struct core *c)
     return is_blank(c) && !repair_isolates(c) && c->applied > 0;
 }
 
-static void send_greeting(struct core *c, uint64_t node)
+static void greet(struct core *c, uint64_t node)
 {
+    if (defers_greeting(c)) {
+        return;
+    }
     struct greeting g = {.own = own_incarnation(c),
                          .yours = known_incarnation(c, node),
                          .term = consensus_term(c->raft),
@@ -98,13 +101,6 @@ static void send_greeting(struct core *c, uint64_t node)
     identity_report(c, &g.data);
     greeting_encode(&g, core_frame_begin(c, CORE_FRAME_MEET));
     core_frame_send(c, node);
-}
-
-static void greet(struct core *c, uint64_t node)
-{
-    if (!defers_greeting(c)) {
-        send_greeting(c, node);
-    }
 }
 
 /* Raft may pass between the two, if both have a past to go on from. */
@@ -182,18 +178,13 @@ static void judge_self(struct core *c, uint64_t node, const struct greeting *g)
     if (g->yours <= own_incarnation(c) && !behind) {
         return;
     }
-    if (defers) { /* an old copy must lose its vote, so it greets as blank */
-        send_greeting(c, node);
-        return;
-    }
     log_error("cluster",
               "this node's data is older than node %llu remembers (start count "
               "%llu of %llu, log entry %llu of %llu): its data directory was "
               "restored from an old copy; it does not vote or serve until the "
               "leader has sent it a snapshot",
               (unsigned long long)node, (unsigned long long)own_incarnation(c),
-              (unsigned long long)g->yours,
-              (unsigned long long)consensus_durable(c->raft),
+              (unsigned long long)g->yours, (unsigned long long)held,
               (unsigned long long)g->match);
     core_report_fault(c, CLUSTER_DATA_STALE);
 }

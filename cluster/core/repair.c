@@ -156,7 +156,9 @@ static bool accept_snapshot(struct core *c, const struct position *p)
         return false;
     }
     if (fault == CLUSTER_DATA_STALE) {
-        if (lists_as_voter(p, c->opt.id)) {
+        /* The end of the last install's write would count for this one. */
+        bool still_writes = consensus_durable(c->raft) == UINT64_MAX;
+        if (still_writes || lists_as_voter(p, c->opt.id)) {
             return false;
         }
         consensus_forget(c->raft);
@@ -215,8 +217,9 @@ void core_installed(struct core *c)
     c->installing = false;
     /* A fault that was found meanwhile may concern more than was replaced. */
     enum cluster_data_fault fault = c->repair.fault;
+    bool keeps_past = c->repair.keeps_log || lists_as_voter(&p, c->opt.id);
     bool remains = fault == CLUSTER_DATA_DELETED ||
-                   (fault == CLUSTER_DATA_STALE && c->repair.keeps_log);
+                   (fault == CLUSTER_DATA_STALE && keeps_past);
     c->repair.fault = CLUSTER_DATA_INTACT;
     c->repair.keeps_log = false;
     if (remains) {
