@@ -282,7 +282,7 @@ size_t env_fit_map(size_t wanted)
 static int create_mdb(struct env *e, const struct env_options *opt)
 {
     unsigned flags = MDB_NORDAHEAD | MDB_NOTLS;
-    if (!opt->sync || PLANTED(skip_sync)) {
+    if (!opt->sync || PLANTED(skip_lmdb_sync)) {
         flags |= MDB_NOSYNC;
     }
     int rc = mdb_env_create(&e->mdb);

@@ -155,7 +155,7 @@ static int read_blocks(struct journal *j, size_t size)
 
 static int sync_file(const struct journal *j)
 {
-    if (!j->sync || PLANTED(skip_sync)) {
+    if (!j->sync || PLANTED(skip_journal_sync)) {
         return 0;
     }
     return fdatasync(j->fd) == 0 ? 0 : dir_error(errno);

@@ -280,9 +280,10 @@ if(TARGET avocetd AND PYTHON3)
 
   # A disk that fails, or takes long.
   add_library(faulty_disk MODULE chaos/faulty_disk.c)
+  target_include_directories(faulty_disk PRIVATE ${PROJECT_SOURCE_DIR})
   target_compile_definitions(faulty_disk PRIVATE _GNU_SOURCE)
   set_tests_properties(system_storage system_slow_nodes system_damaged_disks system_redirects
-    PROPERTIES ENVIRONMENT
+    system_syncs PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
 
   # The fault campaign: tests/chaos/README.md.
@@ -416,7 +417,7 @@ if(TARGET avocetd AND PYTHON3)
   first_tier(system_group_kinds)
   first_tier(system_delayed system_timeout_names system_shop system_shop_libraries)
   first_tier(system_admin system_admin_queues system_admin_timeouts)
-  first_tier(system_harness)
+  first_tier(system_harness system_syncs)
   first_tier(system_month mix_short mix_coverage)
 
   # The most expensive files take turns, so that the second tier keeps to its time.

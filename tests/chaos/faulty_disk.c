@@ -8,7 +8,13 @@
  * nanoseconds that the real disk takes to write and sync the Raft log.
  *
  * With FAULTY_DISK_DSYNC, a write to an O_DSYNC file counts as a sync. LMDB
- * ends each commit with one. */
+ * ends each commit with one.
+ *
+ * The optional directory FAULTY_DISK_UNDO gets an undo log for each journal
+ * file, under that file's name. It has the bytes that were overwritten since
+ * the last sync, so that tests/testlib/disks.py can simulate a power cut. */
+#include "storage/journal_set.h"
+
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -29,6 +35,7 @@ struct disk {
 static const volatile struct disk *disk;
 static _Atomic int64_t *log_time_ns;
 static int delays_dsync;
+static const char *undo_directory;
 
 static void *map_file(const char *path, size_t size)
 {
@@ -74,17 +81,28 @@ static int64_t now_ns(void)
     return t.tv_sec * INT64_C(1000000000) + t.tv_nsec;
 }
 
+#define PATH_BYTES    1024
+#define LOG_DIRECTORY "/data/log/"
+
+/* The file's name, within `path`, if it belongs to the log; otherwise NULL. */
+static const char *log_file_name(int fd, char path[PATH_BYTES])
+{
+    char link[32];
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    ssize_t len = readlink(link, path, PATH_BYTES - 1);
+    path[len > 0 ? len : 0] = '\0';
+    const char *directory = strstr(path, LOG_DIRECTORY);
+    return directory == NULL ? NULL : directory + strlen(LOG_DIRECTORY);
+}
+
 /* Counts the time of a real call that began at `start_ns`, if the file belongs
  * to the log. Returns the call's result. */
 static ssize_t count_time(int fd, int64_t start_ns, ssize_t result)
 {
     if (log_time_ns != NULL && result >= 0) {
         int64_t took_ns = now_ns() - start_ns;
-        char link[32];
-        char path[1024] = {0};
-        (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-        if (readlink(link, path, sizeof path - 1) > 0 &&
-            strstr(path, "/data/log/") != NULL) {
+        char path[PATH_BYTES];
+        if (log_file_name(fd, path) != NULL) {
             *log_time_ns += took_ns;
         }
     }
@@ -127,18 +145,88 @@ static void wait_for_disk(void)
 /* The function of the C library that `name` hides. */
 #define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
-int fsync(int fd)
+/* ---- undo logs. They are opened at the start and their buffers are static,
+ * because other faults leave the node without descriptors or memory. */
+
+static struct undo_log {
+    _Alignas(4096) char old[JOURNAL_FRAME_MAX]; /* aligned for direct I/O */
+    int fd;
+} undo_logs[JOURNAL_SET_MAX];
+static const char *const journal_names[JOURNAL_SET_MAX] = {JOURNAL_FILE,
+                                                           JOURNAL_SECOND_FILE};
+
+/* The writes of an earlier process count as synced. */
+static __attribute__((constructor)) void open_undo_logs(void)
+{
+    undo_directory = getenv("FAULTY_DISK_UNDO");
+    for (size_t i = 0; undo_directory != NULL && i < JOURNAL_SET_MAX; i++) {
+        char path[PATH_BYTES];
+        (void)snprintf(path, sizeof path, "%s/%s", undo_directory,
+                       journal_names[i]);
+        undo_logs[i].fd = open(
+            path, O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
+        if (undo_logs[i].fd < 0) {
+            abort();
+        }
+    }
+}
+
+/* NULL if the file has none. */
+static struct undo_log *undo_log_of(int fd)
+{
+    char path[PATH_BYTES];
+    const char *name = undo_directory == NULL ? NULL : log_file_name(fd, path);
+    for (size_t i = 0; name != NULL && i < JOURNAL_SET_MAX; i++) {
+        if (strcmp(name, journal_names[i]) == 0) {
+            return &undo_logs[i];
+        }
+    }
+    return NULL;
+}
+
+/* A record is the offset and the length, 64 bits each, and the old bytes. */
+static void record_overwrite(int fd, size_t len, off_t at)
+{
+    struct undo_log *undo = undo_log_of(fd);
+    if (undo == NULL) {
+        return;
+    }
+    if (len > sizeof undo->old) {
+        abort();
+    }
+    ssize_t n = pread(fd, undo->old, len, at);
+    int64_t header[] = {at, n};
+    struct iovec record[] = {{header, sizeof header}, {undo->old, (size_t)n}};
+    if (n > 0 &&
+        REAL(writev)(undo->fd, record, 2) != (ssize_t)sizeof header + n) {
+        abort();
+    }
+}
+
+/* ---- the calls */
+
+static int sync_with(int (*real_sync)(int), int fd)
 {
     wait_for_disk();
     int64_t start_ns = now_ns();
-    return fails(fd) ? -1 : (int)count_time(fd, start_ns, REAL(fsync)(fd));
+    if (fails(fd) || real_sync(fd) != 0) {
+        return -1;
+    }
+    const struct undo_log *undo = undo_log_of(fd);
+    if (undo != NULL && ftruncate(undo->fd, 0) != 0) {
+        abort();
+    }
+    return (int)count_time(fd, start_ns, 0);
+}
+
+int fsync(int fd)
+{
+    return sync_with(REAL(fsync), fd);
 }
 
 int fdatasync(int fd)
 {
-    wait_for_disk();
-    int64_t start_ns = now_ns();
-    return fails(fd) ? -1 : (int)count_time(fd, start_ns, REAL(fdatasync)(fd));
+    return sync_with(REAL(fdatasync), fd);
 }
 
 int msync(void *p, size_t len, int flags)
@@ -157,6 +245,7 @@ ssize_t pwrite(int fd, const void *p, size_t len, off_t at)
         wait_for_disk();
     }
     int64_t start_ns = now_ns();
+    record_overwrite(fd, len, at);
     ssize_t n = fails(fd) ? -1 : REAL(pwrite)(fd, p, len, at);
     return charge(fd, count_time(fd, start_ns, n));
 }

@@ -11,6 +11,7 @@ import system_modules  # noqa: F401
 import harness
 from harness import wait_until
 from history import now
+from testlib.disks import discard_unsynced_writes, record_unsynced_writes
 from world import Disk, Wires, address, command
 
 SECRET = "the secret of a fault run"
@@ -52,6 +53,7 @@ class Node(harness.Node):
             "FAULTY_DISK": os.path.join(self.dir, "faulty_disk"),
             "FAULTY_DISK_LOG_TIME": os.path.join(self.dir, "log_time"),
             "WRONG_CLOCK": os.path.join(self.dir, "wrong_clock")}
+        record_unsynced_writes(self)
         self.pid_file = os.path.join(self.dir, "pid")
         self.set("FAULTY_DISK_LOG_TIME", bytes(8))
         self.break_disk()
@@ -222,6 +224,7 @@ class Cluster(harness.Cluster):
             n.kill()
         for n in nodes:
             n.disk.return_to_photograph()
+            discard_unsynced_writes(n)
 
     def change(self, method, path, body=None):
         """A change of members, as soon as the cluster takes it."""

@@ -13,7 +13,8 @@ NO_EVIDENCE = ("I13", "seen", "load", "run", "P1", "P3", "P4", "P5", "P6", "P7")
 # name -> the round of the profile `ci` that finds it
 BUGS = {
     "answer_before_commit": 2,
-    "skip_sync": 4,
+    "skip_journal_sync": 4,
+    "skip_lmdb_sync": 4,
     "forget_received_ids": 2,
     "replicas_differ": 2,
     "lose_inflight": 2,

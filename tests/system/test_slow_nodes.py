@@ -25,8 +25,8 @@ def set_disk(node, sync_ms=0, bytes_per_s=0):
 
 
 @contextlib.contextmanager
-def faulty_cluster(env=(), **options):
-    cluster = Cluster(3, **options)
+def faulty_cluster(env=(), count=3, **options):
+    cluster = Cluster(count, **options)
     for node in cluster.nodes:
         node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
                     "FAULTY_DISK": os.path.join(node.dir, "disk"),
