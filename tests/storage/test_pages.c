@@ -122,6 +122,25 @@ Test(pages, a_sound_file_passes_while_it_is_written)
     tables_close(t);
 }
 
+Test(pages, verification_in_slices_skips_no_row)
+{
+    struct tables *t = open_state(original);
+    for (int i = 0; i < 15; i++) {
+        commit_random(t);
+    }
+    uint64_t whole = UINT64_MAX;
+    cr_assert_eq(tables_verify(t, &(struct verify_cursor){0}, &whole), 0);
+    struct verify_cursor at = {0};
+    uint64_t sliced = 0;
+    for (int rc = 1; rc == 1;) {
+        uint64_t bytes = 1;
+        rc = tables_verify(t, &at, &bytes);
+        sliced += bytes;
+    }
+    cr_assert_eq(sliced, whole);
+    tables_close(t);
+}
+
 static uint64_t count_missing(const struct rebuild_report *report)
 {
     uint64_t missing = 0;

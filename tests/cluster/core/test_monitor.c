@@ -494,3 +494,40 @@ Test(monitor, a_slow_leader_waits_at_most_a_minute)
     run(HEALTH_OMIT_MS + 3000);
     expect_next_handover_after_a_minute(id);
 }
+
+Test(monitor, a_stall_is_reported_for_four_to_eight_seconds)
+{
+    uint64_t id = follower_id();
+    const struct health_report *seen =
+        &nodes[leader_id()].core->monitor.health.nodes[id].report;
+    nodes[id].full = true;
+    work(leader_id(), 500);
+    nodes[id].full = false;
+    work(leader_id(), 3900);
+    cr_assert_geq(seen->stall_ms, 400);
+    work(leader_id(), 4600);
+    cr_assert_lt(seen->stall_ms, 400);
+}
+
+/* The node is behind a leader that does not apply the health rule. */
+static void lag_without_verdict(uint64_t id, bool advances)
+{
+    struct core *c = nodes[id].core;
+    for (int ms = 0; ms < 3 * LEASE; ms++) {
+        if (advances && ms % 100 == 0) {
+            cr_assert_eq(propose(leader_id(), ++cookie), 0);
+        }
+        c->leader_commit = c->applied + 10;
+        c->monitor.verdict.active = false;
+        run(1);
+    }
+}
+
+Test(monitor, without_a_verdict_only_a_stuck_node_gives_up_its_lease)
+{
+    uint64_t id = follower_id();
+    lag_without_verdict(id, true);
+    cr_assert(status_of(id).lease);
+    lag_without_verdict(id, false);
+    cr_assert_not(status_of(id).lease);
+}
