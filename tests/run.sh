@@ -332,11 +332,11 @@ if [ "$tier" = first ]; then deploy/dependencies.sh test; else deploy/dependenci
 if wanted static unit process abuse chaos sim upgrade compatibility archive; then build dev || true; fi
 if is_built dev; then left_out build/dev >"$out/left-out"; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
-if [ "$tier" != first ] && wanted process archive; then
-    step "build: release 0.4.0" tests/deploy/released.sh 0.4.0 || true
+if [ "$tier" != first ] && wanted process; then
+    step "build: release 0.5.0" tests/deploy/released.sh 0.5.0 || true
 fi
-if [ "$tier" = deep ] && wanted process upgrade compatibility; then
-    for release in 0.3.0 0.2.0; do
+if [ "$tier" = deep ] && wanted process upgrade compatibility archive; then
+    for release in 0.4.0 0.3.0 0.2.0; do
         step "build: release $release" tests/deploy/released.sh $release || true
     done
 fi
@@ -380,7 +380,7 @@ if wanted upgrade; then
     suite "upgrade from older releases" dev -L '^upgrade$'
 fi
 if wanted compatibility && is_built dev; then
-    for release in 0.4.0 0.3.0; do
+    for release in 0.5.0 0.4.0 0.3.0; do
         [ -e "$out/began-$release" ] || rm -rf build/compatibility/$release/results
         touch "$out/began-$release"
         step "process tests of release $release" \

@@ -23,7 +23,7 @@ LAUNCHER = pathlib.Path(__file__).resolve().with_name("launcher.py")
 BUILD = pathlib.Path(AVOCETD).resolve().parents[1]
 # The suites that use the broker as programs and operators do, the most telling ones first.
 SUITES = ("jobs", "tenants", "api", "shop", "clients", "streams", "sinks", "system", "operations",
-          "interop", "logins", "plugins/postgresql", "conformance", "abuse")
+          "bridges", "interop", "logins", "plugins/postgresql", "conformance", "abuse")
 # These need spare CPU time, so they run when the other files have ended.
 ALONE = ("system/test_large_messages.py",)
 TIMEOUT_S = 1200

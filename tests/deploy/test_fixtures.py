@@ -14,7 +14,7 @@ FIXTURES = pathlib.Path(__file__).resolve().parent / "fixtures"
 
 
 class FixturesTest(stored_state.Checks):
-    def for_each(self, suffix, install):
+    def for_each(self, suffix, install, restored=False):
         for name, (commit, level) in releases.RELEASES.items():
             with self.subTest(name):
                 cluster = harness.Cluster(1, options=stored_state.OPTIONS)
@@ -26,7 +26,7 @@ class FixturesTest(stored_state.Checks):
                     # The state also survives being written again by this version.
                     self.assertEqual(node.terminate(), 0)
                     cluster.start()
-                    self.assert_state(node, level)
+                    self.assert_state(node, level, restored)
                     self.assertEqual(self.get(node, "configs/durable_queues")["effective"],
                                      level >= 4)
 
@@ -42,7 +42,7 @@ class FixturesTest(stored_state.Checks):
             backup.write_bytes(lzma.decompress(file.read_bytes()))
             subprocess.run(node.command() + ["--restore", backup], check=True, timeout=60,
                            env=os.environ | node.env)
-        self.for_each("-backup.xz", restore)
+        self.for_each("-backup.xz", restore, restored=True)
 
 
 if __name__ == "__main__":

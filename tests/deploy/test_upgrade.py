@@ -1,5 +1,5 @@
 """Rolling upgrades from a release, which released.sh builds from the git history.
-UPGRADE_FROM names the release: 0.4.0 (the default), 0.3.0, 0.2.0 or 0.1.0."""
+UPGRADE_FROM names the release: any in testlib/releases.py, by default the latest."""
 import json
 import os
 import shutil

@@ -54,10 +54,8 @@ class Deployment(harness.Cluster):
         return body if status == 200 else {}
 
     def alarms(self, active=True):
-        """By name. Release 0.4.0 has no severities, so all its alarms count as warnings."""
+        """By name."""
         rows = self.get(f"alarms?limit=1000&activated={str(active).lower()}")["data"]
-        rows = [{"severity": "warning", "kind": row["name"].partition("/")[0],
-                 "subject": row["name"].partition("/")[2], **row} for row in rows]
         # Of the nodes' rows for one alarm, a warning replaces a notice.
         rows.sort(key=lambda row: row["severity"] != "notice")
         return {row["name"]: row for row in rows}

@@ -145,13 +145,12 @@ def leader_crashes(month):
 
 
 def upgrade(month):
-    """One queue waits through it without workers, and then for longer than 0.4.0 would."""
+    """One queue waits through it without workers."""
     month.send_away(any_service(month), 1)
     for node in month.deployment.nodes:
         assert node.terminate(PATIENCE_S) == 0
         month.deployment.install(node)
-        with month.operator.maintenance():
-            restart(month, node)
+        restart(month, node)
     for node in month.deployment.nodes:
         wait_until(lambda n=node: level(n) == NEW_LEVEL, PATIENCE_S, "the new feature level")
 
@@ -181,7 +180,7 @@ Day = collections.namedtuple("Day", "events evening_events")
 
 def draw_calendar(random, days, with_upgrade):
     """One event for each working day, and each kind at least once. An upgrade comes within the
-    first days, because 0.4.0 does not survive a weekend."""
+    first days, so that this build meets every event."""
     calendar = [Day([], [weekend] if day % 7 == FRIDAY else []) for day in range(days)]
     working_days = [day for day in range(days) if day % 7 <= FRIDAY]
     if with_upgrade:

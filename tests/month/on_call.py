@@ -1,6 +1,4 @@
 """An operator who runs exactly the commands that each alarm gives, and knows nothing else."""
-import contextlib
-import re
 import time
 
 import system_modules  # noqa: F401
@@ -13,17 +11,11 @@ REACTION_S = 3 * TICK_S
 CLEARING_S = 15
 
 
-def commands_of(alarm):
-    """Release 0.4.0 has at most one command, at the end of the message."""
-    return alarm.get("commands", re.findall(r"avocetctl [^;]*$", alarm["message"]))
-
-
 class Operator:
     def __init__(self, month, follows_notices):
         self.month, self.deployment = month, month.deployment
         self.follows_notices = follows_notices
         self.justified = set()
-        self.ignored = HOST_KINDS
         self.seen = set()
         self.followed = set()
 
@@ -31,19 +23,9 @@ class Operator:
         """An event is a real mistake, so it may raise this warning until that has cleared."""
         self.justified.add((kind, subject))
 
-    @contextlib.contextmanager
-    def maintenance(self):
-        """Release 0.4.0 has no notices, so it warns of a node that the operator has stopped."""
-        self.ignored = HOST_KINDS | {"node_down"}
-        yield
-        self.ignored = HOST_KINDS
-        self.waits_for(lambda: all(alarm["kind"] != "node_down" for alarm in self.alarms()))
-        self.seen.update(name for name, alarm in self.deployment.alarms(active=False).items()
-                         if alarm["kind"] == "node_down")
-
     def alarms(self):
         return [alarm for alarm in self.deployment.alarms().values()
-                if alarm["kind"] not in self.ignored]
+                if alarm["kind"] not in HOST_KINDS]
 
     def warnings(self):
         return [alarm for alarm in self.alarms() if alarm["severity"] != "notice"]
@@ -108,7 +90,7 @@ class Operator:
     def follow(self, alarm):
         self.followed.add((alarm["name"], alarm["severity"]))
         self.month.log(f"{alarm['severity']} {alarm['name']}: {alarm['message']}")
-        for command in commands_of(alarm):
+        for command in alarm["commands"]:
             self.month.log("the operator runs: " + command)
             done = self.deployment.shell(command, check=False)
             if done.returncode != 0:

@@ -4,9 +4,11 @@ populate() writes it to a node of a release. Checks.assert_state() reads it back
 version. Both cover the parts that the release's feature level has. The files in
 tests/deploy/fixtures hold the same sample, so extend it only for a new level, together with a new
 set of fixtures."""
+import contextlib
 import datetime
 import hashlib
 import hmac
+import http.client
 import json
 import os
 import pathlib
@@ -21,7 +23,9 @@ import zoneinfo
 import harness
 import mqtt
 from webserver import WebServer
+from testlib import bridge_case, nginx
 from testlib.step_case import pairs, step, user_properties
+from testlib.uplink import ScriptedBroker
 
 OPTIONS = ["user_database true"]
 FOREVER = 0xFFFFFFFF
@@ -46,6 +50,9 @@ RETRY_GROUP, KEY_GROUP = "$queue/retries", "$queue/keys/#"
 BLOCKED = 300  # jobs in each of those groups
 WAITING_QUEUE, WAITING_GROUP = "$queue/waiting/+", "$share/reminders/remind"
 FAIR_GROUP, FAILED_GROUP = "$queue/fair/+", "$queue/charges"
+MOVED_QUEUE, SUCCESSOR, DELETED_QUEUE = "$queue/moved/+", "$queue/moved/#", "$queue/deleted"
+TEAM_QUEUE, TRACED_QUEUE = "$queue/market/renewed", "$queue/traced"
+TRACE = "\n".join("at frame %d" % i for i in range(100))
 # The history and deduplication keys expire. So from level 3 on, a fixture is written at this UNIX
 # time, and is read half an hour later, while an undeclared queue of 0.4.0 still waits.
 FIXTURE_TIME = 1798416000
@@ -73,7 +80,7 @@ def control(node, *words, stdin=""):
 
 def call(node, method, path, body=None):
     status, answer = node.api("/api/v5/" + path, method, body)
-    assert status in (200, 204), (path, status, answer)
+    assert status in (200, 202, 204), (path, status, answer)
     return answer
 
 
@@ -98,6 +105,14 @@ def publish_all(node, topic, messages, qos=1, **options):
     for payload in messages:
         assert publisher.publish(topic, payload, qos, **options).reason in (0, 0x10)
     publisher.disconnect()
+
+
+def retained_text(node, topic):
+    reader = mqtt.Client(node.mqtt, version=5)
+    reader.subscribe(topic, 1)
+    text = reader.message().payload.decode()
+    reader.disconnect()
+    return text
 
 
 def reject_next(client):
@@ -334,6 +349,89 @@ def populate_rotated_key(node):
     publish_all(node, "sample/secrets", [" ".join(key["api_secret"] for key in keys)], retain=True)
 
 
+def leave_queue(node, queue, topic):
+    worker = mqtt.Client(node.mqtt, version=5)
+    worker.subscribe(queue, 1)
+    worker.disconnect()
+    harness.wait_until(lambda: call(node, "GET", group_path(queue))["member_count"] == 0, 20,
+                       "the worker has left")
+    publish_all(node, topic, payloads(b"left"))
+
+
+def populate_move(node):
+    """A move that waits for room in the successor."""
+    leave_queue(node, MOVED_QUEUE, "moved/a")
+    control(node, "groups", "set", SUCCESSOR, "max_messages=10")
+    call(node, "POST", group_path(MOVED_QUEUE) + "/move", {"to": SUCCESSOR})
+
+
+def delete_queue(node):
+    leave_queue(node, DELETED_QUEUE, "deleted")
+    control(node, "groups", "delete", DELETED_QUEUE)
+
+
+def renew(client, month):
+    return step(client, "market/renewed", month, dedup_id=month, delayed_cancel="plan")
+
+
+def populate_reused_name(node):
+    """A pending time-out with two earlier payments, whose queue has joined a consumer's tenant."""
+    control(node, "groups", "set", TEAM_QUEUE, "declared=true")
+    seller = team_member(node, "seller")
+    seller.subscribe(TEAM_QUEUE, 1)
+    seller.unsubscribe(TEAM_QUEUE)
+    for month in ("january", "february", None):
+        assert step(seller, "$delayed/1d;id=plan/market/close").reason == 0
+        assert not month or renew(seller, month).reason == 0
+    seller.disconnect()
+
+
+@contextlib.contextmanager
+def bridge_to(node, remote):
+    """The bridge keeps its backlog when it is removed afterwards."""
+    cluster, options = node.cluster, node.cluster.options
+    lines = bridge_case.bridge(remote.port, bridge_case.V5, "topic uplink/# out 1")
+    with contextlib.closing(remote):
+        for each in cluster.nodes:
+            bridge_case.reload(each, options + lines)
+        harness.wait_until(lambda: bridge_case.status(node).get("connected"), 60, "the bridge")
+        yield remote
+        for each in cluster.nodes:
+            bridge_case.reload(each, options)
+
+
+def populate_bridge(node):
+    """A blocked topic on disk, and a dead letter."""
+    reasons = {"uplink/full": 0x97, "uplink/invalid": 0x99}
+    with bridge_to(node, ScriptedBroker(lambda message: reasons[message.topic])):
+        publish_all(node, "uplink/full", payloads(b"held", 100))
+        publish_all(node, "uplink/invalid", [b"invalid"])
+        wanted = {"blocked_topics": 1, "dead_letters": 1}
+        harness.wait_until(lambda: wanted.items() <= bridge_case.status(node).items(), 60, wanted)
+
+
+def populate_login(node):
+    login = call(node, "POST", "login", {"username": "auditor", "password": "auditor-password-1"})
+    publish_all(node, "sample/token", [login["token"]], retain=True)
+
+
+def worker_with_token(node):
+    worker = mqtt.Client(node.mqtt, version=5)
+    worker.subscribe(TRACED_QUEUE, 1, properties=pairs(job_properties="true", job_token="t" * 16))
+    return worker
+
+
+def populate_trace_and_claim(node):
+    """A job that failed with a stack trace, and one whose worker has just lost its connection."""
+    worker = worker_with_token(node)
+    publish_all(node, "traced", [b"failed"])
+    job_id = user_properties(worker.message(ack=False))["job-id"]
+    assert step(worker, "$job/fail/" + job_id, TRACE).reason == 0
+    publish_all(node, "traced", [b"claimed"])
+    assert worker.message(ack=False)
+    worker.close()
+
+
 # By the feature level that they need. The fixtures hold the last steps in the Raft log only.
 FIRST_STEPS = {
     1: [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups],
@@ -341,9 +439,11 @@ FIRST_STEPS = {
     3: [populate_stream, populate_orders, populate_side_lanes],
     4: [populate_waiting_groups, populate_ended_names, populate_job_requests,
         populate_misaddressed, populate_rotated_key],
+    5: [populate_move, populate_reused_name, populate_bridge, populate_login,
+        populate_trace_and_claim],
 }
 LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk], 3: [pay_another_order],
-              4: [settle_another_name]}
+              4: [settle_another_name], 5: [delete_queue]}
 
 
 def run_steps(steps_by_level, node, feature_level):
@@ -359,7 +459,7 @@ def populate(node, feature_level):
 
 
 class Checks(unittest.TestCase):
-    def assert_state(self, node, feature_level):
+    def assert_state(self, node, feature_level, restored=False):
         """Consumes the queued messages, so it works once."""
         self.assert_access(node)
         self.assert_sessions(node)
@@ -382,6 +482,15 @@ class Checks(unittest.TestCase):
             self.assert_job_requests(node)
             self.assert_misaddressed(node)
             self.assert_rotated_key(node)
+        if feature_level == 5:  # later, a group joins only a tenant that has its topic
+            tenants = str(self.get(node, "tenant_usage?limit=1000"))
+            self.assertEqual((SUCCESSOR in tenants, TEAM_QUEUE in tenants), (True, False), tenants)
+        if feature_level >= 5:
+            self.assert_ended_queues(node)
+            self.assert_reused_name(node)
+            self.assert_bridge(node)
+            self.assert_login(node, 401 if restored else 200)
+            self.assert_trace_and_claim(node)
 
     def get(self, node, path, **options):
         status, body = node.api("/api/v5/" + path, **options)
@@ -637,10 +746,44 @@ class Checks(unittest.TestCase):
         self.assertEqual([row["topic"] for row in rows], ["typo"])
 
     def assert_rotated_key(self, node):
-        reader = mqtt.Client(node.mqtt, version=5)
-        reader.subscribe("sample/secrets", 1)
-        older, newer = reader.message().payload.decode().split()
-        reader.disconnect()
+        older, newer = retained_text(node, "sample/secrets").split()
         for secret in (older, newer):
             self.get(node, "prometheus/stats", user=("scraper", secret))
             self.assertEqual(node.api("/api/v5/clients", user=("scraper", secret))[0], 403)
+
+    def letters(self, node, group, field="payload"):
+        rows = self.get(node, group_path(group) + "/dead_letters?payload=plain")["data"]
+        return [row[field].encode() for row in rows]
+
+    def assert_ended_queues(self, node):
+        self.assertTrue(self.get(node, group_path(MOVED_QUEUE))["ending"])
+        self.assert_group_has(node, SUCCESSOR, payloads(b"left"))
+        self.assertEqual(self.letters(node, DELETED_QUEUE), payloads(b"left"))
+
+    def assert_reused_name(self, node):
+        """The deduplication keys have expired in assert_ended_names()."""
+        seller = team_member(node, "seller")
+        for month in ("january", "february"):
+            self.assertIn(pairs(timeout_pending="true"), renew(seller, month).body)
+        self.assertEqual(renew(seller, "march").reason, 0)
+        seller.disconnect()
+        self.assert_group_has(node, TEAM_QUEUE, [b"january", b"february", b"march"])
+
+    def assert_bridge(self, node):
+        self.assertEqual(self.letters(node, bridge_case.LETTERS), [b"invalid"])
+        with bridge_to(node, ScriptedBroker()) as remote:
+            harness.wait_until(lambda: bridge_case.status(node).get("backlog") == 0, 60,
+                               "the bridge sends its backlog")
+            self.assertEqual(bridge_case.unique(remote.payloads("uplink")), payloads(b"held", 100))
+
+    def assert_login(self, node, status):
+        connection = http.client.HTTPConnection(node.host, node.http, timeout=60)
+        reply = nginx.request(connection, "GET", "/api/v5/nodes",
+                              token=retained_text(node, "sample/token"))
+        self.assertEqual(reply.status, status, reply)
+
+    def assert_trace_and_claim(self, node):
+        self.assertEqual(self.letters(node, TRACED_QUEUE, "error_trace"), [TRACE.encode()])
+        worker = worker_with_token(node)
+        self.assert_receives(worker, [b"claimed"])
+        worker.disconnect()
