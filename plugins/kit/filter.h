@@ -2,12 +2,7 @@
 #ifndef PLUGINS_KIT_FILTER_H
 #define PLUGINS_KIT_FILTER_H
 
-#include "base/bytes.h"
-
-/* Does the filter match everything that `wanted`, a topic or filter, does? */
-bool filter_covers(struct bytes filter, struct bytes wanted);
-/* Is there a topic that both filters match? */
-bool filter_overlaps(struct bytes a, struct bytes b);
+#include "base/filter_sets.h"
 
 /* May a client's name stand in a filter? Not if it is empty or holds '/', '+'
  * or
