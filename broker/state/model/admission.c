@@ -135,6 +135,18 @@ static bool needs_lane(const struct machine *m, const struct queue_view *q)
     return q->has_lane || !backlog_head_has_room(m, q->head, q->served);
 }
 
+/* May a queue without workers grow? Beyond its mark only a small one does, so
+ * that it neither pays for large ones nor displaces dead letters. */
+static bool may_grow_unserved(const struct machine *m,
+                              struct quota_backlog backlog, size_t size,
+                              unsigned mark)
+{
+    return quota_disk_is_ample(m->quotas, backlog.holder, mark) ||
+           (machine_level(m) >= SMALL_QUEUE_LEVEL &&
+            quota_disk_is_within_room(m->quotas, backlog, size,
+                                      LETTERS_DISK_SHARE));
+}
+
 static enum backlog_route route(const struct machine *m,
                                 const struct queue_view *q, size_t size,
                                 bool accepted)
@@ -154,7 +166,7 @@ static enum backlog_route route(const struct machine *m,
         return BACKLOG_TO_HEAD;
     }
     if (q->dormant && !accepted &&
-        !quota_disk_is_ample(m->quotas, q->quota.holder, MARK_DORMANT)) {
+        !may_grow_unserved(m, q->quota, size, MARK_DORMANT)) {
         return BACKLOG_DROP;
     }
     unsigned share = count > SHORT_BACKLOG ? MARK_LONG : MARK_SHORT;
@@ -263,8 +275,7 @@ bool admission_group_has_reserve(const struct machine *m, const struct group *g)
 bool admission_reserves_awaited(const struct machine *m, const struct group *g)
 {
     return group_awaits_worker(g) &&
-           quota_disk_is_ample(m->quotas, g->charge.holder,
-                               MARK_DORMANT_AWAITED);
+           may_grow_unserved(m, quota_of_group(g), 0, MARK_DORMANT_AWAITED);
 }
 
 bool admission_may_shelve(const struct machine *m, const struct group *g)

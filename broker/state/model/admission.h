@@ -18,6 +18,8 @@
  *   105  time-outs also wait for streams, dead_letter topics and fan-outs
  *   110  results and payments are refused too
  *
+ * The first two spare a queue that is smaller than the room left below 60.
+ *
  * Every answer follows from the replicated state alone. Private to
  * broker/state. Owner: the machine's thread. */
 #ifndef BROKER_STATE_MODEL_ADMISSION_H

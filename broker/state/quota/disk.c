@@ -157,6 +157,21 @@ bool quota_disk_is_ample(const struct quotas *q, const struct holder *holder,
            !quota_disk_is_at(q, before_shares) && !is_at(&f, percent);
 }
 
+bool quota_disk_is_within_room(const struct quotas *q,
+                               struct quota_backlog backlog, uint64_t more,
+                               unsigned percent)
+{
+    uint64_t size = bytes_of_backlog(q, backlog) + more * q->page_percent / 100;
+    unsigned shares = q->share * q->share / 100;
+    const struct quota_gauge all =
+        cluster_frame(q, shares < percent ? shares : percent).gauge;
+    const struct quota_gauge own =
+        limit_frame(q, holder_tenant(backlog.holder), percent).gauge;
+    return (q->max[QUOTA_BACKLOG] == 0 ||
+            size < quota_left(all.bound, all.use)) &&
+           size < quota_left(own.bound, own.use);
+}
+
 /* Below half of the mean of its tenant's backlogs on disk. */
 static bool is_small(const struct quotas *q, struct quota_backlog b)
 {

@@ -6,6 +6,9 @@
 
 #include "broker/state/quota/quota.h"
 
+/* The percentage of the bound from which dead letters are trimmed. */
+#define LETTERS_DISK_SHARE 60U
+
 struct group;
 struct lane;
 
@@ -41,6 +44,12 @@ bool quota_disk_limits_letters(const struct quotas *q, const struct group *g,
  * well below the point from which shares can refuse a publisher? */
 bool quota_disk_is_ample(const struct quotas *q, const struct holder *holder,
                          unsigned percent);
+
+/* With `more` bytes, is the backlog still smaller than the room that is left
+ * below `percent` of both bounds, and below that point? */
+bool quota_disk_is_within_room(const struct quotas *q,
+                               struct quota_backlog backlog, uint64_t more,
+                               unsigned percent);
 
 /* Does a threshold of `percent` (below 90) apply to this backlog? The cluster
  * and its tenant must both be there. Small backlogs of that tenant are spared

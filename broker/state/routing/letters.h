@@ -19,11 +19,11 @@
 #define BROKER_STATE_ROUTING_LETTERS_H
 
 #include "broker/state/model/backlog.h"
+#include "broker/state/quota/disk.h"
 
 #define LETTERS_UNMATCHED       "$delayed"
 #define LETTERS_UNMATCHED_AGE_S 604800u /* of both lists */
 #define LETTERS_UNMATCHED_BYTES (UINT64_C(256) << 20)
-#define LETTERS_DISK_SHARE      60u
 #define LETTERS_DISK_FLOOR      10u
 #define LETTERS_DISK_SPARED     20u
 

@@ -20,7 +20,7 @@ struct group_life {
     uint64_t last_worker_ms;   /* a worker disconnected */
     uint64_t resumed_ms;       /* its wait for a member started anew */
     uint64_t refuses_until_ms; /* it was full when its last consumer left */
-    uint64_t missed_ms;        /* it was too full for a new message */
+    uint64_t missed_ms;        /* it missed a job since it was last empty */
     uint64_t gap_ms;           /* its workers may lack jobs up to this time */
     uint64_t worker_login;     /* a hash of its latest worker's login */
     struct group_handover handover;

@@ -309,8 +309,9 @@ void groups_linger_join(struct groups *gs, const struct group_member *m)
 static void review_refusal(struct groups *gs, const struct group_member *m)
 {
     struct group *g = m->group;
-    bool is_look = m->qos == 0 && g->life.missed_ms != 0;
-    if (g->online > 0 || !is_default_queue(g) || is_look) {
+    bool has_overflowed = g->life.missed_ms != 0 &&
+                          (gs->level >= SMALL_QUEUE_LEVEL || m->qos == 0);
+    if (g->online > 0 || !is_default_queue(g) || has_overflowed) {
         return;
     }
     bool refuses = g->policy.overflow == SHARE_REJECT &&
@@ -345,6 +346,11 @@ void groups_linger_resume(struct groups *gs, struct group *g)
 
 void groups_linger_note_job(struct group *g)
 {
+    if (g->life.missed_ms != 0 && g->groups->level >= SMALL_QUEUE_LEVEL &&
+        group_waiting(g) == 0) {
+        rows_touch(g->groups->rows, &g->row);
+        g->life.missed_ms = 0;
+    }
     if (waits_for_job(g)) {
         restart_wait(g->groups, g);
         groups_group_arm(g->groups, g);

@@ -4,9 +4,11 @@
  *
  * From QUEUE_LIFE_LEVEL on, a queue with the default passes these stages:
  *
- *   10 minutes  if it was full, it still refuses publishers
+ *   10 minutes  if it was full, it still refuses publishers, unless it has
+ *               missed jobs since it was last empty
  *   1 hour      it stores like an offline session
- *   1 week      it is dormant: it stores only while the disk has ample room
+ *   1 week      it is dormant: it stores only while the disk has ample room,
+ *               or while it is small
  *
  * The week counts only while jobs wait, so alarms precede and follow every end.
  * The queue then remains as a transient group, which stores only time-outs and
