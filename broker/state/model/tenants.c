@@ -1,5 +1,6 @@
 #include "broker/state/model/tenants.h"
 
+#include "base/filter_sets.h"
 #include "base/mem.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings.h"
@@ -92,6 +93,16 @@ bool tenant_has_member(const struct tenant *t, struct delayed_owner login)
 {
     for (size_t i = 0; i < t->member_count; i++) {
         if (delayed_owner_equal(t->members[i], login)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool tenant_has_topic(const struct tenant *t, struct bytes filter)
+{
+    for (size_t i = 0; i < t->topic_count && filter.len > 0; i++) {
+        if (filter_covers(t->topics[i], filter)) {
             return true;
         }
     }
@@ -230,6 +241,13 @@ const struct tenant *tenant_named(const struct machine *m, struct bytes name)
     return node == NULL
                ? NULL
                : &container_of(node, const struct declared, node)->tenant;
+}
+
+const struct tenant *tenant_of_holder(const struct machine *m,
+                                      const struct holder *h)
+{
+    const struct holder_id id = holder_id_of(holder_tenant(h));
+    return id.kind == HOLDER_TENANT ? tenant_named(m, id.name) : NULL;
 }
 
 static const struct tenant *find_by_prefix(const struct tenants *index,

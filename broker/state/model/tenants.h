@@ -26,6 +26,7 @@ enum tenant_limit {
     TENANT_LIMITS
 };
 
+struct holder;
 struct machine;
 
 struct tenant {
@@ -52,6 +53,8 @@ void tenant_encode(struct buf *out, const struct tenant *t);
 bool tenant_decode(struct bytes value, struct tenant *out);
 /* Compares literally: a prefix matches only itself. */
 bool tenant_has_member(const struct tenant *t, struct delayed_owner login);
+/* Is a topic, or all that a filter matches, within one of its topics? */
+bool tenant_has_topic(const struct tenant *t, struct bytes filter);
 
 /* The index from logins to tenants. It follows from the settings. */
 struct tenants;
@@ -67,9 +70,11 @@ void tenants_close_quotas(struct machine *m);
 /* Call after a load, and when a tenant or the feature level has changed. */
 void tenants_review(struct machine *m);
 
-/* These two return NULL if there is none. A result is valid until a tenant
+/* These three return NULL if there is none. A result is valid until a tenant
  * changes. */
 const struct tenant *tenant_named(const struct machine *m, struct bytes name);
+const struct tenant *tenant_of_holder(const struct machine *m,
+                                      const struct holder *h /* or NULL */);
 /* An exact name wins, then the longest prefix, then the first tenant by name.
  * No prefix matches the anonymous user. */
 const struct tenant *tenant_of(const struct machine *m,

@@ -18,6 +18,7 @@
 #include "broker/state/model/admission.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
+#include "broker/state/model/tenants.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/reports.h"
 #include "broker/state/routing/route.h"
@@ -457,6 +458,13 @@ static bool is_full(void *ctx, const struct group *g)
     return admission_is_nearly_full(ctx, g);
 }
 
+static bool has_topic(void *ctx, const struct holder *login,
+                      struct bytes filter)
+{
+    const struct tenant *t = tenant_of_holder(ctx, login);
+    return t != NULL && tenant_has_topic(t, filter);
+}
+
 static bool on_adopt(void *ctx, struct group *g, const struct group_entry *e)
 {
     const struct group_origin origin = {e->node, e->publisher, e->due_ms};
@@ -485,6 +493,7 @@ struct groups_events machine_groups_events(struct machine *m)
         .failed = on_failed,
         .is_full = is_full,
         .adopt = on_adopt,
+        .has_topic = has_topic,
         .ctx = m,
     };
 }

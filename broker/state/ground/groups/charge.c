@@ -25,8 +25,19 @@ static void set_counted(struct group *g, bool counted)
     }
 }
 
+bool group_is_in_topics_of(const struct group *g, const struct holder *login)
+{
+    const struct groups_events *events = &g->groups->events;
+    return events->has_topic != NULL &&
+           events->has_topic(events->ctx, login, g->filter);
+}
+
 static bool stays_with_creator(const struct group *g)
 {
+    if (g->groups->level >= TENANT_TOPICS_LEVEL && !g->charge.keeps_tenant &&
+        !group_is_in_topics_of(g, g->charge.creator)) {
+        return false;
+    }
     return g->groups->level >= TENANT_GROUPS_LEVEL && !g->policy.sink &&
            !g->policy.stream && !g->charge.standalone &&
            holder_id_of(holder_tenant(g->charge.creator)).kind == HOLDER_TENANT;
@@ -86,6 +97,19 @@ void groups_mark_standalone(struct groups *gs)
     }
 }
 
+void groups_keep_tenants(struct groups *gs)
+{
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while ((g = groups_next(gs, &cursor)) != NULL) {
+        if (g->policy.declared && g->policy.tenant.len == 0 &&
+            stays_with_creator(g)) {
+            rows_touch(gs->rows, &g->row);
+            g->charge.keeps_tenant = true;
+        }
+    }
+}
+
 void groups_review_tenants(struct groups *gs)
 {
     size_t cursor = 0;
@@ -98,20 +122,34 @@ void groups_review_tenants(struct groups *gs)
     }
 }
 
+static void remember_consumer(struct group *g, struct holder *consumer)
+{
+    struct holder *old = g->charge.consumer;
+    if (g->groups->level >= TENANT_TOPICS_LEVEL && consumer != old &&
+        (group_is_in_topics_of(g, consumer) ||
+         !group_is_in_topics_of(g, old))) {
+        rows_touch(g->groups->rows, &g->row);
+        g->charge.consumer = holder_ref(consumer);
+        holdings_release(holdings_of(g), old);
+    }
+}
+
 void group_note_consumer(struct group *g, struct holder_id user)
 {
     struct group_charge *c = &g->charge;
     struct holdings *hs = holdings_of(g);
-    if (c->has_other_tenant || !holdings_is_stored(hs)) {
+    if (!holdings_is_stored(hs)) {
         return;
     }
     struct holder *consumer = holdings_acquire(hs, user);
+    remember_consumer(g, consumer);
     if (c->creator == NULL) {
         rows_touch(g->groups->rows, &g->row);
         set_counted(g, false);
         c->creator = holder_ref(consumer);
         group_charge_review(g);
-    } else if (holder_tenant(consumer) != holder_tenant(c->creator)) {
+    } else if (!c->has_other_tenant &&
+               holder_tenant(consumer) != holder_tenant(c->creator)) {
         rows_touch(g->groups->rows, &g->row);
         c->has_other_tenant = true;
     }
@@ -129,4 +167,5 @@ void group_charge_close(struct group *g)
     set_counted(g, false);
     holdings_release(holdings_of(g), g->charge.holder);
     holdings_release(holdings_of(g), g->charge.creator);
+    holdings_release(holdings_of(g), g->charge.consumer);
 }

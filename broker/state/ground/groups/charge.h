@@ -1,6 +1,6 @@
 /* Charges a group to its holders. Its memory and its place among the readers
  * count for the user who created it. So does its backlog, unless it names a
- * tenant, or it is declared and that user is in no declared tenant.
+ * tenant, or it is declared and not within the topics of that user's tenant.
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_CHARGE_H
 #define BROKER_STATE_GROUND_GROUPS_CHARGE_H
@@ -17,9 +17,14 @@ struct groups;
 struct group_charge {
     struct holder *creator; /* a reference; stored from feature level 4 on */
     struct holder *holder;  /* of its lanes; a reference */
+    /* The latest consumer, unless that would replace one for which
+     * group_is_in_topics_of() holds with one for which it does not. A
+     * reference; stored from TENANT_TOPICS_LEVEL on. */
+    struct holder *consumer;
     bool counted;
     bool has_other_tenant; /* one has joined besides the creator's; stored */
     bool standalone;       /* see groups_mark_standalone(); stored */
+    bool keeps_tenant;     /* see groups_keep_tenants(); stored */
 };
 
 /* The user has joined through the log. The first one becomes the creator. Does
@@ -29,6 +34,13 @@ void group_note_consumer(struct group *g, struct holder_id user);
  * tenant of its own remains one while it is declared, because its backlog may
  * exceed the limits of its creator's tenant. */
 void groups_mark_standalone(struct groups *gs);
+/* Call when the level reaches TENANT_TOPICS_LEVEL. A group that has joined its
+ * creator's tenant stays there while it is declared, whatever the topics are.
+ */
+void groups_keep_tenants(struct groups *gs);
+/* Is its filter within the topics of this login's declared tenant? */
+bool group_is_in_topics_of(const struct group *g,
+                           const struct holder *login /* or NULL */);
 /* Call after holdings_regroup(). Linear in the groups. */
 void groups_review_tenants(struct groups *gs);
 /* Does its creator pay for a backlog that another tenant has consumed? A purge

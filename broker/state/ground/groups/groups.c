@@ -101,6 +101,9 @@ void groups_set_level(struct groups *gs, uint32_t level)
     if (gs->level < TENANT_GROUPS_LEVEL && level >= TENANT_GROUPS_LEVEL) {
         groups_mark_standalone(gs);
     }
+    if (gs->level < TENANT_TOPICS_LEVEL && level >= TENANT_TOPICS_LEVEL) {
+        groups_keep_tenants(gs);
+    }
     gs->level = level;
     if (!rises) {
         return;
@@ -406,9 +409,11 @@ void groups_review_policy(struct groups *gs, struct group *g)
         g->policy.linger_s != 0) {
         durable_set(gs, g); /* its consumers may just be restarting */
     }
-    if (g->charge.standalone && !g->policy.declared) {
+    if ((g->charge.standalone || g->charge.keeps_tenant) &&
+        !g->policy.declared) {
         rows_touch(gs->rows, &g->row);
         g->charge.standalone = false;
+        g->charge.keeps_tenant = false;
     }
     if (was_declared && !g->policy.declared) {
         groups_linger_undeclare(gs, g);

@@ -457,6 +457,9 @@ struct groups_events {
     bool (*is_full)(void *ctx, const struct group *g);
     /* Adds the job of another group's entry. False if there is no room. */
     bool (*adopt)(void *ctx, struct group *g, const struct group_entry *e);
+    /* See group_is_in_topics_of(). May be NULL. */
+    bool (*has_topic)(void *ctx, const struct holder *login,
+                      struct bytes filter);
     void *ctx;
 };
 

@@ -46,6 +46,8 @@
 #define GROUP_TAG_TENANTS  104u /* the same: group.charge.has_other_tenant */
 #define GROUP_TAG_LIFE     112u /* the same: group.life; level 5 */
 #define GROUP_TAG_ALONE    116u /* the same: group.charge.standalone; level 5 */
+#define GROUP_TAG_JOINED   132u /* group.charge.keeps_tenant; level 6 */
+#define GROUP_TAG_CONSUMER 136u /* group.charge.consumer; level 6 */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -184,6 +186,13 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     if (g->charge.standalone) {
         buf_add_u8(out, GROUP_TAG_ALONE);
     }
+    if (g->charge.keeps_tenant) {
+        buf_add_u8(out, GROUP_TAG_JOINED);
+    }
+    if (g->charge.consumer != NULL) {
+        buf_add_u8(out, GROUP_TAG_CONSUMER);
+        holder_id_encode(out, holder_id_of(g->charge.consumer));
+    }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
@@ -289,7 +298,7 @@ void groups_set_encoders(struct rows *rs)
 /* ---- loading */
 
 static void rotors_take(struct reader *r, struct group *g,
-                        struct holder_id *creator)
+                        struct holder_id *creator, struct holder_id *consumer)
 {
     while (!r->failed && reader_left(r) > 0) {
         uint8_t node = reader_u8(r);
@@ -312,6 +321,14 @@ static void rotors_take(struct reader *r, struct group *g,
         }
         if (node == GROUP_TAG_ALONE) {
             g->charge.standalone = true;
+            continue;
+        }
+        if (node == GROUP_TAG_JOINED) {
+            g->charge.keeps_tenant = true;
+            continue;
+        }
+        if (node == GROUP_TAG_CONSUMER) {
+            *consumer = holder_id_decode(r);
             continue;
         }
         if (node == GROUP_TAG_KEEPS) {
@@ -367,7 +384,8 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     uint64_t rotor = reader_uvarint(&r);
     struct group rotors = {0};
     struct holder_id creator = {0};
-    rotors_take(&r, &rotors, &creator);
+    struct holder_id consumer = {0};
+    rotors_take(&r, &rotors, &creator, &consumer);
     if (r.failed || key.filter.len == 0 || durable > 1 ||
         groups_get(gs, id) != NULL ||
         groups_find(gs, key.name, key.filter) != NULL) {
@@ -383,6 +401,8 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->charge.creator = holdings_acquire(rows_holdings(gs->rows), creator);
     g->charge.has_other_tenant = rotors.charge.has_other_tenant;
     g->charge.standalone = rotors.charge.standalone;
+    g->charge.keeps_tenant = rotors.charge.keeps_tenant;
+    g->charge.consumer = holdings_acquire(rows_holdings(gs->rows), consumer);
     g->gate = rotors.gate;
     g->last_key = rotors.last_key;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
