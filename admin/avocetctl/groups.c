@@ -91,7 +91,8 @@ int groups_list(const struct control *c)
                                             {"IN FLIGHT", "inflight"},
                                             {"DEAD LETTERS",
                                              "dead_letters_stored"},
-                                            {"PAUSED", "paused"}};
+                                            {"PAUSED", "paused"},
+                                            {"WAIT REASON", "wait_reason"}};
     return control_list(c, GROUPS, columns, COUNT(columns));
 }
 

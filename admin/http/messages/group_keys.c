@@ -41,10 +41,12 @@ struct key_listing {
     size_t head_cursor;
     uint64_t last_lane; /* its number; 0 while the head is visited */
     bool more;
-    json_t *answer; /* NULL at the end: no such group */
+    bool waits_for_keys; /* the group's wait_reason says so */
+    json_t *answer;      /* NULL at the end: no such group */
 };
 
-static const char *cause_of(const struct key_row *row)
+static const char *cause_of(const struct key_listing *l,
+                            const struct key_row *row)
 {
     const struct group_entry *first = row->load.first;
     if (first != NULL ? first->deferred
@@ -58,11 +60,14 @@ static const char *cause_of(const struct key_row *row)
         return "denied";
     }
     const struct group_member *m = row->load.member;
-    return m != NULL && (m->pace.stalled || m->held || m->node == 0) ? "member"
-                                                                     : NULL;
+    bool is_cause = l->waits_for_keys && row->load.count > 0;
+    return m != NULL && (is_cause || m->pace.stalled || m->held || m->node == 0)
+               ? "member"
+               : NULL;
 }
 
-static struct key_row row_of(struct group *g, uint64_t key)
+static struct key_row row_of(const struct key_listing *l, struct group *g,
+                             uint64_t key)
 {
     struct key_row row = {.lane = lane_sides_find(g->sides, key)};
     if (g->keys != NULL) {
@@ -78,7 +83,7 @@ static struct key_row row_of(struct group *g, uint64_t key)
                 groups_home(g, is_exact ? groups_bucket(g, key) : key);
         }
     }
-    row.blocked = cause_of(&row);
+    row.blocked = cause_of(l, &row);
     return row;
 }
 
@@ -91,7 +96,7 @@ static uint64_t jobs_of(const struct group *g, const struct key_load *load)
 
 static void rank(struct key_listing *l, struct group *g, uint64_t key)
 {
-    const struct key_row row = row_of(g, key);
+    const struct key_row row = row_of(l, g, key);
     struct ranking *r = &l->rankings[row.blocked == NULL];
     uint64_t jobs = jobs_of(g, &row.load);
     r->count += jobs > 0;
@@ -182,6 +187,7 @@ static void list_run(void *owner, struct job *j)
     struct machine *m = replica_machine(owner);
     struct group *g = groups_named(machine_groups(m), l->name);
     const struct time_slice slice = time_slice_begin();
+    l->waits_for_keys = g != NULL && group_wait_reason(g) == WAIT_BLOCKED_KEYS;
     do {
         l->more = g != NULL && rank_some(l, g);
     } while (l->more && !time_slice_is_over(slice));
@@ -192,7 +198,7 @@ static void list_run(void *owner, struct job *j)
     json_t *data = json_array();
     for (size_t i = 0; i < 2; i++) {
         for (size_t n = 0; n < rankings[i].listed; n++) {
-            const struct key_row row = row_of(g, rankings[i].keys[n].key);
+            const struct key_row row = row_of(l, g, rankings[i].keys[n].key);
             if (jobs_of(g, &row.load) > 0) {
                 json_array_append_new(data, row_json(m, g, &row));
             }

@@ -1,6 +1,7 @@
 #include "admin/http/messages/group_row.h"
 
 #include "admin/http/core/dates.h"
+#include "admin/http/messages/group_wait.h"
 #include "broker/mqtt/share_fields.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -48,6 +49,7 @@ void group_row_put(struct buf *out, const struct group *g)
     buf_add_uvarint(out, group_oldest_ms(g));
     buf_add_uvarint(out, groups_linger_end_ms(g));
     buf_add_u8(out, group_is_abandoned(g));
+    buf_add_u8(out, (uint8_t)group_wait_reason(g));
     put_policy(out, &g->policy);
     put_counts(out, &g->counts);
 }
@@ -91,6 +93,7 @@ bool group_row_next(struct reader *r, struct group_row *out)
     out->oldest_ms = reader_uvarint(r);
     out->ends_ms = reader_uvarint(r);
     out->ending = reader_u8(r) != 0;
+    out->wait_reason = reader_u8(r);
     take_policy(r, &out->policy);
     take_counts(r, &out->counts);
     return true;
@@ -146,6 +149,10 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     count_bound_set(o, "unfinished_bound", row->bound);
     set(o, "retrying", json_uint(row->retrying));
     set(o, "paused", json_boolean(row->durable && row->policy.paused));
+    char remedy[WAIT_REMEDY_SIZE];
+    set(o, "wait_reason", json_pack("s?", wait_reason_name(row->wait_reason)));
+    set(o, "wait_remedy",
+        json_pack("s?", wait_remedy(remedy, row->wait_reason, &row->policy)));
     set(o, "ends_at", json_deadline(row->ends_ms));
     set(o, "ending", json_boolean(row->ending));
     set(o, "delivered", json_uint(row->counts.delivered));

@@ -18,6 +18,7 @@ struct group_row {
     uint64_t oldest_ms; /* cluster time of the oldest unfinished; 0: none */
     uint64_t ends_ms;   /* cluster time at which its wait ends; 0: none */
     bool ending;        /* it only disposes of its backlog */
+    enum wait_reason wait_reason;
     struct group_counts counts;
 };
 

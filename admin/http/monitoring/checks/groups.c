@@ -1,6 +1,7 @@
 #include "admin/http/monitoring/checks/groups.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/messages/group_wait.h"
 #include "admin/http/monitoring/checks/abandoned.h"
 #include "admin/http/monitoring/checks/owners.h"
 #include "base/mem.h"
@@ -45,6 +46,17 @@ static bool is_watched(const struct group_entry *job, uint64_t now_ms,
            job->member->changed_ms + steady_ms <= now_ms;
 }
 
+/* `g` may be NULL. */
+static void advise_on_wait(struct finding *f, const struct group *g)
+{
+    char text[WAIT_REMEDY_SIZE];
+    const char *remedy =
+        g != NULL ? wait_remedy(text, group_wait_reason(g), &g->policy) : NULL;
+    if (remedy != NULL) {
+        finding_advise(f, "%s", remedy);
+    }
+}
+
 static void check_progress(struct findings *out, const struct machine *m,
                            struct group *g, uint64_t now_ms, uint32_t silence_s)
 {
@@ -68,8 +80,12 @@ static void check_progress(struct findings *out, const struct machine *m,
         BYTES_TEXT(name),
         group_depth_bound(g) == BOUND_AT_MOST ? "at most " : "", group_depth(g),
         (uint64_t)g->online);
-    finding_advise(f, "check that the consumers acknowledge, and set "
-                      "ack_timeout_s and max_deliveries");
+    advise_on_wait(f, g);
+    finding_advise(f,
+                   "ack_timeout_s (now %" PRIu32
+                   ") and max_deliveries (now %" PRIu32
+                   ") limit how long one job can hold up the others",
+                   g->policy.ack_timeout_s, g->policy.max_deliveries);
     finding_advise(f, "see which consumers hold its jobs");
     finding_command(f, "avocetctl groups show %s", SHELL_WORD(name));
     struct machine_session holder;
@@ -142,18 +158,19 @@ void group_alarms_sample_group(struct findings *out, const struct machine *m,
 
 /* ---- incidents */
 
-static void report_refused(struct findings *out, struct bytes group,
-                           uint64_t count)
+static void report_refused(struct findings *out, const struct groups *gs,
+                           struct bytes group, uint64_t count)
 {
     struct finding *f = findings_add(
         out, ALARM_GROUP_FULL, group,
         "group \"%s\" is full and has refused messages (%" PRIu64 ")",
         BYTES_TEXT(group), count);
-    finding_advise(f, "add consumers, or raise max_backlog_bytes");
+    advise_on_wait(f, groups_named(gs, group));
+    finding_advise(f, "to store more, raise max_backlog_bytes");
 }
 
-static void report_missed(struct findings *out, struct bytes group,
-                          uint64_t count)
+static void report_missed(struct findings *out, const struct groups *gs,
+                          struct bytes group, uint64_t count)
 {
     struct finding *f = findings_add_as(
         out, ALARM_GROUP_FULL, SEVERITY_CRITICAL, group,
@@ -165,8 +182,8 @@ static void report_missed(struct findings *out, struct bytes group,
     finding_caused_by(f, ALARM_QUEUE_ABANDONED, group);
 }
 
-static void report_evicted(struct findings *out, struct bytes group,
-                           uint64_t count)
+static void report_evicted(struct findings *out, const struct groups *gs,
+                           struct bytes group, uint64_t count)
 {
     struct finding *f = findings_add(
         out, ALARM_GROUP_LIMIT, NO_SUBJECT,
@@ -178,8 +195,8 @@ static void report_evicted(struct findings *out, struct bytes group,
         "let consumers reuse their groups, and declare those that must stay");
 }
 
-static void report_qos0(struct findings *out, struct bytes group,
-                        uint64_t count)
+static void report_qos0(struct findings *out, const struct groups *gs,
+                        struct bytes group, uint64_t count)
 {
     struct finding *f = findings_add(
         out, ALARM_GROUP_QOS0, group,
@@ -191,7 +208,8 @@ static void report_qos0(struct findings *out, struct bytes group,
 
 static const struct {
     enum alarm_kind alarm;
-    void (*report)(struct findings *out, struct bytes group, uint64_t count);
+    void (*report)(struct findings *out, const struct groups *gs,
+                   struct bytes group, uint64_t count);
 } incidents[GROUP_INCIDENT_KINDS] = {
     [GROUP_INCIDENT_REFUSED] = {ALARM_GROUP_FULL, report_refused},
     [GROUP_INCIDENT_MISSED] = {ALARM_GROUP_FULL, report_missed},
@@ -209,7 +227,8 @@ void group_alarms_sample(struct findings *out, struct machine *m,
                            alarm_kinds[incidents[kind].alarm].lasts_ms);
         for (size_t i = 0; i < events->count; i++) {
             const struct event_record *e = &events->v[i];
-            incidents[kind].report(out, buf_bytes(&e->subject), e->count);
+            incidents[kind].report(out, machine_groups(m),
+                                   buf_bytes(&e->subject), e->count);
         }
     }
 }

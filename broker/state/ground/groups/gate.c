@@ -48,10 +48,24 @@ bool groups_gate_is_closed(const struct group *g)
     return groups_gate_delays(g) || is_at_max_inflight(g);
 }
 
+enum wait_reason groups_gate_reason(const struct groups *gs,
+                                    const struct group *g)
+{
+    if (groups_gate_is_paused(g)) {
+        return WAIT_PAUSED;
+    }
+    if (is_at_max_inflight(g)) {
+        return WAIT_MAX_INFLIGHT;
+    }
+    if (is_early(gs, g)) {
+        return WAIT_RATE_LIMIT;
+    }
+    return g->gate.release_ms != 0 ? WAIT_RETRY_DELAY : WAIT_NONE;
+}
+
 bool groups_gate_admits(const struct groups *gs, const struct group *g)
 {
-    return !groups_gate_is_paused(g) && !is_at_max_inflight(g) &&
-           !is_early(gs, g) && g->gate.release_ms == 0;
+    return groups_gate_reason(gs, g) == WAIT_NONE;
 }
 
 uint32_t groups_gate_interval_ms(const struct group *g)

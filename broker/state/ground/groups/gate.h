@@ -9,6 +9,8 @@
 #ifndef BROKER_STATE_GROUND_GROUPS_GATE_H
 #define BROKER_STATE_GROUND_GROUPS_GATE_H
 
+#include "broker/state/ground/groups/wait_reason.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -39,6 +41,9 @@ bool groups_gate_admits(const struct groups *gs, const struct group *g);
 
 /* ---- private to this folder */
 
+/* Why groups_gate_admits() is false; WAIT_NONE if it is true. */
+enum wait_reason groups_gate_reason(const struct groups *gs,
+                                    const struct group *g);
 /* See share_job.interval_ms. */
 uint32_t groups_gate_interval_ms(const struct group *g);
 /* Uses a slot for an assignment. */

@@ -1,0 +1,25 @@
+/* Why a group's jobs wait. It reads the gate, the keys and the windows by which
+ * groups_serve() assigns jobs. Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_GROUPS_WAIT_REASON_H
+#define BROKER_STATE_GROUND_GROUPS_WAIT_REASON_H
+
+struct group;
+
+enum wait_reason {
+    WAIT_NONE,
+    WAIT_NO_CONSUMER, /* none is online, or none may receive the oldest job */
+    WAIT_CONSUMERS_BUSY,
+    WAIT_PAUSED,
+    WAIT_RATE_LIMIT,
+    WAIT_MAX_INFLIGHT,
+    WAIT_BLOCKED_KEYS,
+    WAIT_RETRY_DELAY,
+    WAIT_REASONS
+};
+
+/* A job that is reserved for a member waits too. WAIT_NONE also for a group
+ * that is ending, and for a sink, which has its own status. Linear in the
+ * members. */
+enum wait_reason group_wait_reason(const struct group *g);
+
+#endif
