@@ -28,7 +28,7 @@ struct control {
     const char *timeout;
     bool retain, base64;
     bool create, remove, scram;
-    bool once, force, dry_run, all, prune, discard;
+    bool once, force, dry_run, all, prune, discard, undeclare;
     const char *keep;                       /* backups */
     const char *topic, *client, *from, *to; /* of delayed messages */
     const char *username, *owner;

@@ -10,8 +10,9 @@ static int call(const struct control *c, bool dry_run, struct api_reply *out)
     bool moves = c->count > 1;
     json_t *body = moves ? json_pack("{s:s}", "to", c->words[1]) : NULL;
     char *tail =
-        mem_printf("/%s?discard=%s&dry_run=%s", moves ? "move" : "delete",
-                   c->discard ? "true" : "false", dry_run ? "true" : "false");
+        mem_printf("/%s?discard=%s&dry_run=%s%s", moves ? "move" : "delete",
+                   c->discard ? "true" : "false", dry_run ? "true" : "false",
+                   c->undeclare ? "&undeclare=true" : "");
     char *path = control_path("/shared_groups/", c->words[0], tail);
     int rc = control_call(c, "POST", path, body, out);
     mem_free(path);

@@ -160,6 +160,8 @@
 #define SMALL_QUEUE_LEVEL 6U
 /* A declared group joins a tenant only within that tenant's topics. */
 #define TENANT_TOPICS_LEVEL 6U
+/* A declared group can be deleted or moved. */
+#define UNDECLARE_LEVEL 6U
 /* A bridge stores the incoming messages that a full queue refuses. */
 #define BRIDGE_INCOMING_LEVEL 6U
 /* A payment can be recognized by another text than its payload. */

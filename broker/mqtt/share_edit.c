@@ -2,11 +2,12 @@
 
 #include <string.h>
 
-#define PAUSED "paused="
+#define PAUSED   "paused="
+#define DECLARED "declared="
 
-/* Words, split at the place of `paused`. Any part may be empty. */
+/* Words, split at the place of one keyword. Any part may be empty. */
 struct parts {
-    struct bytes before, paused, after;
+    struct bytes before, word, after;
 };
 
 static bool starts_with(struct bytes text, const char *prefix)
@@ -15,13 +16,13 @@ static bool starts_with(struct bytes text, const char *prefix)
     return text.len >= len && memcmp(text.p, prefix, len) == 0;
 }
 
-static bool sorts_before_paused(struct bytes word)
+static bool sorts_before(struct bytes word, const char *keyword)
 {
-    size_t len = word.len < strlen(PAUSED) ? word.len : strlen(PAUSED);
-    return memcmp(word.p, PAUSED, len) < 0;
+    size_t len = word.len < strlen(keyword) ? word.len : strlen(keyword);
+    return memcmp(word.p, keyword, len) < 0;
 }
 
-static struct parts split(struct bytes words)
+static struct parts split(struct bytes words, const char *keyword)
 {
     struct parts parts = {0};
     size_t at = 0;
@@ -29,10 +30,10 @@ static struct parts split(struct bytes words)
         const uint8_t *space = memchr(words.p + at, ' ', words.len - at);
         size_t end = space == NULL ? words.len : (size_t)(space - words.p);
         struct bytes word = bytes_of(words.p + at, end - at);
-        if (sorts_before_paused(word)) {
+        if (sorts_before(word, keyword)) {
             parts.before = bytes_of(words.p, end);
-        } else if (starts_with(word, PAUSED)) {
-            parts.paused = word;
+        } else if (starts_with(word, keyword)) {
+            parts.word = word;
         } else {
             parts.after = bytes_of(words.p + at, words.len - at);
             break;
@@ -44,7 +45,7 @@ static struct parts split(struct bytes words)
 
 static void join(struct buf *out, const struct parts *parts)
 {
-    const struct bytes all[] = {parts->before, parts->paused, parts->after};
+    const struct bytes all[] = {parts->before, parts->word, parts->after};
     size_t start = out->len;
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         if (all[i].len > 0) {
@@ -57,19 +58,29 @@ static void join(struct buf *out, const struct parts *parts)
 bool share_edit_apply(struct buf *out, struct bytes edit, struct bytes stored,
                       bool inherits_pause)
 {
-    struct parts parts = split(stored);
+    struct parts parts = split(stored, PAUSED);
     if (bytes_equal_str(edit, SHARE_EDIT_PAUSE)) {
-        parts.paused = bytes_str(PAUSED "true");
+        parts.word = bytes_str(PAUSED "true");
     } else if (bytes_equal_str(edit, SHARE_EDIT_RESUME)) {
-        parts.paused = bytes_str(inherits_pause ? PAUSED "false" : "");
+        parts.word = bytes_str(inherits_pause ? PAUSED "false" : "");
     } else if (starts_with(edit, SHARE_EDIT_SET)) {
         size_t skip = strlen(SHARE_EDIT_SET);
-        struct bytes paused = parts.paused;
-        parts = split(bytes_of(edit.p + skip, edit.len - skip));
-        parts.paused = parts.paused.len > 0 ? parts.paused : paused;
+        struct bytes paused = parts.word;
+        parts = split(bytes_of(edit.p + skip, edit.len - skip), PAUSED);
+        parts.word = parts.word.len > 0 ? parts.word : paused;
     } else {
         return false;
     }
     join(out, &parts);
     return true;
+}
+
+void share_edit_undeclare(struct buf *out, struct bytes stored,
+                          bool inherits_declaration)
+{
+    struct parts parts = split(stored, DECLARED);
+    if (parts.before.len + parts.after.len > 0 || inherits_declaration) {
+        parts.word = bytes_str(DECLARED "false");
+        join(out, &parts);
+    }
 }

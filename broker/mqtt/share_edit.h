@@ -21,5 +21,9 @@
  * in order of name, so is the result. False if `edit` is not an edit. */
 bool share_edit_apply(struct buf *out, struct bytes edit, struct bytes stored,
                       bool inherits_pause);
+/* Appends the stored words with declared=false, or nothing if that word would
+ * be the only one and is not needed. */
+void share_edit_undeclare(struct buf *out, struct bytes stored,
+                          bool inherits_declaration);
 
 #endif

@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --algorithm --salt-position --mac --iterations --prune --keep" ;;
+        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --undeclare --algorithm --salt-position --mac --iterations --prune --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -77,8 +77,8 @@ _avocetctl()
         "groups inflight "*) next="--page --limit" ;;
         "groups keys "*) next="--limit" ;;
         "groups retry "*) next="--all" ;;
-        "groups delete "*) next="--yes --dry-run --discard" ;;
-        "groups move "*) next="--yes --dry-run --discard" ;;
+        "groups delete "*) next="--yes --dry-run --discard --undeclare" ;;
+        "groups move "*) next="--yes --dry-run --discard --undeclare" ;;
         "groups purge "*) next="--yes --dry-run" ;;
         "groups drain "*) next="--yes --dry-run" ;;
         "dead-letters list "*) next="--page --limit --topic --name --reason --error --from --to" ;;

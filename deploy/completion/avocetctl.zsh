@@ -76,6 +76,7 @@ _avocetctl() {
         --force'[Replace what already exists\: a backup file, imported users and rules, or a key'\''s newer secret]' \
         --dry-run'[Report what would be imported or deleted]' \
         --discard'[Discard the messages that would otherwise be kept]' \
+        --undeclare'[Also remove the declaration of the group that ends]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
         --salt-position'[Where the salt joins the password\: prefix, suffix or disable]:WHERE:' \
         --mac'[Hash function of PBKDF2 (EMQX'\''s mac_fun), such as sha256]:NAME:' \

@@ -436,7 +436,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_END_GROUP:
         out->end_group = (struct command_end_group){
             filter, bit(c, 0) ? PICK(filters, c->how / 4) : (struct bytes){0},
-            bit(c, 1)};
+            bit(c, 1), bit(c, 2)};
         break;
     case COMMAND_PASS:
         out->pass = (struct command_pass){filter, publish_of(c).message};

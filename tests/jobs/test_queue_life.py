@@ -1,5 +1,6 @@
 """A queue without workers, with the shipped options and the test clock."""
 import json
+import re
 import shlex
 import unittest
 import urllib.parse
@@ -172,10 +173,40 @@ class CommandTest(LifeCase):
         self.refused("tenants set", "POST", move, {"to": NEW}, status=409)
         ctl(self.node, "tenants", "set", "shop", "users=shop,shop-2")
         self.declare()
-        self.refused("groups unset", "POST", move, {"to": NEW}, status=409)
-        ctl(self.node, "groups", "unset", OLD)
-        self.assertEqual(self.end("move", OLD, NEW), {"moved": 1})
+        self.refused("--undeclare", "POST", move, {"to": NEW}, status=409)
+        self.refused("--undeclare", "POST", self.path + "/delete", status=409)
+        self.assertEqual(self.end("delete", OLD, "--undeclare", "--dry-run"), {"dead_letters": 1})
+        self.assertTrue(self.get(self.path)["policy"]["declared"])
+        self.assertEqual(self.end("move", OLD, NEW, "--undeclare"), {"moved": 1})
+        self.assertEqual(self.groups(), [NEW])
         self.expect_jobs(worker, range(1))
+
+
+class BoundsTest(LifeCase):
+    @tier.deep_only
+    def test_a_second_look_at_a_full_queue_refuses_no_order(self):
+        ctl(self.node, "config", "set", "max_backlog_bytes=1MB")
+        self.declare()
+        self.visit("$queue/#")
+        self.send(range(200), size=10_000)
+        self.clock.advance(3 * DAY)
+        self.visit("$queue/#")
+        self.assertEqual(step(self.connect(), self.topic, "200".ljust(10_000)).reason, 0)
+        self.expect_jobs(self.worker(OLD), range(201))
+
+    @tier.deep_only
+    def test_a_small_queue_keeps_its_jobs_beside_abandoned_ones(self):
+        ctl(self.node, "config", "set", "max_queue_disk=100MB", "max_queue_memory=16MB")
+        topics = [f"left/{n}" for n in range(5)]
+        for group in OLD, *("$queue/" + topic for topic in topics):
+            self.visit(group)
+        self.clock.advance(2 * HOUR)
+        for self.topic in topics * 10:
+            self.send(range(20), size=100_000)
+        self.assertGreater(self.get(path_of("$queue/left/0"))["dropped"]["queue_full"], 0)
+        self.topic = "jobs/mail"
+        self.send(range(100), size=1000)
+        self.expect_jobs(self.worker(OLD), range(100))
 
 
 class AlarmTest(LifeCase):
@@ -187,6 +218,8 @@ class AlarmTest(LifeCase):
         alarm = wait_until(find, PATIENCE_S, f"a {severity} for {group}")
         for text in texts:
             self.assertIn(text, alarm["message"])
+        for command in re.findall(r"avocetctl \S+ (?:move|delete)[^;]*", alarm["message"]):
+            self.assertIn("--dry-run", command)
         return alarm
 
     def run_commands(self, *alarms):
@@ -194,8 +227,35 @@ class AlarmTest(LifeCase):
             ctl(self.node, *shlex.split(command)[1:])
 
     def follow(self, *alarms):
-        self.run_commands(*alarms)
-        wait_until(lambda: not self.get("/alarms")["data"], PATIENCE_S, "all alarms end")
+        """As an operator who agrees with each dry run."""
+        for command in (command for alarm in alarms for command in alarm["commands"]):
+            ctl(self.node, *shlex.split(command.removesuffix(" --dry-run"))[1:])
+        wait_until(lambda: all("linger_s=0" in alarm["remedy"] and alarm["severity"] == "notice"
+                               for alarm in self.get("/alarms")["data"]),
+                   PATIENCE_S, "only the notices of declared queues remain")
+
+    def test_nightly_and_declared_queues_get_a_notice_that_drops_nothing(self):
+        mailer, declared = "$queue/jobs/+/paid", "$share/billing/jobs/#"
+        self.topic = "jobs/1/paid"
+        ctl(self.node, "groups", "set", declared, "ack_timeout_s=1m")
+        self.worker(declared).close()
+        self.visit(NEW)
+        worker = self.worker(mailer)
+        self.worker("$queue/jobs/+/refunded")
+        self.worker("$queue/other")
+        self.send(range(50))
+        self.expect_jobs(worker, range(50))
+        self.clock.advance(300)
+        for group in NEW, declared:
+            alarm = self.expect_alarm(group, "notice", "no consumer", mailer, "refunded")
+            self.assertEqual(len(alarm["commands"]), 2)
+            self.run_commands(alarm)
+        self.assertIn("would drop",
+                      ctl(self.node, "groups", "move", NEW, mailer, "--dry-run").stderr)
+        self.expect_jobs(self.worker(NEW), range(50))
+        ctl(self.node, "groups", "set", declared, "linger_s=0")
+        wait_until(lambda: "queue_abandoned" not in str(self.get("/alarms")), PATIENCE_S, "silence")
+        self.expect_jobs(self.worker(declared), range(50))
 
     def test_the_notice_becomes_a_warning_on_the_last_day(self):
         self.visit(OLD)
@@ -247,9 +307,11 @@ class AlarmTest(LifeCase):
         self.send(range(3, 7))
         self.expect_jobs(worker, range(3, 7))
         self.clock.advance(7 * DAY)
-        self.run_commands(self.expect_alarm(OLD, "warning", kind="group_ended"))
+        self.run_commands(self.expect_alarm(OLD, "warning", NEW, "--undeclare", kind="group_ended"))
+        self.declare()
+        ctl(self.node, "dead-letters", "replay", OLD, "--all")
+        self.end("move", OLD, NEW, "--undeclare")
         self.expect_jobs(worker, range(3))
-        wait_until(lambda: "probably copies" in str(self.get("/alarms")), PATIENCE_S, "new advice")
         ctl(self.node, "dead-letters", "delete", OLD, "--reason", "no_consumer")
         self.follow()
 
@@ -272,7 +334,7 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         worker = self.worker(NEW)
         self.clock.advance(300)
-        self.follow(self.expect_alarm(OLD, "warning"))
+        self.follow(self.expect_alarm(OLD, "notice"))
         self.expect_jobs(worker, range(3))
 
     @tier.deep_only
@@ -283,7 +345,7 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         self.expect_jobs(worker, range(3))
         self.clock.advance(300)
-        self.expect_alarm(OLD, "notice", "is paused", "groups resume", "older queue")
+        self.expect_alarm(OLD, "notice", "is paused", "groups resume", NEW)
 
     def test_a_look_at_qos_1_is_named_and_leaves_copies(self):
         self.visit(OLD)
@@ -291,11 +353,11 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         self.expect_jobs(look, range(3))
         self.clock.advance(300)
-        self.expect_alarm(OLD, "warning", 'client "laptop" of user "kim"', "drops every job")
+        self.expect_alarm(OLD, "notice", 'client "laptop" of user "kim"')
         look.disconnect()
         self.send(range(3))
         self.clock.advance(300)
-        self.assertEqual(self.expect_alarm(NEW, "notice", "copies", "--discard")["commands"], [])
+        self.assertEqual(self.expect_alarm(NEW, "notice", "groups delete")["commands"], [])
 
     def test_one_command_repairs_a_changed_filter(self):
         self.visit(OLD)
@@ -303,7 +365,8 @@ class AlarmTest(LifeCase):
         worker = self.worker(NEW)
         self.send(range(20, 30))
         self.expect_jobs(worker, range(20, 30))
-        self.follow(self.expect_alarm(OLD, "warning", "rollback", "groups delete"))
+        self.clock.advance(300)
+        self.follow(self.expect_alarm(OLD, "notice", "groups delete"))
         self.expect_jobs(worker, range(20))
         self.assertEqual(self.groups(), [NEW])
 
@@ -318,10 +381,7 @@ class AlarmTest(LifeCase):
         wait_until(lambda: self.get(path_of(NEW))["online"] == 0, PATIENCE_S, "it has left")
         self.send([2])
         worker = self.worker(last)
-        self.clock.advance(10)
         for group in OLD, NEW:
-            alarm = self.expect_alarm(group, "warning", f"move '{OLD}' '{NEW}' first")
-            self.assertEqual(alarm["commands"], [])
             self.assertIn("third queue",
                           ctl(self.node, "groups", "move", group, last, "--dry-run").stderr)
         self.assertEqual(self.end("move", OLD, NEW), {"moved": 1, "copies": 2})
@@ -355,11 +415,10 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         self.expect_jobs(mail, range(3))
         self.clock.advance(300)
-        alarm = self.expect_alarm(OLD, "warning", "groups move")
+        alarm = self.expect_alarm(OLD, "notice", "groups move")
         self.run_commands(alarm)
         self.assertEqual(self.end("move", OLD, NEW, "--dry-run"), {"dead_letters": 3})
         self.expect_jobs(self.worker(OLD), range(3))
-        self.assertIn("another service", alarm["message"])
 
     def test_one_command_ends_a_look_at_everything(self):
         self.visit("$queue/#", qos=0)
@@ -378,7 +437,7 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         worker = self.worker(NEW, username="second")
         self.clock.advance(300)
-        self.follow(self.expect_alarm(OLD, "warning", "declared=false"))
+        self.follow(self.expect_alarm(OLD, "notice", "--undeclare"))
         self.expect_jobs(worker, range(3))
 
     @tier.deep_only
@@ -398,7 +457,7 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         worker = self.worker(NEW)
         self.clock.advance(300)
-        self.expect_alarm(OLD, "warning", "clients end")
+        self.expect_alarm(OLD, "notice", "what prevents a move")
         ctl(self.node, "clients", "end", "old")
         self.assertEqual(self.end("move", OLD, NEW), {"moved": 3})
         self.expect_jobs(worker, range(3))

@@ -39,10 +39,10 @@ def pause_overnight(month):
     month.send_away(service, 1)
 
 
-def expect_abandoned(month, subscription):
+def end_abandoned(month, subscription, action):
     month.wait_until_idle()
     month.clock.advance(10 * MINUTE)
-    month.operator.expect(ABANDONED, subscription)
+    month.operator.confirm(f"{ABANDONED}/{subscription}", action)
 
 
 def deploy(month, service, **changes):
@@ -55,7 +55,7 @@ def deploy(month, service, **changes):
     service.start()
     month.trade()
     if service.subscription != before:
-        expect_abandoned(month, before)
+        end_abandoned(month, before, f"move '{before}' '{service.subscription}'")
 
 
 def deploy_with_another_filter(month):
@@ -103,7 +103,7 @@ def mosquitto_sub(month, arguments):
 def colleague_looks_at_all_queues(month):
     mosquitto_sub(month, "-t '$queue/#' -W 2")
     month.trade()
-    expect_abandoned(month, "$queue/#")
+    end_abandoned(month, "$queue/#", "delete '$queue/#'")
 
 
 def colleague_looks_at_all_topics(month):

@@ -1,4 +1,5 @@
-"""An operator who runs exactly the commands that each alarm gives, and knows nothing else."""
+"""An operator who runs exactly the commands that each alarm gives, and knows nothing else,
+except which queues a deploy or a colleague has left behind."""
 import time
 
 import system_modules  # noqa: F401
@@ -9,6 +10,7 @@ HOST_KINDS = {"cluster_slow", "node_degraded", "disk_low"}
 # An alarm outlasts its cause by a few checks.
 REACTION_S = 3 * TICK_S
 CLEARING_S = 15
+DRY_RUN = " --dry-run"
 
 
 class Operator:
@@ -46,6 +48,22 @@ class Operator:
             self.month.fail(f"there is no warning {kind} about {subject}")
         self.look()
         self.justified.discard((kind, subject))
+
+    def confirm(self, name, action):
+        """The alarm must offer the dry run of an action that the operator knows to be right."""
+        def offers():
+            return [command for alarm in self.alarms() if alarm["name"] == name
+                    for command in alarm["commands"]
+                    if action in command and command.endswith(DRY_RUN)]
+        self.seen.add(name)
+        commands = self.waits_for(offers)
+        if not commands:
+            self.month.fail(f"{name} offers no dry run of {action}")
+            return
+        self.run(commands[0])
+        self.run(commands[0].removesuffix(DRY_RUN))
+        if not self.waits_for(lambda: all(alarm["name"] != name for alarm in self.alarms())):
+            self.month.fail(f"{action} does not clear {name}")
 
     def unhandled(self):
         """A warning wakes the operator at any time. A notice waits for working hours."""
@@ -91,7 +109,10 @@ class Operator:
         self.followed.add((alarm["name"], alarm["severity"]))
         self.month.log(f"{alarm['severity']} {alarm['name']}: {alarm['message']}")
         for command in alarm["commands"]:
-            self.month.log("the operator runs: " + command)
-            done = self.deployment.shell(command, check=False)
-            if done.returncode != 0:
-                self.month.fail(f"the advice '{command}' fails: {done.stderr.strip()}")
+            self.run(command)
+
+    def run(self, command):
+        self.month.log("the operator runs: " + command)
+        done = self.deployment.shell(command, check=False)
+        if done.returncode != 0:
+            self.month.fail(f"the advice '{command}' fails: {done.stderr.strip()}")

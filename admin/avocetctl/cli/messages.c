@@ -289,18 +289,18 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "groups delete",
         .arguments = "SUBSCRIPTION",
-        .options = OPTIONS_DELETION | OPTION(DISCARD),
+        .options = OPTIONS_DELETION | OPTION(DISCARD) | OPTION(UNDECLARE),
         .run = group_end_run,
         .summary = "Delete a group that has no members",
         .details = "Its backlog becomes dead letters. Its policy stays, and a "
-                   "declared group needs 'groups unset' first.",
+                   "declared group needs --undeclare.",
         .examples = "avocetctl groups delete '$queue/jobs' --dry-run\n"
                     "avocetctl groups delete '$queue/#' --discard",
     },
     {
         .name = "groups move",
         .arguments = "OLD NEW",
-        .options = OPTIONS_DELETION | OPTION(DISCARD),
+        .options = OPTIONS_DELETION | OPTION(DISCARD) | OPTION(UNDECLARE),
         .run = group_end_run,
         .summary = "Give a group's jobs to its successor, and delete it",
         .details =

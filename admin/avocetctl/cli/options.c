@@ -122,6 +122,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
          "Report what would be imported or deleted. Change nothing."},
     [OPTION_DISCARD] = {"discard", 0, NULL, AT(discard),
                         "Discard the messages that would otherwise be kept."},
+    [OPTION_UNDECLARE] =
+        {"undeclare", 0, NULL, AT(undeclare),
+         "Also remove the declaration of the group that ends."},
     [OPTION_ALGORITHM] =
         {"algorithm", 0, "NAME", AT(algorithm),
          "Password hash algorithm: plain, md5, sha, sha256, sha512, pbkdf2 or "

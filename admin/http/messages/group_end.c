@@ -26,8 +26,8 @@ struct survey {
     uint64_t rest_bytes;   /* of the jobs with HANDOVER_REST */
     uint64_t letter_space; /* bytes that can be kept as dead letters */
     uint64_t mean_bytes;   /* of a job */
-    bool is_paused, keeps_copies;
-    bool skips_link; /* see successor_find_link() */
+    bool is_paused, is_declared, keeps_copies;
+    bool skips_link; /* see successor_skips_link() */
 };
 
 /* The state of a request. The command's texts point into the request. */
@@ -116,6 +116,7 @@ static bool begin_survey(struct ending_job *e, const struct group *g)
     }
     s->total = group_waiting(g);
     s->letter_space = letter_space(replica_machine(e->replica), g);
+    s->is_declared = g->policy.declared;
     s->is_paused = g->policy.paused;
     if (g->stream.reads) {
         s->jobs[HANDOVER_COPY] = s->total;
@@ -126,7 +127,7 @@ static bool begin_survey(struct ending_job *e, const struct group *g)
         const struct group *to = find(e, successor);
         s->keeps_copies = handover_has_worked_beside(g, to);
         s->skips_link =
-            successor_find_link(replica_machine(e->replica), g, to) != NULL;
+            successor_skips_link(replica_machine(e->replica), g, to);
         s->mean_bytes = s->total > 0 ? group_waiting_bytes(g) / s->total : 0;
         count_entries(e, &g->waiting);
         count_entries(e, &g->deferred);
@@ -199,9 +200,8 @@ static void reply_refused(struct request *q, enum handover_refusal refusal)
         [HANDOVER_HAS_MEMBERS] =
             "it has members; stop its consumers, and end the sessions of "
             "offline ones, which avocetctl groups show lists",
-        [HANDOVER_DECLARED] =
-            "it is declared; first remove its policy with avocetctl groups "
-            "unset, and from the configuration file",
+        [HANDOVER_DECLARED] = "it is declared; to remove the declaration too, "
+                              "add --undeclare (in the API, ?undeclare=true)",
         [HANDOVER_AWAITS_JOBS] = "a pending broadcast has jobs for it; free "
                                  "disk space if that is full, and retry",
         [HANDOVER_SAME_GROUP] = "the destination is the same group",
@@ -241,6 +241,19 @@ static void reply(struct request *q, bool pending)
         request_warn(q, "a third queue without consumers gets the same "
                         "messages; after several deploys, move each queue to "
                         "the next newer one, oldest first, or jobs run twice");
+    }
+    if (definition_is_dry_run(q) && e->command.successor.len > 0 &&
+        s->jobs[HANDOVER_COPY] > 0) {
+        request_warn(q,
+                     "the move would drop the jobs that the destination has "
+                     "received too (%" PRIu64
+                     "); move only if its workers do the same work",
+                     s->jobs[HANDOVER_COPY]);
+    }
+    if (s->is_declared) {
+        request_warn(
+            q, "any other keywords of its policy stay under the old name, with "
+               "declared=false; remove them with avocetctl groups unset");
     }
     if (s->is_paused) {
         request_warn(q,
@@ -360,7 +373,11 @@ static void begin(struct request *q, struct bytes successor)
     e->command.successor = successor;
     e->command.discards =
         bytes_equal_str(query_get(&q->query, "discard"), "true");
+    e->command.undeclares =
+        bytes_equal_str(query_get(&q->query, "undeclare"), "true");
     if (group_name_parse(q, &e->command.group) &&
+        (!e->command.undeclares ||
+         request_has_level(q, UNDECLARE_LEVEL, "undeclare")) &&
         request_has_level(q, QUEUE_LIFE_LEVEL, "deleting or moving a group")) {
         request_hurry(q, REQUEST_TIMEOUT_MS);
         survey(q, job_of(q, SURVEY_MS));

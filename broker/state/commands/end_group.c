@@ -3,6 +3,7 @@
 
 #include "broker/state/commands/drain.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/commands/settings.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/side_lanes.h"
@@ -46,9 +47,10 @@ enum handover_refusal end_group_check(const struct machine *m,
 {
     const struct group *g = groups_named(m->groups, c->group);
     const struct group *successor = groups_named(m->groups, c->successor);
-    enum handover_refusal refusal = c->successor.len > 0
-                                        ? handover_check_move(g, successor)
-                                        : handover_check_end(g);
+    bool undeclares = c->undeclares && machine_level(m) >= UNDECLARE_LEVEL;
+    enum handover_refusal refusal =
+        c->successor.len > 0 ? handover_check_move(g, successor, undeclares)
+                             : handover_check_end(g, undeclares);
     return refusal == HANDOVER_ALLOWED &&
                    awaits_jobs(m, g, successor, c->discards)
                ? HANDOVER_AWAITS_JOBS
@@ -69,10 +71,15 @@ void machine_do_end_group(struct machine *m, const struct command_end_group *c,
         (void)machine_drain_group(m, g, 0);
         g = groups_named(m->groups, c->group);
     }
-    if (g != NULL) {
-        handover_begin(g, successor, c->discards);
-        (void)groups_retry_all(m->groups, g, MACHINE_SLICE_MAX);
-        (void)side_lanes_release(g);
+    if (g == NULL) {
+        return;
+    }
+    handover_begin(g, successor, c->discards);
+    (void)groups_retry_all(m->groups, g, MACHINE_SLICE_MAX);
+    (void)side_lanes_release(g);
+    if (g->policy.declared) {
+        machine_undeclare_group(m, c->group);
+    } else {
         groups_settle(m->groups, g);
     }
 }

@@ -1,4 +1,6 @@
 /* SETTING: stores a value, and updates the groups that it concerns. */
+#include "broker/state/commands/settings.h"
+
 #include "base/mem.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_edit.h"
@@ -167,9 +169,9 @@ static void store(struct machine *m, const struct command_setting *c,
     settings_tell(m, c->name, c->value);
 }
 
-/* Do the more general policies pause the groups of this setting? Their names
+/* What the more general policies give the groups of this setting. Their names
  * end at the first two slashes of its name. */
-static bool inherits_pause(const struct machine *m, struct bytes name)
+static struct share_policy inherited(const struct machine *m, struct bytes name)
 {
     struct share_policy p = share_policy_default();
     char error[ERROR_SIZE];
@@ -182,7 +184,21 @@ static bool inherits_pause(const struct machine *m, struct bytes name)
                 &p, machine_setting(m, bytes_of(name.p, i)), error);
         }
     }
-    return p.paused;
+    return p;
+}
+
+void machine_undeclare_group(struct machine *m, struct bytes subscription)
+{
+    struct buf name = {0};
+    struct buf words = {0};
+    (void)share_setting_name(&name, subscription);
+    struct command_setting c = {.name = buf_bytes(&name)};
+    share_edit_undeclare(&words, machine_setting(m, c.name),
+                         inherited(m, c.name).declared);
+    c.value = buf_bytes(&words);
+    store(m, &c, &(struct machine_result){0});
+    buf_close(&name);
+    buf_close(&words);
 }
 
 void machine_do_setting(struct machine *m, const struct command_setting *c,
@@ -194,7 +210,7 @@ void machine_do_setting(struct machine *m, const struct command_setting *c,
     if (machine_level(m) >= SHARE_JOB_CONTROL_LEVEL &&
         scope_of(c->name, &scope) &&
         share_edit_apply(&words, c->value, machine_setting(m, c->name),
-                         inherits_pause(m, c->name))) {
+                         inherited(m, c->name).paused)) {
         resolved.value = buf_bytes(&words);
     }
     store(m, &resolved, result);

@@ -385,6 +385,7 @@ struct command_end_group {
     struct bytes group;     /* as for DRAIN */
     struct bytes successor; /* likewise; may be empty */
     bool discards;
+    bool undeclares; /* a declared group ends too; from UNDECLARE_LEVEL on */
 };
 
 enum command_jobs_action {

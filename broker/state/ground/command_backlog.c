@@ -37,21 +37,25 @@ void command_purge_decode(struct reader *r, struct command_purge *c)
     c->name = reader_blob(r);
 }
 
+enum { END_DISCARDS = 1, END_UNDECLARES = 2 };
+
 void command_end_group_encode(struct buf *out,
                               const struct command_end_group *c)
 {
     buf_add_blob(out, c->group);
     buf_add_blob(out, c->successor);
-    buf_add_u8(out, c->discards);
+    buf_add_u8(out, (uint8_t)((c->discards ? END_DISCARDS : 0) |
+                              (c->undeclares ? END_UNDECLARES : 0)));
 }
 
 void command_end_group_decode(struct reader *r, struct command_end_group *c)
 {
     c->group = reader_blob(r);
     c->successor = reader_blob(r);
-    unsigned discards = reader_u8(r);
-    r->failed |= discards > 1;
-    c->discards = discards != 0;
+    unsigned flags = reader_u8(r);
+    r->failed |= flags > (END_DISCARDS | END_UNDECLARES);
+    c->discards = (flags & END_DISCARDS) != 0;
+    c->undeclares = (flags & END_UNDECLARES) != 0;
 }
 
 void command_seek_encode(struct buf *out, const struct command_seek *c)

@@ -68,6 +68,7 @@ static inline void random_end_group(const char *const groups[3])
     c.end_group.group = bytes_str(groups[below(3)]);
     c.end_group.successor = bytes_str(below(3) == 0 ? "" : groups[below(3)]);
     c.end_group.discards = below(2) == 0;
+    c.end_group.undeclares = w->f->at.level >= UNDECLARE_LEVEL && below(2) == 0;
     put(1, &c);
 }
 

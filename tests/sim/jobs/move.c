@@ -45,13 +45,15 @@ bool move_collect_copies(struct jobs *j)
 
 bool move_until_full(struct jobs *j)
 {
-    if (!jobs_ensure_setting(j, "shared_group/" OLD, "")) {
+    bool undeclares = machine_level(j->reference) >= UNDECLARE_LEVEL;
+    if (!undeclares && !jobs_ensure_setting(j, "shared_group/" OLD, "")) {
         return false;
     }
     jobs_submit_anywhere(
         j, &(struct command){.type = COMMAND_END_GROUP,
                              .end_group = {.group = bytes_str(OLD),
-                                           .successor = bytes_str(NEW)}});
+                                           .successor = bytes_str(NEW),
+                                           .undeclares = undeclares}});
     uint64_t waiting = group_waiting(find(j, NEW));
     if (waiting > NEW_MAX_MESSAGES) {
         sim_fail("a move has exceeded max_messages");

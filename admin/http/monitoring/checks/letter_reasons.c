@@ -1,7 +1,6 @@
 #include "admin/http/monitoring/checks/letter_reasons.h"
 
 #include "base/mem.h"
-#include "broker/mqtt/identity.h"
 #include "broker/replica/backlog.h"
 
 #include <assert.h>
@@ -41,26 +40,6 @@ struct reading {
     unsigned reads;
 };
 
-static void sample_ended(struct ended_jobs *jobs, const struct letter *letter)
-{
-    struct bytes topic = letter->message.topic;
-    if (topic.len > 0 && topic.len < LETTER_TOPIC_SIZE) {
-        char *out = jobs->dead_ms == 0 ? jobs->first_topic : jobs->last_topic;
-        memcpy(out, topic.p, topic.len);
-        out[topic.len] = '\0';
-    }
-    struct message_identity tag =
-        identity_tag_decode(letter->message.publisher);
-    uint64_t body =
-        tag.original.number != 0 ? tag.original.number : tag.id.number;
-    if (jobs->first_body == 0 || (body != 0 && body < jobs->first_body)) {
-        jobs->first_body = body;
-    }
-    if (jobs->dead_ms == 0) {
-        jobs->dead_ms = letter->dead_ms;
-    }
-}
-
 static bool count_letter(void *ctx, const struct lane_item *item)
 {
     struct letter_tally *t = &((struct reading *)ctx)->tally;
@@ -70,8 +49,8 @@ static bool count_letter(void *ctx, const struct lane_item *item)
         t->pass.observed += letter.reason == LETTER_NO_CONSUMER &&
                             bytes_equal_str(letter.error, LETTER_ONLY_OBSERVED);
         t->pass.unconfirmed += letter.reason == LETTER_UNCONFIRMED;
-        if (letter.reason == LETTER_NO_CONSUMER) {
-            sample_ended(&t->pass.jobs, &letter);
+        if (letter.reason == LETTER_NO_CONSUMER && t->pass.ended == 1) {
+            t->pass.ended_ms = letter.dead_ms;
         }
     }
     return true;
@@ -87,7 +66,7 @@ static void on_listed(void *ctx, int status, bool more, uint32_t next)
         if (!more || t->pass.ended > t->counts.ended) {
             t->counts.ended = t->pass.ended;
             t->counts.observed = t->pass.observed;
-            t->counts.jobs = t->pass.jobs;
+            t->counts.ended_ms = t->pass.ended_ms;
         }
         if (!more || t->pass.unconfirmed > t->counts.unconfirmed) {
             t->counts.unconfirmed = t->pass.unconfirmed;

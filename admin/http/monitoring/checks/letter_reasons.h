@@ -10,19 +10,10 @@
 
 #define LETTER_LISTS_MAX 60U /* of groups; further lists share one alarm */
 
-#define LETTER_TOPIC_SIZE 256U /* a longer topic is not sampled */
-
-/* What is known of the jobs that a group had when it ended. */
-struct ended_jobs {
-    uint64_t dead_ms;    /* of the first one; cluster time */
-    uint64_t first_body; /* the lowest number of an original; 0: unknown */
-    char first_topic[LETTER_TOPIC_SIZE], last_topic[LETTER_TOPIC_SIZE];
-};
-
 struct letter_counts {
     uint32_t ended, unconfirmed;
     uint32_t observed; /* of `ended`, with LETTER_ONLY_OBSERVED */
-    struct ended_jobs jobs;
+    uint64_t ended_ms; /* cluster time of the first of `ended` */
 };
 
 struct letter_tally {

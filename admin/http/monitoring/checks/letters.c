@@ -1,12 +1,12 @@
 #include "admin/http/monitoring/checks/letters.h"
 
 #include "admin/http/core/dates.h"
+#include "admin/http/monitoring/checks/overlaps.h"
 #include "admin/http/monitoring/checks/owners.h"
 #include "base/units.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/sinks.h"
-#include "broker/state/routing/successor.h"
 
 #include <inttypes.h>
 
@@ -30,8 +30,8 @@ void letter_alarms_advise(struct finding *f, struct bytes list,
 static void advise_deleting(struct finding *f, struct bytes name)
 {
     finding_advise(f, "it had subscribers only at QoS 0, so if they were just "
-                      "looking, delete all its dead letters with");
-    finding_command(f, "avocetctl dead-letters delete %s --all",
+                      "looking, preview the deletion of its dead letters with");
+    finding_command(f, "avocetctl dead-letters delete %s --all --dry-run",
                     SHELL_WORD(name));
     finding_advise(f,
                    "otherwise start a consumer, and run avocetctl dead-letters "
@@ -66,7 +66,7 @@ static void advise_recreating(struct finding *f, struct bytes name)
         f,
         "the %s was deleted; create it again with the same name and filter, "
         "and run avocetctl dead-letters replay %s --all; if the messages are "
-        "not needed, run avocetctl dead-letters delete %s --all",
+        "not needed, see avocetctl dead-letters delete %s --all --dry-run",
         owner_of(name), SHELL_WORD(name), SHELL_WORD(name));
 }
 
@@ -78,9 +78,6 @@ static void advise_declaring(struct finding *f, struct bytes name)
     finding_advise(f, "then run");
     finding_command(f, "avocetctl dead-letters replay %s --all",
                     SHELL_WORD(name));
-    finding_advise(
-        f, "if another queue replaces it, start no consumer, and after the "
-           "replay use avocetctl groups unset and avocetctl groups move");
 }
 
 static void advise_replaying(struct finding *f, struct machine *m,
@@ -98,73 +95,20 @@ static void advise_replaying(struct finding *f, struct machine *m,
     }
 }
 
-/* A group that is declared anew has no tenant, so the move cannot check this.
- */
-static bool is_foreign(const struct lane *lane, const struct group *g)
+/* Only an operator knows whether another queue has done their work. */
+static void advise_on_copies(struct finding *f, struct bytes name)
 {
-    const struct holder *owner = holder_tenant(lane->meter.current.holder);
-    const struct holder *other = holder_tenant(
-        g->policy.tenant.len > 0 ? g->charge.holder : g->charge.creator);
-    return owner != NULL && other != NULL && owner != other &&
-           holder_id_of(owner).kind != HOLDER_GROUP;
-}
-
-/* A queue of the same tenant that may have replaced the list's, or NULL. */
-static const struct group *find_successor(struct machine *m,
-                                          const struct lane *lane,
-                                          const struct ended_jobs *jobs)
-{
-    struct bytes name = buf_bytes(&lane->name);
-    const struct group *g = groups_named(machine_groups(m), name);
-    if ((g != NULL && g->member_count > 0) || owner_of(name) != NULL ||
-        jobs->first_body == 0 || machine_level(m) < QUEUE_LIFE_LEVEL) {
-        return NULL;
-    }
-    const struct group *other =
-        successor_of_ended(m, name, bytes_str(jobs->first_topic));
-    if (other == NULL) {
-        other = successor_of_ended(m, name, bytes_str(jobs->last_topic));
-    }
-    return other != NULL && is_foreign(lane, other) ? NULL : other;
-}
-
-static void advise_moving(struct finding *f, struct bytes name,
-                          struct bytes other)
-{
-    finding_advise(f,
-                   "if \"%s\" replaces it, hand over only the jobs that are "
-                   "older than that queue, starting with",
-                   BYTES_TEXT(other));
-    finding_command(f, "avocetctl groups set %s declared=true",
-                    SHELL_WORD(name));
-    finding_advise(f, "then");
-    finding_command(f, "avocetctl dead-letters replay %s --all",
-                    SHELL_WORD(name));
-    finding_advise(f, "then");
-    finding_command(f, "avocetctl groups unset %s", SHELL_WORD(name));
-    finding_advise(f, "then");
-    finding_command(f, "avocetctl groups move %s %s", SHELL_WORD(name),
-                    SHELL_WORD(other));
-    finding_advise(
-        f, "the other jobs remain dead letters; if that queue does other work, "
-           "instead start this group's consumer and only replay");
-}
-
-/* Only an operator knows whether the other queue does the same work. */
-static void advise_on_copies(struct finding *f, struct bytes name,
-                             struct bytes other)
-{
-    finding_advise(f,
-                   "\"%s\" is older than these jobs, so those that match its "
-                   "filter are probably copies, unless it has missed or "
-                   "dropped jobs; check them with",
-                   BYTES_TEXT(other));
+    finding_advise(f, "check which jobs must still run with");
     finding_command(f, "avocetctl dead-letters list %s", SHELL_WORD(name));
+    finding_advise(f,
+                   "to run them all, start this group's consumer, and run "
+                   "avocetctl dead-letters replay %s --all",
+                   SHELL_WORD(name));
     finding_advise(
         f,
-        "if that queue does their work, run avocetctl dead-letters delete %s "
-        "--reason no_consumer; otherwise start this group's consumer, and run "
-        "avocetctl dead-letters replay %s --all",
+        "if a queue NEW has replaced it, instead run avocetctl groups set %s "
+        "declared=true, replay, and see what a move would do with avocetctl "
+        "groups move %s NEW --undeclare --dry-run",
         SHELL_WORD(name), SHELL_WORD(name));
 }
 
@@ -177,19 +121,13 @@ static void advise_on_ended(struct finding *f, struct machine *m,
         advise_deleting(f, name);
         return;
     }
-    const struct group *other = find_successor(m, lane, &counts->jobs);
-    if (other == NULL) {
-        advise_replaying(f, m, name);
-        return;
-    }
-    struct buf other_name = {0};
-    groups_full(&other_name, other);
-    if (counts->jobs.first_body < other->row.key) {
-        advise_moving(f, name, buf_bytes(&other_name));
+    const struct group *g = groups_named(machine_groups(m), name);
+    if ((g == NULL || g->member_count == 0) && owner_of(name) == NULL &&
+        overlaps_advise(f, m, machine_groups(m), name).served.count > 0) {
+        advise_on_copies(f, name);
     } else {
-        advise_on_copies(f, name, buf_bytes(&other_name));
+        advise_replaying(f, m, name);
     }
-    buf_close(&other_name);
 }
 
 static void report_ended(struct findings *out, struct machine *m,
@@ -207,7 +145,7 @@ static void report_ended(struct findings *out, struct machine *m,
         BYTES_TEXT(name), counts->ended,
         age_ms != 0 ? " and begin to expire at " : "",
         age_ms != 0 ? units_format_time(
-                          date_of_deadline(counts->jobs.dead_ms + age_ms), date)
+                          date_of_deadline(counts->ended_ms + age_ms), date)
                     : "");
     advise_on_ended(f, m, lane, counts);
 }

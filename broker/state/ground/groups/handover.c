@@ -21,7 +21,7 @@ static bool is_of_sink_or_stream(const struct group *g)
     return g->policy.sink || g->policy.stream;
 }
 
-enum handover_refusal handover_check_end(const struct group *g)
+enum handover_refusal handover_check_end(const struct group *g, bool undeclares)
 {
     if (g == NULL) {
         return HANDOVER_NO_GROUP;
@@ -32,7 +32,8 @@ enum handover_refusal handover_check_end(const struct group *g)
     if (g->member_count > 0) {
         return HANDOVER_HAS_MEMBERS;
     }
-    return g->policy.declared ? HANDOVER_DECLARED : HANDOVER_ALLOWED;
+    return g->policy.declared && !undeclares ? HANDOVER_DECLARED
+                                             : HANDOVER_ALLOWED;
 }
 
 /* NULL if no client has joined, and the policy names no tenant. */
@@ -62,9 +63,10 @@ bool handover_is_within_tenant(const struct group *g,
 }
 
 enum handover_refusal handover_check_move(const struct group *g,
-                                          const struct group *successor)
+                                          const struct group *successor,
+                                          bool undeclares)
 {
-    enum handover_refusal refusal = handover_check_end(g);
+    enum handover_refusal refusal = handover_check_end(g, undeclares);
     if (refusal != HANDOVER_ALLOWED) {
         return refusal;
     }

@@ -22,10 +22,13 @@ enum handover_refusal {
     HANDOVER_AWAITS_JOBS, /* only from end_group_check() */
     HANDOVER_REFUSALS
 };
-/* Either group may be NULL. The second function includes the first. */
-enum handover_refusal handover_check_end(const struct group *g);
+/* Either group may be NULL. The second function includes the first. With
+ * `undeclares`, the caller removes the declaration after handover_begin(). */
+enum handover_refusal handover_check_end(const struct group *g,
+                                         bool undeclares);
 enum handover_refusal handover_check_move(const struct group *g,
-                                          const struct group *successor);
+                                          const struct group *successor,
+                                          bool undeclares);
 /* Have both one tenant, or has the group's latest worker created the other? */
 bool handover_is_within_tenant(const struct group *g,
                                const struct group *successor);

@@ -1,28 +1,7 @@
 /* The life cycle of a queue without members, and its end by an operator. */
-#include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/linger.h"
-#include "tests/broker/state/queue_world.h"
-
-#define OLD        "$queue/t/+"
-#define NEW        "$queue/t/#"
-#define OLD_POLICY "shared_group/" OLD
-#define NEW_POLICY "shared_group/" NEW
-#define HOUR       SHARE_DEFAULT_LINGER_S
-#define WEEK       SHARE_QUEUE_LINGER_S
-
-static void set(const char *name, const char *value)
-{
-    note_effects();
-    cr_assert_not(fixture_setting(f, name, value).ignored);
-}
-
-static void open_at(uint32_t level)
-{
-    world_open();
-    f->at.level = level;
-    set(SHARE_DEFAULTS_SETTING, "true");
-}
+#include "tests/broker/state/groups/life_world.h"
 
 static void setup(void)
 {
@@ -30,50 +9,6 @@ static void setup(void)
 }
 
 TestSuite(queue_life, .init = setup, .fini = world_close);
-
-static struct group *find(const char *subscription)
-{
-    return groups_named(machine_groups(f->m[0]), bytes_str(subscription));
-}
-
-static void work_on(size_t i, const char *subscription, uint8_t qos,
-                    uint32_t expiry_s)
-{
-    struct consumer *c = &consumers[i];
-    const char name[] = {'w', (char)('0' + i), '\0'};
-    note_effects();
-    c->node = 1;
-    c->conn = ++last_conn;
-    c->session = OPEN(f, .node = 1, .conn = c->conn, .client = name,
-                      .expiry_s = expiry_s);
-    (void)SUBSCRIBE(f, .node = 1, .conn = c->conn, .session = c->session,
-                    .filter = subscription, .qos = qos);
-    note_effects();
-}
-
-static void visit(const char *subscription)
-{
-    work_on(3, subscription, 1, 0);
-    leave(3);
-}
-
-/* Also restarts the second machine. */
-static void skip_seconds(unsigned seconds)
-{
-    fixture_check(f);
-    f->at.stamp_ms += (seconds - 1) * UINT64_C(1000);
-    pass_seconds(1);
-}
-
-static enum answer hang(unsigned job)
-{
-    return ANSWER_NONE;
-}
-
-static enum answer reject(unsigned job)
-{
-    return ANSWER_REJECT;
-}
 
 /* ---- waiting */
 
@@ -353,7 +288,7 @@ static enum handover_refusal end_group(const char *group, const char *successor,
 {
     const struct command c = {
         .type = COMMAND_END_GROUP,
-        .end_group = {bytes_str(group), bytes_str(successor), discards}};
+        .end_group = {bytes_str(group), bytes_str(successor), discards, false}};
     note_effects();
     uint8_t reason = fixture_apply(f, 1, &c).reason;
     note_effects();
