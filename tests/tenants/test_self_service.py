@@ -71,6 +71,19 @@ class TwoTeams(TeamsCase):
         self.api("/publish", "POST", message(team + "/jobs", retain=True))
         send(worker, [f"$delayed/3600;id={team}/{team}/jobs", f"$delayed/1/{team}/unheard"])
 
+    def expect_views(self, letters):
+        """All views show exactly these groups, with so many dead letters."""
+        for path, field in ("/shared_groups", "dead_letters_stored"), ("/dead_letters", "count"):
+            self.assertEqual({row["subscription"]: row[field]
+                              for row in self.call(path)[1]["data"]}, letters, path)
+        totals = self.call("/backlogs")[1]["totals"]
+        self.assertEqual((totals["groups"], totals["dead_letters"]),
+                         (len(letters), sum(letters.values())))
+        for name, count in letters.items():
+            self.assertEqual(self.call(group(name))[1]["dead_letters_stored"], count)
+        wait_until(lambda: set(self.column("/alarms", "subject")) == set(letters), PATIENCE_S,
+                   "alarms about the same groups")
+
     def fill_both(self):
         self.fill("rival")
         self.fill("shop")
@@ -109,6 +122,9 @@ class RoutesTest(TwoTeams):
 
     def test_no_route_shows_or_changes_the_objects_of_another_tenant(self):
         self.fill_both()
+        spy = connect(self.node, "shop")
+        self.addCleanup(spy.close)
+        spy.subscribe("$queue/rival/jobs", 1)
         self.api("/mqtt/delayed/names/rival", "PUT", message("rival/jobs", delay_s=600))
         for path in (*LISTS, "/alarms?merged=true", "/shared_groups?sort=depth&trend=true",
                      "/dead_letters?limit=1", DELAYED + "?sort=due&limit=1"):
@@ -149,6 +165,16 @@ class RoutesTest(TwoTeams):
         self.assertEqual({pattern.split("/")[1] for _, pattern in found},
                          {"prometheus", "alarms", "stats", "metrics", "nodes", "cluster", "monitor",
                           "monitor_current", "tenant_usage", "whoami"})
+
+    def test_an_assigned_group_outside_the_topics_shows_only_counts(self):
+        self.fill_both()
+        before = self.open_routes()
+        self.declare("$queue/rival/jobs", tenant="shop")
+        self.assertEqual(self.open_routes(), {
+            **before, ("GET", "/shared_groups/{subscription}"): 200,
+            ("GET", "/shared_groups/{subscription}/monitor"): 200})
+        self.assertTrue(self.call(group("$queue/rival/jobs"))[1]["counts_only"])
+        self.expect_views({"$queue/rival/jobs": 1, "$queue/shop/jobs": 1})
 
     def test_a_team_changes_its_own_jobs_and_time_outs(self):
         self.fill("shop")
@@ -239,6 +265,46 @@ class OwnershipTest(TwoTeams):
             self.assertEqual(self.column("/shared_groups", "subscription"), owned)
         ctl(self.node, "groups", "set", names[0], "tenant=rival")
         self.assertEqual(self.column("/shared_groups", "subscription"), names[1:])
+
+    def test_all_views_agree_for_a_team_that_is_declared_late(self):
+        own, used = "$queue/late/own", "$queue/late/used"
+        for name in own, used:
+            self.declare(name)
+        colleague = connect(self.node, "kim")
+        colleague.subscribe(used, 1)
+        colleague.disconnect()
+        wait_until(lambda: self.api(group(used))["online"] == 0, PATIENCE_S, "the colleague left")
+        worker = self.worker("late", "own")
+        self.declare("$queue/late/theirs", tenant="rival")
+        for topic in "late/own", "late/used", "late/theirs", "elsewhere":
+            worker.subscribe("$queue/" + topic, 1)
+            self.fail_job(worker, topic)
+        self.api("/tenants/late", "PUT", {"topics": ["late/#"], "users": ["lat*"]})
+        self.login = self.key("late", role="administrator", tenant="late")
+        self.fail_job(worker, "late/own")
+        self.await_alarm("dead_letters/$queue/elsewhere", "")
+        self.expect_views({own: 2, used: 1})
+        self.assertEqual(len(self.column(group(own) + "/dead_letters", "id")), 2)
+
+        worker.disconnect()
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving()
+        self.assertEqual(set(self.column("/alarms?activated=false", "subject")), {own, used})
+        self.assertLess(self.call(group(used) + "/dead_letters/replay", "POST")[0], 300)
+        wait_until(lambda: "queue_abandoned/" + used in self.column("/alarms", "name"), PATIENCE_S,
+                   "the team learns that its workers are gone")
+
+    def test_a_first_subscriber_does_not_bring_its_limit_to_a_declared_queue(self):
+        self.api("/tenants/rival", "PUT", {"max_disk": "8MB"})
+        self.declare("$queue/shop/jobs")
+        visitor = connect(self.node, "rival")
+        visitor.subscribe("$queue/shop/jobs", 1)
+        visitor.disconnect()
+        publisher = connect(self.node, "shop")
+        self.addCleanup(publisher.close)
+        for _ in range(30):
+            self.assertIsNone(send(publisher, ["shop/jobs"] * 20, 50_000))
 
     def test_a_role_is_not_raised_in_a_tenant_without_topics(self):
         self.api("/tenants/open", "PUT", {"api_users": ["a*"]})

@@ -17,7 +17,7 @@ enum scope_check {
     SCOPE_PATH_TOPIC,
     SCOPE_DELAYED, /* the topic of the delayed message in the path */
     SCOPE_GROUP,
-    SCOPE_LETTERS, /* the group, and all its dead letters */
+    SCOPE_GROUP_COUNTS, /* the same, but GROUP_COUNTS_ONLY is enough */
     SCOPE_STREAM,
     SCOPE_USAGE, /* ?name= if it is given */
 };

@@ -8,7 +8,6 @@
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/commands/machine_read.h"
-#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/streams.h"
 #include "broker/state/model/tenants.h"
 
@@ -66,17 +65,15 @@ static const char *require(bool condition, const char *refusal)
 static const char *check_group(struct machine *m, const struct tenant *t,
                                const struct request *q)
 {
-    const struct bytes name = request_parameter(q, 0);
-    bool wants_letters = route_scope_check(q->route) == SCOPE_LETTERS;
-    if (wants_letters && scope_has_letters(t, m, name)) {
-        return NULL;
-    }
-    if (!scope_has_group(t, groups_named(machine_groups(m), name))) {
+    enum group_access access =
+        scope_named_access(t, m, request_parameter(q, 0));
+    if (access == GROUP_HIDDEN) {
         return "the tenant has no such group within its topics";
     }
-    return require(!wants_letters,
-                   "the group has dead letters from before it belonged to the "
-                   "tenant; ask an operator to replay or delete them");
+    return require(access == GROUP_FULL_ACCESS ||
+                       route_scope_check(q->route) == SCOPE_GROUP_COUNTS,
+                   "the group is outside the tenant's topics, so only its "
+                   "counts are visible");
 }
 
 static const char *check_target(struct machine *m, const struct tenant *t,
@@ -108,7 +105,7 @@ static const char *check_target(struct machine *m, const struct tenant *t,
         return require(scope_has_topic(t, target),
                        "the topic is outside the tenant's topics");
     case SCOPE_GROUP:
-    case SCOPE_LETTERS:
+    case SCOPE_GROUP_COUNTS:
         return check_group(m, t, q);
     case SCOPE_STREAM:
         return require(has_stream(m, t, target),

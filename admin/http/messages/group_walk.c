@@ -23,7 +23,7 @@ static bool visit(void *ctx, struct group *g)
         pause_at(w, g->name, g->filter);
         return false;
     }
-    if (scope_has_group(w->scope, g)) {
+    if (scope_group_access(w->scope, w->machine, g) != GROUP_HIDDEN) {
         w->steps->visit(w, g);
     }
     w->slice_over = time_slice_is_over(w->slice);
@@ -43,7 +43,8 @@ static void walk_letters(struct group_walk *w)
             pause_at(w, buf_bytes(&lane->name), (struct bytes){0});
             return;
         }
-        if (scope_has_letters(w->scope, w->machine, buf_bytes(&lane->name))) {
+        if (scope_named_access(w->scope, w->machine, buf_bytes(&lane->name)) !=
+            GROUP_HIDDEN) {
             w->steps->visit_letters(w, lane);
         }
         w->slice_over = time_slice_is_over(w->slice);

@@ -6,6 +6,7 @@
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/core/routes_barrier.h"
+#include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/handlers.h"
@@ -43,6 +44,7 @@ struct groups_job {
     uint64_t id, left;   /* of the group; what waits in it */
     uint64_t unfiltered; /* of those: a reader may yet leave them out */
     size_t sinks;        /* counted only for the scope $share */
+    bool counts_only;    /* see visible.h */
     bool tenant_unknown; /* the setting names an undeclared tenant */
     char mismatch[STREAM_MISMATCH_SIZE]; /* with its stream; empty: none */
 };
@@ -110,6 +112,8 @@ static void get_run(void *owner, struct job *j)
         return;
     }
     g->id = group->row.key;
+    g->counts_only =
+        scope_group_access(j->request->scope, m, group) == GROUP_COUNTS_ONLY;
     (void)stream_mismatch(group, g->mismatch);
     g->left = group_depth(group);
     if (group->stream.filter.topics.len > 0 || group->stream.at.no_local) {
@@ -317,6 +321,9 @@ static void get_done(struct request *q, struct job *j)
     if (!there) {
         show_done(q);
         return;
+    }
+    if (g->counts_only) {
+        set(s->group, "counts_only", json_true());
     }
     if (g->unfiltered > 0) {
         request_warn(q,

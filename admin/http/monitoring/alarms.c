@@ -85,7 +85,9 @@ void alarms_see(struct alarms *all, const struct findings *found)
         a->looks += !a->seen;
         a->seen = true;
         json_t *row = alarm_row_create(f);
-        if (f->object_is_gone) {
+        if (f->object_is_gone && a->row != NULL) {
+            (void)json_object_set(row, "visible_to",
+                                  json_object_get(a->row, "visible_to"));
             alarm_row_set_tenant(row, json_get_bytes(a->row, "tenant"));
         }
         json_decref(a->row);
@@ -201,22 +203,45 @@ uint64_t alarms_revision(const struct alarms *all)
     return all->revision;
 }
 
+static void encode_names(struct buf *out, const json_t *names)
+{
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        buf_add_blob(out,
+                     bytes_str(json_string_value(json_array_get(names, i))));
+    }
+}
+
+/* Stops at the end of the input, or before an empty name. */
+static json_t *decode_names(struct reader *in)
+{
+    json_t *names = json_array();
+    while (!in->failed && reader_left(in) > 0) {
+        struct reader before = *in;
+        struct bytes name = reader_blob(in);
+        if (name.len == 0) {
+            *in = before;
+            break;
+        }
+        json_array_append_new(names, json_bytes(name));
+    }
+    return names;
+}
+
 /* The severity, the summary's length, the tenant and the causes follow a NUL,
- * where versions before 0.5.0 stop reading. */
+ * where versions before 0.5.0 stop reading. From 0.6.0 on, an empty name and
+ * the tenants that see the alarm come last. */
 static void encode_message(struct buf *out, const struct alarm *a)
 {
     struct bytes message = json_get_bytes(a->row, "message");
-    const json_t *causes = json_object_get(a->row, "caused_by");
     struct buf blob = {0};
     buf_add(&blob, message.p, message.len);
     buf_add_u8(&blob, 0);
     buf_add_u8(&blob, (uint8_t)a->peak);
     buf_add_uvarint(&blob, json_get_bytes(a->row, "summary").len);
     buf_add_blob(&blob, json_get_bytes(a->row, "tenant"));
-    for (size_t i = 0; i < json_array_size(causes); i++) {
-        buf_add_blob(&blob,
-                     bytes_str(json_string_value(json_array_get(causes, i))));
-    }
+    encode_names(&blob, json_object_get(a->row, "caused_by"));
+    buf_add_blob(&blob, (struct bytes){0});
+    encode_names(&blob, json_object_get(a->row, "visible_to"));
     buf_add_blob(out, buf_bytes(&blob));
     buf_close(&blob);
 }
@@ -239,11 +264,11 @@ static void decode_details(json_t *row, struct bytes message, struct reader in)
             json_bytes(bytes_of(message.p + skip, message.len - skip)));
     }
     alarm_row_set_tenant(row, reader_blob(&in));
-    json_t *causes = json_array();
-    while (!in.failed && reader_left(&in) > 0) {
-        json_array_append_new(causes, json_bytes(reader_blob(&in)));
+    json_object_set_new(row, "caused_by", decode_names(&in));
+    if (reader_left(&in) > 0) {
+        (void)reader_blob(&in);
+        json_object_set_new(row, "visible_to", decode_names(&in));
     }
-    json_object_set_new(row, "caused_by", causes);
 }
 
 static json_t *decode_row(const char *name, struct bytes blob)

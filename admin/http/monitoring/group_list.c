@@ -138,7 +138,8 @@ static void read_run(void *owner, struct job *j)
     while (is_on_page(l, l->next) && !time_slice_is_over(slice)) {
         const struct group *g =
             groups_get(machine_groups(m), l->matches[l->next++].id);
-        if (g != NULL && scope_has_group(l->walk.scope, g)) {
+        if (g != NULL &&
+            scope_group_access(l->walk.scope, m, g) != GROUP_HIDDEN) {
             put_row(l, m, g);
         }
     }

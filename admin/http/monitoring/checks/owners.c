@@ -1,5 +1,6 @@
 #include "admin/http/monitoring/checks/owners.h"
 
+#include "admin/http/dispatch/visible.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/sinks.h"
@@ -27,16 +28,19 @@ static struct owner owner_of_group(struct machine *m, struct bytes name)
 {
     const struct group *g = groups_named(machine_groups(m), name);
     if (g != NULL) {
-        return owner_of_holder(g->charge.holder);
+        return (struct owner){true, owners_of_group(g)};
     }
     const struct lane *list = lanes_find(machine_quotas(m)->lanes, name);
-    return list != NULL ? owner_of_holder(lane_first_holder(list))
+    return list != NULL ? owner_of_holder(list->meter.current.holder)
                         : (struct owner){0};
 }
 
 struct bytes owners_of_group(const struct group *g)
 {
-    return owner_of_holder(g->charge.holder).tenant;
+    struct bytes owner = owner_of_holder(g->charge.holder).tenant;
+    return owner.len == 0 && group_is_in_topics_of(g, g->charge.consumer)
+               ? owner_of_holder(g->charge.consumer).tenant
+               : owner;
 }
 
 struct bytes owners_of_letters(struct machine *m, struct bytes list)
@@ -73,6 +77,7 @@ static void set_owner(struct finding *f, struct owner owner)
 {
     f->object_is_gone =
         !owner.exists && alarm_kinds[f->kind].object != OBJECT_NONE;
+    buf_clear(&f->viewers);
     buf_clear(&f->tenant);
     buf_add(&f->tenant, owner.tenant.p, owner.tenant.len);
 }
@@ -81,6 +86,11 @@ void owners_resolve(struct findings *all, struct machine *m)
 {
     for (struct finding *f = all->first; f != NULL; f = f->next) {
         set_owner(f, owner_of(m, f));
+        if (f->object == OBJECT_GROUP) {
+            group_viewers(&f->viewers, m, buf_bytes(&f->object_name));
+        } else if (f->tenant.len > 0) {
+            buf_add_blob(&f->viewers, buf_bytes(&f->tenant));
+        }
     }
 }
 
@@ -97,8 +107,12 @@ void owners_copy(struct findings *to, const struct findings *resolved)
         while (known != NULL && !has_same_object(f, known)) {
             known = known->next;
         }
-        set_owner(f, known != NULL ? (struct owner){!known->object_is_gone,
-                                                    buf_bytes(&known->tenant)}
-                                   : (struct owner){0});
+        if (known == NULL) {
+            set_owner(f, (struct owner){0});
+            continue;
+        }
+        set_owner(f, (struct owner){!known->object_is_gone,
+                                    buf_bytes(&known->tenant)});
+        buf_add(&f->viewers, known->viewers.data, known->viewers.len);
     }
 }

@@ -128,6 +128,7 @@ void findings_copy(struct findings *to, const struct findings *from)
             buf_add(&copy->remedy, f->remedy.data, f->remedy.len);
             buf_add(&copy->commands, f->commands.data, f->commands.len);
             buf_add(&copy->causes, f->causes.data, f->causes.len);
+            buf_add(&copy->viewers, f->viewers.data, f->viewers.len);
             finding_set_object(copy, f->object, buf_bytes(&f->object_name));
             copy->object_is_gone = f->object_is_gone;
         }
@@ -153,6 +154,7 @@ void findings_close(struct findings *all)
         buf_close(&f->causes);
         buf_close(&f->object_name);
         buf_close(&f->tenant);
+        buf_close(&f->viewers);
         mem_free(f);
     }
     *all = (struct findings){0};

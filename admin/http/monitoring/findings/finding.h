@@ -34,7 +34,8 @@ struct finding {
     enum alarm_object object;
     struct buf object_name; /* not escaped */
     struct buf tenant;      /* empty: none */
-    bool object_is_gone;    /* so the alarm keeps its tenant */
+    struct buf viewers;     /* blobs: the tenants that see it */
+    bool object_is_gone;    /* so the alarm keeps its tenants */
 };
 
 /* Zero-initialised is valid, and the struct may be moved. */
@@ -85,8 +86,9 @@ void finding_set_object(struct finding *f, enum alarm_object object,
 void finding_advise(struct finding *f, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 /* Ends the last step with a shell command, which must run as it is printed.
- * Pass names through SHELL_WORD(). A last resort, or a command with a
- * placeholder, belongs in the step's text instead. */
+ * Pass names through SHELL_WORD(). It must not drop messages: offer its dry
+ * run. A last resort, or a command with a placeholder, belongs in the step's
+ * text instead. */
 void finding_command(struct finding *f, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 /* While that alarm is active and at least as severe, it is shown instead. */

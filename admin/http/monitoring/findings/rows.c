@@ -31,6 +31,7 @@ json_t *alarm_row_create(const struct finding *f)
     json_object_set_new(row, "commands", list_of(&f->commands));
     json_object_set_new(row, "caused_by", list_of(&f->causes));
     alarm_row_set_tenant(row, buf_bytes(&f->tenant));
+    json_object_set_new(row, "visible_to", list_of(&f->viewers));
     json_object_set_new(row, "message",
                         json_sprintf("%s%s%s", text_of(row, "summary"),
                                      f->remedy.len > 0 ? "; " : "",
@@ -58,11 +59,12 @@ void alarm_row_complete(json_t *row)
     const char *name = text_of(row, "name");
     const char *slash = strchr(name, '/');
     json_t *defaults = json_pack(
-        "{s:s%, s:s?, s:s, s:s, s:s, s:[], s:[], s:n}", "kind", name,
+        "{s:s%, s:s?, s:s, s:s, s:s, s:[], s:[], s:n, s:[s*]}", "kind", name,
         strcspn(name, "/"), "subject", slash != NULL ? slash + 1 : NULL,
         "severity", severity_name(alarm_kind_of(bytes_str(name))->severity),
         "summary", text_of(row, "message"), "remedy", "", "commands",
-        "caused_by", "tenant");
+        "caused_by", "tenant", "visible_to",
+        json_string_value(json_object_get(row, "tenant")));
     (void)json_object_update_missing_new(row, defaults);
 }
 
@@ -82,15 +84,28 @@ void alarm_row_set_tenant(json_t *row, struct bytes tenant)
                         tenant.len > 0 ? json_bytes(tenant) : json_null());
 }
 
+static bool contains(const json_t *list, const json_t *value)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        if (json_equal(json_array_get(list, i), value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 json_t *alarm_rows_of_tenant(json_t *rows, struct bytes tenant)
 {
+    json_t *name = json_bytes(tenant);
     json_t *kept = json_array();
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
-        if (bytes_equal(json_get_bytes(row, "tenant"), tenant)) {
+        if (contains(json_object_get(row, "visible_to"), name)) {
+            (void)json_object_del(row, "visible_to");
             (void)json_array_append(kept, row);
         }
     }
+    json_decref(name);
     json_decref(rows);
     return kept;
 }
@@ -107,16 +122,6 @@ static bool overlap(const json_t *a, const json_t *b)
 {
     return strcmp(text_of(a, "activate_at"), text_of(b, "deactivate_at")) < 0 &&
            strcmp(text_of(b, "activate_at"), text_of(a, "deactivate_at")) < 0;
-}
-
-static bool contains(const json_t *list, const json_t *value)
-{
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        if (json_equal(json_array_get(list, i), value)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static void add_once(json_t *row, const char *field, json_t *value)

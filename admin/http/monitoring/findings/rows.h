@@ -17,7 +17,7 @@ void alarm_row_set_severity(json_t *row, enum severity severity);
 /* An empty name means none. */
 void alarm_row_set_tenant(json_t *row, struct bytes tenant);
 
-/* Takes rows, and returns those that concern this tenant. */
+/* Takes complete rows, and returns those that this tenant sees. */
 json_t *alarm_rows_of_tenant(json_t *rows, struct bytes tenant);
 
 /* Takes the complete rows of all nodes, and returns one for each cause, with
