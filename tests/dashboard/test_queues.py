@@ -14,6 +14,7 @@ import system_modules  # noqa: F401
 import axe
 import tier
 from browser import Browser, Keys
+from ctl import ctl
 from factory import PASSWORD, PATIENCE, Cluster, mqtt, wait_until
 
 SECONDS = 60
@@ -44,20 +45,13 @@ window.fetch = async (url, options) => {
 pictures = None
 
 
-class QueuesTest(unittest.TestCase):
+class BrowserCase(unittest.TestCase):
     maxDiff = None
     user = None
 
     @classmethod
     def setUpClass(cls):
         cls.node = cls.enterClassContext(Cluster(1, options=PATIENCE)).nodes[0]
-        for team in "shop", "rival":
-            cls.add_team(team)
-        for name, role, tenant in (("ann", "administrator", "shop"), ("vic", "viewer", "shop"),
-                                   ("max", "monitor", "shop"), ("mona", "monitor", None),
-                                   ("pat", "publisher", None)):
-            cls.api("/users", "POST", {"username": name, "password": PASSWORD, "role": role,
-                                       **({"tenant": tenant} if tenant else {})})
         cls.browser = Browser()
         cls.addClassCleanup(cls.browser.close)
         cls.browser.driver.get(f"http://127.0.0.1:{cls.node.http}")
@@ -67,28 +61,6 @@ class QueuesTest(unittest.TestCase):
         status, answer = cls.node.api("/api/v5" + path, method, body, SECONDS)
         assert status < 300, answer
         return answer
-
-    @classmethod
-    def add_team(cls, team):
-        topic, queue = TOPIC.replace("shop", team), QUEUE.replace("shop", team)
-        cls.api("/tenants/" + team, "PUT", {"topics": [team + "/#"], "users": [team]})
-        cls.api("/streams", "POST", {"name": team, "topic_filter": team + "/mail", "tenant": team,
-                                     "limits": {"max_shard_message_bytes": 4096}})
-        cls.api(f"/shared_groups/%24queue%2F{team}%2Fmail", "PUT",
-                {"tenant": team, "ordered": True, "max_bytes": 1 << 20})
-        worker = mqtt.Client(cls.node.mqtt, team + "-payment-worker-7d9f8b6c5d-x2k4q", version=5,
-                             username=team, keepalive=0, timeout=SECONDS)
-        cls.addClassCleanup(worker.close)
-        worker.subscribe(queue, 1)
-        for n, error in enumerate((TRACE, "TimeoutError: " + "no answer in 30 s; " * 20)):
-            worker.publish(f"$delayed/1;id=capture-172444261856920371{n}/{topic}", ORDER, 1)
-            worker.message(ack=False)
-            job, = cls.api(f"/shared_groups/{quote(queue, safe='')}/inflight")["data"]
-            worker.publish("$job/fail/" + job["job_id"], error, 1)
-        for _ in range(3):
-            worker.publish(team + "/mail", "hello", 1, retain=True)
-        worker.publish(f"$delayed/{300 * 86400};id=order-{team}/{topic}", ORDER, 1)
-        worker.publish(f"$delayed/7200;id=reminder/{team}/mail", "x", 1)
 
     def tearDown(self):
         self.browser.run("document.querySelectorAll('dialog').forEach((d) => d.close())")
@@ -122,16 +94,16 @@ class QueuesTest(unittest.TestCase):
         self.expect("dialog [type=submit]", [])
 
     def log_in(self, user):
-        if QueuesTest.user == user:
+        if type(self).user == user:
             return
-        if QueuesTest.user is not None:
+        if type(self).user is not None:
             self.assertEqual(self.browser.run("return requests.refused"), [])
             self.click("button", "Log out")
         self.wait("input[name=username]").send_keys(Keys.CONTROL, "a", Keys.NULL, user)
         self.browser.run(WATCH_REQUESTS)
         self.wait("input[name=password]").send_keys(PASSWORD, Keys.ENTER)
         self.wait(".side nav")
-        QueuesTest.user = user
+        type(self).user = user
 
     def go(self, page):
         self.browser.run("history.replaceState(null, '', '#/' + arguments[0]);"
@@ -151,6 +123,102 @@ class QueuesTest(unittest.TestCase):
             self.assertEqual(self.browser.run(
                 "return [...document.querySelectorAll('html, .table')]"
                 ".filter((e) => e.scrollWidth > e.clientWidth).length"), 0, "it scrolls sideways")
+
+
+class SlowQueuesTest(BrowserCase):
+    def fill(self, name, workers, **policy):
+        """Returns the page of a declared queue with 40 jobs, whose workers acknowledge none."""
+        group = quote("$queue/" + name, safe="")
+        self.api("/shared_groups/" + group, "PUT", policy)
+        for n in range(workers):
+            worker = mqtt.Client(self.node.mqtt, f"{name}-{n}", keepalive=0, timeout=SECONDS)
+            self.addCleanup(worker.close)
+            worker.subscribe("$queue/" + name, 1)
+        self.api("/publish/bulk", "POST", [{"topic": name, "payload": "x", "qos": 1}] * 40)
+        return "groups/" + group
+
+    def test_each_slow_queue_names_its_cause(self):
+        self.log_in("admin")
+        for name, workers, policy, reason, label, remedy in (
+                ("sms", 1, {"rate_messages": 2, "rate_period_s": 600}, "rate_limit", "Rate limit",
+                 "2 per 600 s"),
+                ("exports", 2, {"max_inflight": 1}, "max_inflight", "In-flight limit", "of 1."),
+                ("ledger", 2, {"ordered": True, "prefetch": 1}, "blocked_keys", "Blocked keys",
+                 "more keys"),
+                ("videos", 1, {"prefetch": 1}, "consumers_busy", "Consumers busy", "add consumers"),
+                ("nightly", 0, {"max_deliveries": 5}, "no_consumer", "No consumer", "Start one")):
+            self.go(self.fill(name, workers, **policy))
+            self.wait(".facts .badge", label)
+            self.wait(".remedy", remedy)
+            for keyword, value in policy.items():
+                self.wait(".keywords code", f"{keyword}={value}".lower())
+            if pictures is not None or tier.DEEP:
+                self.inspect("slow-" + name)
+            self.assertRegex(ctl(self.node, "groups", "list").stdout, f"/{name} .* {reason}")
+        self.assertEqual(self.api("/shared_groups/%24queue%2Fledger/keys")["blocked"], 1)
+        self.assertIn("raise rate_messages", ctl(self.node, "groups", "show", "$queue/sms").stdout)
+        self.go("groups")
+        self.wait("td .badge", "Blocked keys")
+        self.inspect("slow-list")
+        self.go("overview")
+        self.wait(".attention.healthy td", "No consumer")
+        self.inspect("slow-overview")
+
+    @tier.deep_only
+    def test_only_an_operator_ends_a_declared_queue_outside_a_teams_topics(self):
+        self.api("/tenants/shop", "PUT", {"topics": ["shop/#"]})
+        self.api("/users", "POST", {"username": "ann", "password": PASSWORD, "tenant": "shop",
+                                    "role": "administrator"})
+        page = self.fill("legacy", 0, tenant="shop")
+        self.log_in("ann")
+        for shown in page.replace("groups", "letters"), page:
+            self.go(shown)
+            self.wait("main", "only its counts")
+            self.assertNotRegex(self.browser.body(), "Pause|Replay|Delete")
+            self.inspect("counts-" + shown.split("/")[0])
+        self.log_in("admin")
+        self.go(page)
+        self.click("button", "Delete group")
+        self.click("dialog [type=submit]", "Preview")
+        self.wait("dialog p", "Its declaration is removed")
+        self.click("dialog [type=submit]", "Delete group")
+        wait_until(lambda: "legacy" not in str(self.api("/shared_groups")), SECONDS, "its end")
+        self.assertEqual(self.api(f"/shared_{page}/dead_letters", "DELETE")["deleted"], 40)
+
+
+class QueuesTest(BrowserCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        for team in "shop", "rival":
+            cls.add_team(team)
+        for name, role, tenant in (("ann", "administrator", "shop"), ("vic", "viewer", "shop"),
+                                   ("max", "monitor", "shop"), ("mona", "monitor", None),
+                                   ("pat", "publisher", None)):
+            cls.api("/users", "POST", {"username": name, "password": PASSWORD, "role": role,
+                                       **({"tenant": tenant} if tenant else {})})
+
+    @classmethod
+    def add_team(cls, team):
+        topic, queue = TOPIC.replace("shop", team), QUEUE.replace("shop", team)
+        cls.api("/tenants/" + team, "PUT", {"topics": [team + "/#"], "users": [team]})
+        cls.api("/streams", "POST", {"name": team, "topic_filter": team + "/mail", "tenant": team,
+                                     "limits": {"max_shard_message_bytes": 4096}})
+        cls.api(f"/shared_groups/%24queue%2F{team}%2Fmail", "PUT",
+                {"tenant": team, "ordered": True, "max_bytes": 1 << 20})
+        worker = mqtt.Client(cls.node.mqtt, team + "-payment-worker-7d9f8b6c5d-x2k4q", version=5,
+                             username=team, keepalive=0, timeout=SECONDS)
+        cls.addClassCleanup(worker.close)
+        worker.subscribe(queue, 1)
+        for n, error in enumerate((TRACE, "TimeoutError: " + "no answer in 30 s; " * 20)):
+            worker.publish(f"$delayed/1;id=capture-172444261856920371{n}/{topic}", ORDER, 1)
+            worker.message(ack=False)
+            job, = cls.api(f"/shared_groups/{quote(queue, safe='')}/inflight")["data"]
+            worker.publish("$job/fail/" + job["job_id"], error, 1)
+        for _ in range(3):
+            worker.publish(team + "/mail", "hello", 1, retain=True)
+        worker.publish(f"$delayed/{300 * 86400};id=order-{team}/{topic}", ORDER, 1)
+        worker.publish(f"$delayed/7200;id=reminder/{team}/mail", "x", 1)
 
     def test_a_team_sees_only_its_own_work(self):
         self.log_in("ann")
@@ -304,7 +372,7 @@ class QueuesTest(unittest.TestCase):
                 self.go(page)
                 self.inspect(f"{user}-{theme}-{page[:14].replace('/', '-').replace('%', '')}")
         self.click("button", "Log out")
-        QueuesTest.user = None
+        type(self).user = None
         self.wait("input[name=password]")
         self.inspect("login")
 

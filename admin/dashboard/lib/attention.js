@@ -3,6 +3,7 @@ import {colourOf, titleOf} from "./alarm.js";
 import * as api from "./api.js";
 import {h, setText} from "./dom.js";
 import {bounded, duration, number} from "./format.js";
+import {waitRemedy} from "./group_wait.js";
 import {may, mayOpen, ownTenant} from "./permissions.js";
 import {readPage} from "./search.js";
 import {t} from "./text.js";
@@ -12,7 +13,6 @@ const ALARMS_SHOWN = 6;
 const CLIENTS_SHOWN = 3;
 const CLIENT_BEHIND_MS = 10000;
 const UNMATCHED = "/mqtt/delayed/unmatched";
-const GROUP_BEHIND_S = 900;  // as in the alert AvocetGroupBehind
 const SINK_GROUP = /^\$share\/\$sink\.([^/]+)\//;
 
 const pageOf = (page, name) => `${page}/${encodeURIComponent(name)}`;
@@ -57,25 +57,16 @@ const sinkItems = (sinks) => sinks.filter((sink) => sink.status.state === "pause
   detail: t("attention.sink.paused", {n: bounded(sink.status, "backlog")}),
 }));
 
-function consumersOf(group) {
-  if (group.paused) return t("attention.paused");
-  if (SINK_GROUP.test(group.subscription)) return "";
-  if (group.online === 0) return t("attention.noconsumer");
-  return t("attention.consumers", {online: number(group.online), inflight: number(group.inflight)});
-}
-
-const isServed = (group) =>
-  !group.paused && group.oldest_age <= GROUP_BEHIND_S && (group.online > 0 || SINK_GROUP.test(group.subscription));
-
+/** A backlog is only a notice. The broker raises an alarm if it is trouble. */
 function backlogItems({groups, largest, oldest}) {
   const listed = new Map([...largest, ...oldest].map((g) => [g.subscription, g]));
   const items = [...listed.values()].map((group) => ({
     key: `backlog/${group.subscription}`,
-    severity: isServed(group) ? "blue" : "rust",
+    severity: "blue",
     what: t("sinks.backlog"),
     to: pageOf("groups", group.subscription),
     subject: group.subscription,
-    detail: [t("attention.backlog", {n: bounded(group, "unfinished"), age: age(group.oldest_age)}), " ", consumersOf(group)],
+    detail: [t("attention.backlog", {n: bounded(group, "unfinished"), age: age(group.oldest_age)}), " ", waitRemedy(group)],
   }));
   return [...items, ...more("groups", "blue", groups - items.length)];
 }

@@ -8,17 +8,17 @@ import {attempt, check, dialog, facts, field, input, say} from "./ui.js";
 const COUNTS = ["moved", "copies", "dead_letters", "discarded", "unknown"];
 
 /**
- * @param {string} subscription
+ * @param {{subscription: string, policy: {declared: boolean}}} group
  * @param {"delete" | "move"} verb
  */
-export function endGroupDialog(subscription, verb) {
+export function endGroupDialog({subscription, policy: {declared}}, verb) {
   const title = t(`groupend.${verb}`);
   const to = input({required: true, placeholder: "$queue/jobs/#"});
   const discard = check(t("groupend.discard"), {checked: false});
   /** @param {boolean} dryRun */
   const send = (dryRun) => api.post(
     api.path`/shared_groups/${subscription}/${verb}` +
-      api.query({discard: discard.querySelector("input").checked, dry_run: dryRun}),
+      api.query({discard: discard.querySelector("input").checked, dry_run: dryRun, ...declared && {undeclare: true}}),
     verb === "move" ? {to: to.value} : undefined);
   const end = async () => {
     const answer = await send(false);
@@ -31,6 +31,8 @@ export function endGroupDialog(subscription, verb) {
       title,
       body: [
         h("p", {}, t("groupend.ask", {subscription})),
+        declared && h("p", {}, t("groupend.undeclare")),
+        verb === "move" && answer.copies > 0 && h("p", {class: "notice"}, t("groupend.copies.warning")),
         facts(COUNTS.filter((name) => answer[name] > 0).map((name) => [t(`groupend.${name}`), number(answer[name])])),
       ],
       action: title,

@@ -3,6 +3,7 @@ import * as api from "./api.js";
 import {sparkline} from "./chart.js";
 import {h, setText} from "./dom.js";
 import {bounded, duration, number, rate} from "./format.js";
+import {waitBadge} from "./group_wait.js";
 import {t} from "./text.js";
 import {badge, code, link, search, sortedTable} from "./ui.js";
 
@@ -30,7 +31,7 @@ const COLUMNS = [
     show: (g) => [
       linkTo("groups", g, code(g.subscription)),
       !g.ending && [" ", g.durable ? badge(t("durable"), "blue") : badge(t("groups.transient.short"))],
-      g.paused && [" ", badge(t("groups.paused"), "bad")],
+      (g.paused || g.wait_reason) && [" ", waitBadge(g)],
     ],
   },
   numeric("groups.members", "online", members),

@@ -4,6 +4,7 @@ import {h, show} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {endGroupDialog} from "../lib/group_end.js";
 import {groupsPanel, members} from "../lib/group_table.js";
+import {effectivePolicy, waitBadge, waitRemedy} from "../lib/group_wait.js";
 import {groupCharts} from "../lib/history.js";
 import {errorSummary, sizeColumn, topicColumn} from "../lib/messages.js";
 import {may} from "../lib/permissions.js";
@@ -55,8 +56,7 @@ function jobActions(subscription, message, done) {
 
 function groupState(g) {
   if (g.ending) return t("groupend.ending");
-  if (!g.durable) return undefined;
-  return g.paused ? badge(t("groups.paused"), "bad") : t("groups.running");
+  return waitBadge(g) ?? (g.durable && g.depth === 0 ? t("wait.none") : undefined);
 }
 
 const groupFacts = (g) => facts([
@@ -132,6 +132,7 @@ const heldJobs = (subscription) => pagedTable({
 
 function groupPage(page, subscription) {
   const about = h("div");
+  const policy = h("div");
   const omitted = h("p");
   let group;
   const rows = table({
@@ -182,8 +183,8 @@ function groupPage(page, subscription) {
   const pause = button(t("groups.pause"), () => attempt(() => post("pause")).then(refresh));
   const resume = button(t("groups.resume"), () => attempt(() => post("resume")).then(refresh));
   const retryAll = button(t("jobs.retry.all"), () => changeJobs(() => post("retry"), "retried", refresh));
-  const move = button(t("groupend.move"), () => endGroupDialog(subscription, "move"));
-  const remove = button(t("groupend.delete"), () => endGroupDialog(subscription, "delete"));
+  const move = button(t("groupend.move"), () => endGroupDialog(group, "move"));
+  const remove = button(t("groupend.delete"), () => endGroupDialog(group, "delete"));
   const testJob = button(t("publish.job"), () => testJobDialog(group.topic));
   testJob.hidden = pause.hidden = resume.hidden = retryAll.hidden = move.hidden = remove.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
@@ -194,17 +195,21 @@ function groupPage(page, subscription) {
   const refresh = async () => {
     group = await api.get(pathOf(subscription));
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
-    show(about, groupFacts(group));
+    const mayUse = !group.counts_only;
+    const notes = [waitRemedy(group), !mayUse && t("groups.counts_only")];
+    show(about, [groupFacts(group), notes.map((text) => text && h("p", {class: "remedy"}, text))]);
+    show(policy, effectivePolicy(group.policy ?? group.setting ?? {}));
     rows.update((group.members ?? []).map((m) => ({...m, most})));
     omitted.hidden = !group.members_omitted;
     show(omitted, t("groups.omitted", {count: number(group.members_omitted ?? 0)}));
-    pause.hidden = !group.durable || group.paused;
-    testJob.hidden = group.topic?.startsWith("$") ?? true;  // streams and events take no publish
-    resume.hidden = !group.paused;
-    retryAll.hidden = !group.retrying;
-    move.hidden = remove.hidden = group.member_count !== 0 || group.policy.declared;
-    queuePanel.hidden = heldPanel.hidden = charts.element.hidden = !group.durable;
-    if (group.durable) await Promise.all([queue.refresh(), held.refresh(), keys.refresh()]);
+    pause.hidden = !mayUse || !group.durable || group.paused;
+    testJob.hidden = !mayUse || (group.topic?.startsWith("$") ?? true);  // streams and events take no publish
+    resume.hidden = !mayUse || !group.paused;
+    retryAll.hidden = !mayUse || !group.retrying;
+    move.hidden = remove.hidden = group.member_count !== 0 || group.group.startsWith("$sink.");
+    charts.element.hidden = !group.durable;
+    queuePanel.hidden = heldPanel.hidden = !mayUse || !group.durable;
+    if (!queuePanel.hidden) await Promise.all([queue.refresh(), held.refresh(), keys.refresh()]);
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);
   page.aside(api.mayChange() && [
@@ -219,7 +224,8 @@ function groupPage(page, subscription) {
     remove,
   ]);
   page.root.append(
-    section("", about), charts.element, section(t("groups.members"), h("div", {}, omitted, rows.element)),
+    section("", about), section(t("policy.effective"), policy), charts.element,
+    section(t("groups.members"), h("div", {}, omitted, rows.element)),
     heldPanel, keys.element, queuePanel);
   page.every(2, refresh);
   if (/^\$(queue|share\/[^/]+)\/./.test(subscription)) page.every(5, charts.refresh);  // not a policy scope

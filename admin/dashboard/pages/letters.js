@@ -1,6 +1,6 @@
 // Dead letters of shared groups, and unmatched and misaddressed messages.
 import * as api from "../lib/api.js";
-import {h, setText} from "../lib/dom.js";
+import {h, setText, show} from "../lib/dom.js";
 import {bytes, number, when} from "../lib/format.js";
 import {errorSummary, topicColumn} from "../lib/messages.js";
 import {may, ownTenant} from "../lib/permissions.js";
@@ -217,13 +217,34 @@ function lettersPage(page, name) {
   page.every(5, async () => form.isUsed() || refresh());
 }
 
+/** A team may see only how many dead letters a group outside its topics has. */
+function teamPage(page, name) {
+  const note = h("div");
+  page.title(link("letters", t("menu.letters")), " / ", name);
+  page.root.append(note);
+  page.every(5, async () => {
+    if (note.parentNode === null) return;
+    const group = await api.get(api.path`/shared_groups/${name}`);
+    if (page.signal.aborted) return;
+    if (group.counts_only) {
+      const title = `${t("groups.dead")}: ${number(group.dead_letters_stored)}`;
+      show(note, section(title, h("div", {}, t("groups.counts_only"))));
+    } else {
+      note.remove();
+      lettersPage(page, name);
+    }
+  });
+}
+
 export default {
   group: "work",
   place: 3,
   icon: "letters",
   needs: "GET /dead_letters",
   open(page) {
-    if (page.args.length > 0) lettersPage(page, page.args[0]);
-    else summaryPage(page);
+    const [name] = page.args;
+    if (name === undefined) summaryPage(page);
+    else if (ownTenant() === null || GROUPLESS.has(name)) lettersPage(page, name);
+    else teamPage(page, name);
   },
 };

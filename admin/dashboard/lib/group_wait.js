@@ -1,0 +1,31 @@
+// Shows the broker's answer to why a group's jobs wait.
+import {h} from "./dom.js";
+import {t} from "./text.js";
+import {badge} from "./ui.js";
+
+/** @typedef {{wait_reason?: ?string, paused?: boolean, policy?: object}} Group */
+
+/**
+ * A pause is shown also while no job waits.
+ * @param {Group} group
+ */
+export function waitBadge({wait_reason: reason, paused}) {
+  if (paused) return badge(t("wait.paused"), "bad");
+  return reason ? badge(t(`wait.${reason}`), "blue") : undefined;
+}
+
+/** @param {Group} group */
+export function waitRemedy({wait_reason: reason, policy}) {
+  if (!reason) return "";
+  return t(`wait.${reason === "consumers_busy" && policy.strategy === "sticky" ? "sticky" : reason}.remedy`, policy);
+}
+
+/**
+ * The keywords that are set, by any policy or by default.
+ * @param {Record<string, string | number | boolean>} policy
+ */
+export const effectivePolicy = (policy) => h(
+  "p", {class: "keywords"},
+  Object.entries(policy)
+    .filter(([name, value]) => value || name === "keep_dead_letters")  // the one that is on by default
+    .map(([name, value]) => h("code", {}, `${name}=${value}`)));
