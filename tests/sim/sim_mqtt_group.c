@@ -11,7 +11,8 @@
 
 typedef unsigned long long ull;
 
-/* Each run has one of these, or all of them in turn. */
+/* Each run has one of these, or all of them in turn. Another row would change
+ * the runs in seeds.txt. */
 static const char *const policies[] = {
     "",
     "strategy=random grace_s=1",
@@ -35,10 +36,18 @@ static const char *const policies[] = {
     "ack_timeout_s=1 retry_min_s=1 on_reject=retry",
     "max_age_s=1 on_max_age=dead_letter",
     "paused=true",
-    "durable=true",
-    "durable=true ack_timeout_s=1 max_deliveries=3",
 };
 enum { POLICIES = sizeof policies / sizeof policies[0] };
+
+/* Every seventh seed has other policies, which needs no further draw. */
+static const char *policy_text(uint64_t which)
+{
+    static const char *const durable[] = {
+        "", "durable=true", "durable=true ack_timeout_s=1 max_deliveries=3"};
+    return sim_current->opt.seed % 7 == 0
+               ? durable[which % (sizeof durable / sizeof *durable)]
+               : policies[which];
+}
 
 /* ---- the operator */
 
@@ -47,11 +56,12 @@ static const char *const names[] = {SHARE_SETTING, SHARE_SETTING "/g",
 
 static void set_policy(struct mq_node *n, uint64_t scope, uint64_t which)
 {
-    const struct command c = {.type = COMMAND_SETTING,
-                              .setting = {.name = bytes_str(names[scope]),
-                                          .value = bytes_str(policies[which])}};
+    const char *text = policy_text(which);
+    const struct command c = {
+        .type = COMMAND_SETTING,
+        .setting = {.name = bytes_str(names[scope]), .value = bytes_str(text)}};
     n->shared->group.repeats_qos2 |=
-        scope == 0 && strstr(policies[which], "redeliver_qos2=true") != NULL;
+        scope == 0 && strstr(text, "redeliver_qos2=true") != NULL;
     mq_submit(n, &c);
 }
 
