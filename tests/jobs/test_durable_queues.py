@@ -175,6 +175,7 @@ class DefaultsTest(QueueCase):
         worker = self.connect()
         worker.subscribe(self.group, 0)
         worker.message()
+        self.wait_for(unfinished=0)  # a look consumes the jobs
         worker.close()
         self.expect_alarm("group_qos0", "subscribe at QoS 1")
 
