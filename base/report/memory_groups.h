@@ -10,10 +10,11 @@
 /* Groups for each kind of event. A further one replaces the least recent. */
 #define MEMORY_GROUPS_MAX 256U
 
-/* Both concern only messages at QoS 1 and 2. */
+/* All concern only messages at QoS 1 and 2. */
 enum memory_group_event {
     MEMORY_GROUP_BACKLOG, /* messages keep waiting for a busy member */
     MEMORY_GROUP_DISCARD, /* a member has left, and no other gets its message */
+    MEMORY_GROUP_MISS,    /* a message came after the last member had left */
     MEMORY_GROUP_EVENTS
 };
 

@@ -278,11 +278,9 @@ static struct exchange_route *group_route(struct replica *r, unsigned worker,
     size_t start = x->text.len;
     buf_add(&x->text, g->policy.key.p, g->policy.key.len);
     e->key = text_since(x, start);
-    if (g->durable) {
-        start = x->text.len;
-        groups_full(&x->text, g);
-        e->full = text_since(x, start);
-    }
+    start = x->text.len;
+    groups_full(&x->text, g);
+    e->full = text_since(x, start);
     e->group = g->row.key;
     e->durable = g->durable;
     e->sink = g->policy.sink || g->policy.stream;
@@ -312,6 +310,7 @@ static void group_left(struct replica *r, const struct group *g,
         struct exchange_route *e = group_route(r, w, g);
         e->kind = EXCHANGE_ROUTE_LEAVE;
         e->member = m->row.key;
+        e->qos = m->qos;
     }
     share_room_unref(u64map_remove(&r->routes.rooms, m->row.key));
 }

@@ -295,7 +295,7 @@ struct exchange_route {
     uint8_t priority; /* groups: the policy's */
     uint16_t prefetch; /* groups: the policy's */
     struct bytes key; /* groups: the policy's; view into text */
-    struct bytes full; /* durable groups: $share/NAME/FILTER; view into text */
+    struct bytes full; /* groups: $share/NAME/FILTER; view into text */
     uint64_t nodes;    /* other nodes that want it, by id bit */
     uint64_t workers;  /* workers of this node that want it, by bit */
     struct bytes filter; /* view into text */

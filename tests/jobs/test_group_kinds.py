@@ -91,7 +91,7 @@ class GroupKindsTest(ApiCase):
         ctl(cls.node, "groups", "set", DURABLE, "durable=true")
         ctl(cls.node, "groups", "set", SILENCED, "linger_s=0")
 
-    def begin(self, prefixes=(QUEUE, DURABLE, MEMORY, SILENCED)):
+    def begin(self, prefixes=(QUEUE, DURABLE, MEMORY, SILENCED), backlog=BACKLOG):
         """Leaves each group with a backlog. A single consumer is on the leader, nodes[0]."""
         self.nodes = [self.cluster.leader(), *self.cluster.followers()]
         self.node = self.nodes[1]
@@ -99,7 +99,7 @@ class GroupKindsTest(ApiCase):
                        for prefix in prefixes for qos in (1, 2) for size in (1, 3)]
         self.addCleanup(self.stop_consumers, disconnect)
         self.start_consumers()
-        self.publish(self.groups, BACKLOG)
+        self.publish(self.groups, backlog)
 
     def start_consumers(self):
         for group in self.groups:
@@ -179,6 +179,19 @@ class GroupKindsTest(ApiCase):
         self.stop_consumers(disconnect)
         self.publish(self.of(QUEUE, DURABLE), 5)
         self.expect_alarms("messages_dropped", "notice", "a consumer left", self.of(MEMORY))
+        self.start_consumers()
+        self.finish()
+
+    def test_idle_redeploy(self):
+        """Nothing waits when the consumers leave, but messages arrive before they return."""
+        self.begin(backlog=0)
+        self.stop_consumers(disconnect)
+        with contextlib.closing(mqtt.Client(self.node.mqtt, timeout=PATIENCE_S)) as client:
+            wait_until(lambda: not any(self.get(g.path)["members"] for g in self.groups
+                                       if g.prefix == MEMORY), PATIENCE_S, "the members have left")
+            client.subscribe("barrier", 1)  # now all routes have changed too
+        self.publish(self.groups, 5)
+        self.expect_alarms("messages_dropped", "notice", "had no consumer", self.of(MEMORY))
         self.start_consumers()
         self.finish()
 

@@ -27,6 +27,26 @@ class MemoryCase(ControlCase):
             return alarm and alarm["severity"] == severity and text in alarm["message"]
         wait_until(is_raised, PATIENCE_S, text)
 
+    def check_only_a_real_miss_is_reported(self):
+        """All these groups end with nothing waiting. Only self.group should get an alarm."""
+        returned, silenced, observed = (f"$share/{name}/{self.topic}"
+                                        for name in ("returned", "silenced", "observed"))
+        quiet = f"$share/quiet/quiet/{self.topic}"
+        ctl(self.node, "groups", "set", "$share/silenced", "linger_s=0")
+        member = self.member()
+        publisher = mqtt.Client(self.node.mqtt, timeout=PATIENCE_S)
+        for name in (returned, silenced, observed, quiet, self.group):
+            member.subscribe(name, 0 if name == observed else 1)
+            member.unsubscribe(name)
+        member.subscribe(returned, 1)
+        publisher.publish("quiet/" + self.topic, "", 0)
+        publisher.publish("$delayed/900/quiet/" + self.topic, "later", 1)
+        publisher.publish(self.topic, "", 1)
+        member.message()
+        self.expect_loss("notice", "while it had no consumer")
+        self.assertEqual([name for name in self.alarms() if name.endswith(self.topic)],
+                         ["messages_dropped/" + self.group])
+
 
 class DefaultsTest(MemoryCase):
     def restart(self):
@@ -54,6 +74,15 @@ class DefaultsTest(MemoryCase):
         member.close()
         self.expect_loss("notice", "(10)")
 
+    def test_a_missed_message(self):
+        self.check_only_a_real_miss_is_reported()
+
+    def test_a_message_over_http_is_missed_after_a_consumer_crashed(self):
+        self.member().close()
+        wait_until(lambda: not self.get(self.path)["members"], PATIENCE_S, "the consumer has left")
+        self.call(202, "POST", "/publish", {"topic": self.topic, "payload": "", "qos": 1})
+        self.expect_loss("warning", "while it had no consumer")
+
     def test_a_backlog_that_was_in_memory_survives_a_crash_after_the_command(self):
         count = 50000 if tier.DEEP else 2000
         self.busy_member()
@@ -79,6 +108,9 @@ class DefaultsTest(MemoryCase):
 
 class EndedGroupsTest(MemoryCase):
     options = ("durable_queues false",)  # so a group is freed with its last member
+
+    def test_a_missed_message(self):
+        self.check_only_a_real_miss_is_reported()
 
     def test_many_groups_do_not_displace_other_discards(self):
         member = self.busy_member()

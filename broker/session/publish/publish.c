@@ -6,6 +6,7 @@
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/topic.h"
 #include "broker/mqtt/typos.h"
+#include "broker/route/ended_groups.h"
 #include "broker/session/containers/alias.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/containers/pending.h"
@@ -342,6 +343,16 @@ static int not_admitted(struct publishing *w, int taken)
 
 /* ---- routes */
 
+/* A cached route skips this, but the end of a group invalidates the cache. */
+static void check_ended_groups(const struct publishing *w)
+{
+    struct session_host *h = w->session->host;
+    struct ended_groups *ended = router_ended_groups(h->router);
+    if (ended->count > 0) {
+        ended_groups_note_message(ended, w->topic.topic, host_cluster_ms(h));
+    }
+}
+
 static const struct router_match *find_route(struct publishing *w)
 {
     struct publisher *pub = w->publisher;
@@ -351,6 +362,9 @@ static const struct router_match *find_route(struct publishing *w)
     if (plain && w->same_topic && pub->routed &&
         pub->route_generation == generation) {
         return &pub->route;
+    }
+    if (w->packet.qos > 0 && plain && !w->is_step) {
+        check_ended_groups(w);
     }
     const struct router_match *match = router_match(r, w->topic.topic);
     backpressure_track(pub, match);

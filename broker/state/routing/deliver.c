@@ -7,6 +7,7 @@
 #include "base/report/mistake.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_rate.h"
+#include "broker/state/ground/groups/departures.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
@@ -248,6 +249,9 @@ static void route_group(struct routing *r, struct group *g,
     bool queues = deliver_is_durable(r, g) ||
                   (is_accepted(r) && g->member_count > g->leaving);
     if (!queues && group_is_vacant(g)) {
+        if (r->msg->qos > 0) {
+            departures_note_miss(g);
+        }
         return; /* for ordinary messages, the group has ended */
     }
     if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {

@@ -47,11 +47,25 @@ static void report_backlog(const struct report *r, const struct group *g)
     buf_close(&full);
 }
 
+static bool is_reported(const struct report *r, struct bytes name,
+                        enum severity severity)
+{
+    for (const struct finding *f = r->out->first; f != NULL; f = f->next) {
+        if (f->kind == ALARM_DROPS && f->severity == severity &&
+            bytes_equal(buf_bytes(&f->object_name), name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Of a group's losses with one severity, only the first takes a place. */
 static void report_loss(struct report *r, struct bytes name,
                         enum severity severity, const char *what)
 {
     const struct group *g = groups_named(r->groups, name);
-    if (g != NULL && share_never_lingers(&g->policy)) {
+    if ((g != NULL && share_never_lingers(&g->policy)) ||
+        is_reported(r, name, severity)) {
         return;
     }
     struct bytes tenant = g != NULL ? owners_of_group(g) : NO_TENANT;
@@ -72,13 +86,47 @@ static void report_loss(struct report *r, struct bytes name,
     }
 }
 
+static bool was_abrupt(const struct report *r, uint64_t group, uint64_t at_ms)
+{
+    struct departure d;
+    return departures_find(r->groups, DEPARTURE_ABRUPT, group, &d) &&
+           d.last_ms + ATTRIBUTION_MS >= at_ms;
+}
+
+static void report_miss(struct report *r, uint64_t group, uint64_t at_ms)
+{
+    struct departure last;
+    if (departures_find(r->groups, DEPARTURE_LAST, group, &last) &&
+        at_ms < last.last_ms + SHARE_DEFAULT_LINGER_S * UINT64_C(1000)) {
+        report_loss(r, last.subscription,
+                    was_abrupt(r, group, last.last_ms) ? SEVERITY_WARNING
+                                                       : SEVERITY_NOTICE,
+                    "missed messages while it had no consumer");
+    }
+}
+
+static void report_misses(struct report *r, bool is_leader)
+{
+    uint64_t lasts_ms = alarm_kinds[ALARM_DROPS].lasts_ms;
+    struct memory_group_record records[MEMORY_GROUPS_MAX];
+    size_t count =
+        memory_groups_list(MEMORY_GROUP_MISS, r->now_ms, lasts_ms, records);
+    for (size_t i = 0; i < count; i++) {
+        report_miss(r, records[i].group, records[i].first_ms);
+    }
+    struct departure d;
+    for (size_t i = 0; departures_at(r->groups, DEPARTURE_MISS, i, &d); i++) {
+        if (is_leader && d.last_ms + lasts_ms > r->now_ms) {
+            report_miss(r, d.group, d.last_ms);
+        }
+    }
+}
+
 static void report_discard(struct report *r,
                            const struct memory_group_record *record)
 {
     struct departure d;
-    bool is_abrupt =
-        departures_find(r->groups, DEPARTURE_ABRUPT, record->group, &d) &&
-        d.last_ms + ATTRIBUTION_MS >= record->first_ms;
+    bool is_abrupt = was_abrupt(r, record->group, record->first_ms);
     struct buf name = {0};
     const struct group *g = groups_get(r->groups, record->group);
     if (g != NULL) {
@@ -119,17 +167,18 @@ void in_memory_alarms_sample(struct findings *out, const struct groups *gs,
     for (size_t i = 0; i < count; i++) {
         report_backlog(&r, groups_get(gs, records[i].group));
     }
+    if (is_leader) { /* these come first, because a count would be partial */
+        report_departures(&r, DEPARTURE_NODE_FAILED,
+                          "lost any messages that waited for its consumers on "
+                          "a node that failed");
+        report_departures(&r, DEPARTURE_NODE_STOPPED,
+                          "may have lost messages when a consumer's node "
+                          "stopped");
+    }
     count = memory_groups_list(MEMORY_GROUP_DISCARD, now_ms,
                                alarm_kinds[ALARM_DROPS].lasts_ms, records);
     for (size_t i = 0; i < count; i++) {
         report_discard(&r, &records[i]);
     }
-    if (is_leader) { /* these come last, to replace a partial count */
-        report_departures(&r, DEPARTURE_NODE_STOPPED,
-                          "may have lost messages when a consumer's node "
-                          "stopped");
-        report_departures(&r, DEPARTURE_NODE_FAILED,
-                          "lost any messages that waited for its consumers on "
-                          "a node that failed");
-    }
+    report_misses(&r, is_leader);
 }

@@ -10,24 +10,40 @@ bool group_is_in_memory_by_default(const struct group *g)
 }
 
 /* A record's subject is the group's id, followed by its subscription. */
-void departures_note(const struct group_member *m, enum departure_kind kind)
+static void record(const struct group *g, enum departure_kind kind)
 {
     assert((unsigned)kind < DEPARTURE_KINDS);
-    if (m->qos == 0 || !group_is_in_memory_by_default(m->group)) {
-        return;
-    }
-    struct groups *gs = m->group->groups;
+    struct groups *gs = g->groups;
     buf_clear(&gs->incident_name);
-    buf_add_u64(&gs->incident_name, m->group->row.key);
-    groups_full(&gs->incident_name, m->group);
+    buf_add_u64(&gs->incident_name, g->row.key);
+    groups_full(&gs->incident_name, g);
     (void)event_table_note(&gs->departures[kind], DEPARTURES_MAX, 0,
                            buf_bytes(&gs->incident_name), 1, gs->now_ms);
+}
+
+void departures_note(const struct group_member *m, enum departure_kind kind)
+{
+    struct group *g = m->group;
+    if (m->qos == 0 || !group_is_in_memory_by_default(g)) {
+        return;
+    }
+    record(g, kind);
+    if (kind == DEPARTURE_LAST) {
+        (void)u64map_put(&g->groups->before_miss, g->row.key, g);
+    }
+}
+
+void departures_note_miss(const struct group *g)
+{
+    if (u64map_remove(&g->groups->before_miss, g->row.key) != NULL) {
+        record(g, DEPARTURE_MISS);
+    }
 }
 
 void departures_note_session(const struct list *memberships,
                              enum departure_kind kind)
 {
-    assert(kind != DEPARTURE_LAST);
+    assert(kind >= DEPARTURE_ABRUPT);
     LIST_FOREACH_LINK (it, memberships) {
         const struct group_member *m =
             container_of(it, const struct group_member, session_link);
@@ -67,6 +83,7 @@ bool departures_find(const struct groups *gs, enum departure_kind kind,
 
 void departures_close(struct groups *gs)
 {
+    u64map_close(&gs->before_miss);
     for (size_t kind = 0; kind < DEPARTURE_KINDS; kind++) {
         event_table_close(&gs->departures[kind]);
     }

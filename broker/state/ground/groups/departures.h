@@ -11,6 +11,7 @@
 
 enum departure_kind {
     DEPARTURE_LAST,   /* the last member has left, in any way */
+    DEPARTURE_MISS,   /* after that, it has missed a message in the log */
     DEPARTURE_ABRUPT, /* a connection has ended without DISCONNECT */
     /* These are abrupt too, and the member's node cannot report the loss. */
     DEPARTURE_NODE_STOPPED, /* recorded only if it may have lost messages */
@@ -32,6 +33,8 @@ bool group_is_in_memory_by_default(const struct group *g);
 void departures_note(const struct group_member *m, enum departure_kind kind);
 void departures_note_session(const struct list *memberships,
                              enum departure_kind kind);
+/* Records only the first call after each DEPARTURE_LAST. */
+void departures_note_miss(const struct group *g);
 
 /* Reads the record at `index`, the most recent first. False after the last. */
 bool departures_at(const struct groups *gs, enum departure_kind kind,

@@ -314,6 +314,7 @@ void groups_group_review(struct groups *gs, struct group *g)
     hashmap_remove(&gs->by_name, &g->node);
     groups_sorted_remove(gs, g);
     (void)u64map_remove(&gs->by_id, g->row.key);
+    (void)u64map_remove(&gs->before_miss, g->row.key);
     groups_group_disarm(gs, g);
     rows_remove(gs->rows, &g->row);
     group_charge_close(g);

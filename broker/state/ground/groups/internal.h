@@ -59,6 +59,7 @@ struct groups {
     uint64_t error_bytes; /* see failures.h */
     struct event_table incidents[GROUP_INCIDENT_KINDS];
     struct event_table departures[DEPARTURE_KINDS];
+    struct u64map before_miss; /* id -> group; see departures_note_miss() */
     struct buf incident_name; /* scratch */
 };
 
