@@ -222,6 +222,19 @@ class MixedLinksTest(unittest.TestCase):
             with open(node.log) as log:
                 self.assertNotIn("protocol error", log.read())
 
+    def test_the_only_new_node_confirms_its_reads(self):
+        cluster = harness.Cluster(3)
+        new, old, third = cluster.nodes
+        old.program = third.program = OLD
+        self.enterContext(cluster)
+        for leader in (new, old):
+            control(cluster.leader(), "cluster", "transfer", str(leader.number))
+            harness.wait_until(leader.is_leader, 20, f"node {leader.number} leads")
+            path = f"/api/v5/mqtt/retainer/message/{leader.number}"
+            self.assertEqual(new.api(path)[0], 404)
+            mqtt.Client(third.mqtt).publish(str(leader.number), b"x", 1, retain=True)
+            self.assertEqual(new.api(path)[0], 200)
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)
