@@ -1,5 +1,4 @@
 """All nodes give the same answers, or say that they cannot."""
-import contextlib
 import itertools
 import unittest
 
@@ -21,9 +20,8 @@ def call(node, method, path, body=None, **options):
 
 def insist(node, *request):
     def attempt():
-        with contextlib.suppress(ConnectionRefusedError):
-            response = call(node, *request)
-            return response.status != 503 and response
+        response = call(node, *request)
+        return response.status != 503 and response
     return wait_until(attempt, 60, "an answer other than 503")
 
 
@@ -77,10 +75,9 @@ class StaleNodeTest(unittest.TestCase):
 
     def test_a_node_that_catches_up_over_a_slow_link(self):
         leader, node = self.cluster.leader(), self.cluster.followers()[0]
-        node.kill()
-        insist(leader, "PUT", NAME + "large", {**TIMEOUT, "payload": "x" * 300000})
-        self.cluster.network.throttle(leader.number, node.number, 100000)
-        node.start()
+        self.assertEqual(insist(node, "GET", NAME + "large").status, 404)
+        self.cluster.network.throttle(leader.number, node.number, 200000)
+        insist(leader, "PUT", NAME + "large", {**TIMEOUT, "payload": "x" * 500000})
         self.assertEqual(insist(node, "GET", NAME + "large").status, 200)
 
 

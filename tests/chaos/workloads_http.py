@@ -88,4 +88,5 @@ class Caller:
 async def timeouts(load):
     """Half of the callers give up early, so that a hung node does not stop them all."""
     for number in range(CALLERS):
-        load.spawn(Caller(load, f"w17-{now()}-{number}", REQUEST_MAX_S if number % 2 else 0.5).live())
+        patience_s = REQUEST_MAX_S if number % 2 else 0.5
+        load.spawn(Caller(load, f"w17-{now()}-{number}", patience_s).live())
