@@ -93,6 +93,7 @@ struct broker {
     bool running;
     struct dictionary shared; /* options that the cluster sets: their values */
     void (*on_shared)(void);
+    atomic_bool caught_up; /* and the workers have not been told yet */
 };
 
 /* ---- settings */
@@ -311,6 +312,26 @@ static void on_config(void *ctx, struct bytes option, struct bytes value)
     }
 }
 
+static void serve(struct broker *b)
+{
+    for (unsigned w = 0; w < b->worker_count; w++) {
+        worker_serve(b->workers[w]);
+    }
+}
+
+/* On the cluster thread. Logins depend on cluster-wide options, such as
+ * session_owner, so the workers must get those first. */
+static void on_caught_up(void *ctx)
+{
+    struct broker *b = ctx;
+    if (b->on_shared == NULL) {
+        serve(b);
+        return;
+    }
+    atomic_store(&b->caught_up, true);
+    b->on_shared();
+}
+
 static int open_replica(struct broker *b, char *error)
 {
     const struct config *cfg = b->settings->config;
@@ -360,6 +381,7 @@ static int open_replica(struct broker *b, char *error)
         .admission = b->admission,
         .ticket_keys = shared_ticket_keys(b),
         .on_config = on_config,
+        .on_caught_up = on_caught_up,
         .on_config_ctx = b,
     };
     rc = replica_open_or_rejoin(&b->replica, &opt, error);
@@ -387,6 +409,7 @@ static void create_worker(struct broker *b, unsigned n)
         .time_offset = replica_time_offset(b->replica),
         .retained_count = replica_retained(b->replica),
         .alone = cluster_alone(replica_cluster(b->replica)),
+        .starting = true,
         .dialer = {.begin = hello_begin,
                    .step = hello_step,
                    .end = hello_end,
@@ -697,8 +720,12 @@ void broker_on_shared(struct broker *b, void (*fn)(void))
 void broker_take_shared(struct broker *b)
 {
     assert(b->running);
+    bool caught_up = atomic_exchange(&b->caught_up, false);
     share_settings(b, b->settings);
     apply_to(b, b->settings, b->worker_count);
+    if (caught_up) {
+        serve(b);
+    }
 }
 
 const struct config *broker_config_now(const struct broker *b)
@@ -744,6 +771,16 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
 }
 
 /* ---- reading */
+bool broker_is_starting(const struct broker *b)
+{
+    for (unsigned w = 0; w < b->worker_count; w++) {
+        if (worker_is_starting(b->workers[w])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct replica *broker_replica(struct broker *b)
 {
     return b->replica;

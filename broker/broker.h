@@ -36,6 +36,8 @@ void broker_take_shared(struct broker *b);
  * thread that started the broker, until it changes. */
 const struct config *broker_config_now(const struct broker *b);
 
+/* True until the node has caught up once and accepts clients. Any thread. */
+bool broker_is_starting(const struct broker *b);
 struct replica *broker_replica(struct broker *b);
 struct sinks *broker_sinks(struct broker *b);
 unsigned broker_worker_count(const struct broker *b);

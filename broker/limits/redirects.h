@@ -1,29 +1,45 @@
-/* The client ids that a node has recently told to use another node. Libraries
- * with a list of servers try the next one only if CONNECT fails, so the node
- * refuses these ids while it still cannot serve them.
+/* The client ids that are looking for a node, because their own has failed or
+ * has disconnected them. A node that cannot serve such a client closes the
+ * connection without a CONNACK: mqtt.js and mosquitto_sub take any refusal as
+ * final. Other clients get a reason code, so that one-shot programs fail.
  *
- * Owner: any thread; the workers of a node share one table.
- * Limit: REDIRECTS_SLOTS ids, 1 MiB when used. A new id can displace an older
- * one, whose client is then accepted and redirected once more. */
+ * Owner: any thread; a node has one table. Times are those of clock_boot_ms().
+ * Limit: two generations of REDIRECTS_GENERATION_MAX ids, 16 MiB in all. When
+ * the newer one is full, the older one is forgotten early. */
 #ifndef BROKER_LIMITS_REDIRECTS_H
 #define BROKER_LIMITS_REDIRECTS_H
 
 #include "base/bytes.h"
 
-#define REDIRECTS_SLOTS 65536U
+#define REDIRECTS_GENERATION_MAX 250000U
+/* An id is kept for one to two such periods after its last use. Libraries wait
+ * up to two minutes between attempts. */
+#define REDIRECTS_GENERATION_MS (5U * 60 * 1000)
 /* Longer than the usual delay before a library reconnects, up to 10 s. */
 #define REDIRECT_MS 15000U
+
+enum redirect {
+    REDIRECT_NONE,
+    REDIRECT_EXPECTED,
+    /* Not even accepted for QoS 0, because libraries with a list of servers try
+     * the next one only if CONNECT fails. */
+    REDIRECT_BLOCKED,
+};
 
 struct redirects;
 
 struct redirects *redirects_create(void);
 void redirects_destroy(struct redirects *r);
 
-/* Times are those of a monotonic clock. */
-void redirects_add(struct redirects *r, struct bytes client_id,
-                   uint64_t now_ms);
-/* Was this id added less than REDIRECT_MS ago? */
-bool redirects_contain(struct redirects *r, struct bytes client_id,
-                       uint64_t now_ms);
+/* Adds the id. An existing block stays. */
+void redirects_expect(struct redirects *r, struct bytes client_id);
+/* Adds the id, and blocks it for REDIRECT_MS. */
+void redirects_block(struct redirects *r, struct bytes client_id,
+                     uint64_t now_ms);
+/* Counts as a use of an id that is found. */
+enum redirect redirects_find(struct redirects *r, struct bytes client_id,
+                             uint64_t now_ms);
+/* Forgets unused ids. Call it about once a second. */
+void redirects_expire(struct redirects *r, uint64_t now_ms);
 
 #endif

@@ -148,6 +148,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     }
     connections_tick(&w->connections);
     session_host_tick(&w->host);
+    worker_follow_startup(w);
 }
 
 static void poll_once(struct worker *w, int flags)
@@ -442,6 +443,7 @@ static void open_host(struct worker *w)
     h->time_offset = opt->time_offset;
     h->retained_count = opt->retained_count;
     h->alone = opt->alone;
+    h->startup = opt->starting ? SESSION_STARTUP_WAITING : SESSION_STARTUP_DONE;
     h->now_ms = clock_boot_ms();
     h->router = router_create(opt->number, 0);
     outbox_pool_init(&h->pool, POOL_KEEP_BYTES);
@@ -483,6 +485,7 @@ struct worker *worker_create(const struct worker_options *opt)
         w->own_admission = admission_create();
         w->opt.admission = w->own_admission;
     }
+    atomic_init(&w->starting, opt->starting);
     atomic_flag_clear(&w->stop_asked);
     pacer_init(&w->pacer, opt->busy_poll_us > 0 ? 0 : opt->gather_interval_us);
     w->base = new_base();
@@ -541,6 +544,27 @@ void worker_start(struct worker *w)
     char name[16];
     (void)snprintf(name, sizeof name, "worker-%u", w->opt.number);
     w->thread = thread_start(name, run, w);
+}
+
+static void begin_serving(void *owner, struct exchange_call *call)
+{
+    struct worker *w = owner;
+    w->host.startup = SESSION_STARTUP_DONE;
+    worker_follow_startup(w);
+    atomic_store(&w->starting, false);
+}
+
+void worker_serve(struct worker *w)
+{
+    assert(w->serve.fn == NULL);
+    w->serve = (struct exchange_call){.item = {.type = EXCHANGE_CALL},
+                                      .fn = begin_serving};
+    inbox_post(w->inbox, &w->serve.item);
+}
+
+bool worker_is_starting(const struct worker *w)
+{
+    return atomic_load(&w->starting);
 }
 
 static void close_listeners(struct worker *w)
@@ -619,10 +643,13 @@ size_t worker_connections(const struct worker *w)
 bool worker_accept(struct worker *w, size_t listener, bool accept)
 {
     struct listener *l = w->listeners[listener];
-    if (l == NULL || accept) {
-        return l != NULL && listener_resume(l);
+    if (l == NULL || (accept && !listener_resume(l))) {
+        return false;
     }
-    listener_suspend(l);
+    if (!accept) {
+        listener_suspend(l);
+    }
+    w->states[listener] = accept ? LISTENER_ACCEPTING : LISTENER_STOPPED;
     return true;
 }
 

@@ -62,6 +62,7 @@ struct worker_options {
     const _Atomic int64_t *time_offset;
     const _Atomic uint64_t *retained_count;
     bool alone;
+    bool starting; /* logins wait for worker_serve() */
     struct mesh_dialer dialer;
     struct channel_context *mesh_tls; /* the worker takes a reference; NULL: the
                                          mesh is not encrypted */
@@ -86,6 +87,10 @@ void worker_connect(struct worker *w, struct inbox *const *inboxes, unsigned n);
 int worker_listen(struct worker *w, char *error);
 uint16_t worker_listener_port(const struct worker *w, size_t listener);
 void worker_start(struct worker *w);
+/* Any thread, once: the node has caught up. worker_is_starting() turns false
+ * when the worker listens and checks logins. */
+void worker_serve(struct worker *w);
+bool worker_is_starting(const struct worker *w);
 /* From another thread: worker 0 binds a dormant Unix socket. Waits, and returns
  * as worker_listen() does. */
 int worker_wake_listener(struct worker *w, unsigned place, char *error);

@@ -579,12 +579,21 @@ static void on_session_ended(void *ctx, const struct machine_client *who)
     }
 }
 
+static void on_client_closed(void *ctx, struct bytes client_id, uint8_t reason)
+{
+    if (reason == REASON_SERVER_SHUTTING_DOWN ||
+        reason == REASON_USE_ANOTHER_SERVER) {
+        replica_expect_client(ctx, client_id);
+    }
+}
+
 /* One worker of the cluster publishes the event: that of the client's next
  * connection, so that "connected" follows it, or else one of the leader. */
 static void on_client_lost(void *ctx, const struct machine_lost *lost)
 {
     struct replica *r = ctx;
     const struct machine_client *c = &lost->client;
+    replica_expect_client(r, c->client_id);
     if (lost->next_node != 0 ? !is_ours(r, lost->next_node) : !tells_all(r)) {
         return;
     }
@@ -631,6 +640,7 @@ const struct machine_events replica_machine_events = {
     .counted = on_counted,
     .session_ended = on_session_ended,
     .client_lost = on_client_lost,
+    .client_closed = on_client_closed,
     .setting = on_setting,
     .discarded = on_discarded,
     .mistake = on_mistake,

@@ -4,6 +4,8 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/limits/admission.h"
+#include "broker/limits/redirects.h"
 #include "broker/replica/internal.h"
 
 /* Of their session ids, which the machine never gives. */
@@ -52,16 +54,37 @@ static void tell_opened(struct replica *r, uint64_t conn)
     replica_post(r, EXCHANGE_CONN_WORKER(conn), &x->item);
 }
 
-static bool is_in_touch(const struct replica *r)
+bool replica_has_quorum(const struct replica *r)
 {
     return r->incarnation != 0 &&
            atomic_load(cluster_lease(r->cluster)) > clock_boot_ms();
 }
 
+void replica_expect_client(const struct replica *r, struct bytes client_id)
+{
+    if (r->admission != NULL && !r->alone) {
+        redirects_expect(admission_redirects(r->admission), client_id);
+    }
+}
+
+void replica_note_reconnect(const struct replica *r, struct bytes command)
+{
+    struct reader reader = reader_of(command);
+    struct command c;
+    struct machine_session s;
+    if (!r->alone && command_next(&reader, &c) == 1 && c.type == COMMAND_OPEN &&
+        machine_session_get(r->machine, c.open.client_id, &s) && s.node != 0) {
+        replica_expect_client(r, c.open.client_id);
+    }
+}
+
 /* Why it cannot be let in, or 0. */
-static uint8_t refusal(const struct replica *r,
+static uint8_t refusal(const struct replica *r, const struct command_open *open,
                        const struct machine_session *before)
 {
+    if (!open->clean_start || open->will.present || open->expiry_s != 0) {
+        return REASON_USE_ANOTHER_SERVER;
+    }
     /* It is to begin anew, and nobody can end what there is. */
     if (before != NULL && before->durable) {
         return REASON_USE_ANOTHER_SERVER;
@@ -101,13 +124,13 @@ static void add(struct replica *r, uint64_t conn,
 bool replica_guest_comes(struct replica *r, uint64_t conn,
                          const struct command_open *open)
 {
-    if (is_in_touch(r)) {
+    if (replica_has_quorum(r)) {
         return false;
     }
     struct bytes client_id = open->client_id;
     struct machine_session s;
     bool known = machine_session_get(r->machine, client_id, &s);
-    uint8_t reason = refusal(r, known ? &s : NULL);
+    uint8_t reason = refusal(r, open, known ? &s : NULL);
     if (reason != 0) {
         replica_refuse(r, conn, reason);
         return true;

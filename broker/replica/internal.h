@@ -153,6 +153,7 @@ struct replica {
     char *node_name;            /* may be NULL */
     uint64_t named_incarnation; /* see replica_node_name_step() */
     void (*on_config)(void *ctx, struct bytes option, struct bytes value);
+    void (*on_caught_up)(void *ctx); /* NULL once it has been called */
     void *on_config_ctx;
     struct access *access; /* NULL: everything is allowed */
 
@@ -216,8 +217,13 @@ void replica_send_incarnation(struct replica *r, uint64_t node,
                               uint64_t incarnation);
 
 /* ---- guests.c */
-/* A CONNECT that asks for nothing replicated is answered here, if this node is
- * out of touch; false: it is not. */
+bool replica_has_quorum(const struct replica *r);
+/* The client has lost its node; see broker/limits/redirects.h. */
+void replica_expect_client(const struct replica *r, struct bytes client_id);
+/* The same, if the command is an OPEN for an id that counts as connected. */
+void replica_note_reconnect(const struct replica *r, struct bytes command);
+/* Without a quorum, accepts a CONNECT that asks for nothing replicated, and
+ * refuses any other. False: the node has a quorum. */
 bool replica_guest_comes(struct replica *r, uint64_t conn,
                          const struct command_open *open);
 /* It goes, or the registry is to know it; returns when it came (cluster time),

@@ -91,6 +91,7 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
 {
     r->node_name = opt->node_name != NULL ? mem_strdup(opt->node_name) : NULL;
     r->on_config = opt->on_config;
+    r->on_caught_up = opt->on_caught_up;
     r->on_config_ctx = opt->on_config_ctx;
     keep_limit(r, "retained_max", opt->retained_max);
     keep_limit(r, "retained_bytes_max", opt->retained_bytes_max);

@@ -383,6 +383,7 @@ void replica_take_command(struct replica *r, struct exchange_command *c)
         downgrade_to_level_2(&c->command);
     }
     struct bytes command = buf_bytes(&c->command);
+    replica_note_reconnect(r, command);
     if (replica_bans_open(r, command)) {
         counter_add(COUNTER_CLIENT_REFUSED_BANNED, 1);
         replica_refuse(r, c->conn,

@@ -453,6 +453,10 @@ static bool before_sleep(void *ctx)
     replica_database_step(r);
     answer_applied(r);
     replica_effects_flush(r);
+    if (r->on_caught_up != NULL && replica_has_quorum(r)) {
+        r->on_caught_up(r->on_config_ctx);
+        r->on_caught_up = NULL;
+    }
     if (!r->installing && !r->unreadable) {
         replica_backlog_step(r);
         bool hold = cluster_streaming(r->cluster) &&

@@ -43,6 +43,9 @@ struct replica_options {
      * (CONFIG_SETTING); an empty value: not any more, an empty option: none is
      * set. May be NULL. */
     void (*on_config)(void *ctx, struct bytes option, struct bytes value);
+    /* Called once, on that thread and with that context, when the node has
+     * first caught up and has a lease. May be NULL. */
+    void (*on_caught_up)(void *ctx);
     void *on_config_ctx;
 };
 

@@ -109,8 +109,7 @@ struct exchange_command {
     unsigned worker;
     uint64_t conn;
     bool again;
-    bool guest; /* it asks for nothing that others keep, and may be answered
-                   though this node is out of touch with the quorum */
+    bool guest; /* without a quorum, it is accepted locally or refused */
     /* OPEN: to resume another user's session, the client must be authorized
      * for its subscriptions. The item then returns as EXCHANGE_INHERIT with
      * that list, and the worker posts it again if it allows every filter. */

@@ -28,6 +28,7 @@
  *   subscribe.c      SUBSCRIBE, UNSUBSCRIBE
  *   stream.c         subscriptions of streams
  *   apart.c          clients of a node without quorum
+ *   startup.c        logins that wait until the node has caught up
  *   system.c         $SYS messages and client events
  * flow/        messages in flight, and flow control
  *   delivery.c       encoding, fan-out
@@ -216,6 +217,13 @@ enum session_memory {
     SESSION_MEMORY_EXHAUSTED, /* at or above it */
 };
 
+/* Has the node caught up since it started? See control/startup.h. */
+enum session_startup {
+    SESSION_STARTUP_DONE,
+    SESSION_STARTUP_WAITING,
+    SESSION_STARTUP_OVERDUE, /* clients should not wait for it any longer */
+};
+
 /* What the sessions of one worker share. Made by the worker (broker/net). */
 struct session_host {
     unsigned worker;
@@ -244,6 +252,7 @@ struct session_host {
     bool events_reserved; /* no client may publish under $events, $stream */
     bool streams_enabled; /* the cluster has reached STREAM_LEVEL */
     enum session_memory memory;
+    enum session_startup startup;
     struct rand rand;
     uint64_t now_ms;       /* CLOCK_BOOTTIME at the start of the turn */
     struct u64map by_conn; /* conn -> struct session * */

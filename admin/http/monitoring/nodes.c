@@ -23,7 +23,8 @@ static void status_told(struct request *q, struct job *j)
     const struct cluster_status *s = &((struct status_job *)j)->status;
     const struct config *cfg = broker_config(q->http->broker);
     bool serves = s->lease && s->incarnation != 0 && !q->http->stopping &&
-                  !((struct status_job *)j)->starting;
+                  !((struct status_job *)j)->starting &&
+                  !broker_is_starting(q->http->broker);
     bool frozen = ((struct status_job *)j)->clock.frozen;
     const char *state = serves ? "started" : "no_quorum";
     const char *summary = serves ? "running" : "not running: no quorum";

@@ -62,18 +62,21 @@ static bool redirects(const struct session_host *h)
     return h->redirects != NULL && !h->limits.refuse_without_quorum;
 }
 
-/* A CONNECT with a session or a will is refused anyway, and that client may
- * come back without them. */
 static void note_redirect(const struct session *s)
 {
-    if (redirects(s->host) && s->state == SESSION_CONNECTED && !s->durable &&
-        (s->extra == NULL || s->extra->will == NULL)) {
-        redirects_add(s->host->redirects, session_client_id(s),
-                      s->host->now_ms);
-        /* Its next CONNECT cannot be told from that of a client at QoS 0. */
-        if (s->unnamed_guest) {
-            mistake_note(MISTAKE_EMPTY_CLIENT_ID, bytes_str(s->address));
-        }
+    if (!redirects(s->host) || s->state != SESSION_CONNECTED) {
+        return;
+    }
+    /* A CONNECT with a session or a will is refused anyway, and that client may
+     * come back without them. */
+    if (s->durable || (s->extra != NULL && s->extra->will != NULL)) {
+        redirects_expect(s->host->redirects, session_client_id(s));
+        return;
+    }
+    redirects_block(s->host->redirects, session_client_id(s), s->host->now_ms);
+    /* Its next CONNECT cannot be told from that of a client at QoS 0. */
+    if (s->unnamed_guest) {
+        mistake_note(MISTAKE_EMPTY_CLIENT_ID, bytes_str(s->address));
     }
 }
 
@@ -87,14 +90,21 @@ int apart_publish(struct session *s)
     return hold_session(s, HOLD_LEASE, TAKEN_NOT);
 }
 
-bool apart_takes(const struct session *s, bool clean_start, bool has_will)
+bool apart_may_open(const struct session *s, bool clean_start, bool has_will)
 {
     const struct session_host *h = s->host;
-    bool is_redirected =
-        redirects(h) &&
-        redirects_contain(h->redirects, session_client_id(s), h->now_ms);
-    return host_state(h)->apart.takes && clean_start && !has_will &&
-           s->expiry_s == 0 && !is_redirected;
+    if (!host_state(h)->apart.takes) {
+        return false;
+    }
+    bool is_local = clean_start && !has_will && s->expiry_s == 0;
+    if (!redirects(h)) {
+        return is_local;
+    }
+    /* Only the cluster thread knows whether an id is connected elsewhere, which
+     * decides the form of its refusal. */
+    enum redirect known =
+        redirects_find(h->redirects, session_client_id(s), h->now_ms);
+    return known == REDIRECT_NONE || (known == REDIRECT_EXPECTED && is_local);
 }
 
 /* Only for a planted bug. */
@@ -179,6 +189,9 @@ static void open_all(struct session_host *h)
 void apart_look(struct session_host *h)
 {
     struct apart *a = &host_state(h)->apart;
+    if (h->redirects != NULL) {
+        redirects_expire(h->redirects, h->now_ms);
+    }
     if (is_fenced(h)) {
         send_away(h, false, false);
         return;

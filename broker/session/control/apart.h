@@ -45,8 +45,9 @@ bool apart_refuses(const struct session_host *h);
 uint8_t apart_reason(const struct session *s);
 /* It publishes what cannot be promised: TAKEN_NOT (held), or minus a reason. */
 int apart_publish(struct session *s);
-/* May one that connects meanwhile be let in? */
-bool apart_takes(const struct session *s, bool clean_start, bool has_will);
+/* Does the OPEN of a client that connects meanwhile go to the cluster thread?
+ * If not, the client is refused at once. */
+bool apart_may_open(const struct session *s, bool clean_start, bool has_will);
 /* The registry knows it again. */
 void apart_opened(struct session *s, const struct exchange_opened *o);
 

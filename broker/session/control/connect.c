@@ -527,7 +527,7 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
                                          : COUNTER_AUTHENTICATION_SUCCESS,
                 1);
     s->stayed = apart_now(s->host);
-    if (s->stayed && !apart_takes(s, p->clean_start, p->has_will)) {
+    if (s->stayed && !apart_may_open(s, p->clean_start, p->has_will)) {
         return connect_refuse(s, p->version, apart_reason(s));
     }
     s->unnamed_guest = s->stayed && s->connecting->id_assigned &&
@@ -597,24 +597,62 @@ static int decode(struct packet_connect *p, struct bytes body)
     return rc;
 }
 
-int connect_go_on(struct session *s, uint8_t answer)
+/* Decodes the CONNECT that was kept, and returns its body. */
+static struct bytes decode_kept(const struct session *s,
+                                struct packet_connect *p)
 {
     struct bytes body = buf_bytes(&s->connecting->packet);
-    struct packet_connect p;
-    int rc = decode(&p, body);
+    int rc = decode(p, body);
     assert(rc == 0); /* as before */
     (void)rc;
+    return body;
+}
+
+int connect_go_on(struct session *s, uint8_t answer)
+{
+    struct packet_connect p;
+    struct bytes body = decode_kept(s, &p);
     return answered(s, &p, body, answer);
 }
 
-void connect_resume(struct session *s, uint8_t answer)
+static void finish_resume(struct session *s, int taken)
 {
-    int taken = connect_go_on(s, answer);
     if (taken == TAKEN_CLOSE) {
         s->host->close(s->connection, s->reason);
     } else if (taken == TAKEN) {
         hold_release(s);
     }
+}
+
+void connect_resume(struct session *s, uint8_t answer)
+{
+    finish_resume(s, connect_go_on(s, answer));
+}
+
+static int begin_login(struct session *s, struct packet_connect *p,
+                       struct bytes body)
+{
+    s->connecting->deadline_ms =
+        s->host->now_ms + s->host->limits.connect_timeout_ms;
+    /* A bridge's login needs no replicated data, and the others wait for it. */
+    if (s->host->startup != SESSION_STARTUP_DONE && !rights_is_own_bridge(s)) {
+        buf_add(&s->connecting->packet, body.p, body.len);
+        return hold_session(s, HOLD_STARTUP, TAKEN_HOLD);
+    }
+    take_limits(s, p);
+    if (!within_guesses(s, false)) {
+        return refuse_locked_out(s);
+    }
+    return answered(s, p, body, authenticate_begin(s, p));
+}
+
+void connect_after_startup(struct session *s)
+{
+    assert(s->host->startup == SESSION_STARTUP_DONE);
+    struct packet_connect p;
+    struct bytes body = decode_kept(s, &p);
+    (void)hold_session(s, HOLD_ACCESS, TAKEN_HOLD);
+    finish_resume(s, begin_login(s, &p, body));
 }
 
 int connect_take(struct session *s, const struct packet_header *h,
@@ -637,15 +675,9 @@ int connect_take(struct session *s, const struct packet_header *h,
         return connect_refuse(s, p.version, reason);
     }
     s->connecting = mem_zalloc(1, sizeof(*s->connecting));
-    s->connecting->deadline_ms =
-        s->host->now_ms + s->host->limits.connect_timeout_ms;
     take_identity(s, &p);
-    take_limits(s, &p);
     s->state = SESSION_AUTHENTICATING;
-    if (!within_guesses(s, false)) {
-        return refuse_locked_out(s);
-    }
-    return answered(s, &p, body, authenticate_begin(s, &p));
+    return begin_login(s, &p, body);
 }
 
 void connect_free(struct session *s)

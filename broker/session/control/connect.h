@@ -13,6 +13,8 @@ int connect_take(struct session *s, const struct packet_header *h,
 int connect_go_on(struct session *s, uint8_t answer);
 /* The same while no packet is being taken. */
 void connect_resume(struct session *s, uint8_t answer);
+/* Checks the login of a session in HOLD_STARTUP. */
+void connect_after_startup(struct session *s);
 /* Refuses and closes. */
 int connect_refuse(struct session *s, uint8_t version, uint8_t reason);
 void connect_close(struct session *s);

@@ -14,7 +14,7 @@ bool owner_prepare_open(const struct session *s, struct command_open *open)
 {
     const struct session_access *a = &s->host->access;
     /* No client can lock a bridge out by taking its client id first. */
-    if (a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener)) {
+    if (rights_is_own_bridge(s)) {
         return false;
     }
     open->same_user = s->host->limits.session_owner_user;

@@ -4,6 +4,7 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "broker/limits/redirects.h"
 #include "broker/session/containers/outbox.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
@@ -326,9 +327,33 @@ void reply_disconnect(struct session *s, uint8_t reason)
     counter_add(COUNTER_PACKETS_DISCONNECT_SENT, 1);
 }
 
+/* See broker/limits/redirects.h. A bridge always gets the code: it may take a
+ * closed connection for a refusal of its flag, and without the flag, its own
+ * messages return to it. */
+static bool omits_connack(const struct session *s, uint8_t reason)
+{
+    const struct session_host *h = s->host;
+    if (s->bridge || h->limits.refuse_without_quorum) {
+        return false;
+    }
+    if (s->hold == HOLD_STARTUP) {
+        return true; /* the node cannot know which clients were connected */
+    }
+    bool is_outage = reason == REASON_USE_ANOTHER_SERVER ||
+                     reason == REASON_SERVER_SHUTTING_DOWN ||
+                     (reason == REASON_SERVER_UNAVAILABLE &&
+                      s->state == SESSION_OPENING && !host_has_lease(h));
+    return is_outage && h->redirects != NULL &&
+           redirects_find(h->redirects, session_client_id(s), h->now_ms) !=
+               REDIRECT_NONE;
+}
+
 void reply_refusal(struct session *s, uint8_t version, uint8_t reason)
 {
     counter_add(COUNTER_PACKETS_CONNACK_ERROR, 1);
+    if (omits_connack(s, reason)) {
+        return;
+    }
     bool sent = false;
     if (reason == REASON_SERVER_SHUTTING_DOWN) {
         reason = REASON_SERVER_UNAVAILABLE; /* CONNACK has no such code */

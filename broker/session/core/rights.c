@@ -32,6 +32,12 @@ bool rights_is_external_login(const struct session *s)
            (a->is_database_login == NULL || !a->is_database_login(who.grant));
 }
 
+bool rights_is_own_bridge(const struct session *s)
+{
+    const struct session_access *a = &s->host->access;
+    return a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener);
+}
+
 struct session_question rights_question(const struct session *s,
                                         uint32_t *ticket)
 {

@@ -40,6 +40,7 @@ enum session_hold {
     HOLD_REQUESTS, /* too many SUBSCRIBEs under way */
     HOLD_ACCESS,   /* a question about its rights is not answered */
     HOLD_RATE,     /* it sends more than it may */
+    HOLD_STARTUP,  /* the node cannot check its login yet */
     HOLD_COUNT,
 };
 

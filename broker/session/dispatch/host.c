@@ -4,6 +4,7 @@
 #include "base/wheel.h"
 #include "broker/mqtt/message.h"
 #include "broker/session/control/apart.h"
+#include "broker/session/control/startup.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
@@ -163,6 +164,7 @@ void session_host_flush(struct session_host *h)
         job_tick(h);
     }
     job_report_rights(h);
+    startup_release(h);
     /* First what needs no log: another worker should not see a later message
      * of the same publisher sooner, though no topic's order asks for it. */
     forward_post(h);
@@ -223,6 +225,7 @@ void session_host_tick(struct session_host *h)
 {
     rights_refresh(h);
     apart_look(h);
+    startup_tick(h);
     if (!batch_full(h)) {
         hold_release_all(h, HOLD_LOG);
     }

@@ -10,6 +10,7 @@
 #include "broker/session/control/owner.h"
 #include "broker/session/control/subscribe.h"
 #include "broker/session/control/system_internal.h"
+#include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
@@ -55,6 +56,9 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
     session_hear_out(s);
     bool apart = c->reason == REASON_USE_ANOTHER_SERVER &&
                  s->state == SESSION_OPENING && s->stayed;
+    if (apart) {
+        audit_connect(s, AUDIT_REFUSED, apart_reason(s));
+    }
     session_end(s, apart ? apart_reason(s) : c->reason);
 }
 

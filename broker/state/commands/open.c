@@ -538,6 +538,10 @@ void machine_do_closed(struct machine *m, const struct command_closed *c,
         queue_return(m, s, c->unsent_from);
     }
     presence_disconnected(m, s, c);
+    if (m->opt.events->client_closed != NULL) {
+        m->opt.events->client_closed(
+            m->opt.ctx, session_text(s, SESSION_CLIENT_ID), c->reason);
+    }
     session_let_go(m, s);
 }
 
