@@ -10,6 +10,8 @@
 /* A deferred result is kept until the session repeats its request, but for two
  * epochs at most, so that an unclaimed result cannot grant access later. */
 #define KNOWN_EPOCH_MS 8192U
+/* In host_question.flags. A stored result would never be claimed. */
+#define IS_RECHECK 0x01U
 
 static enum session_decision decision_of(int answer)
 {
@@ -81,6 +83,7 @@ void access_finish_authorization(struct access *a,
                                  const struct host_answer *answer,
                                  struct exchange_access *reply)
 {
+    reply->recheck = (q->flags & IS_RECHECK) != 0;
     if (is_undecided(a, answer->answer)) {
         reply->reason =
             REASON_SERVER_BUSY; /* the session ends the connection */
@@ -88,7 +91,9 @@ void access_finish_authorization(struct access *a,
     }
     reply->reason =
         answer->answer == AVOCET_ALLOW ? REASON_SUCCESS : REASON_NOT_AUTHORIZED;
-    remember(a, q->key, decision_of(answer->answer));
+    if (!reply->recheck) {
+        remember(a, q->key, decision_of(answer->answer));
+    }
 }
 
 /* ---- connected clients */
@@ -142,7 +147,9 @@ static enum session_decision allow(void *ctx,
         return SESSION_DENY;
     }
     struct host_question q = {0};
-    if (question != NULL) {
+    if (question != NULL && question->recheck) {
+        q = access_question_of(question, 0, IS_RECHECK);
+    } else if (question != NULL) {
         q = access_question_of(question, key_of(question, request), 0);
         enum session_decision known = recall(a, q.key);
         if (known != SESSION_LATER) {
@@ -156,6 +163,7 @@ static enum session_decision allow(void *ctx,
         struct exchange_access *reply =
             access_reply_create(question->conn, question->ticket);
         reply->reason = REASON_SERVER_BUSY;
+        reply->recheck = question->recheck;
         inbox_post(question->inbox, &reply->item);
         return SESSION_LATER;
     }
@@ -176,6 +184,13 @@ static bool trusts_subscriptions(void *ctx, unsigned listener)
     const struct listener_options *l = access_listener_of(a, listener);
     struct avocet_act act = {.action = AVOCET_DELIVER};
     return l == NULL || host_skips(a->host, l->policy.realm, &act);
+}
+
+static uint32_t recheck_ms(void *ctx, unsigned listener)
+{
+    const struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, listener);
+    return l != NULL ? host_recheck_ms(a->host, l->policy.realm) : 0;
 }
 
 static bool is_bridge(void *ctx, unsigned listener)
@@ -273,6 +288,7 @@ void access_bind_authorization(struct session_access *table)
     table->allow = allow;
     table->decides = decides;
     table->trusts_subscriptions = trusts_subscriptions;
+    table->recheck_ms = recheck_ms;
     table->is_bridge = is_bridge;
     table->is_database_login = is_database_login;
 }

@@ -376,6 +376,7 @@ struct exchange_access {
     uint64_t conn;
     uint32_t ticket;
     uint8_t reason;      /* 0, 0x18 (AUTH), or >= 0x80 */
+    bool recheck;        /* as in the question */
     struct buf data;     /* of an enhanced authentication, for the client */
     struct buf username; /* of an enhanced authentication, on success */
     struct buf grant;    /* of a login: struct session_grant */

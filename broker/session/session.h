@@ -62,6 +62,7 @@
  *   hold.c           pauses and resumes input
  *   reply.c          control packets, reason strings
  *   rights.c         authorization and its cache
+ *   recheck.c        authorizes a cached permission again
  *   hooks.c          plugin hooks
  *   mount.c          mount points, topic limits
  *   memory.c         admission when memory is short
@@ -122,6 +123,7 @@ struct session_question {
     struct inbox *inbox; /* of the session's worker */
     uint64_t conn;
     uint32_t ticket; /* of the session, rises */
+    bool recheck;    /* the request is not repeated: the reply has the result */
 };
 #define SESSION_ACCESS_LATER    0x01u /* exchange_access will come */
 #define SESSION_ACCESS_CONTINUE 0x18u /* AUTH 0x18 with data goes out */
@@ -181,6 +183,9 @@ struct session_access {
     /* True: a source of that listener authorizes SUBSCRIBE and is not asked on
      * delivery, so a subscription is a permission in itself. NULL: false. */
     bool (*trusts_subscriptions)(void *ctx, unsigned listener);
+    /* After how long that listener's cached results are checked again: at least
+     * a second, or 0 for never. NULL: 0. */
+    uint32_t (*recheck_ms)(void *ctx, unsigned listener);
     /* True for the private listener of the node's bridges. NULL: false. */
     bool (*is_bridge)(void *ctx, unsigned listener);
     /* Does this grant show that the user database checked the login? NULL:

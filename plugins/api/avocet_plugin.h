@@ -287,6 +287,13 @@ struct avocet_host {
      * or timed out. The plugin may then skip slow work and answer AVOCET_BUSY.
      * Returns 0 for any other request. Since 0.3.0: check struct_size. */
     int (*abandoned)(const struct avocet_host *host, uint64_t request);
+
+    /* Only in open(), for a plugin whose permissions change without a reload.
+     * The broker calls authorise() again for a result that it has cached for
+     * this many seconds (at least 1). For a permission to publish, it does so
+     * in the background, and ERROR and BUSY leave the permission in effect.
+     * Since 0.6.0: check struct_size. */
+    void (*recheck_after)(const struct avocet_host *host, uint32_t seconds);
 };
 
 /* For avocet_host.without(). */
@@ -347,7 +354,7 @@ struct avocet_plugin {
                         uint64_t request);
 
     /* Authorizes an action. The broker caches the result while the client keeps
-     * using the same topic, until the next reload at most. */
+     * using the same topic, until the next reload or host->recheck_after(). */
     int (*authorise)(void *state, const struct avocet_client *client,
                      const struct avocet_act *act, uint64_t request);
 

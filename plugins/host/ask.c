@@ -115,6 +115,19 @@ bool host_skips(const struct host *h, unsigned realm,
     return realm < h->realm_count && was_judged(&h->realms[realm], act);
 }
 
+uint32_t host_recheck_ms(const struct host *h, unsigned realm)
+{
+    assert(realm < h->realm_count);
+    uint32_t shortest = 0;
+    for (size_t n = 0; n < h->realms[realm].count; n++) {
+        uint32_t ms = h->realms[realm].v[n].recheck_ms;
+        if (ms != 0 && (shortest == 0 || ms < shortest)) {
+            shortest = ms;
+        }
+    }
+    return shortest;
+}
+
 static bool has_callback(const struct instance *i, const struct request *r)
 {
     const struct avocet_plugin *p = &i->load.plugin;

@@ -76,6 +76,14 @@ static void service_without(const struct avocet_host *services,
     }
 }
 
+static void service_recheck(const struct avocet_host *services,
+                            uint32_t seconds)
+{
+    uint64_t ms = (seconds > 0 ? seconds : 1) * UINT64_C(1000);
+    instance_of(services)->recheck_ms =
+        ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
+}
+
 static int service_metric(const struct avocet_host *services, const char *name)
 {
     return figures_find(instance_of(services)->load.plugin.name, name);
@@ -132,7 +140,8 @@ static int open_instance(struct instance *i, const struct plugin_spec *spec,
                                        .count = service_count,
                                        .leads = service_leads,
                                        .publish = service_publish,
-                                       .abandoned = host_is_abandoned};
+                                       .abandoned = host_is_abandoned,
+                                       .recheck_after = service_recheck};
     i->options = mem_zalloc(spec->option_count + 1, sizeof *i->options);
     for (size_t n = 0; n < spec->option_count; n++) {
         i->options[n] =

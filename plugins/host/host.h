@@ -59,6 +59,8 @@ bool host_asks(const struct host *h, unsigned realm, enum host_ask what);
  * `action` and `due` matter. */
 bool host_judges(const struct host *h, unsigned realm,
                  const struct avocet_act *act);
+/* The shortest interval of the realm's recheck_after() calls; 0: none. */
+uint32_t host_recheck_ms(const struct host *h, unsigned realm);
 /* Is there one that authorizes, but is not asked about `act`? */
 bool host_skips(const struct host *h, unsigned realm,
                 const struct avocet_act *act);

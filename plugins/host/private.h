@@ -17,6 +17,7 @@ struct instance {
     size_t option_count;
     void *state;
     bool opened;
+    uint32_t recheck_ms; /* 0: it has not called recheck_after() */
     _Atomic uint64_t complained_ms; /* of what is logged once a second */
 };
 

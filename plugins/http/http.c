@@ -405,6 +405,9 @@ static int start(struct http *h, struct web_options *web, unsigned cache_max,
     h->host->without(h->host,
                      (h->login.url == NULL ? AVOCET_WITHOUT_AUTHENTICATE : 0) |
                          (h->right.url == NULL ? AVOCET_WITHOUT_AUTHORISE : 0));
+    if (h->right.url != NULL) {
+        h->host->recheck_after(h->host, h->right.cache_s);
+    }
     cache_init(&h->cache, cache_max);
     web->truncates_bodies = h->status_only;
     h->web = web_create(web);

@@ -90,6 +90,8 @@ struct host_state {
     uint32_t rights_generation; /* access_generation as the sessions know it */
     uint32_t question;          /* ticket of the last */
     struct wheel *ends; /* of logins that are not for ever; made at the first */
+    struct wheel *rechecks; /* see recheck.h; created at the first use */
+    unsigned rechecks_pending;
     struct buf topic;   /* one with a mount point before it */
     struct buf changed[3];    /* by plugins: topic, payload, properties */
     struct buf filters, will; /* the same; what they see of its properties */

@@ -38,6 +38,12 @@ bool rights_is_own_bridge(const struct session *s)
     return a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener);
 }
 
+uint32_t rights_recheck_ms(const struct session *s)
+{
+    const struct session_access *a = &s->host->access;
+    return a->recheck_ms != NULL ? a->recheck_ms(a->ctx, s->listener) : 0;
+}
+
 struct session_question rights_question(const struct session *s,
                                         uint32_t *ticket)
 {
@@ -78,10 +84,12 @@ static struct rights_known *known_of(struct session *s, struct publication *p)
     struct session_extra *x = session_extra(s);
     if (x->deliver == NULL) {
         x->deliver = mem_zalloc(1, sizeof(*x->deliver));
-        x->deliver->generation = s->host->access_generation;
     }
     struct rights_cache *c = x->deliver;
-    if (c->generation != s->host->access_generation) {
+    if (c->generation != s->host->access_generation ||
+        s->host->now_ms >= c->until_ms) {
+        uint32_t valid_ms = rights_recheck_ms(s);
+        c->until_ms = valid_ms != 0 ? s->host->now_ms + valid_ms : UINT64_MAX;
         for (unsigned i = 0; i < RIGHTS_KNOWN; i++) {
             c->known[i].decided = 0;
         }

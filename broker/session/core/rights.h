@@ -15,6 +15,8 @@ struct session_identity session_who(const struct session *s);
 bool rights_is_external_login(const struct session *s);
 /* Is it the local side of one of this node's bridges? */
 bool rights_is_own_bridge(const struct session *s);
+/* See session_access.recheck_ms. */
+uint32_t rights_recheck_ms(const struct session *s);
 /* The bit of a decision among those on one topic. */
 static inline uint8_t rights_bit(uint8_t qos, bool retain)
 {

@@ -209,6 +209,7 @@ struct rights_known {
 };
 struct rights_cache {
     uint32_t generation;
+    uint64_t until_ms;
     struct rights_known known[RIGHTS_KNOWN];
 };
 
@@ -217,6 +218,7 @@ struct session_extra {
     struct authentication *auth;
     struct kept_will *will;
     struct rights_cache *deliver;
+    struct recheck *recheck;
     struct alias_out *aliases; /* that we give; made at the first use */
     uint8_t *mount;            /* before all its topics, mount_len bytes */
     char *proved;              /* user name, by the transport */

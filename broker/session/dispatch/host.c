@@ -9,6 +9,7 @@
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
+#include "broker/session/core/recheck.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/backpressure.h"
@@ -71,6 +72,7 @@ void session_host_close(struct session_host *h)
     buf_close(&st->filters);
     buf_close(&st->will);
     wheel_destroy(st->ends);
+    wheel_destroy(st->rechecks);
     mem_free(st->takeovers);
     mem_free(st->audit);
     mem_free(st->targets);
@@ -165,6 +167,7 @@ void session_host_flush(struct session_host *h)
     }
     job_report_rights(h);
     startup_release(h);
+    recheck_run(h);
     /* First what needs no log: another worker should not see a later message
      * of the same publisher sooner, though no topic's order asks for it. */
     forward_post(h);

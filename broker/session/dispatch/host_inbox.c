@@ -14,6 +14,7 @@
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
+#include "broker/session/core/recheck.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/batch.h"
@@ -178,6 +179,15 @@ static void take_applied(struct session_host *h, struct exchange_applied *a)
     mesh_resume(h->mesh);
 }
 
+static void take_access(struct session_host *h, struct exchange_access *x)
+{
+    if (x->recheck) {
+        recheck_answered(h, x);
+    } else {
+        authenticate_answered(h, x);
+    }
+}
+
 void session_host_receive(struct session_host *h, struct inbox_item *item)
 {
     rights_refresh(h);
@@ -237,8 +247,7 @@ void session_host_receive(struct session_host *h, struct inbox_item *item)
         h->access_generation++;
         break;
     case EXCHANGE_ACCESS:
-        authenticate_answered(h,
-                              container_of(item, struct exchange_access, item));
+        take_access(h, container_of(item, struct exchange_access, item));
         break;
     default:
         assert(false); /* not the sessions' business */

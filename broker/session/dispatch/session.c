@@ -12,6 +12,7 @@
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
+#include "broker/session/core/recheck.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
@@ -419,6 +420,7 @@ static void extra_close(struct session *s)
     }
     authenticate_close(s);
     rights_close(s);
+    recheck_close(s);
     alias_out_close(x->aliases);
     buf_close(&x->decisions);
     mem_free(x->will);

@@ -18,6 +18,7 @@
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
 #include "broker/session/core/mount.h"
+#include "broker/session/core/recheck.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
@@ -195,6 +196,10 @@ static void remember(struct publishing *w, uint8_t bit, bool allowed)
     }
     pub->decided |= bit;
     if (allowed) {
+        if (pub->allowed == 0 &&
+            rights_decided(w->session, SESSION_ACTION_PUBLISH)) {
+            recheck_restart(w->session);
+        }
         pub->allowed |= bit;
     } else {
         pub->denied_until_ms = w->session->host->now_ms + DENIAL_CACHE_MS;
