@@ -199,6 +199,7 @@ if(TARGET avocetd AND PYTHON3)
     endforeach()
   endforeach()
 
+  deep_only(system_bridge_outage)
   rotate(postgresql system_postgresql_access system_postgresql_faults)
 
   # It copies much memory, and fails if a node stalls for most of a lease.

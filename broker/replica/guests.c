@@ -73,7 +73,7 @@ void replica_note_reconnect(const struct replica *r, struct bytes command)
     struct command c;
     struct machine_session s;
     if (!r->alone && command_next(&reader, &c) == 1 && c.type == COMMAND_OPEN &&
-        machine_session_get(r->machine, c.open.client_id, &s) && s.node != 0) {
+        machine_session_get(r->machine, c.open.client_id, &s) && s.online) {
         replica_expect_client(r, c.open.client_id);
     }
 }

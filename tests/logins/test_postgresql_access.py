@@ -243,12 +243,14 @@ class AccessTest(LoginCase):
         self.add_rules("alice", ("allow", "all", "t"))
         wait_until(lambda: self.may_subscribe(alice, "t"), PATIENCE_S, "the new rule")
 
-    def test_a_new_rule_reaches_a_client_that_retries_one_topic(self):
+    def test_changed_rules_reach_a_client_that_retries_one_topic(self):
         self.start(acl_query=ACL_QUERY, acl_cache=1)
         alice = self.connect()
         self.assertFalse(self.may_publish(alice, "t"))
         self.add_rules("alice", ("allow", "all", "t"))
         wait_until(lambda: self.may_publish(alice, "t"), PATIENCE_S, "the new rule")
+        self.sql("DELETE FROM mqtt_acl")
+        wait_until(lambda: not self.may_publish(alice, "t"), PATIENCE_S, "the revocation")
 
     def test_a_superuser_needs_a_login_that_this_source_checked(self):
         self.add_user("root", superuser=True)

@@ -1,4 +1,5 @@
 """A node that cannot serve a client sends it on to the next node in the client's list."""
+import contextlib
 import time
 import unittest
 
@@ -14,9 +15,10 @@ UNNAMED = "usage_mistake/empty_client_id"
 def connect(nodes, client_id, version):
     """Like Paho for Java and Go: the first node that accepts CONNECT."""
     for node in nodes:
-        client = mqtt.Client(node.mqtt, client_id, version=version)
-        if client.connack.reason == 0:
-            return client
+        with contextlib.suppress(mqtt.Closed):
+            client = mqtt.Client(node.mqtt, client_id, version=version)
+            if client.connack.reason == 0:
+                return client
     raise AssertionError("every node has refused " + client_id)
 
 
@@ -32,7 +34,7 @@ def with_reconnect(nodes, client_id, version, action):
 def wait_apart(node):
     def refuses():
         try:
-            return mqtt.Client(node.mqtt, "probe", clean=False, timeout=1).connack.reason != 0
+            return mqtt.Client(node.mqtt, version=5, expiry=1, timeout=1).connack.reason != 0
         except (mqtt.Closed, AssertionError):
             return False
     wait_until(lambda: time.sleep(0.1) or refuses(), 40, "the node refuses sessions")
@@ -82,6 +84,27 @@ class RedirectTest(unittest.TestCase):
             c.network.heal()
             first.wait_serving()
             self.assert_local_service(first, panel, "shop-5")
+
+    def test_only_clients_that_have_lost_their_node_get_no_connack(self):
+        def connect_with_will(node, client_id):
+            return mqtt.Client(node.mqtt, client_id, version=5, timeout=60,
+                               will={"topic": "gone", "payload": ""})
+
+        with Cluster(3, workers=2) as c:
+            last, (killed, stopped) = c.leader(), c.followers()
+            homes = {"early": killed, "late": killed, "here": last, "stopped": stopped}
+            clients = {name: connect_with_will(node, name) for name, node in homes.items()}
+            connect_with_will(last, "finished").disconnect()
+            stopped.terminate()
+            killed.kill()
+            for name in homes:  # the first comes before the node has noticed
+                with self.subTest(name), self.assertRaises(mqtt.Closed):
+                    connect_with_will(last, name)
+            self.assertEqual(clients["here"].expect(mqtt.DISCONNECT).reason, 0x9C)
+            for name in "finished", "new", "new":
+                self.assertEqual(connect_with_will(last, name).connack.reason, 0x9C)
+            bridge = mqtt.Client(last.mqtt, "here", version=0x84, clean=False)
+            self.assertEqual(bridge.connack.reason, 3)
 
     def test_the_disk_of_the_first_node_hangs(self):
         with faulty_cluster() as c:

@@ -265,6 +265,8 @@ static void take_manner(struct session *s, const struct packet_connect *p)
 static void take_policy(struct session *s)
 {
     const struct session_listener *l = session_policy(s);
+    const struct session_access *a = &s->host->access;
+    s->own_bridge = a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener);
     s->qos_max = l->qos_max;
     s->retain_available = l->retain_available;
     s->alias_max = l->topic_alias_max;
@@ -635,7 +637,7 @@ static int begin_login(struct session *s, struct packet_connect *p,
     s->connecting->deadline_ms =
         s->host->now_ms + s->host->limits.connect_timeout_ms;
     /* A bridge's login needs no replicated data, and the others wait for it. */
-    if (s->host->startup != SESSION_STARTUP_DONE && !rights_is_own_bridge(s)) {
+    if (s->host->startup != SESSION_STARTUP_DONE && !s->own_bridge) {
         buf_add(&s->connecting->packet, body.p, body.len);
         return hold_session(s, HOLD_STARTUP, TAKEN_HOLD);
     }

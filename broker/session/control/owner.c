@@ -14,7 +14,7 @@ bool owner_prepare_open(const struct session *s, struct command_open *open)
 {
     const struct session_access *a = &s->host->access;
     /* No client can lock a bridge out by taking its client id first. */
-    if (rights_is_own_bridge(s)) {
+    if (s->own_bridge) {
         return false;
     }
     open->same_user = s->host->limits.session_owner_user;

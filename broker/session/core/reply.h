@@ -19,8 +19,8 @@ void reply_reasons(struct session *s, uint8_t type, uint16_t id,
                    struct bytes reasons);
 /* To a 5.0 client; others know no such packet of a server. */
 void reply_disconnect(struct session *s, uint8_t reason);
-/* CONNACK with a reason >= 0x80, as far as the version has a code. A client that
- * should keep trying through an outage gets none. */
+/* CONNACK with a reason >= 0x80, as far as the version has a code. A client
+ * that should keep trying through an outage gets none. */
 void reply_refusal(struct session *s, uint8_t version, uint8_t reason);
 
 #endif

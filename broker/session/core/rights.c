@@ -32,12 +32,6 @@ bool rights_is_external_login(const struct session *s)
            (a->is_database_login == NULL || !a->is_database_login(who.grant));
 }
 
-bool rights_is_own_bridge(const struct session *s)
-{
-    const struct session_access *a = &s->host->access;
-    return a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener);
-}
-
 uint32_t rights_recheck_ms(const struct session *s)
 {
     const struct session_access *a = &s->host->access;

@@ -13,8 +13,6 @@ struct session_identity session_who(const struct session *s);
 /* Has the client a user name that the user database did not check? A will or a
  * delayed message keeps this fact, because the grant ends with the client. */
 bool rights_is_external_login(const struct session *s);
-/* Is it the local side of one of this node's bridges? */
-bool rights_is_own_bridge(const struct session *s);
 /* See session_access.recheck_ms. */
 uint32_t rights_recheck_ms(const struct session *s);
 /* The bit of a decision among those on one topic. */

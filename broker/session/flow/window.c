@@ -39,8 +39,6 @@ void window_init(struct session *s, uint16_t receive_max)
     uint16_t max = l->inflight_adaptive && initial < WINDOW_ADAPTIVE_MAX
                        ? WINDOW_ADAPTIVE_MAX
                        : initial;
-    const struct session_access *a = &s->host->access;
-    s->own_bridge = a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener);
     if (s->own_bridge) { /* it paces itself, and must see past blocked topics */
         initial = BRIDGE_WINDOW;
         max = BRIDGE_WINDOW;

@@ -1,3 +1,4 @@
+#include "broker/session/control/startup.h"
 #include "harness.h"
 
 /* FENCE_GRACE_MS */
@@ -321,4 +322,58 @@ Test(apart, plugins_are_not_told_of_what_was_not_taken)
     publish_with(c, "t", "retained", 0, 0, true, NULL);
     expect_closed(c, REASON_USE_ANOTHER_SERVER);
     cr_assert_eq(told_published, 1);
+}
+
+/* ---- a node that has not caught up yet */
+
+static struct client *early_client(bool bridge)
+{
+    rig.host.startup = SESSION_STARTUP_WAITING;
+    struct client *c = client_new(MQTT_3_1_1);
+    struct packet_connect p = connect_of(MQTT_3_1_1, "early");
+    p.bridge = bridge;
+    client_connect(c, &p);
+    cr_assert(c->held);
+    cr_assert_str_empty(rig.who);
+    return c;
+}
+
+Test(apart, an_overdue_start_gives_a_connack_only_to_bridges)
+{
+    struct client *c = early_client(false);
+    struct client *bridge = early_client(true);
+    lose_quorum();
+    cr_assert(c->closed);
+    expect_nothing(c);
+    expect_connack(bridge, REASON_SERVER_UNAVAILABLE, NULL);
+    cr_assert_eq(rig.host.startup, SESSION_STARTUP_OVERDUE);
+}
+
+Test(apart, a_single_node_holds_logins_for_connect_timeout)
+{
+    rig.host.alone = true;
+    struct client *c = early_client(false);
+    wait_ms(rig.host.limits.connect_timeout_ms - 1);
+    cr_assert(!c->closed);
+    wait_ms(1);
+    cr_assert(c->closed);
+    expect_nothing(c);
+    cr_assert_eq(rig.host.startup, SESSION_STARTUP_OVERDUE);
+}
+
+Test(apart, held_logins_are_checked_a_few_at_a_time)
+{
+    struct client *first = early_client(false);
+    struct client *second = early_client(false);
+    rig.host.workers = 256; /* one login for each */
+    rig.auth_reason = SESSION_ACCESS_LATER;
+    rig.host.startup = SESSION_STARTUP_DONE;
+    startup_release(&rig.host);
+    cr_assert(session_awaits_login(first->s));
+    cr_assert(!session_awaits_login(second->s));
+    rig.host.workers = 2;
+    rig.auth_reason = 0;
+    give_access(first, rig.ticket, 0, "");
+    expect_connack(first, 0, NULL);
+    expect_connack(second, 0, NULL);
 }

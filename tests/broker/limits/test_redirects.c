@@ -1,0 +1,62 @@
+#include "base/hash.h"
+#include "broker/limits/redirects.h"
+
+#include <criterion/criterion.h>
+
+#define NOW_MS UINT64_C(1000)
+
+static struct redirects *table;
+
+static void setup(void)
+{
+    hash_init();
+    table = redirects_create();
+}
+
+static void teardown(void)
+{
+    redirects_destroy(table);
+}
+
+TestSuite(redirects, .init = setup, .fini = teardown);
+
+Test(redirects, a_block_ends_and_the_id_is_still_expected)
+{
+    struct bytes id = bytes_str("a");
+    cr_assert_eq(redirects_find(table, id, NOW_MS), REDIRECT_NONE);
+    redirects_block(table, id, NOW_MS);
+    redirects_expect(table, id);
+    uint64_t end_ms = NOW_MS + REDIRECT_MS;
+    cr_assert_eq(redirects_find(table, id, end_ms - 1), REDIRECT_BLOCKED);
+    cr_assert_eq(redirects_find(table, id, end_ms), REDIRECT_EXPECTED);
+}
+
+Test(redirects, only_unused_ids_are_forgotten)
+{
+    redirects_expect(table, bytes_str("retries"));
+    redirects_expect(table, bytes_str("left"));
+    for (uint64_t period = 0; period < 2; period++) {
+        uint64_t now_ms = NOW_MS + period * (uint64_t)REDIRECTS_GENERATION_MS;
+        redirects_expire(table, now_ms);
+        redirects_expire(table, now_ms + 1);
+        cr_assert_eq(redirects_find(table, bytes_str("retries"), now_ms),
+                     REDIRECT_EXPECTED);
+    }
+    cr_assert_eq(redirects_find(table, bytes_str("left"), NOW_MS),
+                 REDIRECT_NONE);
+}
+
+Test(redirects, the_latest_ids_of_a_flood_are_all_kept)
+{
+    const uint32_t count = 2 * REDIRECTS_GENERATION_MAX;
+    for (uint32_t i = 0; i < count; i++) {
+        redirects_expect(table, bytes_of(&i, sizeof i));
+    }
+    uint32_t wrong = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bool found = redirects_find(table, bytes_of(&i, sizeof i), NOW_MS) !=
+                     REDIRECT_NONE;
+        wrong += found != (i >= REDIRECTS_GENERATION_MAX);
+    }
+    cr_assert_eq(wrong, 0);
+}
