@@ -22,6 +22,22 @@ def java(main_class):
     return ["java", *jvm.SHORT_LIVED, "-cp", class_path(), main_class]
 
 
+def nestjs_folder():
+    """Its node_modules also has mqtt.js 5."""
+    folder = jvm.ROOT / "build/nestjs"
+    with jvm.outdated(folder, *(HERE / "nestjs").iterdir()) as stale:
+        if stale:
+            shutil.copytree(HERE / "nestjs", folder, dirs_exist_ok=True)
+            jvm.run("npm", "ci", "--ignore-scripts", "--no-audit", cwd=folder)
+    return folder
+
+
+def nestjs():
+    if jvm.run("node", "-p", "process.features.require_module").strip() != "true":
+        raise unittest.SkipTest("NestJS needs Node.js 20.19 or later")
+    return ["node", nestjs_folder() / "worker.js"]
+
+
 def dapr(program):
     if int(re.search(r"go1\.(\d+)", jvm.run("go", "version"))[1]) < 21:
         raise unittest.SkipTest("Dapr needs Go 1.21 or later, which can fetch a newer toolchain")

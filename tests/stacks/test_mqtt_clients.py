@@ -1,6 +1,5 @@
 """Other projects' clients as the shop's workers: clean sessions, random ids and no policy."""
 import os
-import shutil
 import subprocess
 import sys
 import unittest
@@ -10,7 +9,7 @@ import harness
 import mqtt
 import pypi
 import tier
-from foreign_programs import HERE, class_path, dapr, java
+from foreign_programs import class_path, dapr, java, nestjs
 from shop.test_shop import Scenarios
 from testlib import jvm, shops
 from testlib.shop_case import PATIENCE_S, ShopCase, call
@@ -115,14 +114,7 @@ class NestjsTest(LosesFailedJobs, Foreign, ShopCase):
     version, subscription = 4, SHARE
 
     def command(self):
-        folder = jvm.ROOT / "build/nestjs"
-        with jvm.outdated(folder, *(HERE / "nestjs").iterdir()) as stale:
-            if stale:
-                shutil.copytree(HERE / "nestjs", folder, dirs_exist_ok=True)
-                jvm.run("npm", "ci", "--ignore-scripts", "--no-audit", cwd=folder)
-        if jvm.run("node", "-p", "process.features.require_module").strip() != "true":
-            self.skipTest("NestJS needs Node.js 20.19 or later")
-        return ["node", folder / "worker.js"]
+        return nestjs()
 
 
 class DaprTest(Foreign, ShopCase):

@@ -1,10 +1,10 @@
-// A NestJS microservice. Its arguments are those of tests/shop/worker.py.
+// A NestJS microservice. Its arguments are those of tests/shop/worker.py, with one or more ports.
 const {appendFileSync} = require("fs");
 const {Controller, Module} = require("@nestjs/common");
 const {NestFactory} = require("@nestjs/core");
 const {Ctx, EventPattern, Transport} = require("@nestjs/microservices");
 
-const [port, version, qos, subscription, ledger] = process.argv.slice(2);
+const [ports, version, qos, subscription, ledger] = process.argv.slice(2);
 
 class Orders {
   handle(context) {
@@ -24,7 +24,8 @@ Module({controllers: [Orders]})(Shop);
 NestFactory.createMicroservice(Shop, {
   transport: Transport.MQTT,
   options: {
-    url: `mqtt://127.0.0.1:${port}`,
+    url: `mqtt://127.0.0.1:${ports.split(",")[0]}`,
+    servers: ports.split(",").map(port => ({host: "127.0.0.1", port: Number(port)})),
     protocolVersion: Number(version),
     subscribeOptions: {qos: Number(qos)},
   },
