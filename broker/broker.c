@@ -1,7 +1,6 @@
 #include "broker/broker.h"
 
 #include "base/budget.h"
-#include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/dictionary.h"
 #include "base/error.h"
@@ -16,6 +15,7 @@
 #include "broker/net/worker.h"
 #include "broker/replica/policies/policy_file.h"
 #include "broker/replica/repair.h"
+#include "broker/resources.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/secret_file.h"
 #include "broker/sinks/sinks.h"
@@ -25,8 +25,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -453,35 +451,6 @@ static void connect_workers(struct broker *b)
     replica_connect(b->replica, inboxes, b->worker_count);
 }
 
-/* The CPUs that this process may run on, within its cgroup's quota. */
-static uint64_t usable_cpus(void)
-{
-    cpu_set_t set;
-    long cpus = sched_getaffinity(0, sizeof(set), &set) == 0
-                    ? CPU_COUNT(&set)
-                    : sysconf(_SC_NPROCESSORS_ONLN);
-    uint64_t allowed = cpus > 0 ? (uint64_t)cpus : 1;
-    uint64_t quota = cgroup_cpu_limit(CGROUP_SELF);
-    return quota < allowed ? quota : allowed;
-}
-
-static unsigned worker_count(const struct config *cfg)
-{
-    uint64_t n = cfg->worker_threads != 0 ? cfg->worker_threads : usable_cpus();
-    return n < EXCHANGE_WORKERS_MAX ? (unsigned)n : EXCHANGE_WORKERS_MAX;
-}
-
-static void set_memory_limit(const struct config *cfg)
-{
-    budget_set_limit(cfg->memory_limit);
-    if (budget_limit() < cfg->memory_limit) {
-        log_warning("config",
-                    "memory_limit exceeds the available memory; using "
-                    "limit_bytes=%" PRIu64,
-                    budget_limit());
-    }
-}
-
 int broker_check(const struct config *cfg, char *error)
 {
     struct settings *s = NULL;
@@ -495,11 +464,11 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
 {
     hash_init();
     budget_attach_thread();
-    set_memory_limit(cfg);
+    resources_set_memory_limit(cfg);
     struct broker *b = mem_zalloc(1, sizeof(*b));
     b->config = cfg;
     b->data_lock = -1;
-    b->worker_count = worker_count(cfg);
+    b->worker_count = resources_worker_count(cfg);
     b->listener_count = cfg->listener_count;
     memcpy(b->listeners, cfg->listeners, sizeof(b->listeners));
     for (size_t i = 0; i < cfg->listener_count; i++) {
@@ -759,7 +728,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
         settings_close(fresh);
         return rc;
     }
-    set_memory_limit(cfg);
+    resources_set_memory_limit(cfg);
     use_tickets(b, fresh, b->settings);
     share_settings(b, fresh);
     apply_to(b, fresh, b->worker_count + 1);
