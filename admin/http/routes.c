@@ -127,7 +127,8 @@ const struct route http_routes[] = {
     CHANGE(HTTP_GET, "/trace/{name}/log", ROUTE_FRESH, api_trace_log),
     CHANGE(HTTP_GET, "/trace/{name}/download", ROUTE_FRESH, api_trace_download),
 
-    {HTTP_POST, "/data/export", ROLE_BACKUP, ROUTE_FRESH, api_data_export},
+    {HTTP_POST, "/data/export", ROLE_BACKUP, ROUTE_FRESH | ROUTE_ACTION,
+     api_data_export},
     {HTTP_POST, "/data/export/verified", ROLE_BACKUP, 0,
      api_last_backup_record},
     READ("/data/export/verified", ROUTE_FRESH, api_last_backup_get),
