@@ -198,7 +198,6 @@ static void step(struct machine *m, int64_t step_ms)
     }
     if (step_ms != 0) {
         c->calendar.skew_ms += step_ms;
-        c->stepped_ms = m->at.stamp_ms;
         c->sweep = (struct clock_sweep){.step_ms = step_ms, .last = m->last_id};
     }
 }
@@ -229,14 +228,22 @@ static void remember_step(struct machine *m, int64_t step_ms)
 {
     struct machine_clock *c = &m->clock;
     const uint64_t now_ms = m->at.stamp_ms;
-    const bool continues = adjusts_last_change(m, step_ms) ||
-                           (m->at.level >= CLOCK_STEPS_LEVEL &&
-                            now_ms < c->stepped_ms + CLOCK_STEP_GAP_MS);
-    for (size_t i = CLOCK_STEPS_KEPT - 1; i > 0; i--) {
-        c->last_steps_ms[i] = continues ? c->last_steps_ms[i - 1] + step_ms : 0;
+    const bool adjusts = adjusts_last_change(m, step_ms);
+    const bool continues =
+        adjusts || (m->at.level >= CLOCK_STEPS_LEVEL &&
+                    now_ms < c->stepped_ms + CLOCK_STEP_GAP_MS);
+    /* The first step corrects what an older version left. No clock was set. */
+    if (c->observed) {
+        for (size_t i = CLOCK_STEPS_KEPT - 1; i > 0; i--) {
+            c->last_steps_ms[i] =
+                continues ? c->last_steps_ms[i - 1] + step_ms : 0;
+        }
+        c->last_steps_ms[0] = step_ms;
+        c->recent_ms = add_step(machine_clock_recent(c, now_ms), step_ms);
     }
-    c->last_steps_ms[0] = step_ms;
-    c->recent_ms = add_step(machine_clock_recent(c, now_ms), step_ms);
+    if (!adjusts) {
+        c->stepped_ms = now_ms;
+    }
 }
 
 static void observe(struct machine *m, const struct command_clock *seen)
@@ -250,16 +257,10 @@ static void observe(struct machine *m, const struct command_clock *seen)
         c->held_ms = step_ms;
         return;
     }
-    const uint64_t changed_ms = c->stepped_ms;
-    const bool adjusts = adjusts_last_change(m, step_ms);
-    /* The first step corrects what an older version left. No clock was set. */
-    if (c->observed && step_ms != 0) {
+    if (step_ms != 0) {
         remember_step(m, step_ms);
     }
     step(m, step_ms);
-    if (adjusts) {
-        c->stepped_ms = changed_ms;
-    }
     /* A cron schedule waits for its next date, but not for months. If the
      * clocks return, it continues where the calendar had been. */
     if (step_ms < -CALENDAR_JUMP_MAX_MS || step_ms > CALENDAR_JUMP_MAX_MS) {
@@ -274,6 +275,7 @@ static void confirm(struct machine *m)
     struct machine_clock *c = &m->clock;
     uint64_t outage_at_ms = c->held_outage_at_ms;
     step(m, c->held_ms);
+    c->stepped_ms = m->at.stamp_ms;
     c->recent_ms = 0;
     memset(c->last_steps_ms, 0, sizeof c->last_steps_ms);
     if (outage_at_ms != 0) {
