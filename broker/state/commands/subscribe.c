@@ -217,11 +217,9 @@ static size_t replay_step(struct machine *m, struct session *s, size_t max)
         step = 1; /* nobody knows their sizes: the first always fits */
     }
     rows_touch(m->rows, &sub->row);
-    m->in_replay = true;
     retained_scan(m->retained, filter_text(sub->filter), &r.replay->cursor,
                   step, m->at.stamp_ms, replay_item, &r);
     queue_hand_over_retained(m, s);
-    m->in_replay = false;
     r.cost += r.replay->cursor.looked / REPLAY_LOOKS;
     if (r.replay->cursor.done) {
         replay_free(r.replay);

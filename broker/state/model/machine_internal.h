@@ -163,7 +163,6 @@ struct machine {
     size_t sweep_budget;
     /* What the retained messages of its SUBSCRIBE may still cost. */
     size_t replay_budget;
-    bool in_replay; /* a slice of retained messages is being queued */
     /* How many receivers this entry may still serve on credit. Steps pay
      * from it for the queues and side lanes that they look at. */
     uint64_t receiver_budget;

@@ -303,7 +303,7 @@ struct group_entry *queue_job(const struct machine *m, const struct entry *e)
 }
 
 static void deliver(struct machine *m, const struct session *s,
-                    const struct entry *e, bool dup, bool begun)
+                    const struct entry *e, bool dup, bool begun, bool initial)
 {
     struct group_entry *job = queue_job(m, e);
     if (job != NULL) {
@@ -321,7 +321,7 @@ static void deliver(struct machine *m, const struct session *s,
         .dup = dup,
         .begun = begun,
         .retain = (e->flags & ENTRY_RETAIN) != 0,
-        .initial = m->in_replay,
+        .initial = initial,
         .message = e->body->message,
         .subscription_ids = e->tail,
         .subscription_id_count = e->id_count,
@@ -442,16 +442,17 @@ static void free_packet_ids(struct machine *m, const struct session *s)
 }
 
 static inline void hand_over_entry(struct machine *m, struct session *s,
-                                   const struct entry *e)
+                                   const struct entry *e, bool initial)
 {
     struct queue *q = &s->durable->queue;
     waiting_sub(q, e);
     inflight_add(q, e);
     q->handed = e->seq;
-    deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0, false);
+    deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0, false, initial);
 }
 
-void queue_hand_over(struct machine *m, struct session *s)
+/* For `initial`, see struct machine_delivery. */
+static void hand_over(struct machine *m, struct session *s, bool initial)
 {
     struct queue *q = &s->durable->queue;
     if (queue_stalled(m, s)) {
@@ -475,7 +476,7 @@ void queue_hand_over(struct machine *m, struct session *s)
             ring_renumber_waiting(q, m->rows);
             continue;
         }
-        hand_over_entry(m, s, e);
+        hand_over_entry(m, s, e, initial);
     }
     free_packet_ids(m, s);
     if (q->lane != NULL) {
@@ -484,19 +485,26 @@ void queue_hand_over(struct machine *m, struct session *s)
     session_review(m, s);
 }
 
+void queue_hand_over(struct machine *m, struct session *s)
+{
+    hand_over(m, s, false);
+}
+
 void queue_hand_over_retained(struct machine *m, struct session *s)
 {
     struct queue *q = &s->durable->queue;
     if (machine_level(m) < RETAINED_ORDER_LEVEL || !session_served(m, s)) {
         return;
     }
-    while (q->waiting > 0) {
+    if (q->waiting > 0) {
         session_touch(m, s);
+    }
+    while (q->waiting > 0) {
         const struct entry *e = next_waiting(q);
         if (exceeds_span(q)) {
             break;
         }
-        hand_over_entry(m, s, e);
+        hand_over_entry(m, s, e, true);
     }
 }
 
@@ -536,7 +544,7 @@ void queue_resume(struct machine *m, struct session *s, bool same_user)
         if ((e->flags & ENTRY_RECEIVED) != 0) {
             pubrel(m, s, seq);
         } else {
-            deliver(m, s, e, true, same_user);
+            deliver(m, s, e, true, same_user, false);
         }
     }
 }
@@ -671,7 +679,7 @@ bool queue_append(struct machine *m, struct session *s,
         break;
     case BACKLOG_TO_HEAD:
         queue_add(m, s, n);
-        queue_hand_over(m, s);
+        hand_over(m, s, n->replayed);
         backlog_note_idle(m, s);
         break;
     }
