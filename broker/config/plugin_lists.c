@@ -80,6 +80,14 @@ static const struct {
     {"webhook", "topic", check_topic},
 };
 
+bool config_plugin_has_template(const struct plugin_spec *spec,
+                                const char *rest)
+{
+    bool is_last_word = strpbrk(rest, " \t") == NULL;
+    return strcmp(spec->plugin, "auto-subscribe") == 0 ||
+           (strcmp(spec->plugin, "rewrite") == 0 && is_last_word);
+}
+
 static bool has_foreign_placeholder(const char *plugin, const char *value)
 {
     return (strcmp(plugin, "http") == 0 || strcmp(plugin, "jwt") == 0) &&

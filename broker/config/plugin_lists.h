@@ -1,12 +1,16 @@
-/* Warns of options of shipped plugins that are accepted but do not take effect
- * as written. Earlier versions started with them, so they are not errors. */
+/* What the configuration parser knows about the options of shipped plugins. */
 #ifndef BROKER_CONFIG_PLUGIN_LISTS_H
 #define BROKER_CONFIG_PLUGIN_LISTS_H
 
 #include "broker/config/parser.h"
 
-/* Checks the option that was added last. No warning quotes its value, which may
- * be a secret. */
+/* Is `rest`, the end of an option's value, in a topic that takes %c and %u? */
+bool config_plugin_has_template(const struct plugin_spec *spec,
+                                const char *rest);
+
+/* Warns if the option that was added last does not take effect as written.
+ * Earlier versions started with it, so it is not an error. No warning quotes
+ * the value, which may be a secret. */
 void config_check_plugin_option(struct config_parser *p,
                                 const struct plugin_spec *spec);
 

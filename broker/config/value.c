@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/units.h"
+#include "broker/config/plugin_lists.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -63,13 +64,8 @@ static bool is_in_topic_template(const struct config_parser *p,
                                  const char *text)
 {
     const struct config_option *o = config_option_find(p->option);
-    if (p->plugin == NULL || o->take != config_take_plugin_option) {
-        return false;
-    }
-    const char *plugin = p->plugin->spec.plugin;
-    bool is_last_word = strpbrk(text, " \t") == NULL;
-    return strcmp(plugin, "auto-subscribe") == 0 ||
-           (strcmp(plugin, "rewrite") == 0 && is_last_word);
+    return p->plugin != NULL && o->take == config_take_plugin_option &&
+           config_plugin_has_template(&p->plugin->spec, text);
 }
 
 /* Returns "%c" or "%u" if `text` starts with EMQX's form of it, or else NULL.
