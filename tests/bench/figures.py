@@ -50,16 +50,19 @@ def rounded(value, digits=2):
     return "{:,.0f}".format(value) if value >= 10 else "%g" % value
 
 
+def with_unit(value, *units):
+    """Each of the three units is a thousand times the one before."""
+    value = float("%.2g" % value)
+    power = (value >= 1e3) + (value >= 1e6)
+    return "%s %s" % (rounded(value / 1000 ** power), units[power])
+
+
 def duration(us):
-    us = float("%.2g" % us)
-    unit, factor = ("s", 1e6) if us >= 1e6 else ("ms", 1e3) if us >= 1e3 else ("µs", 1)
-    return "%s %s" % (rounded(us / factor), unit)
+    return with_unit(us, "µs", "ms", "s")
 
 
 def size(count):
-    count = float("%.2g" % count)
-    unit, factor = ("MB", 1e6) if count >= 1e6 else ("kB", 1e3) if count >= 1e3 else ("B", 1)
-    return "%s %s" % (rounded(count / factor), unit)
+    return with_unit(count, "B", "kB", "MB")
 
 
 def scaled(count, options):
