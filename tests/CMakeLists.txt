@@ -4,6 +4,7 @@
 find_library(CRITERION_LIBRARY criterion REQUIRED)
 # Version 3 has another API.
 pkg_check_modules(JWT REQUIRED IMPORTED_TARGET libjwt<3)
+find_program(PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
 
 # There are hundreds of test programs, and lld links them several times faster.
 include(CheckLinkerFlag)
@@ -105,6 +106,7 @@ function(unit_test file)
     add_test(NAME ${target}_current COMMAND ${target})
     set_tests_properties(${target}_current PROPERTIES ENVIRONMENT AVOCET_TEST_LEVEL=current)
     list(APPEND runs ${target}_current)
+    target_link_libraries(${target} PRIVATE log_recorder)
   endif()
   # Criterion reports a leak but exits with 0: the pattern catches it.
   set_tests_properties(${runs} PROPERTIES TIMEOUT 120 LABELS unit
@@ -115,6 +117,21 @@ function(unit_test file)
 endfunction()
 
 if(NOT SANITIZE MATCHES "thread")
+  # See broker/state/recorded/README.md.
+  add_library(log_recorder OBJECT broker/state/recorded/recorder.c)
+  target_link_libraries(log_recorder PRIVATE options)
+  foreach(name create destroy load apply level_raised node_up node_down)
+    target_link_options(log_recorder INTERFACE -Wl,--wrap=machine_${name})
+  endforeach()
+  add_executable(broker_state_recorded broker/state/recorded/player.c)
+  target_link_libraries(broker_state_recorded PRIVATE state)
+  if(NOT CMAKE_CROSSCOMPILING)
+    add_test(NAME broker_state_recorded COMMAND ${PYTHON3}
+      ${CMAKE_CURRENT_SOURCE_DIR}/broker/state/recorded/test_recorded.py)
+    set_tests_properties(broker_state_recorded PROPERTIES TIMEOUT 600 LABELS unit COST 50
+      ENVIRONMENT PLAYER=$<TARGET_FILE:broker_state_recorded>)
+  endif()
+
   file(GLOB_RECURSE unit_sources CONFIGURE_DEPENDS
     RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.c)
   foreach(file ${unit_sources})
@@ -177,7 +194,6 @@ function(process_tests folder out)
   list(TRANSFORM files REPLACE ".*/test_(.*)\\.py$" "\\1")
   set(${out} ${files} PARENT_SCOPE)
 endfunction()
-find_program(PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
 if(TARGET avocetd AND PYTHON3)
   # The longest file runs in parts.
   foreach(part 1 2 3)
