@@ -60,6 +60,29 @@ class SkippedTest(ControlCase):
         worker.close()
         self.wait_for(dead_letters_stored=2, unfinished=28)
 
+    def test_the_pause_shortens_only_the_first_batch_of_a_qos_2_consumer_with_a_timer(self):
+        self.declare()
+        self.call(200, "POST", "/publish/bulk",
+                  [{"topic": self.topic, "payload": "job", "qos": 2}] * 300)
+        writer = mqtt.Client(self.node.mqtt, "writer")
+        self.addCleanup(writer.close)
+        writer.subscribe(self.group, 2, wait=False)
+
+        def flush_after(seconds):
+            batch = []
+            end = time.monotonic() + seconds
+            while time.monotonic() < end:
+                packet = writer.receive(0.05)
+                if packet and packet.kind == mqtt.PUBLISH:
+                    writer.ack(mqtt.PUBREC, packet.id)
+                elif packet and packet.kind == mqtt.PUBREL:
+                    batch.append(mqtt.packet(mqtt.PUBCOMP, 0, packet.id.to_bytes(2, "big")))
+            writer.send(b"".join(batch))
+            return len(batch)
+
+        flush_after(2.5)
+        wait_until(lambda: flush_after(0.5) > 2, PATIENCE_S, "a larger batch")
+
 
 class ResendTest(ControlCase):
     options = ("resend_interval 1",)

@@ -228,6 +228,20 @@ static uint32_t silence_ceiling(const struct job_window *w, uint64_t now_ms,
                                           : JOB_WINDOW_CONCURRENT;
 }
 
+/* Raises the cap for fragile jobs as the silence would have without the pause.
+ * This sends no job until the consumer has shown that it runs several at once.
+ * Otherwise one that flushes on a timer would keep a window of 2 for ever. */
+static void raise_fragile_cap(struct job_window *w, uint32_t silence_ms)
+{
+    uint32_t max = w->client == JOB_CLIENT_UNKNOWN ? JOB_WINDOW_CONCURRENT
+                                                   : JOB_WINDOW_UNREAD;
+    uint32_t doublings = lesser(silence_ms / JOB_WINDOW_SILENCE_MS, max);
+    uint32_t cap = lesser((uint64_t)JOB_WINDOW_SERIAL << doublings, max);
+    if (w->fragile_window < cap) {
+        w->fragile_window = (uint16_t)cap;
+    }
+}
+
 bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
                      uint64_t due_ms)
 {
@@ -236,6 +250,9 @@ bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight,
     uint32_t ceiling =
         lesser(silence_ceiling(w, now_ms, due_ms), w->control.max);
     uint32_t silence_ms = (uint32_t)now_ms - w->silent_ms;
+    if (in_flight >= limit && ceiling == JOB_WINDOW_SERIAL) {
+        raise_fragile_cap(w, silence_ms);
+    }
     if (in_flight < limit || limit >= ceiling ||
         silence_ms < JOB_WINDOW_SILENCE_MS ||
         silence_ms / SILENCE_FACTOR < w->longest_ms) {
