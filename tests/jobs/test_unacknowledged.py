@@ -25,7 +25,7 @@ class SkippedTest(ControlCase):
         alarm, = wait_until(lambda: [row for row in self.get("/alarms")["data"]
                                      if row["name"] == "subscriber_stalled/skipper"],
                             PATIENCE_S, "the alarm")
-        self.assertRegex(alarm["remedy"], r"\$share/.*durable=true.*resend_interval")
+        self.assertRegex(alarm["remedy"], r"\$share/.*durable=true.*resend_interval.*reconnect")
         self.assertNotIn("$queue", alarm["remedy"])
 
     def test_a_persistent_subscriber_gets_all(self):
@@ -97,6 +97,24 @@ class ResendTest(ControlCase):
         self.assertEqual([(m.id, m.payload, m.dup) for m in again],
                          [(m.id, m.payload, True) for m in ignored])
         wait_until(lambda: client.message().payload == b"24", PATIENCE_S, "the last message")
+
+    def test_messages_that_always_fail_do_not_stop_a_resumed_session(self):
+        self.group = self.topic
+        client = self.member("failing", clean=False)
+        self.publish(150)
+
+        def receive_up_to(payload):
+            deadline = time.monotonic() + PATIENCE_S
+            while (message := client.message(ack=False)).payload != payload:
+                self.assertLess(time.monotonic(), deadline, "only failed messages arrive")
+                if int(message.payload) % 5 != 0:
+                    client.ack(mqtt.PUBACK, message.id)
+
+        receive_up_to(b"149")
+        client.disconnect()
+        client = self.member("failing", clean=False)
+        self.call(200, "POST", "/publish", {"topic": self.topic, "payload": "new", "qos": 1})
+        receive_up_to(b"new")
 
 
 if __name__ == "__main__":

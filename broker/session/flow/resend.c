@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
+#include "broker/session/flow/job_report.h"
 #include "broker/session/flow/window.h"
 
 #include <assert.h>
@@ -14,6 +15,7 @@ struct kept_message {
     uint64_t since_ms;       /* no later message is due before this one */
     uint16_t id;
     bool retain;
+    bool resumed; /* an earlier connection has left it unacknowledged too */
 };
 
 /* Exists only while it has a message. */
@@ -49,7 +51,8 @@ void resend_keep(struct session *s, struct message *m, const struct delivery *d)
     *k = (struct kept_message){.message = message_ref(m),
                                .since_ms = s->host->now_ms,
                                .id = d->id,
-                               .retain = d->retain};
+                               .retain = d->retain,
+                               .resumed = s->durable && d->dup};
     list_push_back(&r->kept, &k->link);
     (void)u64map_put(&r->by_id, k->id, k);
     ledger_add(&s->host->pool.ledger, sizeof(*k));
@@ -69,6 +72,22 @@ static void send_again(struct session *s, const struct kept_message *k)
     }
 }
 
+/* The messages that an earlier connection has skipped arrive together. If they
+ * fail again, they fill the window, and no later message can pass them. */
+static void skip_resumed(struct session *s, const struct kept_message *k)
+{
+    struct receiver *r = s->receiver;
+    struct inflight_entry *e = send_chain_entry(&r->outgoing, k->id);
+    if (!k->resumed || !e->awaited || !s->window_adapts ||
+        r->order.skipped_count == SEND_ORDER_SKIPPED_MAX) {
+        return;
+    }
+    send_order_remove(&r->order, &r->outgoing, e, false);
+    send_order_skip(&r->order, &r->outgoing, e, s->host->now_ms);
+    window_update(s);
+    job_report_session_pace(s);
+}
+
 static void send_due(struct resender *r)
 {
     struct session *s = r->session;
@@ -82,13 +101,18 @@ static void send_due(struct resender *r)
         s->out->bytes > (size_t)OUTBOX_WRITE_AT) {
         return;
     }
+    uint16_t window = s->window;
     struct kept_message *k = kept_of(r->kept.next);
     while (now_ms >= k->since_ms + interval_ms && window_has_output_room(s)) {
         send_again(s, k);
+        skip_resumed(s, k);
         k->since_ms = now_ms;
         list_remove(&k->link);
         list_push_back(&r->kept, &k->link);
         k = kept_of(r->kept.next);
+    }
+    if (s->window > window) {
+        window_pump(s);
     }
 }
 

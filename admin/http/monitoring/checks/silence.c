@@ -71,7 +71,8 @@ static void check_subscriber(struct scan *scan, struct session *s)
                       "$share/GROUP/FILTER, and give that group durable=true "
                       "ack_timeout_s=60");
     if (info.version != MQTT_5_0) {
-        finding_advise(f, "or set resend_interval on its listener");
+        finding_advise(f, "or, for QoS 1, set resend_interval on its listener, "
+                          "and then let it reconnect");
     }
     /* A clean session would lose them, and skipped ones would fill the window
      * of the next connection. */
