@@ -153,6 +153,12 @@
 
 /* The state has format 7, whose rows may have the fields of this level. */
 #define STATE_FORMAT_7_LEVEL 6U
+/* The answer to a duplicate schedule has the state of its time-out. */
+#define SCHEDULE_STATE_LEVEL 6U
+/* A consumer can return a job that it has not started, without an attempt. */
+#define JOB_RELEASE_LEVEL 6U
+/* The automatic max_dedup_keys grows with the nodes' memory. */
+#define DEDUP_MEMORY_LEVEL 6U
 /* The policy `durable` makes a $share group behave as a $queue does. */
 #define DURABLE_POLICY_LEVEL 6U
 /* A queue without consumers grows while it is small, and one that has missed

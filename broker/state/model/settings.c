@@ -108,7 +108,8 @@ static uint64_t limit_or(const struct machine *m, const char *name,
 }
 
 /* By default the keys take at most a third of what the queues' heads get, so
- * that they fit on a small node. */
+ * that they fit on a small node. On a large one, they may take half of what
+ * the ended names get, so that the limit does not cap the rate of orders. */
 static uint64_t dedup_limit(const struct machine *m)
 {
     uint64_t max = limit(m, "dedup_max");
@@ -116,7 +117,12 @@ static uint64_t dedup_limit(const struct machine *m)
         return max < DEDUP_KEYS_MAX ? max : DEDUP_KEYS_MAX;
     }
     max = limit(m, "queue_memory_auto") / 3 / DEDUP_KEY_BYTES;
-    return max < DEDUP_KEYS_DEFAULT ? max : DEDUP_KEYS_DEFAULT;
+    max = max < DEDUP_KEYS_DEFAULT ? max : DEDUP_KEYS_DEFAULT;
+    uint64_t large = limit(m, ENDED_MEMORY_SETTING) / 2 / DEDUP_KEY_BYTES;
+    if (m->level < DEDUP_MEMORY_LEVEL || large <= DEDUP_KEYS_DEFAULT) {
+        return max;
+    }
+    return large < DEDUP_KEYS_MAX ? large : DEDUP_KEYS_MAX;
 }
 
 uint64_t settings_disk_auto(const struct machine *m)
@@ -151,6 +157,7 @@ static unsigned tenant_share(const struct machine *m)
 void settings_review_quotas(struct machine *m)
 {
     struct quotas *q = m->quotas;
+    m->limits.dedup_max = dedup_limit(m); /* it depends on the level */
     q->share = tenant_share(m);
     q->shared_until_ms = limit(m, QUOTA_SHARED_SETTING);
     q->has_lone_login =
@@ -181,7 +188,6 @@ static void limits_review(struct machine *m)
         .queue_disk_scale = limit(m, "queue_disk_scale"),
         .backlog_bytes_max = limit(m, "backlog_bytes_max"),
         .queue_head_max = limit(m, "queue_head_max"),
-        .dedup_max = dedup_limit(m),
         .no_delayed_history = bytes_equal_str(
             machine_setting(m, bytes_str(HISTORY_SETTING)), "false"),
     };

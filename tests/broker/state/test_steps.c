@@ -4,6 +4,7 @@
 
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fanout.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/salvage/salvage.h"
@@ -167,6 +168,18 @@ Test(steps, the_limit_refuses_new_keys_and_forgets_none)
     expect_duplicate(STEP(.key = 1));
     pass_ms(10100);
     expect_accepted(STEP(.key = 3));
+}
+
+Test(steps, the_default_limit_grows_on_large_nodes)
+{
+    set_limit("queue_memory_auto", "268435456");
+    set_limit(ENDED_MEMORY_SETTING, "100000000");
+    cr_assert_eq(fixture_backlog(f).dedup_max, DEDUP_KEYS_DEFAULT);
+    set_limit(ENDED_MEMORY_SETTING, "800000000");
+    cr_assert_eq(fixture_backlog(f).dedup_max,
+                 machine_level(f->m[0]) >= DEDUP_MEMORY_LEVEL
+                     ? 10000000
+                     : DEDUP_KEYS_DEFAULT);
 }
 
 Test(steps, the_default_limit_follows_the_smallest_node)
