@@ -75,6 +75,12 @@ static enum step_refusal parse_property(struct job_request *out,
         }
         failure->action = JOB_RETRY_AFTER;
         failure->delay_ms = (uint32_t)value;
+    } else if (bytes_equal_str(p->value, "job-started") &&
+               bytes_equal_str(p->pair, "false")) {
+        if (failure->action != JOB_RETRY) {
+            return STEP_BAD_DELAY;
+        }
+        failure->action = JOB_RELEASE;
     } else if (typo_matches(p->value, "job-delay-ms") ||
                bytes_equal_str(p->value, "job-delay") ||
                bytes_equal_str(p->value, "delay")) {

@@ -2,7 +2,8 @@
  *
  *   CONNECT            job-requests
  *   SUBSCRIBE          job-properties, job-concurrency, job-token
- *   $job/retry/JOB-ID  job-attempt, job-delay-ms; the payload is the error
+ *   $job/retry/JOB-ID  job-attempt, and job-delay-ms or job-started=false; the
+ *                      payload is the error
  *   $job/fail/JOB-ID   job-attempt; the payload is the error
  *
  * Property lists must have been validated. Pure. */

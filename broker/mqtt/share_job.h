@@ -66,6 +66,7 @@ enum job_action {
     JOB_RETRY,       /* after the policy's back-off */
     JOB_RETRY_AFTER, /* after delay_ms */
     JOB_FAIL,
+    JOB_RELEASE, /* it was not started; needs JOB_RELEASE_LEVEL */
 };
 /* A consumer's report that it could not do a job; see job_request.h. */
 struct job_failure {

@@ -117,6 +117,10 @@ static void propose(struct publishing *w, const struct held_job *job,
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
     uint8_t error[JOB_TRACE_MAX];
+    if (failure.action == JOB_RELEASE &&
+        (s->host->level < JOB_RELEASE_LEVEL || job->qos == 2)) {
+        failure.action = JOB_RETRY;
+    }
     failure.error = s->host->level >= JOB_TRACE_LEVEL
                         ? job_trace_clean(error, p->payload)
                         : job_error_line(error, p->payload);

@@ -64,10 +64,10 @@ static bool read_bool(struct reader *r)
 static void read_failure(struct reader *r, struct job_failure *out)
 {
     uint8_t action = reader_u8(r);
-    out->action = action <= JOB_FAIL ? (enum job_action)action : JOB_FAIL;
+    out->action = action <= JOB_RELEASE ? (enum job_action)action : JOB_FAIL;
     out->delay_ms = read_u32(r);
     out->error = reader_blob(r);
-    r->failed |= action > JOB_FAIL || out->delay_ms > JOB_DELAY_MAX_MS ||
+    r->failed |= action > JOB_RELEASE || out->delay_ms > JOB_DELAY_MAX_MS ||
                  out->error.len > JOB_TRACE_MAX || !utf8_valid(out->error);
 }
 

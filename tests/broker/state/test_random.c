@@ -288,7 +288,7 @@ static void do_report(void)
     for (uint32_t i = 0; i < count; i++) {
         const struct command_report report = {
             .kind = (enum report_kind)below(REPORT_EXTENDED + 1),
-            .failure = {(enum job_action)below(JOB_FAIL + 1),
+            .failure = {(enum job_action)below(JOB_RELEASE + 1),
                         (uint32_t)below(4) * 700, bytes_of("why", below(4))},
             .session = job->session,
             .conn = job->conn,

@@ -369,8 +369,15 @@ void groups_fail(struct groups *gs, struct group_entry *e,
     struct group_member *m = e->member;
     uint32_t max = groups_max_deliveries(e->group);
     rows_touch(gs->rows, &e->row);
-    groups_set_error(gs, e, failure->error);
     bool is_qos2 = may_return(gs, e, GROUP_CAUSE_FAILED) == GROUP_RETURN_NOT;
+    if (failure->action == JOB_RELEASE && gs->level >= JOB_RELEASE_LEVEL &&
+        !is_qos2) {
+        groups_entry_ungive(e);
+        entry_return(gs, e, m->session, GROUP_CAUSE_UNSENT, NULL);
+        groups_member_review(m);
+        return;
+    }
+    groups_set_error(gs, e, failure->error);
     if (is_qos2) {
         gs->events.detach(gs->events.ctx, e);
     }
