@@ -36,15 +36,15 @@ static void remove_line_breaks(struct buf *text)
     text->len = kept;
 }
 
-static void print_state(const struct control *c, const json_t *refusal)
+static void print_state(const struct control *c, const json_t *answer,
+                        const char *field)
 {
     struct buf state = {0};
-    format_field(&state, "timeout_state",
-                 json_object_get(refusal, "timeout_state"));
+    format_field(&state, field, json_object_get(answer, field));
     if (c->json) {
-        control_print_json(refusal);
+        control_print_json(answer);
     } else {
-        printf("timeout_state: %.*s\n", (int)state.len, (char *)state.data);
+        printf("%s: %.*s\n", field, (int)state.len, (char *)state.data);
     }
     buf_close(&state);
 }
@@ -61,13 +61,16 @@ static int publish(const struct control *c, json_t *message)
         if (json_is_true(json_object_get(r.body, "timeout_pending"))) {
             puts("timeout_pending: the name was set again, and stays pending");
         }
+        if (json_object_get(r.body, "schedule_state") != NULL) {
+            print_state(c, r.body, "schedule_state");
+        }
     } else if (rc == DONE && r.status == 202) {
         puts("published: no matching subscribers");
     } else if (rc == DONE) {
         printf("published: %s\n",
                json_string_value(json_object_get(r.body, "id")));
     } else if (rc == FAILED && r.status == 409 && c->delayed_cancel != NULL) {
-        print_state(c, r.body);
+        print_state(c, r.body, "timeout_state");
         rc = NOT_PENDING;
     }
     api_reply_close(&r);

@@ -6,6 +6,8 @@
 
 #define TIMEOUT_STATE_PROPERTY   "timeout-state"
 #define TIMEOUT_PENDING_PROPERTY "timeout-pending"
+/* Replaces timeout-state in the answer to a duplicate schedule, a success. */
+#define SCHEDULE_STATE_PROPERTY "schedule-state"
 
 /* The values 1 to 3 are stored. */
 enum timeout_state {
@@ -17,12 +19,14 @@ enum timeout_state {
     /* A duplicate payment has left its name's next time-out pending. This has a
      * property of its own, because clients take any state for a refusal. */
     TIMEOUT_PENDING,
+    TIMEOUT_SCHEDULED, /* the time-out of a duplicate schedule is pending */
 };
 
 static inline const char *timeout_state_name(enum timeout_state state)
 {
     static const char *const names[] = {"unknown", "settled", "cancelled",
-                                        "fired",   "unknown", "pending"};
+                                        "fired",   "unknown", "pending",
+                                        "pending"};
     return names[state];
 }
 

@@ -157,6 +157,29 @@ class NamesTest(NamesCase):
                        for line in (f"listener {port} 127.0.0.1", f"mount_point {mount}/")]
         super().setUpClass()
 
+    def test_a_duplicate_schedule_has_the_state_of_its_time_out(self):
+        client = self.connect()
+        for state in "pending", "settled", "cancelled", "fired":
+            name, delay = self.order + state, 0 if state == "fired" else 900
+            topic = f"$delayed/{delay};id={name};once/{self.topic}"
+            self.assertNotIn("schedule_state", self.put(name, delay_s=delay, dedup_id=name))
+            self.assert_done(step(client, topic, dedup_id=name))
+            if state == "settled":
+                self.pay(200, name)
+                step(client, self.topic, dedup_id="card", delayed_cancel=name)
+            elif state == "cancelled":
+                self.call(204, "DELETE", NAMES + name)
+                step(client, f"$delayed/0;id={name}/{self.topic}", "")
+            expected = {"duplicate": True, "schedule_state": state}
+            for key in [name] if state == "pending" else [name, "another"]:
+                self.assertEqual(step(client, topic, dedup_id=key).body[4:],
+                                 DUPLICATE + pairs(schedule_state=state))
+                self.assertEqual(self.put(name, delay_s=delay, once=True, dedup_id=key),
+                                 expected | {"name": name})
+                message = {"topic": topic, "payload": "close", "dedup_id": key}
+                self.assertEqual(self.call(200, "POST", "/publish", message).body, expected)
+        self.assertIn("schedule_state: fired", self.control("publish", topic, "close"))
+
     def test_every_end_is_reported(self):
         self.put("now", delay_s=0)
         self.put("soon", delay_s="50ms")

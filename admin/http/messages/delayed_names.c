@@ -203,6 +203,7 @@ static void scheduled(struct request *q, struct job *j)
         int http = 0;
         json_t *answer = api_step_answer((enum step_refusal)s->refusal, &http);
         if (s->duplicate) {
+            api_step_put_state(answer, (enum timeout_state)s->timeout_state);
             json_object_set_new(answer, "name",
                                 json_bytes(request_parameter(q, 0)));
         } else if (http == 503) {

@@ -103,7 +103,9 @@ void api_step_put_state(json_t *answer, enum timeout_state state)
     if (state == TIMEOUT_PENDING) {
         json_object_set_new(answer, "timeout_pending", json_true());
     } else if (state != TIMEOUT_NONE) {
-        json_object_set_new(answer, "timeout_state",
+        bool duplicate = json_is_true(json_object_get(answer, "duplicate"));
+        json_object_set_new(answer,
+                            duplicate ? "schedule_state" : "timeout_state",
                             json_string(timeout_state_name(state)));
     }
 }

@@ -28,7 +28,8 @@ const char *api_step_check(const struct api_step *step, struct bytes topic,
 /* The response and its status for a refusal, or with STEP_OK for a duplicate.
  */
 json_t *api_step_answer(enum step_refusal refusal, int *http);
-/* Adds timeout_state or timeout_pending to a response, unless TIMEOUT_NONE. */
+/* Adds timeout_state or timeout_pending to a response, unless TIMEOUT_NONE.
+ * One that has `duplicate` gets schedule_state instead of timeout_state. */
 void api_step_put_state(json_t *answer, enum timeout_state state);
 /* Corrects `answer`, which is failed_to_dispatch, if `body` has a message with
  * delayed_cancel. To such a caller, that answer's reason code would mean that

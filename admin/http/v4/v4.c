@@ -192,9 +192,11 @@ static bool was_accepted(const json_t *result)
 
 static json_t *accepted_json(const json_t *result)
 {
-    return json_pack("{s:i,s:O*,s:O*}", "code", CODE_OK, "duplicate",
+    return json_pack("{s:i,s:O*,s:O*,s:O*}", "code", CODE_OK, "duplicate",
                      json_object_get(result, "duplicate"), "timeout_pending",
-                     json_object_get(result, "timeout_pending"));
+                     json_object_get(result, "timeout_pending"),
+                     "schedule_state",
+                     json_object_get(result, "schedule_state"));
 }
 
 static json_t *publish_json(const struct request *q, int status,

@@ -126,7 +126,9 @@ static void send_annotated(struct session *s, const struct ack_slot *a)
     if (state == TIMEOUT_PENDING) {
         put_pair(&properties, TIMEOUT_PENDING_PROPERTY, "true");
     } else if (state != TIMEOUT_NONE) {
-        put_pair(&properties, TIMEOUT_STATE_PROPERTY,
+        put_pair(&properties,
+                 a->duplicate ? SCHEDULE_STATE_PROPERTY
+                              : TIMEOUT_STATE_PROPERTY,
                  timeout_state_name(state));
     }
     if (a->type == PACKET_PUBREC) {

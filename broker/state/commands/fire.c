@@ -19,6 +19,7 @@
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
 #include "broker/state/stalls/observer.h"
+#include "broker/state/timeouts/repeats.h"
 #include "broker/state/timeouts/timeout_names.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
@@ -281,6 +282,8 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
                                                m->at.stamp_ms)) {
         machine_counted(m, COUNTER_DEDUP_DUPLICATES);
         result->duplicate = true;
+        result->timeout_state =
+            (uint8_t)timeout_repeat_note(m, p, m->at.stamp_ms);
         result->id = old.id;
         return true;
     }

@@ -10,7 +10,8 @@
 
 #define TIMEOUT_REPEAT_KEEP_MS UNITS_DAY_MS
 
-/* Call for each duplicate. Returns the state for its answer: TIMEOUT_PENDING or
+/* Call for each duplicate. Returns the state for its answer: TIMEOUT_PENDING
+ * for such a payment, the state of a named schedule's time-out, or
  * TIMEOUT_NONE. `now_ms` is cluster time. */
 enum timeout_state timeout_repeat_note(struct machine *m,
                                        const struct command_publish *p,

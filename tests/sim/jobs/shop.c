@@ -91,7 +91,11 @@ static bool schedule_is_right(const struct shop *shop, struct shop_order *o,
                               const struct machine_result *result)
 {
     if (result->duplicate) {
-        return o->scheduled &&
+        uint8_t state = result->timeout_state; /* none below its level */
+        bool state_is_right = state == TIMEOUT_NONE || state == o->end ||
+                              (is_pending(o) && (state == TIMEOUT_SCHEDULED ||
+                                                 state == TIMEOUT_FIRED));
+        return o->scheduled && state_is_right &&
                (!is_pending(o) || command_step_has_key(&p->step) ||
                 shop->fires > o->fires_before);
     }
