@@ -1,19 +1,17 @@
 import { randomUUID } from 'node:crypto';
-import { setMaxListeners } from 'node:events';
 import type { ConnectionOptions } from 'node:tls';
 import type { IClientOptions } from 'mqtt';
-import {
-  type Answer, Code, Connection, lacksQuorum, type Message, refusal, sizeOf,
-} from './connection';
-import { NoGroupError, UnavailableError, UnknownOutcomeError } from './errors';
+import { type Answer, Code } from './connection';
+import { Consumer } from './consumer';
+import { AvocetError, UnavailableError } from './errors';
 import type { Handler, Hook } from './job';
-import { type Credentials, Link, type Settings } from './link';
+import type { Credentials, Settings } from './link';
+import { Publisher } from './publisher';
 import {
   checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkTopic, type Codec,
   type Duration, integer, milliseconds, type Properties, text, toPayload,
 } from './values';
-import { Waiters } from './waiting';
-import { Worker, type WorkOptions } from './worker';
+import type { Worker, WorkOptions } from './worker';
 
 export interface ConnectOptions extends Codec {
   username?: string;
@@ -29,7 +27,9 @@ export interface ConnectOptions extends Codec {
   keepAlive?: Duration;
   /** Bounds the unanswered calls. Each counts as its message and 1 KiB. Default: 64 MiB. */
   maxPendingBytes?: number;
-  /** Gets failed jobs and lost connections. Default: prints them to standard error. */
+  /** connect() resolves at once, and the client tries until it is closed. Default: false. */
+  background?: boolean;
+  /** Gets failed jobs, lost connections and warnings. Default: prints them to standard error. */
   onError?: (error: Error) => void;
 }
 
@@ -61,23 +61,26 @@ export interface ScheduleOptions extends MessageOptions {
 /** 'duplicate' is a success too: an earlier call, or an earlier try of this one, took effect. */
 export type Outcome = 'accepted' | 'duplicate';
 export type TimeoutState = 'fired' | 'cancelled' | 'settled' | 'unknown';
+export type ScheduleState = 'pending' | TimeoutState;
 
 const MESSAGE_OPTIONS = ['properties', 'dedupId', 'key'] as const;
-const OVERHEAD_BYTES = 1024;
 const DELAY_MAX_MS = 3650 * 86_400_000;
 const UNIX_TIME_MIN = 42_949_670; // the broker reads a smaller number as a delay
 
 const outcomeOf = (answer: Answer) => answer.properties.duplicate ? 'duplicate' : 'accepted';
 const stateOf = (answer: Answer) => answer.properties['timeout-state'] as TimeoutState | undefined;
-const lacksGroup = ({ code, reason }: Answer) => code === Code.NoMatch ||
-  (code === Code.TopicInvalid && reason.startsWith('job-required: no group'));
+const scheduleStateOf = ({ properties }: Answer) =>
+  (properties.duplicate ? properties['schedule-state'] ?? 'unknown' : 'pending') as ScheduleState;
 
 function propertiesOf({ properties, dedupId, key }: MessageOptions): Record<string, string> {
   if (dedupId !== undefined && key !== undefined) {
     throw new TypeError("key is another name for dedupId; put a group's key into properties");
   }
-  const id = text(key === undefined ? 'dedupId' : 'key', dedupId ?? key ?? randomUUID(), 128);
-  return { ...checkProperties(properties), 'dedup-id': id };
+  const id = dedupId ?? key ?? null;
+  const all = checkProperties(properties);
+  all['dedup-id'] =
+    id === null ? randomUUID() : text(key === undefined ? 'dedupId' : 'key', id, 128);
+  return all;
 }
 
 function dueTime({ delay, at, cron, timezone }: ScheduleOptions): string {
@@ -105,9 +108,9 @@ export async function connect(
   urls: string | readonly string[], options: ConnectOptions = {},
 ): Promise<Client> {
   checkOptions(options, 'username', 'password', 'credentials', 'tls', 'timeout', 'keepAlive',
-    'maxPendingBytes', 'onError', 'around', 'encode', 'decode');
+    'maxPendingBytes', 'onError', 'around', 'encode', 'decode', 'background');
   const { username, password, credentials, around, tls } = options;
-  const { timeout = '30s', keepAlive = '30s' } = options;
+  const { timeout = '30s', keepAlive = '30s', background = false } = options;
   const { maxPendingBytes = 64 << 20, onError = console.error } = options;
   if (!urls?.length) throw new TypeError('connect() needs at least one URL');
   integer('maxPendingBytes', maxPendingBytes, 1, Number.MAX_SAFE_INTEGER);
@@ -123,26 +126,21 @@ export async function connect(
   if (credentials && (username || password || settings.urls.some((url) => url.username))) {
     throw new TypeError('give either credentials or a username, not both');
   }
-  const link = new Link(settings, (url, mqtt) => new Connection(url, mqtt));
-  await link.started;
-  return new Client(settings, link, maxPendingBytes);
+  const publisher = new Publisher(settings, maxPendingBytes, background);
+  if (!background) await publisher.started;
+  return new Client(settings, publisher);
 }
 
 export class Client {
   readonly #settings: Settings;
-  readonly #link: Link<Connection>;
-  readonly #maxPendingBytes: number;
-  readonly #workers = new Set<Worker>();
-  readonly #idle = new Waiters();
-  #pendingBytes = 0;
+  readonly #publisher: Publisher;
+  readonly #workers = new Set<Consumer>();
   #closing?: Promise<void>;
-  #closed = false;
 
   /** @internal */
-  constructor(settings: Settings, link: Link<Connection>, maxPendingBytes: number) {
+  constructor(settings: Settings, publisher: Publisher) {
     this.#settings = settings;
-    this.#link = link;
-    this.#maxPendingBytes = maxPendingBytes;
+    this.#publisher = publisher;
   }
 
   /** Stores a job in every group whose filter matches the topic, now or after `delay`. */
@@ -151,26 +149,46 @@ export class Client {
     const delayMs = milliseconds('delay', options.delay ?? 0, 0, DELAY_MAX_MS);
     const prefix = delayMs > 0 ? `$delayed/${delayMs}ms/` : '';
     const payload = toPayload(data, this.#settings.codec);
-    const answer = await this.#call(prefix + checkTopic(topic), payload,
-      { ...propertiesOf(options), ...!prefix && { 'job-required': 'true' } });
+    const properties = propertiesOf(options);
+    if (!prefix) properties['job-required'] = 'true';
+    const answer = await this.#call(prefix + checkTopic(topic), payload, properties);
     return options.dedupId ?? options.key ? outcomeOf(answer) : 'accepted';
   }
 
-  /** Sets a time-out, or replaces a pending one. A name that has ended gives 'duplicate'. */
+  /**
+   * Sets a time-out, or replaces a pending one. A name that has ended gives 'duplicate', and a
+   * warning through `onError`.
+   */
   async schedule(
     name: string, topic: string, data: unknown, options: ScheduleOptions,
   ): Promise<Outcome> {
+    const answer = await this.#schedule(name, topic, data, options);
+    const state = scheduleStateOf(answer);
+    if (state !== 'pending' && state !== 'unknown') {
+      this.#settings.report(new AvocetError(`the time-out ${name} was not set, because it has ` +
+        `already ended (${state}); use a new name or reuse, or check with trySchedule()`));
+    }
+    return outcomeOf(answer);
+  }
+
+  /** Like schedule(), but returns 'pending' if the time-out is set, or else how it has ended. */
+  async trySchedule(
+    name: string, topic: string, data: unknown, options: ScheduleOptions,
+  ): Promise<ScheduleState> {
+    return scheduleStateOf(await this.#schedule(name, topic, data, options));
+  }
+
+  #schedule(name: string, topic: string, data: unknown, options: ScheduleOptions): Promise<Answer> {
     checkOptions(options ??= {}, 'delay', 'at', 'cron', 'timezone', 'reuse', ...MESSAGE_OPTIONS);
     const { cron, timezone, reuse } = options;
     const once = reuse || cron ? '' : ';once';
     const prefix = `$delayed/${dueTime(options)};id=${checkName(name)}${once}`;
     const payload = toPayload(data, this.#settings.codec);
     if (payload.length === 0) throw new TypeError('the payload of a time-out must not be empty');
-    return outcomeOf(await this.#call(`${prefix}/${checkTopic(topic)}`, payload, {
-      ...propertiesOf(options),
-      ...cron !== undefined && { 'delayed-cron': text('cron', cron, 512) },
-      ...timezone !== undefined && { 'delayed-timezone': text('timezone', timezone, 512) },
-    }));
+    const properties = propertiesOf(options);
+    if (cron !== undefined) properties['delayed-cron'] = text('cron', cron, 512);
+    if (timezone !== undefined) properties['delayed-timezone'] = text('timezone', timezone, 512);
+    return this.#call(`${prefix}/${checkTopic(topic)}`, payload, properties);
   }
 
   /**
@@ -185,8 +203,10 @@ export class Client {
       throw new TypeError("settle() needs dedupId, the payment's idempotency key");
     }
     checkOptions(options, ...MESSAGE_OPTIONS);
-    const answer = await this.#call(checkTopic(topic), toPayload(data, this.#settings.codec),
-      { ...propertiesOf(options), 'delayed-cancel': checkName(name) });
+    const properties = propertiesOf(options);
+    properties['delayed-cancel'] = checkName(name);
+    const payload = toPayload(data, this.#settings.codec);
+    const answer = await this.#call(checkTopic(topic), payload, properties);
     return stateOf(answer) ?? outcomeOf(answer);
   }
 
@@ -205,16 +225,20 @@ export class Client {
   async work<T = unknown>(
     filter: string | readonly string[], handler: Handler<T>, options: WorkOptions = {},
   ): Promise<void> {
-    if (this.#closing) throw new UnavailableError('the client is closed');
-    const worker = new Worker(this.#settings, filter, handler as Handler, options);
-    this.#workers.add(worker);
+    const worker = this.#startWorker(filter, handler as Handler, options, false);
     try {
-      await worker.started;
+      await worker.ready();
     } catch (error) {
-      await worker.close();
-      this.#workers.delete(worker);
+      await worker.stop();
       throw error;
     }
+  }
+
+  /** Like work(), but returns the worker at once. It tries to connect until it is stopped. */
+  worker<T = unknown>(
+    filter: string | readonly string[], handler: Handler<T>, options: WorkOptions = {},
+  ): Worker {
+    return this.#startWorker(filter, handler as Handler, options, true);
   }
 
   /** Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait. */
@@ -225,56 +249,20 @@ export class Client {
 
   async #close(): Promise<void> {
     await Promise.all([...this.#workers].map((worker) => worker.close()));
-    this.#closed = true;
-    while (this.#pendingBytes > 0) await this.#idle.wait();
-    await this.#link.close();
+    await this.#publisher.close();
   }
 
-  async #call(topic: string, payload: Buffer, properties: Record<string, string>): Promise<Answer> {
-    const message = { topic, payload, properties };
-    const bytes = sizeOf(message) + OVERHEAD_BYTES;
-    if (this.#closed) throw new UnavailableError('the client is closed');
-    if (this.#pendingBytes + bytes > this.#maxPendingBytes) {
-      throw new UnavailableError(`pending calls exceed maxPendingBytes (${this.#maxPendingBytes})`);
-    }
-    const deadline = new AbortController();
-    setMaxListeners(Infinity, deadline.signal); // one for each try
-    const timer = setTimeout(() => deadline.abort(), this.#settings.timeoutMs);
-    this.#pendingBytes += bytes;
-    try {
-      return await this.#repeat(message, deadline.signal);
-    } finally {
-      clearTimeout(timer);
-      this.#pendingBytes -= bytes;
-      this.#idle.wakeAll();
-    }
+  #startWorker(
+    filter: string | readonly string[], handler: Handler, options: WorkOptions, background: boolean,
+  ): Consumer {
+    if (this.#closing) throw new UnavailableError('the client is closed');
+    const worker: Consumer = new Consumer(
+      this.#settings, filter, handler, options, background, () => this.#workers.delete(worker));
+    this.#workers.add(worker);
+    return worker;
   }
 
-  async #repeat(message: Message, deadline: AbortSignal): Promise<Answer> {
-    const { topic, properties } = message;
-    const unknown = (why: string) => new UnknownOutcomeError(
-      `the message to ${topic} may have been stored: ${why}`, properties['dedup-id']);
-    let mayBeStored = false;
-    while (!deadline.aborted) {
-      let connection, answer;
-      try {
-        connection = await this.#link.connection(deadline);
-        answer = await connection.publish(message, deadline);
-      } catch (error) {
-        if (error instanceof UnknownOutcomeError) mayBeStored = true;
-        else if (!(error instanceof UnavailableError || deadline.aborted)) throw error;
-        continue;
-      }
-      if ('job-required' in properties && lacksGroup(answer)) {
-        throw new NoGroupError(`no group stores ${topic}; start a worker, or declare the group`);
-      }
-      if (answer.code < Code.Failure || stateOf(answer)) return answer;
-      if (!lacksQuorum(answer)) {
-        throw mayBeStored ? unknown(answer.reason) : refusal(topic, answer);
-      }
-      connection.drop(new Error(answer.reason));
-    }
-    const why = this.#link.current ? 'the node did not answer in time' : this.#link.problem;
-    throw mayBeStored ? unknown(why) : new UnavailableError(`cannot publish to ${topic}: ${why}`);
+  #call(topic: string, payload: Buffer, properties: Record<string, string>): Promise<Answer> {
+    return this.#publisher.send({ topic, payload, properties });
   }
 }

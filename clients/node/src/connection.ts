@@ -2,9 +2,9 @@ import { createHash, randomUUID } from 'node:crypto';
 import { Socket } from 'node:net';
 import { hostname } from 'node:os';
 import * as mqtt from 'mqtt';
-import { RefusedError, UnavailableError, UnknownOutcomeError } from './errors';
+import { RefusedError } from './errors';
+import { Output } from './output';
 import { BROKER_PROPERTIES } from './values';
-import { Semaphore } from './waiting';
 
 export const enum Code {
   NoMatch = 0x10,
@@ -12,6 +12,7 @@ export const enum Code {
   TopicInvalid = 0x90,
   TooLarge = 0x95,
   Quota = 0x97,
+  Kicked = 0x98,
 }
 
 export interface Message {
@@ -25,7 +26,7 @@ export interface Received extends Message {
   packetId?: number;
   jobId?: string;
   attempt: number;
-  /** Job id, attempt, and a mark of the message: a restored cluster uses job ids again. */
+  /** The job id and a mark of the message: a restored cluster uses job ids again. */
   identity: string;
 }
 
@@ -34,6 +35,19 @@ export interface Answer {
   reason: string;
   properties: Partial<Record<string, string | string[]>>;
 }
+
+/** A packet that needs an answer. It gets none if its connection ends. */
+export interface Request {
+  readonly packet: Extract<mqtt.Packet, { cmd: 'publish' | 'subscribe' | 'unsubscribe' }>;
+  /** See sizeOf(). */
+  readonly bytes: number;
+  /** How often it was sent without an answer. */
+  openTries: number;
+  answered(answer: Answer): void;
+}
+
+/** The `code` of the error with which a connection ends if an operator has closed it. */
+export const KICKED = 'kicked';
 
 type AnswerProperties = Extract<mqtt.Packet, { cmd: 'puback' }>['properties'];
 
@@ -45,6 +59,8 @@ const BYTES_PER_EXTRA_PING = 64 << 10;
 const EXTRA_PINGS_MAX = 7;
 /** CONNACK codes that describe the state of a node, and not a fault of the client. */
 const TRY_ANOTHER_NODE = [0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f];
+/** As many requests are written at once, so that the cluster works while more are prepared. */
+const BATCH_REQUESTS = 32;
 const WITHHOLD_PUBACK = new Error('the job is acknowledged later');
 
 function answerOf(code = 0, properties?: AnswerProperties): Answer {
@@ -60,7 +76,8 @@ function receivedOf({ topic, payload, qos, messageId, properties }: mqtt.IPublis
   const trusted = qos > 0 ? all : {};
   const jobId = trusted['job-id']?.toString();
   const attempt = Number(trusted['job-attempt'] ?? 1);
-  const mark = all['dedup-id']?.toString() ?? createHash('sha256').update(payload).digest('base64');
+  const mark = all['dedup-id']?.toString() ??
+    createHash('sha256').update(topic).update(payload).digest('base64');
   const own = Object.keys(all).filter((name) => !BROKER_PROPERTIES.has(name));
   return {
     topic,
@@ -70,7 +87,7 @@ function receivedOf({ topic, payload, qos, messageId, properties }: mqtt.IPublis
     packetId: messageId,
     jobId,
     attempt,
-    identity: `${jobId}/${attempt}/${mark}`,
+    identity: jobId ? `${jobId}/${mark}` : randomUUID(),
   };
 }
 
@@ -82,7 +99,19 @@ export const refusal = (what: string, answer: Answer) =>
 
 /** An upper bound of the size of its PUBLISH packet. */
 export function sizeOf({ topic, payload, properties }: Message): number {
-  return 16 + payload.length + Buffer.byteLength(topic + JSON.stringify(properties));
+  let bytes = 16 + payload.length + Buffer.byteLength(topic);
+  for (const name in properties) {
+    bytes += 5 + Buffer.byteLength(name) + Buffer.byteLength(properties[name]);
+  }
+  return bytes;
+}
+
+export function packetOf({ topic, payload, properties: userProperties }: Message) {
+  // An empty set of user properties cannot be encoded.
+  const properties = Object.keys(userProperties).length > 0 ? { userProperties } : {};
+  return {
+    cmd: 'publish', messageId: 0, qos: 1, dup: false, retain: false, topic, payload, properties,
+  } as const;
 }
 
 /** One MQTT connection. It never reconnects, so no packet id is used on a later one. */
@@ -93,9 +122,13 @@ export class Connection {
   readonly opened: Promise<void>;
   readonly ended: Promise<Error>;
   readonly #client: mqtt.MqttClient;
-  readonly #requests = new Map<number, { resolve: (answer?: Answer) => void; bytes: number }>();
+  readonly #output = new Output((bytes) => this.#client.stream.write(bytes));
+  readonly #unsent = new Set<Request>();
+  readonly #sent = new Map<number, Request>();
   readonly #pubacks: number[] = [];
-  #window = new Semaphore(0);
+  #isFlushDue = false;
+  #lastId = 0;
+  #window = 0;
   #maxPacketSize = Infinity;
   #resolveEnded!: (error: Error) => void;
   #pinger?: NodeJS.Timeout;
@@ -115,7 +148,7 @@ export class Connection {
       if (!this.error) this.onMessage?.(receivedOf(packet));
       done(WITHHOLD_PUBACK);
     };
-    // The callback of publish() does not get the PUBACK of a success.
+    // mqtt.js ignores the answers to packets that it has not sent itself.
     client.on('packetreceive', (packet) => this.#receive(packet));
     client.on('error', (error) => this.drop(error));
     client.on('close', () => this.drop(new Error('the connection was closed')));
@@ -128,32 +161,23 @@ export class Connection {
     });
   }
 
-  /** Rejects with UnknownOutcomeError if the message was sent and has no answer. */
-  async publish(message: Message, signal?: AbortSignal): Promise<Answer> {
-    if (sizeOf(message) > this.#maxPacketSize) {
+  send(request: Request): void {
+    if (request.bytes > this.#maxPacketSize) {
       const reasonString = `it exceeds max_packet_size (${this.#maxPacketSize} bytes)`;
-      return answerOf(Code.TooLarge, { reasonString });
+      return request.answered(answerOf(Code.TooLarge, { reasonString }));
     }
-    const { topic, payload, properties: userProperties } = message;
-    // mqtt.js cannot encode an empty set of user properties.
-    const properties = Object.keys(userProperties).length > 0 ? { userProperties } : {};
-    return this.#request(
-      () => this.#client.publish(topic, payload, { qos: 1, properties }), signal, payload.length);
+    this.#unsent.add(request);
+    this.#flushSoon();
   }
 
-  subscribe(filter: string, userProperties: Record<string, string>): Promise<Answer> {
-    return this.#request(
-      () => this.#client.subscribe(filter, { qos: 1, properties: { userProperties } }));
+  /** Forgets a request if it still waits for the node's Receive Maximum. */
+  withdraw(request: Request): void {
+    this.#unsent.delete(request);
   }
 
-  unsubscribe(filter: string): Promise<Answer> {
-    return this.#request(() => this.#client.unsubscribe(filter));
-  }
-
-  /** The PUBACKs of one event-loop iteration share a system call. */
   acknowledge(packetId: number): void {
-    if (this.#pubacks.length === 0) setImmediate(() => this.#writePubacks());
     this.#pubacks.push(0x40, 2, packetId >> 8, packetId & 0xff);
+    this.#flushSoon();
   }
 
   extendJobs(): void {
@@ -162,8 +186,8 @@ export class Connection {
 
   /** Waits until the node has read everything, and has closed its side. */
   async close(): Promise<void> {
-    this.#writePubacks();
-    if (this.#client.connected && this.#requests.size === 0) this.#client.end();
+    this.#flush();
+    if (this.#client.connected && this.#sent.size === 0) this.#client.end();
     else this.drop(new Error('the client was closed'));
     await this.ended;
   }
@@ -174,32 +198,45 @@ export class Connection {
     clearInterval(this.#pinger);
     this.#client.stream.destroy();
     this.#resolveEnded(error);
-    for (const id of this.#requests.keys()) this.#answer(id);
+    this.#unsent.clear();
+    this.#sent.clear();
   }
 
-  #writePubacks(): void {
-    const bytes = Buffer.from(this.#pubacks.splice(0));
-    if (bytes.length > 0 && !this.error) this.#client.stream.write(bytes);
+  /** Waits for the promises that are ready, so that their calls share a system call. */
+  #flushSoon(): void {
+    const sendable = Math.min(this.#unsent.size, this.#window - this.#sent.size);
+    if (sendable >= BATCH_REQUESTS) return this.#flush();
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    queueMicrotask(() => process.nextTick(() => this.#flush()));
   }
 
-  async #request(send: () => void, signal?: AbortSignal, bytes = 0): Promise<Answer> {
-    await this.#window.acquire(signal);
-    if (this.error) {
-      this.#window.release();
-      throw new UnavailableError(this.error.message);
+  #flush(): void {
+    this.#isFlushDue = false;
+    if (this.error || this.#client.disconnecting) return;
+    try {
+      for (const request of this.#unsent) {
+        if (this.#sent.size >= this.#window) break;
+        do this.#lastId = this.#lastId % 0xffff + 1; while (this.#sent.has(this.#lastId));
+        this.#unsent.delete(request);
+        this.#sent.set(request.packet.messageId = this.#lastId, request);
+        request.openTries++;
+        this.#output.add(request.packet);
+      }
+      if (this.#pubacks.length > 0) this.#output.write(Buffer.from(this.#pubacks.splice(0)));
+      this.#output.flush();
+    } catch (error) {
+      this.drop(error as Error);
     }
-    const answer = await new Promise<Answer | undefined>((resolve) => {
-      send();
-      this.#requests.set(this.#client.getLastMessageId(), { resolve, bytes });
-      signal?.addEventListener('abort', () => resolve(undefined));
-    });
-    if (!answer) throw new UnknownOutcomeError('the node did not answer');
-    return answer;
   }
 
-  #answer(id = 0, answer?: Answer): void {
-    this.#requests.get(id)?.resolve(answer);
-    if (this.#requests.delete(id)) this.#window.release();
+  #answer(id = 0, answer: Answer): void {
+    const request = this.#sent.get(id);
+    if (!request) return;
+    this.#sent.delete(id);
+    request.openTries--;
+    request.answered(answer);
+    if (this.#unsent.size > 0) this.#flushSoon();
   }
 
   #receive(packet: mqtt.Packet): void {
@@ -213,8 +250,11 @@ export class Connection {
       case 'unsuback':
         return this.#answer(packet.messageId,
           answerOf(Number(packet.granted[0]), packet.properties));
-      case 'disconnect':
-        return this.drop(new Error(answerOf(packet.reasonCode, packet.properties).reason));
+      case 'disconnect': {
+        const { code, reason } = answerOf(packet.reasonCode, packet.properties);
+        const error = new Error(reason);
+        return this.drop(code === Code.Kicked ? Object.assign(error, { code: KICKED }) : error);
+      }
     }
   }
 
@@ -225,14 +265,14 @@ export class Connection {
     if (!answer.properties['job-requests']) {
       return this.drop(new Error('it lacks feature level 4; upgrade all nodes to Avocet 0.4.0'));
     }
-    this.#window = new Semaphore(Math.min(properties?.receiveMaximum ?? Infinity, 1024));
+    this.#window = Math.min(properties?.receiveMaximum ?? Infinity, 1024);
     this.#maxPacketSize = properties?.maximumPacketSize ?? Infinity;
     this.#pinger = setInterval(() => this.#ping(), PING_INTERVAL_MS);
   }
 
   /** Counts pings instead of time, so that a blocked event loop does not look like a hung node. */
   #ping(): void {
-    const largest = Math.max(0, ...[...this.#requests.values()].map(({ bytes }) => bytes));
+    const largest = Math.max(0, ...[...this.#sent.values()].map(({ bytes }) => bytes));
     const extra = Math.min(Math.floor(largest / BYTES_PER_EXTRA_PING), EXTRA_PINGS_MAX);
     const isSilent = this.#unansweredPings++ >= UNANSWERED_PINGS_MAX + extra;
     if (isSilent) this.drop(new Error('the node is silent'));

@@ -4,14 +4,18 @@ import {
   AvocetError, PermanentError, RetryError, UnavailableError, UnknownOutcomeError,
 } from './errors';
 import { BaseJob, type Result } from './job';
+import type { Settings } from './link';
 import type { RemoteConnection } from './remote';
-import type { Codec } from './values';
 import { Waiters } from './waiting';
 
 const ERROR_LENGTH_MAX = 512;
 const CAUSES_MAX = 4;
 const FRAMES_MAX = 40;
 const FRAMES_MARK = '\n--- stack trace ---\n';
+const ROUNDING_WARNING_INTERVAL_MS = 60_000;
+
+/** When each client has last warned of a rounded integer. */
+const roundingWarningsMs = new WeakMap<Settings, number>();
 
 /** An error and its causes. The message of an AvocetError is the whole reason. Never throws. */
 function describe(error: unknown, causes = CAUSES_MAX): string {
@@ -44,15 +48,21 @@ export class Delivery extends BaseJob {
   #connection: RemoteConnection;
   #packetId?: number;
   #changed?: Waiters;
+  /** Of the latest delivery, which a failure report names. */
+  #boundAttempt: number;
+  #hasFailed = false;
+  #abandoned?: AbortController; // slow to create, and few handlers use it
   readonly #deadlines: NodeJS.Timeout[] = [];
-  readonly #abandoned = new AbortController();
+  readonly #settings: Settings;
 
-  constructor(connection: RemoteConnection, message: Received, codec: Codec) {
+  constructor(connection: RemoteConnection, message: Received, settings: Settings) {
     const { topic, payload, properties, jobId, attempt } = message;
-    super(topic, payload, properties, jobId, attempt, codec);
+    super(topic, payload, properties, jobId, attempt, settings.codec);
     this.identity = message.identity;
     this.#connection = connection;
     this.#packetId = message.packetId;
+    this.#boundAttempt = attempt;
+    this.#settings = settings;
   }
 
   get connection(): RemoteConnection {
@@ -60,11 +70,12 @@ export class Delivery extends BaseJob {
   }
 
   get signal(): AbortSignal {
-    return this.#abandoned.signal;
+    return (this.#abandoned ??= new AbortController()).signal;
   }
 
-  abandon(reason: Error): void {
-    this.#abandoned.abort(reason);
+  abandon(reason?: Error): void {
+    this.#hasFailed = true;
+    (this.#abandoned ??= new AbortController()).abort(reason);
   }
 
   loseAfter(delayMs: number): void {
@@ -75,19 +86,23 @@ export class Delivery extends BaseJob {
   }
 
   /** This is final: the handler may now return without having done the work. */
-  lose(): void {
+  lose(reason = this.#connection.error): void {
     this.lost = true;
-    this.#abandoned.abort(this.#connection.error);
+    this.abandon(reason);
     this.#notify();
   }
 
+  /** A handler also takes over a later attempt, unless a failure or an operator has caused it. */
   rebind(copy: Delivery): boolean {
-    if (this.lost || copy.identity !== this.identity) {
+    const isRetry =
+      copy.attempt !== this.#boundAttempt && (this.#hasFailed || this.#connection.wasKicked);
+    if (this.lost || isRetry) {
       this.lose();
       return false;
     }
     this.#connection = copy.#connection;
     this.#packetId = copy.#packetId;
+    this.#boundAttempt = copy.attempt;
     this.#notify();
     return true;
   }
@@ -99,18 +114,30 @@ export class Delivery extends BaseJob {
   }
 
   acknowledge(): void {
-    if (this.#packetId) this.#connection.acknowledge(this.#packetId);
+    if (this.#packetId && !this.lost) this.#connection.acknowledge(this.#packetId);
+  }
+
+  /** Returns a job that has not started, without an attempt. Throws as reject() does. */
+  async handBack(): Promise<void> {
+    const topic = `$job/retry/${this.id}`;
+    const answer = await this.#connection.publish({
+      topic,
+      payload: Buffer.from('the worker has no free slot'),
+      properties: { 'job-attempt': String(this.attempt), 'job-started': 'false' },
+    });
+    if (answer.code >= Code.Failure) throw refusal(topic, answer);
   }
 
   /** Returns the job to the broker. Throws if a PUBACK could still complete it. */
   async reject(error: unknown): Promise<void> {
+    this.#hasFailed = true;
     if (await this.end()?.then(() => true, () => false) || !this.id) return;
     const topic = `$job/${error instanceof PermanentError ? 'fail' : 'retry'}/${this.id}`;
     const report = (frames: string): Promise<Answer> => this.#send({
       topic,
       payload: Buffer.from(describe(error).slice(0, ERROR_LENGTH_MAX) + frames),
       properties: {
-        'job-attempt': String(this.attempt),
+        'job-attempt': String(this.#boundAttempt),
         ...error instanceof RetryError && { 'job-delay-ms': String(error.delay) },
       },
     });
@@ -124,6 +151,13 @@ export class Delivery extends BaseJob {
       { topic, payload, properties: { ...properties, ...this.id && { 'job-ack': this.id } } });
     if (answer.code > Code.Failure) throw refusal(topic, answer);
     return answer.code !== Code.Failure;
+  }
+
+  protected warnOfRounding(message: string): void {
+    const lastMs = roundingWarningsMs.get(this.#settings) ?? -Infinity;
+    if (performance.now() - lastMs < ROUNDING_WARNING_INTERVAL_MS) return;
+    roundingWarningsMs.set(this.#settings, performance.now());
+    this.#settings.report(new AvocetError(message));
   }
 
   #notify(): void {
@@ -144,7 +178,7 @@ export class Delivery extends BaseJob {
         else if (!(error instanceof UnavailableError)) throw error;
       }
     }
-    const why = `the job's connection has ended: ${this.#connection.error?.message}`;
+    const why = `the job's connection has ended: ${this.#connection.error?.message ?? 'stopped'}`;
     throw mayBeStored ? new UnknownOutcomeError(why) : new UnavailableError(why);
   }
 }

@@ -1,4 +1,5 @@
 import { AvocetError, PermanentError } from './errors';
+import { hasLargeInteger } from './json';
 import {
   checkCodec, checkOptions, checkProperties, checkTopic, type Codec, type Properties, toPayload,
 } from './values';
@@ -14,7 +15,7 @@ export interface Job<T = unknown> {
   readonly id?: string;
   /** Counts from 1. */
   readonly attempt: number;
-  /** Aborted at the time limit, or if a reconnect loses the job. It will run again. */
+  /** Aborted at the time limit, at a stop's deadline, or if a reconnect loses the job. */
   readonly signal: AbortSignal;
   /** The arguments of complete(), once the handler has called it. */
   readonly result?: Result;
@@ -63,8 +64,7 @@ export abstract class BaseJob implements Job {
   get data(): unknown {
     const { decode } = this.#codec;
     try {
-      return this.#data ??=
-        decode ? decode(this.payload) : JSON.parse(this.payload.toString()) as unknown;
+      return this.#data ??= decode ? decode(this.payload) : this.#parse();
     } catch (cause) {
       const why = decode ? `cannot be decoded: ${String(cause)}` : 'is not valid JSON';
       throw new PermanentError(`the payload ${why}`, { cause });
@@ -88,6 +88,18 @@ export abstract class BaseJob implements Job {
 
   protected abstract publish(result: Result, payload: Buffer): Promise<boolean>;
 
+  protected abstract warnOfRounding(message: string): void;
+
+  #parse(): unknown {
+    const text = this.payload.toString();
+    const data: unknown = JSON.parse(text);
+    if (hasLargeInteger(text)) {
+      this.warnOfRounding(`job.data rounds an integer beyond 2^53 in a job on ${this.topic}; ` +
+        'set the option decode to decodeBigInts, or send the integer as a string');
+    }
+    return data;
+  }
+
   async #complete(
     topic: string, data: unknown, options: { properties?: Properties },
   ): Promise<boolean> {
@@ -103,6 +115,10 @@ class DetachedJob extends BaseJob {
 
   protected publish(): Promise<boolean> {
     return Promise.resolve(true);
+  }
+
+  protected warnOfRounding(message: string): void {
+    process.emitWarning(message);
   }
 }
 

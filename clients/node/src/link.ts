@@ -4,7 +4,7 @@ import type { Connection } from './connection';
 import { RefusedError, UnavailableError } from './errors';
 import type { Hook } from './job';
 import type { Codec } from './values';
-import { endsWithin, Waiters } from './waiting';
+import { endsWithin } from './waiting';
 
 export interface Credentials {
   username: string;
@@ -39,32 +39,40 @@ async function mqttOptions({ mqtt, credentials, timeoutMs }: Settings): Promise<
   }
 }
 
-/** Keeps a connection to one of the nodes. `prepare` runs on each new one before it is used. */
+export interface LinkOptions<C> {
+  /** Tries for ever. Otherwise the first connection has the time-out, and must not be refused. */
+  background: boolean;
+  open(url: URL, options: IClientOptions): C;
+  /** Runs on each new connection before it becomes `current`. */
+  prepare?(connection: C): Promise<void>;
+  onReady(connection: C): void;
+}
+
+/** Keeps a connection to one of the nodes. */
 export class Link<C extends Pick<Connection, 'error' | 'opened' | 'ended' | 'close' | 'drop'>> {
-  /** Rejects if the first connection is refused, or does not succeed within the time-out. */
+  /** Resolves with the first connection, or rejects if the link stops before it. */
   readonly started: Promise<void>;
   /** Why the last connection or attempt failed. */
   problem = 'no node has answered';
-  readonly #waiters = new Waiters();
+  /** Whether that was a refusal of the login or of a subscription. */
+  isRefused = false;
   readonly #stop = new AbortController();
   #latest?: C;
   #prepared?: C;
 
-  constructor(
-    private readonly settings: Settings,
-    private readonly open: (url: URL, options: IClientOptions) => C,
-    private readonly prepare?: (connection: C) => Promise<void>,
-  ) {
-    this.started = this.#start();
+  constructor(private readonly settings: Settings, private readonly options: LinkOptions<C>) {
+    const { signal } = this.#stop;
+    const giveUp = () => this.stop(new UnavailableError(`cannot connect: ${this.problem}`));
+    const timer = options.background ? undefined : setTimeout(giveUp, settings.timeoutMs);
+    this.started = new Promise((resolve, reject) => {
+      signal.addEventListener('abort', () => reject(signal.reason as Error));
+      void this.#maintain(resolve);
+    });
+    this.started.finally(() => clearTimeout(timer)).catch(() => {});
   }
 
   get current(): C | undefined {
     return this.#prepared?.error ? undefined : this.#prepared;
-  }
-
-  async connection(signal: AbortSignal): Promise<C> {
-    while (!this.current) await this.#waiters.wait(signal);
-    return this.current;
   }
 
   /** Leaves the current connection open, and makes no further one. */
@@ -78,14 +86,7 @@ export class Link<C extends Pick<Connection, 'error' | 'opened' | 'ended' | 'clo
     await this.current?.close();
   }
 
-  async #start(): Promise<void> {
-    const giveUp = () => this.stop(new UnavailableError(`cannot connect: ${this.problem}`));
-    const timer = setTimeout(giveUp, this.settings.timeoutMs);
-    void this.#maintain();
-    await this.connection(this.#stop.signal).finally(() => clearTimeout(timer));
-  }
-
-  async #maintain(): Promise<void> {
+  async #maintain(onStarted: () => void): Promise<void> {
     const { urls, report } = this.settings;
     const { signal } = this.#stop;
     const reported = new Set<string>();
@@ -95,18 +96,20 @@ export class Link<C extends Pick<Connection, 'error' | 'opened' | 'ended' | 'clo
       try {
         const options = await mqttOptions(this.settings);
         if (signal.aborted) return;
-        const connection = this.#latest = this.open(url, options);
+        const connection = this.#latest = this.options.open(url, options);
         await connection.opened;
-        await this.prepare?.(connection);
+        await this.options.prepare?.(connection);
         this.#prepared = connection;
-        this.#waiters.wakeAll();
+        onStarted();
+        this.options.onReady(connection);
         reported.clear();
         pauseMs = PAUSE_MIN_MS;
         throw await connection.ended;
       } catch (caught) {
         const cause = caught as NodeJS.ErrnoException;
         this.#latest?.drop(cause);
-        if (cause instanceof RefusedError && !this.#prepared) this.stop(cause);
+        this.isRefused = cause instanceof RefusedError;
+        if (this.isRefused && !this.#prepared && !this.options.background) this.stop(cause);
         if (signal.aborted) return;
         this.problem = `${url.host}: ${cause.message || cause.code}`;
         if (!reported.has(this.problem)) report(new UnavailableError(this.problem));

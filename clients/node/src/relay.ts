@@ -1,7 +1,9 @@
 // The network thread's side of a worker's connection. remote.ts is the other side.
 import type { MessagePort } from 'node:worker_threads';
 import type { IClientOptions } from 'mqtt';
-import { type Answer, Connection, type Message, type Received } from './connection';
+import {
+  type Answer, Connection, type Message, packetOf, type Received, type Request as Outgoing, sizeOf,
+} from './connection';
 
 export interface RelayOptions {
   url: string;
@@ -52,6 +54,22 @@ export function unpack(
 ): Received {
   const payload = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : asBuffer(bytes);
   return { topic, payload, properties, packetId, jobId, attempt, identity };
+}
+
+function contentOf(request: Request): Pick<Outgoing, 'packet' | 'bytes'> {
+  switch (request[0]) {
+    case 'publish': {
+      const message = { ...request[1], payload: asBuffer(request[1].payload) };
+      return { packet: packetOf(message), bytes: sizeOf(message) };
+    }
+    case 'subscribe': {
+      const subscriptions = [{ topic: request[1], qos: 1 as const }];
+      const properties = { userProperties: request[2] };
+      return { packet: { cmd: 'subscribe', subscriptions, properties }, bytes: 0 };
+    }
+    case 'unsubscribe':
+      return { packet: { cmd: 'unsubscribe', unsubscriptions: [request[1]] }, bytes: 0 };
+  }
 }
 
 /** Returns a function that collects items, and posts them as one array when `defer` calls back. */
@@ -107,21 +125,9 @@ class Relay {
       } else if (command === 'close') {
         void this.connection.close();
       } else if (command !== 'heartbeat') {
-        this.#send(command.request).then(
-          (answer) => this.post(['answer', command.id, answer]),
-          (error: Error) => this.connection.drop(error));
+        const answered = (answer: Answer) => this.post(['answer', command.id, answer]);
+        this.connection.send({ ...contentOf(command.request), openTries: 0, answered });
       }
-    }
-  }
-
-  #send(request: Request): Promise<Answer> {
-    switch (request[0]) {
-      case 'publish':
-        return this.connection.publish({ ...request[1], payload: asBuffer(request[1].payload) });
-      case 'subscribe':
-        return this.connection.subscribe(request[1], request[2]);
-      case 'unsubscribe':
-        return this.connection.unsubscribe(request[1]);
     }
   }
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { MessageChannel, type MessagePort, Worker as Thread } from 'node:worker_threads';
-import type { Answer, Message, Received } from './connection';
+import { type Answer, KICKED, type Message, type Received } from './connection';
 import { AvocetError, RefusedError, UnavailableError, UnknownOutcomeError } from './errors';
 import {
   batching, type Command, type Event, HEARTBEAT_INTERVAL_MS, relay, type RelayOptions,
@@ -37,6 +37,7 @@ async function startRelay(
 /** A Connection on the network thread, which keeps its jobs while a handler blocks this one. */
 export class RemoteConnection {
   error?: Error;
+  wasKicked = false;
   onMessage?: (message: Received) => void;
   readonly opened: Promise<void>;
   readonly ended: Promise<Error>;
@@ -117,6 +118,7 @@ export class RemoteConnection {
         return this.#requests.get(event[1])?.(event[2]);
       case 'ended': {
         const [, message, code] = event;
+        this.wasKicked = code === KICKED;
         return this.drop(typeof code === 'number'
           ? new RefusedError(message, code) : new Error(message || String(code)));
       }

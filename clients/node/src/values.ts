@@ -1,5 +1,6 @@
 // Checks of arguments. A malformed packet would end the connection that other calls share.
 import { isUint8Array } from 'node:util/types';
+import { encodeJson } from './json';
 
 /** Milliseconds, or text such as '15m' and '1h30m' with the units w, d, h, m, s and ms. */
 export type Duration = number | string;
@@ -35,8 +36,9 @@ export function milliseconds(what: string, value: Duration, min: number, max: nu
     if (!/^(\d+(ms|[smhdw]))+$/.test(value)) {
       throw new TypeError(`${what} must be milliseconds or text such as '15m', not '${value}'`);
     }
-    value = [...value.matchAll(/(\d+)(\D+)/g)]
-      .reduce((sum, [, count, unit]) => sum + Number(count) * UNITS[unit], 0);
+    const parts = value.split(/(\D+)/);
+    value = 0;
+    for (let i = 1; i < parts.length; i += 2) value += Number(parts[i - 1]) * UNITS[parts[i]];
   }
   return integer(`${what} in milliseconds`, Math.ceil(value), min, max);
 }
@@ -54,8 +56,9 @@ export function text(what: string, value: unknown, maxBytes: number, reserved?: 
 }
 
 function levels(what: string, value: string, reserved: RegExp): string {
-  const count = text(what, value, 65_000, reserved).split('/').length;
-  integer(`the number of levels in the ${what}`, count, 1, LEVELS_MAX);
+  if (text(what, value, 65_000, reserved).length >= LEVELS_MAX) {
+    integer(`the number of levels in the ${what}`, value.split('/').length, 1, LEVELS_MAX);
+  }
   return value;
 }
 
@@ -70,7 +73,8 @@ export function checkOptions<T extends object>(options: T, ...known: (keyof T & 
 }
 
 export function checkProperties(properties?: Properties): Record<string, string> {
-  if (Object.prototype.toString.call(properties ??= {}) !== '[object Object]') {
+  if (properties === undefined || properties === null) return {};
+  if (Object.prototype.toString.call(properties) !== '[object Object]') {
     throw new TypeError('properties must be a plain object');
   }
   const given = Object.entries(properties).filter(([, value]) => value !== undefined);
@@ -97,7 +101,7 @@ export const checkCodec = ({ encode, decode }: Codec): Codec => checkFunctions({
 /** Bytes stay as they are, and everything else is encoded. */
 export function toPayload(data: unknown, { encode }: Codec): Buffer {
   if (isUint8Array(data)) return Buffer.from(data);
-  const encoded = encode ? encode(data) : JSON.stringify(data ?? null);
+  const encoded = encode ? encode(data) : encodeJson(data ?? null);
   if (typeof encoded !== 'string' && !isUint8Array(encoded)) {
     throw new TypeError(`encode must return bytes or a string, not ${typeof encoded}`);
   }

@@ -1,50 +1,13 @@
-/** Waiting tasks, oldest first. Unlike with Promise.race(), one that gives up leaves nothing. */
+/** Tasks that wait for a change. */
 export class Waiters {
-  readonly #waiting = new Set<() => void>();
+  readonly #waiting: (() => void)[] = [];
 
-  async wait(signal?: AbortSignal): Promise<void> {
-    signal?.throwIfAborted();
-    await new Promise<void>((resolve, reject) => {
-      const wake = () => {
-        this.#waiting.delete(wake);
-        signal?.removeEventListener('abort', wake);
-        if (signal?.aborted) reject(signal.reason as Error);
-        else resolve();
-      };
-      this.#waiting.add(wake);
-      signal?.addEventListener('abort', wake);
-    });
-  }
-
-  /** Returns false if no task waits. */
-  wakeOne(): boolean {
-    const [wake] = this.#waiting;
-    wake?.();
-    return wake !== undefined;
+  wait(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
   wakeAll(): void {
-    for (const wake of this.#waiting) wake();
-  }
-}
-
-export class Semaphore {
-  readonly #waiters = new Waiters();
-
-  constructor(private free: number) {}
-
-  tryAcquire(): boolean {
-    if (this.free === 0) return false;
-    this.free--;
-    return true;
-  }
-
-  async acquire(signal?: AbortSignal): Promise<void> {
-    if (!this.tryAcquire()) await this.#waiters.wait(signal);
-  }
-
-  release(): void {
-    if (!this.#waiters.wakeOne()) this.free++;
+    for (const wake of this.#waiting.splice(0)) wake();
   }
 }
 

@@ -1,0 +1,361 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
+import { Claims } from './claims';
+import { Code, type Received, refusal } from './connection';
+import { Delivery } from './delivery';
+import { AvocetError } from './errors';
+import type { Handler, Hook } from './job';
+import { Link, type Settings } from './link';
+import { OVERHEAD_BYTES, QOS0_BYTES_MAX } from './relay';
+import { RemoteConnection } from './remote';
+import { checkFilter, checkOptions, type Duration, integer, milliseconds, text } from './values';
+import { endsWithin, isLoopBusy, Waiters } from './waiting';
+import type { Worker, WorkerStatus, WorkOptions } from './worker';
+
+/** A handler that is overdue for this long no longer counts, or one job could stop all workers. */
+const HUNG_AFTER_MS = 300_000;
+/** For a handler to obey its signal, and after a stop's deadline also for the DISCONNECT. */
+const GRACE_MS = 500;
+const TIMER_MAX_MS = 24 * 86_400_000;
+
+const callingJob = new AsyncLocalStorage<Delivery>();
+
+const qos0BytesOf = (job: Delivery) => job.id ? 0 : job.payload.length + OVERHEAD_BYTES;
+
+/** The handler's error fails the job even if the hook ignores it, or forgets to await it. */
+function withHook(handler: Handler, around: Hook): Handler {
+  return async (job) => {
+    let running: Promise<unknown> | undefined;
+    await around(job, () => {
+      running = new Promise((resolve) => resolve(handler(job)));
+      running.catch(() => {});
+      return running;
+    });
+    if (!running) throw new AvocetError('the hook did not run the handler');
+    await running;
+  };
+}
+
+/**
+ * A member of some groups. Its own connection keeps publishers from delaying acknowledgements.
+ *
+ * A handler that runs past its time limit is overdue, and gives up its slot. With more of them
+ * than slots, the worker leaves its groups. So at most twice `concurrency` handlers run.
+ * A handler whose job is lost keeps its slot, and the worker asks for that many jobs fewer.
+ */
+export class Consumer implements Worker {
+  readonly #link: Link<RemoteConnection>;
+  readonly #subscriptions: string[];
+  readonly #handler: Handler;
+  readonly #concurrency: number;
+  readonly #limitMs: number;
+  readonly #stopTimeoutMs?: number;
+  readonly #waiting = new Set<Delivery>();
+  /** The jobs that have a slot, by identity. Another delivery of one of them waits for it. */
+  readonly #active = new Map<string, Delivery>();
+  readonly #claims = new Claims();
+  readonly #idle = new Waiters();
+  readonly #deadline = new Waiters();
+  #membership = Promise.resolve(); // the last change; never rejects
+  /** It may still be subscribing. */
+  #latest?: RemoteConnection;
+  /** The connection that has subscribed. */
+  #member?: RemoteConnection;
+  #memberJobs = 0; // its job-concurrency
+  #qos0Bytes = 0;
+  #inTime = 0; // running handlers that are not overdue
+  #overdue = 0;
+  #phase: 'open' | 'stopping' | 'expired' | 'stopped' = 'open';
+  #closed?: Promise<void>;
+
+  constructor(
+    private readonly settings: Settings,
+    filters: string | readonly string[],
+    handler: Handler,
+    options: WorkOptions,
+    background: boolean,
+    private readonly onStopped: () => void,
+  ) {
+    checkOptions(options, 'concurrency', 'timeLimit', 'group', 'stopTimeout');
+    if (typeof handler !== 'function') throw new TypeError('the handler must be a function');
+    const { concurrency = 1, timeLimit = '30m', group, stopTimeout } = options;
+    const prefix = group === undefined ? '$queue' : `$share/${text('group', group, 256, /[/+#]/)}`;
+    this.#subscriptions = [filters].flat().map((filter) => `${prefix}/${checkFilter(filter)}`);
+    if (this.#subscriptions.length === 0) throw new TypeError('work() needs at least one filter');
+    this.#handler = settings.around ? withHook(handler, settings.around) : handler;
+    this.#concurrency = integer('concurrency', concurrency, 1, 1024);
+    this.#limitMs = milliseconds('timeLimit', timeLimit, 1, TIMER_MAX_MS);
+    if (stopTimeout !== undefined) {
+      this.#stopTimeoutMs = milliseconds('stopTimeout', stopTimeout, 0, TIMER_MAX_MS);
+    }
+    const blockedMaxMs = Math.max(this.#limitMs, 1500 * settings.mqtt.keepalive);
+    this.#link = new Link(settings, {
+      background,
+      open: (url, mqtt) =>
+        new RemoteConnection({ url: url.href, mqtt, blockedMaxMs }, settings.report),
+      prepare: (connection) => this.#prepare(connection),
+      onReady: (connection) => {
+        this.#claims.subscribed();
+        void this.#shedSurplus(connection);
+        this.#dispatch();
+      },
+    });
+  }
+
+  status(): WorkerStatus {
+    const running = this.#inTime + this.#overdue;
+    const { current, isRefused, problem } = this.#link;
+    if (this.#phase === 'stopped') return { state: 'stopped', running };
+    if (this.#phase !== 'open') return { state: 'stopping', running };
+    if (!current) return { state: isRefused ? 'refused' : 'connecting', running, problem };
+    if (this.#overdue <= this.#concurrency && this.#lostJobs.length < this.#concurrency) {
+      return { state: 'working', running };
+    }
+    return { state: 'paused', running, problem: 'handlers that were told to stop are running' };
+  }
+
+  ready(): Promise<void> {
+    return this.#link.started;
+  }
+
+  async stop(timeout?: Duration): Promise<void> {
+    const closed = this.close(
+      timeout === undefined ? undefined : milliseconds('timeout', timeout, 0, TIMER_MAX_MS));
+    if (!this.isCaller) await closed;
+  }
+
+  /** Whether the calling code belongs to one of this worker's unfinished jobs. */
+  get isCaller(): boolean {
+    const job = callingJob.getStore();
+    return job !== undefined && this.#active.get(job.identity) === job;
+  }
+
+  /** Of several calls, the earliest deadline counts. */
+  async close(timeoutMs = this.#stopTimeoutMs): Promise<void> {
+    const closed = this.#closed ??= this.#close();
+    if (timeoutMs !== undefined && !await endsWithin(closed, timeoutMs)) this.#deadline.wakeAll();
+    await closed;
+  }
+
+  async #close(): Promise<void> {
+    this.#phase = 'stopping';
+    const drained = this.#drain();
+    await Promise.race([drained, this.#deadline.wait().then(() => this.#expire(drained))]);
+    this.#phase = 'stopped';
+    this.onStopped();
+  }
+
+  async #drain(): Promise<void> {
+    if (!this.#link.current && this.#active.size === 0) this.#link.stop();
+    // No job follows the UNSUBACK. After a reconnect, there is another one to wait for.
+    await this.#updateMembership();
+    while (this.#active.size + this.#waiting.size > 0) {
+      await this.#idle.wait();
+      await this.#updateMembership();
+      await nextIteration(); // the link adopts a connection that has just been prepared
+    }
+    await this.#link.close();
+  }
+
+  /** The end of the connection returns the unfinished jobs. */
+  async #expire(drained: Promise<void>): Promise<void> {
+    const reason = new AvocetError('the worker has reached the deadline of its stop');
+    this.#phase = 'expired';
+    this.#link.stop();
+    this.#waiting.forEach((job) => this.#forget(job));
+    for (const job of this.#active.values()) {
+      this.settings.report(new AvocetError(`abandoned a job on ${job.topic}: ${reason.message}`));
+      job.lose(reason);
+    }
+    await endsWithin(drained, GRACE_MS);
+    await endsWithin(this.#link.close(), GRACE_MS);
+    this.#latest?.drop(reason);
+  }
+
+  async #prepare(connection: RemoteConnection): Promise<void> {
+    this.#latest = connection;
+    void connection.ended.then(() => this.#detachAll());
+    connection.onMessage = (message) => this.#accept(connection, message);
+    await this.#updateMembership();
+    if (connection.error) throw connection.error;
+  }
+
+  async #watchClaims(): Promise<void> {
+    await Promise.all(this.#claims.awaited.map((job) => job.isBound()));
+    await this.#updateMembership();
+  }
+
+  /** Returns the jobs that come in place of lost ones, while those handlers have the slots. */
+  async #shedSurplus(connection: RemoteConnection): Promise<void> {
+    await this.#watchClaims();
+    for (;;) {
+      await sleep(GRACE_MS, null, { ref: false });
+      if (connection.error || this.#lostJobs.length === 0) return;
+      for (const job of this.#waiting) {
+        if (!job.id || this.#active.has(job.identity)) continue;
+        this.#forget(job);
+        job.handBack().then(() => job.acknowledge(), (error: Error) => connection.drop(error));
+      }
+    }
+  }
+
+  #detachAll(): void {
+    this.#waiting.forEach((job) => this.#forget(job));
+    const active = [...this.#active.values()];
+    for (const job of active) {
+      if (!job.started || !job.id) job.lose();
+    }
+    this.#claims.disconnected(active.filter((job) => !job.lost));
+    this.#dispatch();
+  }
+
+  get #lostJobs(): Delivery[] {
+    return [...this.#active.values()].filter((job) => job.lost);
+  }
+
+  /** The job-concurrency to subscribe with, or 0 to leave. `current` is the present one. */
+  #wantedJobs(current: number): number {
+    if (this.#phase !== 'open' || this.#overdue > this.#concurrency) {
+      const { length } = this.#claims.awaited; // it subscribes only to get these back
+      return length && Math.max(length, current);
+    }
+    const resent = new Set([...this.#waiting].map((job) => job.identity));
+    return this.#concurrency - this.#lostJobs.filter((job) => !resent.has(job.identity)).length;
+  }
+
+  async #joinOrLeave(connection: RemoteConnection): Promise<void> {
+    for (;;) {
+      const current = this.#member === connection ? this.#memberJobs : 0;
+      const wanted = this.#wantedJobs(current);
+      if (wanted === current) return;
+      const properties = {
+        'job-properties': 'true',
+        'job-concurrency': String(wanted),
+        'job-token': this.#claims.token,
+      };
+      for (const filter of this.#subscriptions) {
+        const answer = await (
+          wanted > 0 ? connection.subscribe(filter, properties) : connection.unsubscribe(filter));
+        if (wanted > 0 && answer.code >= Code.Failure) throw refusal(filter, answer);
+      }
+      this.#member = connection;
+      this.#memberJobs = wanted;
+    }
+  }
+
+  async #updateMembership(): Promise<void> {
+    const latest = this.#latest;
+    if (!latest || latest.error) return;
+    await (this.#membership = this.#membership
+      .then(() => this.#joinOrLeave(latest)).catch((error: Error) => latest.drop(error)));
+  }
+
+  #accept(connection: RemoteConnection, message: Received): void {
+    const job = new Delivery(connection, message, this.settings);
+    if (message.packetId && !job.id) return connection.drop(new Error('a job has no id'));
+    if (this.#claims.recognize(job) || this.#phase === 'expired') return;
+    if (!job.id && this.#qos0Bytes > QOS0_BYTES_MAX) {
+      return this.settings.report(
+        new AvocetError(`dropped a QoS 0 message to ${job.topic}: too many wait; use QoS 1`));
+    }
+    this.#qos0Bytes += qos0BytesOf(job);
+    this.#waiting.add(job);
+    if (this.#active.get(job.identity)?.lost) void this.#updateMembership();
+    this.#dispatch();
+  }
+
+  #forget(job: Delivery): void {
+    this.#waiting.delete(job);
+    this.#qos0Bytes -= qos0BytesOf(job);
+  }
+
+  #dispatch(): void {
+    for (const job of this.#waiting) {
+      // Until the SUBACK is handled, a stop would drop the connection under a running job.
+      if (!this.#link.current || this.#active.size === this.#concurrency) return;
+      if (this.#active.has(job.identity)) continue;
+      this.#waiting.delete(job);
+      this.#active.set(job.identity, job);
+      void this.#process(job);
+    }
+    if (this.#active.size === 0) this.#idle.wakeAll();
+  }
+
+  async #process(job: Delivery): Promise<void> {
+    try {
+      await this.#run(job);
+      job.acknowledge();
+    } catch (error) {
+      if (!job.lost) { // only the end of the connection can return the job
+        job.connection.drop(error as Error);
+        await job.connection.ended;
+        this.#claims.giveUp();
+      }
+    }
+    this.#active.delete(job.identity);
+    this.#forget(job);
+    if (job.lost) void this.#updateMembership();
+    this.#dispatch();
+  }
+
+  async #run(job: Delivery): Promise<void> {
+    try {
+      // After a handler that blocks, its acknowledgement, timers and signals come first.
+      while (isLoopBusy()) await nextIteration();
+      if (job.connection.error || job.lost) return;
+      job.started = true;
+      await this.#callHandler(job);
+      // The handler may have ignored a failure of complete(). A PUBACK would then lose the result.
+      const completion = job.end();
+      if (completion) await completion;
+      if (!job.id || job.lost) return;
+      this.#succeed(job);
+      if (!completion && job.connection.error) await job.isBound();
+    } catch (cause) {
+      this.settings.report(
+        new AvocetError(`attempt ${job.attempt} of a job on ${job.topic} failed`, { cause }));
+      await job.reject(cause);
+    }
+  }
+
+  /** A job that timed out on a stalled link may have been sent again while it ran. */
+  #succeed(job: Delivery): void {
+    this.#claims.succeeded(job);
+    if (this.#subscriptions.length > 1) return; // a copy may belong to another group
+    for (const copy of this.#waiting) {
+      if (copy.identity !== job.identity) continue;
+      this.#forget(copy);
+      copy.acknowledge();
+    }
+  }
+
+  async #callHandler(job: Delivery): Promise<void> {
+    if (this.#inTime + this.#overdue >= 2 * this.#concurrency) { // it came before the UNSUBACK
+      await this.#watchClaims(); // leave first, or each failure would bring the next job
+      throw new AvocetError('too many handlers are running past their time limit');
+    }
+    this.#inTime++;
+    try {
+      const running = Promise.resolve(callingJob.run(job, this.#handler, job));
+      if (await endsWithin(running, this.#limitMs, false)) return;
+      void this.#watchOverdue(running);
+    } finally {
+      this.#inTime--;
+    }
+    const error = new AvocetError(`the job exceeded its time limit of ${this.#limitMs} ms`);
+    void job.end();
+    job.abandon(error);
+    await this.#updateMembership(); // before the failure report makes room for another job
+    throw error;
+  }
+
+  async #watchOverdue(running: Promise<unknown>): Promise<void> {
+    if (this.#overdue++ === this.#concurrency) {
+      this.settings.report(new AvocetError(`the worker of ${this.#subscriptions.join(', ')} ` +
+        `pauses: ${this.#overdue} handlers are running past their time limit`));
+    }
+    await endsWithin(running.catch(() => {}), HUNG_AFTER_MS, false);
+    this.#overdue--;
+    await this.#updateMembership();
+  }
+}
