@@ -1,13 +1,15 @@
 """Jobs and time-outs on the Avocet MQTT broker."""
 from ._client import AsyncClient, Client
-from ._core import Outcome, TimeoutState
+from ._control import AsyncWorker, Worker
+from ._core import Outcome, ScheduleState, TimeoutState
 from ._job import Job
 from ._values import Duration
+from ._worker import WorkerState, WorkerStatus
 from .errors import (AvocetError, NoGroupError, PermanentError, RefusedError, RetryError,
                      UnavailableError, UnknownOutcomeError)
 
 __all__ = [
-    "AsyncClient", "AvocetError", "Client", "Duration", "Job", "NoGroupError", "Outcome",
-    "PermanentError", "RefusedError", "RetryError", "TimeoutState", "UnavailableError",
-    "UnknownOutcomeError",
+    "AsyncClient", "AsyncWorker", "AvocetError", "Client", "Duration", "Job", "NoGroupError",
+    "Outcome", "PermanentError", "RefusedError", "RetryError", "ScheduleState", "TimeoutState",
+    "UnavailableError", "UnknownOutcomeError", "Worker", "WorkerState", "WorkerStatus",
 ]

@@ -12,17 +12,20 @@ import time
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar
 from urllib.parse import unquote, urlsplit
 
 from ._connection import Address, close_inherited_sockets
-from ._core import Core
+from ._control import AsyncWorker, Worker
+from ._core import Call, Core
 from ._handler import Hook
 from ._link import Credentials, Settings
 from ._values import Decoder, Duration, Encoder, encode_json, integer, milliseconds
+from ._worker import Consumer
 
 P = ParamSpec("P")
 T = TypeVar("T")
+Self = TypeVar("Self", bound="_Base")
 
 SIGNAL_CHECK_S = 0.1  # a signal that another thread receives does not end a wait
 
@@ -140,21 +143,29 @@ class _Base:
         return core.closed
 
 
-def _blocking(call: Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]
-              ) -> Callable[Concatenate[_Base, P], T]:
-    def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        core = self._open(again=call.__name__ == "connect")
-        return core.submit(call(core, *args, **kwargs)).result()
+def _returning(kind: Callable[[Consumer], T],
+               call: Callable[Concatenate[Core, P], Coroutine[Any, Any, Consumer]]
+               ) -> Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]:
+    async def method(core: Core, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return kind(await call(core, *args, **kwargs))
     functools.update_wrapper(method, call)
     return method
 
 
-def _awaitable(call: Callable[Concatenate[Core, P], Coroutine[Any, Any, T]]
+def _blocking(call: Callable[Concatenate[Core, P], Call[T] | Coroutine[Any, Any, T]]
+              ) -> Callable[Concatenate[_Base, P], T]:
+    def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        core = self._open(again=call.__name__ == "connect")
+        return core.run(call(core, *args, **kwargs))
+    functools.update_wrapper(method, call)
+    return method
+
+
+def _awaitable(call: Callable[Concatenate[Core, P], Call[T] | Coroutine[Any, Any, T]]
                ) -> Callable[Concatenate[_Base, P], Coroutine[Any, Any, T]]:
     async def method(self: _Base, /, *args: P.args, **kwargs: P.kwargs) -> T:
         core = self._open(again=call.__name__ == "connect")
-        return await asyncio.wrap_future(
-            core.submit(call(core, *args, **kwargs), asyncio.get_running_loop()))
+        return await core.arun(call(core, *args, **kwargs))
     functools.update_wrapper(method, call)
     return method
 
@@ -164,9 +175,11 @@ class Client(_Base):
     connect = _blocking(Core.connect)
     enqueue = _blocking(Core.enqueue)
     schedule = _blocking(Core.schedule)
+    try_schedule = _blocking(Core.try_schedule)
     settle = _blocking(Core.settle)
     cancel = _blocking(Core.cancel)
     work = _blocking(Core.work)
+    worker = _blocking(_returning(Worker, Core.worker))
 
     def run(self) -> None:
         """Waits on the main thread until SIGTERM, SIGINT or close() has closed the client."""
@@ -179,7 +192,7 @@ class Client(_Base):
         if closed := self._start_closing():
             closed.result()
 
-    def __enter__(self) -> Self:
+    def __enter__(self: Self) -> Self:
         self._open(again=True)
         return self
 
@@ -192,9 +205,11 @@ class AsyncClient(_Base):
     connect = _awaitable(Core.connect)
     enqueue = _awaitable(Core.enqueue)
     schedule = _awaitable(Core.schedule)
+    try_schedule = _awaitable(Core.try_schedule)
     settle = _awaitable(Core.settle)
     cancel = _awaitable(Core.cancel)
     work = _awaitable(Core.work)
+    worker = _awaitable(_returning(AsyncWorker, Core.worker))
 
     async def run(self) -> None:
         """Waits on the main thread until SIGTERM, SIGINT or close() has closed the client."""
@@ -207,7 +222,7 @@ class AsyncClient(_Base):
         if closed := self._start_closing():
             await asyncio.wrap_future(closed)
 
-    async def __aenter__(self) -> Self:
+    async def __aenter__(self: Self) -> Self:
         self._open(again=True)
         return self
 

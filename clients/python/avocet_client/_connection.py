@@ -1,11 +1,15 @@
-"""One MQTT connection, and all that depends on Paho. Owner: the network thread."""
+"""One MQTT connection, and all that depends on Paho. Owner: the network thread.
+
+Paho connects and encodes. Its own I/O is not used: that takes four system calls for a message, and
+in version 1.6 it has no manual acknowledgement and hides the content of a PUBACK.
+"""
 import asyncio
-import contextlib
 import os
 import socket
 import ssl
 import uuid
 import weakref
+from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,12 +17,12 @@ from typing import Any
 
 import paho.mqtt.client as paho
 from paho.mqtt.packettypes import PacketTypes
-from paho.mqtt.properties import MalformedPacket, Properties
+from paho.mqtt.properties import MalformedPacket, Properties, VariableByteIntegers, writeUTF
 
-from ._threads import Pool
+from ._threads import Pool, resolve, within
 from .errors import RefusedError, UnavailableError, UnknownOutcomeError
 
-NO_MATCH, FAILURE, TOPIC_INVALID, TOO_LARGE, QUOTA = 0x10, 0x80, 0x90, 0x95, 0x97
+NO_MATCH, FAILURE, TOPIC_INVALID, TOO_LARGE, QUOTA, KICKED = 0x10, 0x80, 0x90, 0x95, 0x97, 0x98
 # CONNACK codes that describe the state of a node, and not a fault of the client.
 TRY_ANOTHER_NODE = {0x80, 0x83, 0x88, 0x89, 0x97, 0x9C, 0x9D, 0x9F}
 CONNECT_TIMEOUT_S = 5
@@ -26,6 +30,10 @@ PING_INTERVAL_S = 2
 UNANSWERED_PINGS_MAX = 4
 # A ping waits behind a large message on a slow link, so each 64 KiB allows one more.
 BYTES_PER_EXTRA_PING, EXTRA_PINGS_MAX = 64 << 10, 7
+CHUNK_BYTES = 64 << 10  # for one read or write; more than a TLS record, so that none stays buffered
+WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
+OVERHEAD_BYTES = 1024  # of a message, for the limits on memory
+USER_PROPERTY = b"\x26"
 
 # With the id of the process that has opened each.
 _sockets: weakref.WeakKeyDictionary[socket.socket, int] = weakref.WeakKeyDictionary()
@@ -74,26 +82,52 @@ class Answer:
         return RefusedError(f"{what} was refused: {self.reason}", self.code)
 
 
-def _pack(kind: int, user_properties: dict[str, str]) -> Any:
-    properties = Properties(kind)
-    properties.UserProperty = list(user_properties.items())
-    return properties
+@dataclass(eq=False)
+class Request:
+    """`answered` is not called if the connection ends first."""
+    message: Message  # for a subscription: its filter and properties
+    size: int
+    answered: Callable[[Answer], None]
+    kind: int = PacketTypes.PUBLISH
+
+
+@dataclass
+class _UserProperties:
+    """Stands in for Paho's Properties, which builds its tables again for each packet."""
+    pairs: dict[str, str]
+
+    def pack(self) -> bytes:
+        data = b"".join([USER_PROPERTY + writeUTF(name) + writeUTF(value)
+                         for name, value in self.pairs.items()])
+        return bytes(VariableByteIntegers.encode(len(data)) + data)
+
+
+def _unpack_any(kind: int, data: bytes) -> dict[str, Any]:
+    try:
+        return dict(vars(Properties(kind).unpack(data)[0]))
+    except MalformedPacket:  # Paho refuses U+FEFF, which MQTT allows
+        data = data.replace("\ufeff".encode(), "\ufffd".encode())
+        return dict(vars(Properties(kind).unpack(data)[0]))
 
 
 def _unpack(kind: int, data: bytes) -> tuple[dict[str, Any], bytes]:
-    """Returns the properties at the start of `data`, and the rest."""
+    """Returns the properties at the start of `data`, and the rest. Most are user properties."""
     if not data:
         return {}, data
-    try:
-        properties, size = Properties(kind).unpack(data)
-    except MalformedPacket:  # Paho refuses U+FEFF, which MQTT allows
-        properties, size = Properties(kind).unpack(
-            data.replace("\ufeff".encode(), "\ufffd".encode()))
-    return vars(properties), data[size:]
+    size, at = VariableByteIntegers.decode(data[:4])
+    end, pairs = at + size, []
+    while at < end:
+        if data[at] != USER_PROPERTY[0]:
+            return _unpack_any(kind, data[:end]), data[end:]
+        name_end = at + 3 + (data[at + 1] << 8 | data[at + 2])
+        value_end = name_end + 2 + (data[name_end] << 8 | data[name_end + 1])
+        pairs.append((data[at + 3:name_end].decode(), data[name_end + 2:value_end].decode()))
+        at = value_end
+    return {"UserProperty": pairs}, data[end:]
 
 
 def _answer(code: bytes, properties: dict[str, Any]) -> Answer:
-    return Answer(int.from_bytes(code), properties.get("ReasonString", f"code 0x{code.hex()}"),
+    return Answer(code[0] if code else 0, properties.get("ReasonString", f"code 0x{code.hex()}"),
                   dict(properties.get("UserProperty", ())))
 
 
@@ -102,13 +136,17 @@ class Connection:
 
     def __init__(self) -> None:
         self.error: Exception | None = None  # why it has ended
+        self.was_kicked = False  # by an operator
         self.ended = asyncio.Event()
         self.on_message: Callable[[Message], None] = lambda message: None
         self.on_end: Callable[[], None] = lambda: None
         self._loop = asyncio.get_running_loop()
         self._socket: socket.socket | None = None
-        self._requests: dict[int, asyncio.Future[Answer]] = {}
-        self._request_bytes: dict[int, int] = {}
+        self._input, self._output = bytearray(), bytearray()
+        self._is_flush_due = False
+        self._unsent: OrderedDict[Request, None] = OrderedDict()
+        self._sent: dict[int, Request] = {}
+        self._awaited: set[asyncio.Future[Answer | None]] = set()
         self._handshake_over = asyncio.Event()
         self._unanswered_pings = 0
         versions = getattr(paho, "CallbackAPIVersion", None)
@@ -116,62 +154,49 @@ class Connection:
             client_id=f"{socket.gethostname()}-{os.getpid()}-{uuid.uuid4().hex[:12]}",
             protocol=paho.MQTTv5,
             **({"callback_api_version": versions.VERSION2} if versions else {}))
-        self._paho.max_inflight_messages_set(0)
-        # Paho 1.6 has no manual acknowledgement, and hides the content of a PUBACK.
-        self._let_paho_handle = self._paho._packet_handle
-        self._paho._packet_handle = self._receive
+        self._paho._packet_queue = lambda command, packet, *_, **__: self._output.extend(packet)
 
     async def open(self, address: Address, keep_alive_s: int, pool: Pool) -> None:
         if address.tls:
             self._paho.tls_set_context(address.tls)
         self._paho.username_pw_set(address.username, address.password)
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            await pool.run(partial(self._paho.connect, address.host, address.port, keep_alive_s,
-                                   properties=_pack(PacketTypes.CONNECT, {"job-requests": "true"})))
-            self._socket = self._paho.socket()
-            if self._socket is None:
-                raise ConnectionError("the connection was closed")
-            _sockets[self._socket] = os.getpid()
-            self._fd = self._socket.fileno()
-            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self._loop.add_reader(self._fd, self._read)
-            self._drive(self._paho.loop_write)
-            await self._handshake_over.wait()
+        await within(CONNECT_TIMEOUT_S, self._connect(address, keep_alive_s, pool))
         if self.error:
             raise self.error
         self._loop.call_later(PING_INTERVAL_S, self._ping)
 
+    def send(self, request: Request) -> None:
+        if request.size > self._max_size:
+            reason = f"it exceeds max_packet_size ({self._max_size} bytes)"
+            request.answered(Answer(TOO_LARGE, reason, {}))
+        elif len(self._sent) < self._window:
+            self._encode(self._encode_request, request)
+        else:
+            self._unsent[request] = None
+
+    def withdraw(self, request: Request) -> None:
+        """Forgets a request if it still waits for the node's Receive Maximum."""
+        self._unsent.pop(request, None)
+
     async def publish(self, message: Message) -> Answer:
         """Raises UnknownOutcomeError if the message was sent and has no answer."""
-        if message.size > self._max_size:
-            return Answer(TOO_LARGE, f"it exceeds max_packet_size ({self._max_size} bytes)", {})
-
-        def send() -> Any:
-            message.open_tries += 1
-            return self._paho.publish(message.topic, message.payload, 1,
-                                      properties=_pack(PacketTypes.PUBLISH, message.properties))
-
-        answer = await self._request(send, len(message.payload))
-        message.open_tries -= 1
-        return answer
+        return await self._request(PacketTypes.PUBLISH, message, message.size)
 
     async def subscribe(self, subscription: str, properties: dict[str, str]) -> Answer:
-        return await self._request(lambda: self._paho.subscribe(
-            subscription, 1, properties=_pack(PacketTypes.SUBSCRIBE, properties)))
+        return await self._request(PacketTypes.SUBSCRIBE, Message(subscription, b"", properties))
 
     async def unsubscribe(self, subscription: str) -> Answer:
-        return await self._request(lambda: self._paho.unsubscribe(subscription))
+        return await self._request(PacketTypes.UNSUBSCRIBE, Message(subscription, b"", {}))
 
     def acknowledge(self, packet_id: int) -> None:
-        self._drive(self._paho._send_puback, packet_id)
+        self._encode(self._paho._send_puback, packet_id)
 
     def extend_jobs(self) -> None:
-        self._drive(self._paho.publish, "$job/extend")
+        self._encode(self._paho._send_publish, 0, b"$job/extend")
 
     async def close(self) -> None:
         """Waits until the node has read everything, and has closed its side."""
-        # Paho's disconnect() closes the socket at once, and a reset could discard PUBACKs.
-        self._drive(self._paho._packet_queue, 0, bytes([paho.DISCONNECT, 0]), 0, 0)
+        self._encode(self._paho._send_disconnect)
         await self.ended.wait()
 
     def drop(self, error: Exception) -> None:
@@ -181,76 +206,136 @@ class Connection:
         if self._socket:
             self._loop.remove_reader(self._fd)
             self._loop.remove_writer(self._fd)
-            self._paho._sock_close()
-        for request in self._requests.values():
-            self._window.release()
-            with contextlib.suppress(asyncio.InvalidStateError):  # its caller has given up
-                request.set_exception(UnknownOutcomeError(str(error)))
+            self._socket.close()
+        self._unsent.clear()
+        self._sent.clear()
+        for future in self._awaited:
+            resolve(future, None)
         self._handshake_over.set()
         self.ended.set()
         self.on_end()
 
-    async def _request(self, send: Callable[[], Any], size: int = 0) -> Answer:
-        await self._window.acquire()
-        failure = UnavailableError if self.error else UnknownOutcomeError
-        sent = self._drive(send)
-        if self.error:
-            self._window.release()
-            raise failure(str(self.error))
-        _, packet_id = sent
-        self._requests[packet_id] = self._loop.create_future()
-        self._request_bytes[packet_id] = size
-        return await self._requests[packet_id]
+    async def _connect(self, address: Address, keep_alive_s: int, pool: Pool) -> None:
+        properties = Properties(PacketTypes.CONNECT)
+        properties.UserProperty = ("job-requests", "true")
+        await pool.run(partial(self._paho.connect, address.host, address.port, keep_alive_s,
+                               properties=properties))
+        self._socket = self._paho.socket()
+        assert self._socket
+        _sockets[self._socket] = os.getpid()
+        self._fd = self._socket.fileno()
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._loop.add_reader(self._fd, self._read)
+        self._flush()
+        await self._handshake_over.wait()
 
-    def _drive(self, operation: Callable[..., Any], *arguments: object) -> Any:
-        """Calls Paho, which may write, leave data to write, or close the socket."""
+    async def _request(self, kind: int, message: Message, size: int = 0) -> Answer:
+        if not self.error:
+            future: asyncio.Future[Answer | None] = self._loop.create_future()
+            self._awaited.add(future)
+            future.add_done_callback(self._awaited.discard)
+            self.send(Request(message, size, partial(resolve, future), kind))
+            if answer := await future:
+                return answer
+        raise (UnknownOutcomeError if message.open_tries else UnavailableError)(str(self.error))
+
+    def _encode_request(self, request: Request) -> None:
+        message = request.message
+        properties = _UserProperties(message.properties)
+        if request.kind == PacketTypes.PUBLISH:
+            packet_id = self._paho._mid_generate()
+            self._paho._send_publish(packet_id, message.topic.encode(), message.payload, 1,
+                                     properties=properties)
+        elif request.kind == PacketTypes.SUBSCRIBE:
+            _, packet_id = self._paho.subscribe(message.topic, 1, properties=properties)
+        else:
+            _, packet_id = self._paho.unsubscribe(message.topic)
+        assert packet_id not in self._sent  # a node answers in order
+        self._sent[packet_id] = request
+        message.open_tries += 1
+
+    def _encode(self, encoder: Callable[..., object], *arguments: object) -> None:
+        """The packets of one event-loop iteration share a system call."""
         if self.error:
-            return None
+            return
         try:
-            result = operation(*arguments)
+            encoder(*arguments)
         except Exception as error:
             self.drop(error)
-            return None
-        if self._paho.socket() is None:
-            self.drop(ConnectionError("the connection was closed"))
-        elif self._paho.want_write():
-            self._loop.add_writer(self._fd, self._drive, self._paho.loop_write)
-        else:
-            self._loop.remove_writer(self._fd)
-        return result
+        if not self._is_flush_due:
+            self._is_flush_due = True
+            self._loop.call_soon(self._flush)
+
+    def _flush(self) -> None:
+        assert self._socket
+        try:
+            while self._output and not self.error:
+                if not (written := self._socket.send(self._output[:CHUNK_BYTES])):
+                    raise BlockingIOError  # TLS under gevent
+                del self._output[:written]
+            self._is_flush_due = False
+        except WOULD_BLOCK:
+            self._loop.add_writer(self._fd, self._resume)
+        except OSError as error:
+            self._read()  # a DISCONNECT has the better reason
+            self.drop(error)
+
+    def _resume(self) -> None:
+        self._loop.remove_writer(self._fd)
+        self._flush()
 
     def _read(self) -> None:
+        assert self._socket
         self._unanswered_pings = 0
-        self._drive(self._paho.loop_read)
-        while isinstance(self._socket, ssl.SSLSocket) and not self.error and self._socket.pending():
-            self._drive(self._paho.loop_read)
+        try:
+            if not (data := self._socket.recv(CHUNK_BYTES)):
+                raise ConnectionError("the connection was closed")
+            self._input += data
+            self._split_input()
+        except WOULD_BLOCK:
+            pass
+        except Exception as error:
+            self.drop(error)
+
+    def _split_input(self) -> None:
+        data = self._input
+        while data and not self.error:
+            try:
+                size, digits = VariableByteIntegers.decode(data[1:5])
+            except IndexError:
+                if len(data) < 5:
+                    return
+                raise ConnectionError("the answer is not an MQTT packet") from None
+            if (end := 1 + digits + size) > len(data):
+                return
+            self._receive(data[0], bytes(data[1 + digits:end]))
+            del data[:end]
 
     def _ping(self) -> None:
-        extra = max(self._request_bytes.values(), default=0) // BYTES_PER_EXTRA_PING
-        if self._unanswered_pings >= UNANSWERED_PINGS_MAX + min(extra, EXTRA_PINGS_MAX):
+        largest = max((request.size for request in self._sent.values()), default=0)
+        extra = min(largest // BYTES_PER_EXTRA_PING, EXTRA_PINGS_MAX)
+        if self._unanswered_pings >= UNANSWERED_PINGS_MAX + extra:
             self.drop(TimeoutError("the node is silent"))
         elif not self.error:
             self._unanswered_pings += 1
-            self._drive(self._paho._send_pingreq)
+            self._encode(self._paho._send_pingreq)
             self._loop.call_later(PING_INTERVAL_S, self._ping)
 
-    def _receive(self) -> Any:
+    def _receive(self, header: int, body: bytes) -> None:
         """Handles a complete packet. An exception ends the connection."""
-        kind, flags = divmod(self._paho._in_packet["command"], 16)
-        body = bytes(self._paho._in_packet["packet"])
-        match kind:
+        match kind := header >> 4:
             case PacketTypes.PUBLISH:
-                self._receive_message(body, has_id=flags & 0b110 != 0)
-                return paho.MQTT_ERR_SUCCESS
-            case PacketTypes.CONNACK:
-                self._receive_connack(body)
+                self._receive_message(body, has_id=header & 0b110 != 0)
             case PacketTypes.PUBACK:
                 self._resolve(body[:2], _answer(body[2:3], _unpack(kind, body[3:])[0]))
             case PacketTypes.SUBACK | PacketTypes.UNSUBACK:
                 self._resolve(body[:2], _answer(body[-1:], _unpack(kind, body[2:])[0]))
+            case PacketTypes.CONNACK:
+                self._receive_connack(body)
             case PacketTypes.DISCONNECT:
-                raise ConnectionError(_answer(body[:1], _unpack(kind, body[1:])[0]).reason)
-        return self._let_paho_handle()
+                answer = _answer(body[:1], _unpack(kind, body[1:])[0])
+                self.was_kicked = answer.code == KICKED
+                raise ConnectionError(answer.reason)
 
     def _receive_connack(self, body: bytes) -> None:
         properties, _ = _unpack(PacketTypes.CONNACK, body[2:])
@@ -261,21 +346,21 @@ class Connection:
             raise answer.refusal("the login")
         if "job-requests" not in answer.properties:
             raise ConnectionError("it lacks feature level 4; upgrade all nodes to Avocet 0.4.0")
-        self._window = asyncio.Semaphore(min(properties.get("ReceiveMaximum", 1024), 1024))
+        self._window: int = min(properties.get("ReceiveMaximum", 1024), 1024)
         self._max_size: int = properties.get("MaximumPacketSize", 1 << 28)
         self._handshake_over.set()
 
     def _receive_message(self, body: bytes, has_id: bool) -> None:
-        topic_end = 2 + int.from_bytes(body[:2])
+        topic_end = 2 + int.from_bytes(body[:2], "big")
         id_end = topic_end + (2 if has_id else 0)
         properties, payload = _unpack(PacketTypes.PUBLISH, body[id_end:])
         self.on_message(Message(body[2:topic_end].decode(), payload,
                                 dict(properties.get("UserProperty", ())),
-                                int.from_bytes(body[topic_end:id_end])))
+                                int.from_bytes(body[topic_end:id_end], "big")))
 
     def _resolve(self, packet_id: bytes, answer: Answer) -> None:
-        request = self._requests.pop(int.from_bytes(packet_id))
-        del self._request_bytes[int.from_bytes(packet_id)]
-        self._window.release()
-        if not request.cancelled():
-            request.set_result(answer)
+        request = self._sent.pop(int.from_bytes(packet_id, "big"))
+        request.message.open_tries -= 1
+        request.answered(answer)
+        if self._unsent:
+            self._encode(self._encode_request, self._unsent.popitem(last=False)[0])

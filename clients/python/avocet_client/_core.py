@@ -1,35 +1,52 @@
 """The calls of a client in one process.
 
-A call checks and encodes its arguments on the caller's thread. It returns a coroutine, which runs
-on the network thread.
+A call checks and encodes its arguments on the caller's thread. It returns a Call or a coroutine,
+which runs on the network thread.
 """
 import asyncio
 import contextvars
+import itertools
 import math
+import queue
+import secrets
 import threading
-import uuid
 from collections.abc import Callable, Coroutine, Iterable
 from concurrent.futures import Future
+from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal, TypeVar, cast
+from functools import partial
+from typing import Any, Generic, Literal, TypeVar, cast
 
-from ._connection import FAILURE, NO_MATCH, TOPIC_INVALID, Answer, Message
+from ._connection import NO_MATCH, Answer, Message
 from ._handler import Handler
-from ._link import Link, Settings, caller_loop
-from ._threads import start_loop
-from ._values import (DAY_MS, Duration, Properties, check_dedup_id, check_filter, check_name,
-                      check_properties, check_topic, integer, milliseconds, text, to_payload)
-from ._worker import OVERHEAD_BYTES, Worker
-from .errors import NoGroupError, UnavailableError, UnknownOutcomeError
+from ._link import Settings, caller_loop, log
+from ._publisher import Done, Publisher
+from ._threads import Mailbox, resolve, start_loop, uncancellable
+from ._values import (DAY_MS, Duration, Properties, check_dedup_id, check_name, check_properties,
+                      check_topic, integer, milliseconds, text, to_payload)
+from ._worker import Consumer, WorkOptions
+from .errors import AvocetError, UnavailableError
 
 # "duplicate" is a success too: an earlier call, or an earlier try of this one, took effect.
 Outcome = Literal["accepted", "duplicate"]
 TimeoutState = Literal["fired", "cancelled", "settled", "unknown"]
+ScheduleState = Literal["pending", TimeoutState]
 T = TypeVar("T")
-Call = Coroutine[Any, Any, T]
 
 UNIX_TIME_MIN = 42_949_670  # the broker reads a smaller number as a delay
 CLOSED = "the client is closed; connect() opens it again"
+
+
+@dataclass
+class Call(Generic[T]):
+    """A publishing call: what it sends, and how it reads the answer."""
+    message: Message
+    interpret: Callable[[Answer], T]
+
+    def result(self, outcome: Answer | AvocetError) -> T:
+        if isinstance(outcome, AvocetError):
+            raise outcome
+        return self.interpret(outcome)
 
 
 def _outcome(answer: Answer) -> Outcome:
@@ -40,9 +57,17 @@ def _state(answer: Answer) -> TimeoutState | None:
     return cast("TimeoutState | None", answer.properties.get("timeout-state"))
 
 
-def _lacks_group(answer: Answer) -> bool:
-    return answer.code == NO_MATCH or (
-        answer.code == TOPIC_INVALID and answer.reason.startswith("job-required: no group"))
+def _schedule_state(answer: Answer) -> ScheduleState:
+    if "duplicate" not in answer.properties:
+        return "pending"
+    return cast(ScheduleState, answer.properties.get("schedule-state", "unknown"))
+
+
+def _schedule_outcome(name: str, answer: Answer) -> Outcome:
+    if (state := _schedule_state(answer)) not in ("pending", "unknown"):
+        log.warning("the time-out %s was not set, because it has already ended (%s); "
+                    "use a new name or reuse, or check with try_schedule()", name, state)
+    return _outcome(answer)
 
 
 def _due_time(delay: Duration | None, at: datetime | None, cron: str | None) -> str:
@@ -59,22 +84,54 @@ def _due_time(delay: Duration | None, at: datetime | None, cron: str | None) -> 
 
 class Core:
     def __init__(self, settings: Settings) -> None:
-        self.closed: Future[None] = Future()
-        self.closed.set_running_or_notify_cancel()
+        self.closed: Future[None] = uncancellable()
         self._settings = settings
         self._loop = start_loop("avocet-network")
         self._handler_loop: asyncio.AbstractEventLoop | None = None
-        self._link = Link(settings)
-        self._workers: list[Worker] = []
-        self._pending_bytes = 0
+        self._mailbox = Mailbox(self._loop)
+        self._replies = threading.local()  # has a Mailbox of each calling thread's event loop
+        self._publisher = Publisher(settings, self._loop)
+        self._workers: list[Consumer] = []
+        self._id_prefix, self._id_numbers = secrets.token_hex(12), itertools.count()
         self._lock = threading.RLock()  # for the rest; reentrant for signal handlers
         self._calls: set[Future[Any]] = set()
         self._closing: Future[None] | None = None
         self._accepts_calls = True
         self.closed_from: asyncio.AbstractEventLoop | None = None  # the loop that called close()
 
-    def submit(self, call: Call[T], loop: asyncio.AbstractEventLoop | None = None) -> Future[T]:
-        """Starts one of the coroutines below, from any thread."""
+    def run(self, call: Call[T] | Coroutine[Any, Any, T]) -> T:
+        """Runs one of the calls below, for any thread."""
+        if not isinstance(call, Call):
+            return self._submit(call, None).result()
+        outcome: queue.SimpleQueue[Answer | AvocetError] = queue.SimpleQueue()
+        self._publish(call.message, outcome.put, None)
+        return call.result(outcome.get())
+
+    async def arun(self, call: Call[T] | Coroutine[Any, Any, T]) -> T:
+        loop = asyncio.get_running_loop()
+        if not isinstance(call, Call):
+            return await asyncio.wrap_future(self._submit(call, loop))
+        replies = getattr(self._replies, "mailbox", None)
+        if not replies or replies.loop is not loop:
+            replies = self._replies.mailbox = Mailbox(loop)
+        outcome: asyncio.Future[Answer | AvocetError] = loop.create_future()
+        done = partial(replies.post, self._loop, resolve, outcome)
+        self._publish(call.message, done, loop)
+        try:
+            return call.result(await outcome)
+        except asyncio.CancelledError:
+            self._mailbox.post(None, self._publisher.forget, done)
+            raise
+
+    def _publish(self, message: Message, done: Done,
+                 loop: asyncio.AbstractEventLoop | None) -> None:
+        with self._lock:
+            if not self._accepts_calls:
+                raise UnavailableError(CLOSED)
+            self._mailbox.post(loop, self._publisher.send, message, done, loop)
+
+    def _submit(self, call: Coroutine[Any, Any, T],
+                loop: asyncio.AbstractEventLoop | None) -> Future[T]:
         context = contextvars.Context()
         context.run(caller_loop.set, loop)
         with self._lock:
@@ -95,7 +152,7 @@ class Core:
 
     async def connect(self) -> None:
         """Connects now, also after close(). Otherwise the first call does."""
-        await self._link.start()
+        await self._publisher.link.start()
 
     def enqueue(self, topic: str, data: object = None, *, delay: Duration | None = None,
                 properties: Properties | None = None, dedup_id: str | None = None,
@@ -111,7 +168,7 @@ class Core:
         message = self._message(prefix, topic, data, properties, dedup_id)
         if not prefix:
             message.properties["job-required"] = "true"
-        return self._read(message, lambda answer: _outcome(answer) if dedup_id else "accepted")
+        return Call(message, lambda answer: _outcome(answer) if dedup_id else "accepted")
 
     def schedule(self, name: str, topic: str, data: object = None, *,
                  delay: Duration | None = None, at: datetime | None = None,
@@ -120,7 +177,7 @@ class Core:
                  key: str | None = None) -> Call[Outcome]:
         """Sets a time-out, or replaces a pending one. Give one of `delay`, `at` and `cron`.
 
-        Without `reuse` or `cron`, a name that fired or was cancelled or settled gives "duplicate".
+        Without `reuse` or `cron`, a name that has ended gives "duplicate", and logs a warning.
         """
         once = "" if reuse or cron else ";once"
         prefix = f"$delayed/{_due_time(delay, at, cron)};id={check_name(name)}{once}/"
@@ -133,7 +190,17 @@ class Core:
             message.properties["delayed-timezone"] = text("timezone", timezone, 512)
         if not message.payload:
             raise ValueError("the payload of a time-out must not be empty")
-        return self._read(message, _outcome)
+        return Call(message, partial(_schedule_outcome, name))
+
+    def try_schedule(self, name: str, topic: str, data: object = None, *,
+                     delay: Duration | None = None, at: datetime | None = None,
+                     cron: str | None = None, timezone: str | None = None, reuse: bool = False,
+                     properties: Properties | None = None,
+                     dedup_id: str | None = None) -> Call[ScheduleState]:
+        """Like schedule(), but returns "pending" if the time-out is set, or else how it ended."""
+        call = self.schedule(name, topic, data, delay=delay, at=at, cron=cron, timezone=timezone,
+                             reuse=reuse, properties=properties, dedup_id=dedup_id)
+        return Call(call.message, _schedule_state)
 
     def settle(self, name: str, topic: str, data: object = None, *,
                properties: Properties | None = None, dedup_id: str | None = None,
@@ -147,96 +214,66 @@ class Core:
             raise TypeError("settle() needs dedup_id, the payment's idempotency key")
         message = self._message("", topic, data, properties, dedup_id)
         message.properties["delayed-cancel"] = check_name(name)
-        return self._read(message, lambda answer: _state(answer) or _outcome(answer))
+        return Call(message, lambda answer: _state(answer) or _outcome(answer))
 
-    async def cancel(self, name: str, topic: str) -> TimeoutState:
+    def cancel(self, name: str, topic: str) -> Call[TimeoutState]:
         """Cancels a time-out, and returns how it has ended. `topic` is the time-out's."""
         # With a key, a repeat would be answered as a duplicate, without the state.
-        answer = await self._call(
-            Message(f"$delayed/0;id={check_name(name)}/{check_topic(topic)}", b"", {}))
-        return _state(answer) or ("unknown" if answer.code == NO_MATCH else "cancelled")
+        message = Message(f"$delayed/0;id={check_name(name)}/{check_topic(topic)}", b"", {})
+        return Call(message, lambda answer: (
+            _state(answer) or ("unknown" if answer.code == NO_MATCH else "cancelled")))
 
     async def work(self, topic_filter: str | Iterable[str], handler: Handler, *,
                    concurrency: int = 1, time_limit: Duration = "30m",
-                   group: str | None = None) -> None:
+                   group: str | None = None, stop_timeout: Duration | None = None) -> None:
         """Runs the handler for each job until close(). Returns when it has joined the group.
 
         That is `$queue/FILTER`, or `$share/GROUP/FILTER`. A job is retried after `time_limit`.
         Several filters share `concurrency`, and are served by the `priority` of their groups.
+        `stop_timeout` limits how long close() waits for the running jobs.
         """
+        options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout)
+        worker = self._add_worker(handler, options, background=False)
+        try:
+            await worker.link.start()
+        except (Exception, asyncio.CancelledError):
+            await asyncio.wrap_future(worker.stop())
+            raise
+
+    async def worker(self, topic_filter: str | Iterable[str], handler: Handler, *,
+                     concurrency: int = 1, time_limit: Duration = "30m",
+                     group: str | None = None, stop_timeout: Duration | None = None) -> Consumer:
+        """Like work(), but returns the worker at once. It tries to connect until it is stopped."""
+        options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout)
+        return self._add_worker(handler, options, background=True)
+
+    def _add_worker(self, handler: Handler, options: WorkOptions, background: bool) -> Consumer:
         with self._lock:
             if self._closing:
                 raise UnavailableError(CLOSED)
         if not callable(handler):
             raise TypeError("the handler must be a function")
-        prefix = "$queue/" if group is None else f"$share/{text('group', group, 256, '[/+#]')}/"
-        filters = [topic_filter] if isinstance(topic_filter, str) else topic_filter
-        if not (subscriptions := [prefix + check_filter(each) for each in filters]):
-            raise ValueError("work() needs at least one filter")
         if not (loop := caller_loop.get()):
             loop = self._handler_loop = self._handler_loop or start_loop("avocet-handlers")
-        worker = Worker(self._settings, subscriptions, handler,
-                        integer("concurrency", concurrency, 1, 1024),
-                        milliseconds("time_limit", time_limit, 1, 24 * DAY_MS), loop)
+        worker = Consumer(self._settings, options, handler, loop, background)
         self._workers.append(worker)
-        try:
-            await worker.link.start()
-        except (Exception, asyncio.CancelledError):
-            await worker.close()
-            self._workers.remove(worker)
-            raise
+        worker.stopped.add_done_callback(lambda _: self._workers.remove(worker))
+        return worker
 
     async def _close(self) -> None:
-        await asyncio.gather(*(worker.close() for worker in self._workers))
+        await asyncio.gather(*(asyncio.wrap_future(worker.stop()) for worker in self._workers))
         with self._lock:
             self._accepts_calls = False
         await asyncio.gather(*map(asyncio.wrap_future, self._calls.copy()), return_exceptions=True)
-        await self._link.close()
+        self._mailbox.drain()
+        await self._publisher.close()
         for loop in filter(None, (self._handler_loop, self._loop)):
             loop.call_soon_threadsafe(loop.stop)
         self.closed.set_result(None)
 
     def _message(self, prefix: str, topic: str, data: object, properties: Properties | None,
                  dedup_id: str | None) -> Message:
+        checked = check_properties(properties)
+        checked["dedup-id"] = dedup_id or f"{self._id_prefix}{next(self._id_numbers):x}"
         return Message(prefix + check_topic(topic), to_payload(data, self._settings.encode),
-                       check_properties(properties) | {"dedup-id": dedup_id or uuid.uuid4().hex})
-
-    async def _read(self, message: Message, interpret: Callable[[Answer], T]) -> T:
-        return interpret(await self._call(message))
-
-    async def _call(self, message: Message) -> Answer:
-        size, limit = message.size + OVERHEAD_BYTES, self._settings.max_pending_bytes
-        if self._pending_bytes + size > limit:
-            raise UnavailableError(f"pending calls exceed max_pending_bytes ({limit})")
-        self._pending_bytes += size
-        try:
-            async with asyncio.timeout(self._settings.timeout_s):
-                answer = await self._repeat(message)
-        except TimeoutError:
-            why = "the node did not answer in time" if self._link.current else self._link.problem
-            if not message.open_tries:
-                raise UnavailableError(f"cannot publish to {message.topic}: {why}") from None
-        else:
-            why = answer.reason
-            if "job-required" in message.properties and _lacks_group(answer):
-                raise NoGroupError(
-                    f"no group stores {message.topic}; start a worker, or declare the group")
-            if answer.code < FAILURE or _state(answer):
-                return answer
-            if not message.open_tries:
-                raise answer.refusal(message.topic)
-        finally:
-            self._pending_bytes -= size
-        raise UnknownOutcomeError(f"the message to {message.topic} may have been stored: {why}",
-                                  message.properties.get("dedup-id"))
-
-    async def _repeat(self, message: Message) -> Answer:
-        while True:
-            connection = await self._link.connection()
-            try:
-                answer = await connection.publish(message)
-            except (UnavailableError, UnknownOutcomeError):
-                continue
-            if not answer.lacks_quorum():
-                return answer
-            connection.drop(ConnectionError(answer.reason))
+                       checked)

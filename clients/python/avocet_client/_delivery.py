@@ -1,22 +1,26 @@
 """A job that the broker has sent, and its way back. Owner: the network thread."""
 import asyncio
+import builtins
 import contextlib
 import traceback
+from collections.abc import Callable
 from concurrent.futures import Future
+from typing import Any
 
-from ._connection import FAILURE, QUOTA, TOO_LARGE, Answer, Connection, Message
+from ._connection import FAILURE, OVERHEAD_BYTES, QUOTA, TOO_LARGE, Answer, Connection, Message
 from ._job import Job, Result
 from ._link import Settings, log
-from ._values import BROKER_PROPERTY
+from ._values import BROKER_PROPERTIES
 from .errors import AvocetError, PermanentError, RetryError, UnavailableError, UnknownOutcomeError
 
 ERROR_LENGTH_MAX = 512
 CAUSES_MAX = 4
 FRAMES_MAX = 40
 FRAMES_MARK = "\n--- stack trace ---\n"
+EXCEPTION_GROUP: Any = getattr(builtins, "BaseExceptionGroup", ())  # from Python 3.11 on
 
-# Job id, attempt, and a mark of the message: a restored cluster uses job ids again.
-Identity = tuple[str | None, int, str | int]
+# The job id and a mark of the message: a restored cluster uses job ids again.
+Identity = tuple[str | int, str | int]
 
 
 def _describe(error: BaseException, causes: int = CAUSES_MAX) -> str:
@@ -25,7 +29,7 @@ def _describe(error: BaseException, causes: int = CAUSES_MAX) -> str:
     with contextlib.suppress(Exception):  # a faulty __str__ must not end the connection
         if message := str(error):
             text += f": {message}"
-    cause = error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error.__cause__
+    cause = error.exceptions[0] if isinstance(error, EXCEPTION_GROUP) else error.__cause__
     if cause is None or causes == 0 or isinstance(error, AvocetError):
         return text
     return f"{text}; caused by {_describe(cause, causes - 1)}"
@@ -49,13 +53,16 @@ class Delivery(Job):
                          attempt=int(trusted.get("job-attempt", 1)),
                          encode=settings.encode, decode=settings.decode)
         self.properties = {name: value for name, value in message.properties.items()
-                           if not BROKER_PROPERTY.fullmatch(name)}
+                           if name not in BROKER_PROPERTIES}
         self.connection = connection
         self.packet_id = message.packet_id
         self._loop = asyncio.get_running_loop()
         self.identity: Identity = (
-            self.id, self.attempt, trusted.get("dedup-id") or hash(self.payload))
+            self.id or id(self), trusted.get("dedup-id") or hash((self.topic, self.payload)))
+        self.qos0_bytes = 0 if self.id else message.size + OVERHEAD_BYTES
         self.lost = False
+        self._bound_attempt = self.attempt  # of the latest delivery, which a failure report names
+        self._has_failed = False
         self._deadlines: list[asyncio.TimerHandle] = []
         self._changed = asyncio.Event()
 
@@ -69,19 +76,39 @@ class Delivery(Job):
         self._notify()
 
     def rebind(self, copy: "Delivery") -> bool:
-        if self.lost or copy.identity != self.identity:
+        """A handler also takes over a later attempt, unless a failure or an operator caused it."""
+        is_retry = copy.attempt != self._bound_attempt and (
+            self._has_failed or self.connection.was_kicked)
+        if self.lost or is_retry:
             self.lose()
             return False
         self.connection, self.packet_id = copy.connection, copy.packet_id
+        self._bound_attempt = copy.attempt
         self._notify()
         return True
 
     def expire(self) -> None:
         self._running = False
+        self._has_failed = True
         self.abandoned.set()
 
-    async def finish(self, error: BaseException | None) -> bool:
-        """Returns whether it has acknowledged a success. Raises if a failure was not reported."""
+    def acknowledge(self) -> None:
+        if not self.lost:
+            self.connection.acknowledge(self.packet_id)
+
+    async def hand_back(self) -> None:
+        """Returns a job that has not started, without an attempt."""
+        message = Message(f"$job/retry/{self.id}", b"the worker has no free slot",
+                          {"job-attempt": str(self.attempt), "job-started": "false"})
+        with contextlib.suppress(UnavailableError, UnknownOutcomeError):
+            if (answer := await self.connection.publish(message)).code < FAILURE:
+                self.acknowledge()
+            else:
+                self.connection.drop(answer.refusal(message.topic))
+
+    async def finish(self, error: BaseException | None,
+                     on_success: Callable[["Delivery"], None]) -> None:
+        """Takes the handler's error. Raises if a failure was not reported."""
         self._running = False
         completed = False
         if self._completion:
@@ -91,13 +118,15 @@ class Delivery(Job):
             except Exception as failure:  # even if the handler has ignored it
                 error = failure if error is None else error
         if error is not None:
+            self._has_failed = True
             log.error("%r failed", self, exc_info=error)
         if not self.id:
-            return False
+            return
+        if error is None and not self.lost:
+            on_success(self)
         if not completed:
             await (self.is_bound() if error is None else self._reject(error))
-        self.connection.acknowledge(self.packet_id)
-        return error is None and not self.lost
+        self.acknowledge()
 
     def _notify(self) -> None:
         while self._deadlines:
@@ -119,7 +148,7 @@ class Delivery(Job):
                     return answer
                 connection.drop(ConnectionError(answer.reason))
         raise (UnknownOutcomeError if message.open_tries else UnavailableError)(
-            f"the job's connection has ended: {self.connection.error}")
+            f"the job's connection has ended: {self.connection.error or 'stopped'}")
 
     def _publish(self, result: Result, payload: bytes) -> Future[bool]:
         properties = result.properties | ({"job-ack": self.id} if self.id else {})
@@ -136,7 +165,7 @@ class Delivery(Job):
         """Returns a failed job to the broker. Raises if a PUBACK could still complete it."""
         topic = f"$job/{'fail' if isinstance(error, PermanentError) else 'retry'}/{self.id}"
         payload = _describe(error)[:ERROR_LENGTH_MAX].encode(errors="replace")
-        properties = {"job-attempt": str(self.attempt)}
+        properties = {"job-attempt": str(self._bound_attempt)}
         if isinstance(error, RetryError) and error.delay_ms is not None:
             properties["job-delay-ms"] = str(error.delay_ms)
         frames = b"" if isinstance(error, RetryError) else _frames(error).encode(errors="replace")

@@ -5,11 +5,12 @@ import contextvars
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from functools import partial
 from typing import Any
 
 from . import _django
 from ._job import Job
-from ._threads import Pool
+from ._threads import Mailbox, Pool, resolve
 from .errors import AvocetError
 
 Handler = Callable[[Job], object]
@@ -21,25 +22,25 @@ calling_job: contextvars.ContextVar[Job | None] = contextvars.ContextVar("job", 
 class Invocation:
     """Its methods return the handler's error: a future cannot carry SystemExit or StopIteration."""
 
-    def __init__(self, handler: Handler, around: Hook | None, job: Job,
-                 loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, handler: Handler, around: Hook | None, job: Job, network: Mailbox,
+                 handlers: Mailbox) -> None:
+        # Done when the handler has really ended, even after cancel().
+        self.ended: asyncio.Future[BaseException | None] = network.loop.create_future()
         self._handler = handler
         self._around = around
         self._job = job
-        self._loop = loop
+        self._network = network
+        self._handlers = handlers
+        self._loop = handlers.loop
         self._task: asyncio.Task[Any] | None = None  # of an async handler
         self._cancelled = False
         self._error: BaseException | None = None
 
-    async def run(self, pool: Pool) -> BaseException | None:
-        """Returns when the handler has really ended, even after cancel()."""
-        if not inspect.iscoroutinefunction(self._handler):
-            return await pool.run(self._call)
-        try:
-            return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(
-                self._await(self._handler, self._around), self._loop))
-        except asyncio.CancelledError as error:  # by the application, before the handler began
-            return error
+    def start(self, pool: Pool) -> None:
+        if inspect.iscoroutinefunction(self._handler):
+            self._handlers.post(self._network.loop, self._start_task)
+        else:
+            pool.start(self._call, partial(self._network.post, None, resolve, self.ended))
 
     def cancel(self) -> None:
         """Cancels an async handler. A thread cannot be stopped."""
@@ -47,6 +48,15 @@ class Invocation:
         if self._task:
             with contextlib.suppress(RuntimeError):  # the loop is closed
                 self._loop.call_soon_threadsafe(self._task.cancel)
+
+    def _start_task(self) -> None:
+        self._task = self._loop.create_task(self._await(self._handler, self._around))
+        self._task.add_done_callback(self._end_task)
+
+    def _end_task(self, task: asyncio.Task[BaseException | None]) -> None:
+        # A cancellation can come before the handler has begun.
+        error = asyncio.CancelledError() if task.cancelled() else task.result()
+        self._network.post(self._loop, resolve, self.ended, error)
 
     @contextlib.contextmanager
     def _recording(self) -> Iterator[None]:

@@ -30,7 +30,7 @@ class Job:
 
     `id` is the same in every attempt. A message at QoS 0 has none, and is never retried.
     `properties` are the publisher's, without those that control the broker.
-    `abandoned` is set at the time limit, or if a reconnect loses the job: it will run again.
+    `abandoned` is set at the time limit, at a stop's deadline, or if a reconnect loses the job.
     `result` holds the arguments of complete(), once the handler has called it.
     """
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from ._connection import Address, Connection
 from ._handler import Hook
-from ._threads import Pool
+from ._threads import Pool, within
 from ._values import Decoder, Encoder
 from .errors import AvocetError, RefusedError, UnavailableError
 
@@ -56,11 +56,19 @@ async def _fetch(credentials: Credentials, pool: Pool) -> tuple[str, str]:
 
 
 class Link:
-    """Connects on its first use. `prepare` runs on each new connection before that is used."""
+    """Connects on its first use.
 
-    def __init__(self, settings: Settings,
-                 prepare: Callable[[Connection], Awaitable[None]] | None = None) -> None:
+    Each new connection passes `prepare`, becomes `current`, and is then given to `on_ready`.
+    With `background`, even a refusal of the first connection is tried again.
+    """
+
+    def __init__(self, settings: Settings, on_ready: Callable[[Connection], None],
+                 prepare: Callable[[Connection], Awaitable[None]] | None = None,
+                 background: bool = False) -> None:
         self.problem = "no node has answered"  # why the last connection or attempt failed
+        self.is_refused = False  # whether that was a refusal of the login or of a subscription
+        self._on_ready = on_ready
+        self._background = background
         self._settings = settings
         self._prepare = prepare
         self._pool = Pool()
@@ -89,8 +97,7 @@ class Link:
 
     async def start(self) -> None:
         try:
-            async with asyncio.timeout(self._settings.timeout_s):
-                await self.connection()
+            await within(self._settings.timeout_s, self.connection())
         except TimeoutError:
             raise UnavailableError(f"cannot connect: {self.problem}") from None
 
@@ -113,8 +120,7 @@ class Link:
 
     async def _open(self, address: Address) -> Connection:
         if self._settings.credentials:
-            fetch = asyncio.wait_for(_fetch(self._settings.credentials, self._pool),
-                                     self._settings.timeout_s)
+            fetch = within(self._settings.timeout_s, _fetch(self._settings.credentials, self._pool))
             # As a value, the callback's own cancellation cannot end this task.
             login, = await asyncio.gather(fetch, return_exceptions=True)
             if isinstance(login, BaseException):
@@ -138,13 +144,15 @@ class Link:
             try:
                 self._prepared = await self._open(address)
                 self._notify()
+                self._on_ready(self._prepared)
                 reported.clear()
                 pause_s = PAUSE_MIN_S
                 await self._prepared.ended.wait()
                 cause = self._prepared.error
             except Exception as error:
                 cause = error
-            if isinstance(cause, RefusedError) and not self._prepared:
+            self.is_refused = isinstance(cause, RefusedError)
+            if isinstance(cause, RefusedError) and not self._prepared and not self._background:
                 self._refusal = cause
                 self._notify()
                 return

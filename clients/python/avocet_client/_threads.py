@@ -1,10 +1,12 @@
 """Daemon threads, so that a handler that never returns cannot keep the process from exiting."""
 import asyncio
+import collections
+import contextlib
 import os
 import queue
 import selectors
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
@@ -29,45 +31,115 @@ def _selector() -> selectors.BaseSelector:
     return selector
 
 
+async def _shut_down() -> None:
+    tasks = asyncio.all_tasks() - {asyncio.current_task()}
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+    await asyncio.get_running_loop().shutdown_asyncgens()
+
+
 def start_loop(name: str) -> asyncio.AbstractEventLoop:
     """Runs a new event loop on a thread of its own, until it is stopped."""
     loop = asyncio.SelectorEventLoop(_selector())
 
     def run() -> None:
-        with private_running_loop(), asyncio.Runner(loop_factory=lambda: loop):
+        with private_running_loop(), contextlib.closing(loop):
             loop.run_forever()
+            loop.run_until_complete(_shut_down())
 
     threading.Thread(target=run, name=name, daemon=True).start()
     return loop
+
+
+async def within(limit_s: float, coroutine: Coroutine[Any, Any, T]) -> T:
+    """Raises TimeoutError. Before Python 3.12, asyncio.wait_for() can swallow a cancellation."""
+    task = asyncio.create_task(coroutine)
+    try:
+        await asyncio.wait([task], timeout=limit_s)
+        if not task.done():
+            raise TimeoutError
+        return task.result()
+    finally:
+        task.cancel()
+
+
+def resolve(future: "asyncio.Future[T]", value: T) -> None:
+    if not future.done():
+        future.set_result(value)
+
+
+def uncancellable() -> Future[Any]:
+    future: Future[Any] = Future()
+    future.set_running_or_notify_cancel()
+    return future
+
+
+class Mailbox:
+    """Calls functions on an event loop, in order, for any thread. A closed loop calls none."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.loop = loop
+        self._calls: collections.deque[tuple[Callable[..., object], tuple[object, ...]]]
+        self._calls = collections.deque()
+        self._waker: asyncio.AbstractEventLoop | None = None
+
+    def post(self, sender: asyncio.AbstractEventLoop | None, function: Callable[..., object],
+             *arguments: object) -> None:
+        """`sender` is the caller's event loop, unless the caller is going to block.
+
+        Waking a thread costs more than a call, so a sender does it once for each iteration.
+        """
+        self._calls.append((function, arguments))
+        if sender is None:
+            self._wake()
+        elif sender is not self._waker:
+            self._waker = sender
+            sender.call_soon(self._wake)
+
+    def drain(self) -> None:
+        """Only for the loop's thread."""
+        for _ in range(len(self._calls)):
+            function, arguments = self._calls.popleft()
+            function(*arguments)
+
+    def _wake(self) -> None:
+        self._waker = None
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            self.loop.call_soon_threadsafe(self.drain)
 
 
 class Pool:
     """Reuses its threads, and starts another one when all are busy. Owner: the network thread."""
 
     def __init__(self) -> None:
-        self._calls: queue.SimpleQueue[tuple[Callable[[], Any], Future[Any]] | None]
+        self._calls: queue.SimpleQueue[tuple[Callable[[], Any], Callable[[Any], None]] | None]
         self._calls = queue.SimpleQueue()
         self._idle = threading.Semaphore(0)
 
-    async def run(self, function: Callable[[], T]) -> T:
+    def start(self, function: Callable[[], T], done: Callable[[T | Exception], None]) -> None:
+        """`done` gets the result or the error, on the pool's thread."""
         if not self._idle.acquire(blocking=False):
             threading.Thread(target=self._serve, name="avocet-pool", daemon=True).start()
-        future: Future[T] = Future()
-        future.set_running_or_notify_cancel()
-        self._calls.put((function, future))
-        return await asyncio.wrap_future(future)
+        self._calls.put((function, done))
+
+    async def run(self, function: Callable[[], T]) -> T:
+        future: Future[T | Exception] = uncancellable()
+        self.start(function, future.set_result)
+        outcome = await asyncio.wrap_future(future)
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome
 
     def close(self) -> None:
         self._calls.put(None)
 
     def _serve(self) -> None:
-        for function, future in iter(self._calls.get, None):
+        for function, done in iter(self._calls.get, None):
             try:
-                try:
-                    result = function()
-                finally:
-                    self._idle.release()
-                future.set_result(result)
+                outcome = function()
             except Exception as error:
-                future.set_exception(error)
+                outcome = error
+            self._idle.release()
+            done(outcome)
         self._calls.put(None)  # for the next thread

@@ -1,9 +1,14 @@
 """Checks of arguments. A malformed packet would end the connection that other calls share."""
+import dataclasses
+import enum
+import functools
 import json
 import re
 from collections.abc import Callable, Mapping
-from datetime import timedelta
+from datetime import date, time, timedelta
+from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
 # Seconds, or text such as "15m" and "1h30m" with the units w, d, h, m, s and ms.
 Duration = float | timedelta | str
@@ -16,8 +21,13 @@ UNITS_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": DAY_MS, "w": 7
 LEVELS_MAX = 198  # the broker's fixed limit, less a prefix
 PLANE_ENDS = "".join(chr(plane << 16 | low) for plane in range(17) for low in (0xFFFE, 0xFFFF))
 NOT_IN_MQTT = re.compile(f"[\0-\x1f\x7f-\x9f\ufdd0-\ufdef{PLANE_ENDS}]")
-BROKER_PROPERTY = re.compile("dedup-id|job-(id|attempt|due|timeout-ms|delay-ms|ack|required)|"
-                             "delayed-(id|once|every|times|until|cron|timezone|cancel)")
+NOT_IN_NAME, NOT_IN_GROUP = re.compile("[/;+#]"), re.compile("[/+#]")
+NOT_IN_TOPIC = re.compile(r"^\$|[+#]")
+NOT_IN_FILTER = re.compile(r"^\$(queue|share)/|#.|[^/][+#]|\+[^/]")
+BROKER_PROPERTIES = frozenset((
+    "dedup-id", "job-id", "job-attempt", "job-due", "job-timeout-ms", "job-delay-ms", "job-ack",
+    "job-required", "delayed-id", "delayed-once", "delayed-every", "delayed-times", "delayed-until",
+    "delayed-cron", "delayed-timezone", "delayed-cancel"))
 
 
 def integer(what: str, value: int, least: int, most: int) -> int:
@@ -26,6 +36,7 @@ def integer(what: str, value: int, least: int, most: int) -> int:
     return value
 
 
+@functools.lru_cache(maxsize=64)
 def milliseconds(what: str, value: Duration, least: int, most: int) -> int:
     if not isinstance(value, str):
         total = round(1000 * (value.total_seconds() if isinstance(value, timedelta) else value))
@@ -36,10 +47,11 @@ def milliseconds(what: str, value: Duration, least: int, most: int) -> int:
     return integer(f"{what} in milliseconds", total, least, most)
 
 
-def text(what: str, value: str, max_bytes: int, reserved: str | None = None) -> str:
+def text(what: str, value: str, max_bytes: int, reserved: re.Pattern[str] | None = None) -> str:
     if not isinstance(value, str) or not 0 < len(value.encode()) <= max_bytes:
         raise ValueError(f"{what} must be a string of 1 to {max_bytes} bytes")
-    if bad := NOT_IN_MQTT.search(value) or (re.search(reserved, value) if reserved else None):
+    bad = None if value.isprintable() else NOT_IN_MQTT.search(value)
+    if bad := bad or (reserved.search(value) if reserved else None):
         raise ValueError(f"{bad[0]!r} is not allowed in the {what} {value!r}")
     return value
 
@@ -56,7 +68,7 @@ def check_dedup_id(dedup_id: str | None, key: str | None) -> str | None:
 def check_properties(properties: Properties | None) -> dict[str, str]:
     checked = {}
     for name, value in dict(properties or {}).items():
-        if BROKER_PROPERTY.fullmatch(text("property name", name, 65_535)):
+        if text("property name", name, 65_535) in BROKER_PROPERTIES:
             raise ValueError(f"the property {name} is reserved for the broker")
         if isinstance(value, int):
             value = json.dumps(value)
@@ -65,25 +77,41 @@ def check_properties(properties: Properties | None) -> dict[str, str]:
 
 
 def check_name(name: str) -> str:
-    return text("name", name, 64, r"[/;+#]")
+    return text("name", name, 64, NOT_IN_NAME)
 
 
-def _levels(what: str, value: str, reserved: str) -> str:
+def check_group(group: str) -> str:
+    return text("group", group, 256, NOT_IN_GROUP)
+
+
+def _levels(what: str, value: str, reserved: re.Pattern[str]) -> str:
     count = text(what, value, 65_000, reserved).count("/") + 1
     integer(f"the number of levels in the {what}", count, 1, LEVELS_MAX)
     return value
 
 
 def check_topic(topic: str) -> str:
-    return _levels("topic", topic, r"^\$|[+#]")
+    return _levels("topic", topic, NOT_IN_TOPIC)
 
 
 def check_filter(topic_filter: str) -> str:
-    return _levels("filter", topic_filter, r"^\$(queue|share)/|#.|[^/][+#]|\+[^/]")
+    return _levels("filter", topic_filter, NOT_IN_FILTER)
 
 
-def encode_json(data: object) -> str:
-    return json.dumps(data, separators=(",", ":"), allow_nan=False)
+def _json_value(value: object) -> object:
+    """A Decimal becomes a string, because most readers would round a number."""
+    if isinstance(value, (Decimal, UUID)):
+        return str(value)
+    if isinstance(value, (date, time)):
+        return value.isoformat()
+    if isinstance(value, enum.Enum):
+        return value.value
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+
+
+encode_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_json_value).encode
 
 
 def to_payload(data: object, encode: Encoder) -> bytes:
