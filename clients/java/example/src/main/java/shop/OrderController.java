@@ -1,55 +1,56 @@
 package shop;
 
-import avocet.client.AvocetClient;
-import avocet.client.Message;
-import avocet.client.Outcome;
-import avocet.client.Schedule;
-import avocet.client.Settlement;
-import avocet.client.UnavailableException;
-import avocet.client.UnknownOutcomeException;
-import java.time.Duration;
-import org.springframework.beans.factory.annotation.Value;
+import avocet.client.Worker;
+import avocet.client.WorkerStatus;
+import org.springframework.dao.DuplicateKeyException;
 import org.springframework.http.HttpStatus;
 import org.springframework.http.ResponseEntity;
-import org.springframework.web.bind.annotation.ExceptionHandler;
+import org.springframework.web.bind.annotation.GetMapping;
 import org.springframework.web.bind.annotation.PathVariable;
 import org.springframework.web.bind.annotation.PutMapping;
 import org.springframework.web.bind.annotation.RestController;
+import org.springframework.web.server.ResponseStatusException;
 
-/** Takes orders and payments. Both requests can be repeated safely. */
+/** Takes orders and payments. Each request can be repeated safely. */
 @RestController
 class OrderController {
-  private final AvocetClient avocet;
-  private final Duration paymentTime;
+  private final Orders orders;
+  private final Worker worker;
 
-  OrderController(AvocetClient avocet, @Value("${shop.payment-time}") Duration paymentTime) {
-    this.avocet = avocet;
-    this.paymentTime = paymentTime;
+  OrderController(Orders orders, Worker worker) {
+    this.orders = orders;
+    this.worker = worker;
+  }
+
+  @GetMapping("/orders/{id}")
+  Orders.Status show(@PathVariable long id) {
+    return orders.find(id).orElseThrow(() -> new ResponseStatusException(HttpStatus.NOT_FOUND));
   }
 
   @PutMapping("/orders/{id}")
-  Outcome place(@PathVariable long id) {
-    Message close = Message.of("orders/" + id + "/close", new Order(id));
-    return avocet.schedule("order-" + id, close, Schedule.after(paymentTime));
+  Orders.Status place(@PathVariable long id) {
+    try {
+      orders.place(id);
+    } catch (DuplicateKeyException repeated) {
+      // The first request has placed it.
+    }
+    return show(id);
   }
 
+  /** Refund a payment after 409, but not after 404: the order may still arrive. */
   @PutMapping("/orders/{id}/payments/{payment}")
-  ResponseEntity<Settlement> pay(@PathVariable long id, @PathVariable String payment) {
-    Message paid = Message.of("orders/" + id + "/paid", new Order(id)).withDedupId(payment);
-    Settlement settlement = avocet.settle("order-" + id, paid);
-    return ResponseEntity.status(statusOf(settlement)).body(settlement);
+  ResponseEntity<Orders.Status> pay(@PathVariable long id, @PathVariable String payment) {
+    show(id);
+    orders.pay(id, payment);
+    Orders.Status status = show(id);
+    return new ResponseEntity<>(status,
+        payment.equals(status.payment()) ? HttpStatus.OK : HttpStatus.CONFLICT);
   }
 
-  @ExceptionHandler({UnavailableException.class, UnknownOutcomeException.class})
-  ResponseEntity<String> unavailable() {
-    return ResponseEntity.status(HttpStatus.SERVICE_UNAVAILABLE).body("repeat the request");
-  }
-
-  private static HttpStatus statusOf(Settlement settlement) {
-    return switch (settlement) {
-      case ACCEPTED, DUPLICATE -> HttpStatus.OK;
-      case FIRED, CANCELLED, SETTLED -> HttpStatus.CONFLICT; // refund the payment
-      case UNKNOWN -> HttpStatus.NOT_FOUND; // do not refund it: the order may still arrive
-    };
+  @GetMapping("/health")
+  ResponseEntity<WorkerStatus> health() {
+    WorkerStatus status = worker.status();
+    boolean works = status.state() == WorkerStatus.State.WORKING;
+    return new ResponseEntity<>(status, works ? HttpStatus.OK : HttpStatus.SERVICE_UNAVAILABLE);
   }
 }

@@ -3,60 +3,48 @@ package shop;
 import avocet.client.AvocetClient;
 import avocet.client.Job;
 import avocet.client.WorkOptions;
+import avocet.client.Worker;
 import java.time.Duration;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.beans.factory.annotation.Value;
-import org.springframework.context.SmartLifecycle;
-import org.springframework.stereotype.Component;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
 
-/** Handles paid and closed orders. A stop finishes the running jobs while all beans still work. */
-@Component
-class OrderWorker implements SmartLifecycle {
+/** Ships paid orders, and closes unpaid ones. */
+@Configuration
+class OrderWorker {
   private static final Logger LOG = LoggerFactory.getLogger(OrderWorker.class);
 
-  private final AvocetClient avocet;
+  private final Orders orders;
   private final Duration workTime;
-  private volatile boolean running;
 
-  OrderWorker(AvocetClient avocet, @Value("${shop.work-time}") Duration workTime) {
-    this.avocet = avocet;
+  OrderWorker(Orders orders, @Value("${shop.work-time}") Duration workTime) {
+    this.orders = orders;
     this.workTime = workTime;
   }
 
-  /** A job can run twice, so a real handler must be idempotent. */
+  /** On SIGTERM, its jobs get 20 s to finish before Spring closes the database pool. */
+  @Bean
+  Worker worker(AvocetClient avocet) {
+    return avocet.worker(
+        WorkOptions.of("orders/+/+").withConcurrency(8).withStopTimeout(Duration.ofSeconds(20)),
+        this::handle);
+  }
+
   void handle(Job job) throws InterruptedException {
-    Order order = job.data(Order.class);
-    Thread.sleep(workTime.toMillis()); // ship the goods, or return them to the stock
-    LOG.info("order {} is {}", order.id(), job.topic().endsWith("/paid") ? "paid" : "closed");
+    long id = job.data(Order.class).id();
+    if (job.topic().endsWith("/ship")) {
+      Thread.sleep(workTime.toMillis()); // ask the warehouse, with the order as idempotency key
+      change(id, "paid", "shipped");
+    } else {
+      change(id, "open", "closed");
+    }
   }
 
-  @Override
-  public void start() {
-    avocet.work(WorkOptions.of("orders/+/+").withConcurrency(8), this::handle);
-    running = true;
-  }
-
-  @Override
-  public void stop() {
-    avocet.close();
-    running = false;
-  }
-
-  @Override
-  public boolean isRunning() {
-    return running;
-  }
-
-  /** Starts before the web server and stops after it, whose last requests need the client. */
-  @Override
-  public int getPhase() {
-    return DEFAULT_PHASE / 2;
-  }
-
-  /** Spring's test framework would otherwise stop a cached context, and start it again. */
-  @Override
-  public boolean isPauseable() {
-    return false;
+  private void change(long id, String from, String to) {
+    if (orders.change(id, from, to)) {
+      LOG.info("order {} is {}", id, to);
+    }
   }
 }

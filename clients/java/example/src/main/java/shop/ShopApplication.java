@@ -5,8 +5,10 @@ import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.annotation.Bean;
+import org.springframework.scheduling.annotation.EnableScheduling;
 
-/** A shop in which each order is either paid or closed. Any number of copies can run. */
+/** A shop in which each order is either paid or closed. Its copies can share one database. */
+@EnableScheduling
 @SpringBootApplication
 public class ShopApplication {
   /** Takes Spring's usual arguments, such as {@code --avocet.urls=mqtt://host:1883}. */
@@ -16,6 +18,6 @@ public class ShopApplication {
 
   @Bean
   AvocetClient avocet(@Value("${avocet.urls}") String[] urls) {
-    return AvocetClient.connect(urls);
+    return AvocetClient.builder(urls).connectInBackground();
   }
 }

@@ -55,6 +55,11 @@ record Answer(int code, String reason, Map<String, String> properties) {
         .map(state -> state.toUpperCase(Locale.ROOT));
   }
 
+  ScheduleState scheduleState() {
+    return outcome() == Outcome.ACCEPTED ? ScheduleState.PENDING : ScheduleState.valueOf(
+        properties.getOrDefault("schedule-state", "unknown").toUpperCase(Locale.ROOT));
+  }
+
   boolean lacksGroup() {
     return code == NO_MATCH || code == TOPIC_INVALID && reason.startsWith("job-required: no group");
   }

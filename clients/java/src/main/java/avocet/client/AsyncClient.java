@@ -10,7 +10,8 @@ import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * The calls of {@link AvocetClient}, as futures. A bad argument throws at once. Dependent stages
- * never run on the network thread, so they may block. Cancelling a future does not stop its call.
+ * never run on the network thread, so they may block. They share at most 64 threads in the JVM.
+ * Cancelling a future does not stop its call.
  */
 public final class AsyncClient {
   private static final ThreadLocal<AsyncClient> IN_HANDLER_OF = new ThreadLocal<>();
@@ -18,7 +19,7 @@ public final class AsyncClient {
   private final Settings settings;
   private final Network network = new Network();
   private final Publisher publisher;
-  private final Set<Worker> workers = ConcurrentHashMap.newKeySet();
+  private final Set<Consumer> workers = ConcurrentHashMap.newKeySet();
   private CompletableFuture<Void> closing; // guarded by this
 
   private AsyncClient(Settings settings) {
@@ -28,9 +29,15 @@ public final class AsyncClient {
 
   static CompletableFuture<AsyncClient> connect(Settings settings) {
     var client = new AsyncClient(settings);
-    return Futures.forApplication(client.network.call(client.publisher::start)
+    return new ApplicationFuture<>(client.network.call(() -> client.publisher.start(false))
         .exceptionallyCompose(error -> failAfter(client.startClosing(), error))
         .thenApply(ignored -> client));
+  }
+
+  static AsyncClient connectInBackground(Settings settings) {
+    var client = new AsyncClient(settings);
+    client.network.execute(() -> client.publisher.start(true));
+    return client;
   }
 
   /** See {@link AvocetClient#enqueue(String, Object)}. */
@@ -53,6 +60,12 @@ public final class AsyncClient {
     return start(Call.schedule(name, message, schedule, codec()));
   }
 
+  /** See {@link AvocetClient#trySchedule}. */
+  public CompletableFuture<ScheduleState> trySchedule(
+      String name, Message message, Schedule schedule) {
+    return start(Call.trySchedule(name, message, schedule, codec()));
+  }
+
   /** See {@link AvocetClient#settle}. */
   public CompletableFuture<Settlement> settle(String name, Message message) {
     return start(Call.settle(name, message, codec()));
@@ -64,21 +77,31 @@ public final class AsyncClient {
   }
 
   /** See {@link AvocetClient#work(WorkOptions, Handler)}. A job ends when its handler returns. */
-  public synchronized CompletableFuture<Void> work(WorkOptions options, Handler handler) {
-    Objects.requireNonNull(handler, "handler");
-    if (closing != null) {
-      return CompletableFuture.failedFuture(new UnavailableException(Link.CLOSED));
+  public CompletableFuture<Void> work(WorkOptions options, Handler handler) {
+    try {
+      Consumer worker = startWorker(options, handler, false);
+      return new ApplicationFuture<>(
+          worker.started().exceptionallyCompose(error -> failAfter(worker.stop(), error)));
+    } catch (UnavailableException closed) {
+      return CompletableFuture.failedFuture(closed);
     }
-    var worker = new Worker(settings, network, options, job -> handle(handler, job));
-    workers.add(worker);
-    return Futures.forApplication(network.call(() -> worker.start().exceptionallyCompose(
-        error -> failAfter(worker.close().thenRun(() -> workers.remove(worker)), error))));
+  }
+
+  /** See {@link AvocetClient#worker}. */
+  public Worker worker(WorkOptions options, Handler handler) {
+    return new Worker(startWorker(options, handler, true));
   }
 
   /** See {@link AvocetClient#close}. */
   public CompletableFuture<Void> close() {
     CompletableFuture<Void> closed = startClosing();
-    return IN_HANDLER_OF.get() == this ? Futures.done() : Futures.forApplication(closed);
+    return IN_HANDLER_OF.get() == this ? Futures.done() : new ApplicationFuture<>(closed);
+  }
+
+  /** Calls still work afterwards. In a handler, it does not wait. */
+  CompletableFuture<Void> stopWorkers() {
+    CompletableFuture<Void> stopped = Futures.all(workers.stream().map(Consumer::stop).toList());
+    return IN_HANDLER_OF.get() == this ? Futures.done() : stopped;
   }
 
   Codec codec() {
@@ -90,7 +113,20 @@ public final class AsyncClient {
   }
 
   private <T> CompletableFuture<T> start(Call<T> call) {
-    return Futures.forApplication(publisher.send(call));
+    return new ApplicationFuture<>(publisher.send(call));
+  }
+
+  private synchronized Consumer startWorker(
+      WorkOptions options, Handler handler, boolean background) {
+    Objects.requireNonNull(handler, "handler");
+    if (closing != null) {
+      throw new UnavailableException(Link.CLOSED);
+    }
+    var worker = new Consumer(settings, network, options, job -> handle(handler, job));
+    worker.start(background);
+    workers.add(worker);
+    worker.stopped().thenRun(() -> workers.remove(worker));
+    return worker;
   }
 
   private void handle(Handler handler, Job job) throws Exception {
@@ -118,7 +154,7 @@ public final class AsyncClient {
 
   private synchronized CompletableFuture<Void> startClosing() {
     if (closing == null) {
-      closing = network.call(() -> Futures.all(workers.stream().map(Worker::close).toList())
+      closing = network.call(() -> stopWorkers()
           .thenCompose(ignored -> publisher.close())
           .whenComplete((ignored, error) -> network.release()));
     }

@@ -46,9 +46,14 @@ public final class AvocetClient implements AutoCloseable {
     return async.await(Call.enqueue(message, delay, async.codec()));
   }
 
-  /** Sets a time-out, or replaces a pending one. A name that has ended gives DUPLICATE. */
+  /** Sets a time-out, or replaces a pending one. An ended name gives DUPLICATE and a warning. */
   public Outcome schedule(String name, Message message, Schedule schedule) {
     return async.await(Call.schedule(name, message, schedule, async.codec()));
+  }
+
+  /** Like schedule(), but returns PENDING if the time-out is set, or else how it has ended. */
+  public ScheduleState trySchedule(String name, Message message, Schedule schedule) {
+    return async.await(Call.trySchedule(name, message, schedule, async.codec()));
   }
 
   /**
@@ -73,6 +78,11 @@ public final class AvocetClient implements AutoCloseable {
   /** Runs the handler for each job until close(). Returns when it has joined the groups. */
   public void work(WorkOptions options, Handler handler) {
     Futures.await(async.work(options, handler), null);
+  }
+
+  /** Like work(), but returns the worker at once. It tries to connect until it is stopped. */
+  public Worker worker(WorkOptions options, Handler handler) {
+    return async.worker(options, handler);
   }
 
   /** Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait. */

@@ -1,6 +1,7 @@
 package avocet.client;
 
 import java.time.Duration;
+import java.util.Locale;
 import java.util.Map;
 import java.util.UUID;
 import java.util.function.Function;
@@ -18,7 +19,20 @@ record Call<T>(Packet packet, Function<Answer, T> result) {
   }
 
   static Call<Outcome> schedule(String name, Message message, Schedule schedule, Codec codec) {
-    return new Call<>(repeatable(schedule.toPacket(name, message, codec)), Answer::outcome);
+    return new Call<>(repeatable(schedule.toPacket(name, message, codec)), answer -> {
+      ScheduleState state = answer.scheduleState();
+      if (state != ScheduleState.PENDING && state != ScheduleState.UNKNOWN) {
+        Log.warning("the time-out " + name + " was not set, because it has already ended ("
+            + state.name().toLowerCase(Locale.ROOT)
+            + "); use a new name or withReuse(), or check with trySchedule()");
+      }
+      return answer.outcome();
+    });
+  }
+
+  static Call<ScheduleState> trySchedule(
+      String name, Message message, Schedule schedule, Codec codec) {
+    return new Call<>(repeatable(schedule.toPacket(name, message, codec)), Answer::scheduleState);
   }
 
   static Call<Settlement> settle(String name, Message message, Codec codec) {

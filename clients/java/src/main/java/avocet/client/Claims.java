@@ -1,11 +1,11 @@
 package avocet.client;
 
 import java.util.ArrayDeque;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
-import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 
@@ -19,11 +19,12 @@ final class Claims {
   private static final long RESEND_WAIT_MS = 5000; // after the SUBACK
   // The PUBACKs of the latest jobs may have been lost with the connection.
   private static final int SUCCESSES_MAX = 4096;
-  private static final long SUCCESS_AGE_MAX_NS = TimeUnit.SECONDS.toNanos(60);
+  // A cluster that is restored later uses job ids again.
+  private static final long SUCCESS_AGE_MAX_NS = TimeUnit.SECONDS.toNanos(300);
 
   private record Success(Delivery.Identity identity, long atNs) {}
 
-  private final Map<String, Delivery> detached = new HashMap<>();
+  private final Map<Delivery.Identity, Delivery> detached = new HashMap<>();
   private final Queue<Success> successes = new ArrayDeque<>();
   private final Map<Delivery.Identity, Long> unconfirmed = new HashMap<>();
   private UUID token = UUID.randomUUID();
@@ -37,15 +38,18 @@ final class Claims {
       successes.remove();
     }
     successes.add(new Success(delivery.identity, System.nanoTime()));
+    if (delivery.isDetached()) {
+      unconfirmed.put(delivery.identity, System.nanoTime());
+    }
   }
 
-  void disconnected(Set<Delivery> started) {
+  void disconnected(Collection<Delivery> started) {
     unconfirmed.clear();
     successes.forEach(success -> unconfirmed.put(success.identity(), success.atNs()));
     detached.clear();
     for (Delivery delivery : started) {
       if (delivery.job.id() != null && !delivery.isLost()) {
-        detached.put(delivery.job.id(), delivery);
+        detached.put(delivery.identity, delivery);
         delivery.loseAfter(AWAY_MAX_MS);
       } else {
         delivery.lose();
@@ -64,9 +68,9 @@ final class Claims {
 
   /** Returns whether this is a job that has already begun or succeeded, and so must not run. */
   boolean recognize(Delivery copy) {
-    Delivery delivery = detached.remove(copy.job.id());
-    if (delivery != null) {
-      return delivery.rebind(copy);
+    Delivery delivery = detached.remove(copy.identity);
+    if (delivery != null && delivery.rebind(copy)) {
+      return true;
     }
     Long atNs = unconfirmed.isEmpty() ? null : unconfirmed.remove(copy.identity);
     if (atNs == null || System.nanoTime() - atNs > SUCCESS_AGE_MAX_NS) {

@@ -96,12 +96,21 @@ public final class ClientBuilder {
 
   /** Connects without blocking. */
   public CompletableFuture<AsyncClient> connectAsync() {
+    return AsyncClient.connect(settings());
+  }
+
+  /** Returns a client at once, which tries to connect until it is closed. */
+  public AvocetClient connectInBackground() {
+    return new AvocetClient(AsyncClient.connectInBackground(settings()));
+  }
+
+  private Settings settings() {
     MqttClientSslConfig tls = MqttClientSslConfig.builder()
         .trustManagerFactory(trust)
         .keyManagerFactory(keys)
         .handshakeTimeout(Connection.CONNECT_TIMEOUT_S, TimeUnit.SECONDS)
         .build();
-    return AsyncClient.connect(new Settings(
-        addresses, credentials, tls, timeoutMs, keepAliveS, maxPendingBytes, around, codec));
+    return new Settings(
+        addresses, credentials, tls, timeoutMs, keepAliveS, maxPendingBytes, around, codec);
   }
 }

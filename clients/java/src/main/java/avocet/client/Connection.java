@@ -11,6 +11,7 @@ import com.hivemq.client.mqtt.mqtt5.exceptions.Mqtt5DisconnectException;
 import com.hivemq.client.mqtt.mqtt5.message.auth.Mqtt5SimpleAuth;
 import com.hivemq.client.mqtt.mqtt5.message.connect.connack.Mqtt5ConnAck;
 import com.hivemq.client.mqtt.mqtt5.message.disconnect.Mqtt5Disconnect;
+import com.hivemq.client.mqtt.mqtt5.message.disconnect.Mqtt5DisconnectReasonCode;
 import java.net.InetSocketAddress;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -52,6 +53,7 @@ final class Connection {
   private Wire wire;
   private int window;
   private int maxPacketSize;
+  private boolean kicked;
 
   Connection(Network network) {
     this.network = network;
@@ -73,7 +75,7 @@ final class Connection {
             .build())
         .executorConfig(network.executorConfig())
         .addConnectedListener(context -> attach())
-        .addDisconnectedListener(context -> network.execute(() -> drop(why(context.getCause()))))
+        .addDisconnectedListener(context -> detach(context.getCause()))
         .buildAsync();
     return client.connectWith()
         .keepAlive(keepAliveS)
@@ -88,6 +90,11 @@ final class Connection {
   /** Completes with the reason. */
   CompletableFuture<Throwable> ended() {
     return ended;
+  }
+
+  /** Returns whether an operator has closed it. */
+  boolean wasKicked() {
+    return kicked;
   }
 
   void onMessage(ObjIntConsumer<Packet> receiver) {
@@ -157,6 +164,12 @@ final class Connection {
     if (ended.isDone()) {
       wire.close();
     }
+  }
+
+  private void detach(Throwable cause) {
+    kicked = cause instanceof Mqtt5DisconnectException end
+        && end.getMqttMessage().getReasonCode() == Mqtt5DisconnectReasonCode.ADMINISTRATIVE_ACTION;
+    network.execute(() -> drop(why(cause)));
   }
 
   private void receiveConnack(Mqtt5ConnAck connack) {

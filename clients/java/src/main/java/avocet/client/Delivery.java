@@ -2,7 +2,6 @@ package avocet.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -18,14 +17,13 @@ import java.util.stream.Collectors;
  * or lost. Owner: the network thread.
  */
 final class Delivery {
-  private static final System.Logger LOG = System.getLogger(Delivery.class.getPackageName());
   private static final int ERROR_LENGTH_MAX = 512;
   private static final int CAUSES_MAX = 4;
   private static final int FRAMES_MAX = 40;
   private static final String FRAMES_MARK = "\n--- stack trace ---\n";
 
   /** It has a mark of the message, because a restored cluster uses job ids again. */
-  record Identity(String jobId, int attempt, String mark) {}
+  record Identity(String jobId, Object mark) {}
 
   final Job job;
   final Identity identity;
@@ -36,7 +34,9 @@ final class Delivery {
   private CompletableFuture<Void> changed = new CompletableFuture<>();
   private Connection connection;
   private int packetId;
-  private boolean lost;
+  private int attempt; // of the latest delivery, which a failure report names
+  private boolean failed;
+  private volatile boolean lost;
   private int unansweredTries;
 
   Delivery(Network network, Connection connection, Packet packet, int packetId, Codec codec) {
@@ -48,9 +48,10 @@ final class Delivery {
     job = new Job(packet, trusted.get("job-id"),
         Integer.parseInt(trusted.getOrDefault("job-attempt", "1")), codec,
         result -> network.call(() -> publishResult(result)));
-    String mark = trusted.get("dedup-id");
-    identity = new Identity(job.id(), job.attempt(),
-        mark != null ? mark : Integer.toString(Arrays.hashCode(packet.payload())));
+    attempt = job.attempt();
+    Object mark = packetId == 0 ? new Object() : trusted.get("dedup-id");
+    identity = new Identity(job.id(),
+        mark != null ? mark : List.of(packet.topic(), Arrays.hashCode(packet.payload())));
   }
 
   void loseAfter(long delayMs) {
@@ -68,40 +69,64 @@ final class Delivery {
     return lost;
   }
 
+  boolean isDetached() {
+    return connection.ended().isDone();
+  }
+
+  /** A handler also takes over a later attempt, unless a failure or an operator has caused it. */
   boolean rebind(Delivery copy) {
-    if (lost || !copy.identity.equals(identity)) {
+    boolean hasEnded = failed || job.isAbandoned() || connection.wasKicked();
+    if (lost || copy.attempt != attempt && hasEnded) {
       lose();
       return false;
     }
     connection = copy.connection;
     packetId = copy.packetId;
+    attempt = copy.attempt;
     signalChange();
     return true;
   }
 
-  /**
-   * Takes the handler's error, or null. Completes with whether only the PUBACK carries a success.
-   * Fails if a failure was not reported.
-   */
-  CompletableFuture<Boolean> finish(Throwable error) {
+  /** Takes the handler's error, or null. Fails if a failure was not reported. */
+  CompletableFuture<Void> finish(Throwable error, Runnable onSuccess) {
     CompletableFuture<Boolean> completion = job.end();
-    boolean plainSuccess = error == null && completion == null;
-    CompletableFuture<Void> reported;
     if (completion == null) {
-      reported = plainSuccess ? boundOrLost() : report(error, false);
-    } else { // the handler may have ignored its failure, and a PUBACK would then lose the result
-      reported = completion.handleAsync(
-          (first, failure) -> report(error == null ? failure : error, failure == null), network)
-          .thenCompose(Function.identity());
+      return conclude(error, false, onSuccess);
     }
-    return reported.thenApply(ignored -> {
-      acknowledge();
-      return plainSuccess && !lost && packetId != 0;
-    });
+    // The handler may have ignored its failure, and a PUBACK would then lose the result.
+    return completion.handleAsync(
+        (first, failure) -> conclude(error == null ? failure : error, failure == null, onSuccess),
+        network).thenCompose(Function.identity());
+  }
+
+  private CompletableFuture<Void> conclude(Throwable error, boolean completed, Runnable onSuccess) {
+    if (error != null) {
+      failed = true;
+      return report(error, completed).thenRun(this::acknowledge);
+    }
+    if (!lost && packetId != 0) {
+      onSuccess.run();
+    }
+    return (completed ? Futures.done() : boundOrLost()).thenRun(this::acknowledge);
+  }
+
+  /** Returns a job that has not started, without an attempt. */
+  void handBack() {
+    var packet = new Packet("$job/retry/" + job.id(), "the worker has no free slot".getBytes(UTF_8),
+        Map.of("job-attempt", Integer.toString(attempt), "job-started", "false"));
+    connection.publish(packet, () -> {})
+        .thenAccept(answer -> answer.requireSuccess(packet.topic()))
+        .whenComplete((ignored, error) -> {
+          if (error == null) {
+            acknowledge();
+          } else {
+            connection.drop(error);
+          }
+        });
   }
 
   void acknowledge() {
-    if (packetId != 0) {
+    if (packetId != 0 && !lost) {
       connection.acknowledge(packetId);
     }
   }
@@ -118,14 +143,15 @@ final class Delivery {
   }
 
   CompletableFuture<Void> boundOrLost() {
-    return lost || !connection.ended().isDone()
+    return lost || !isDetached()
         ? Futures.done() : changed.thenComposeAsync(ignored -> boundOrLost(), network);
   }
 
   private CompletableFuture<Answer> send(Packet packet) {
     return boundOrLost().thenCompose(ignored -> {
       if (lost) {
-        String why = "the job's connection has ended: " + connection.ended().join().getMessage();
+        String why = "the job's connection has ended: "
+            + (isDetached() ? connection.ended().join().getMessage() : "stopped");
         throw unansweredTries > 0
             ? new UnknownOutcomeException(why, null) : new UnavailableException(why);
       }
@@ -137,7 +163,7 @@ final class Delivery {
 
   private CompletableFuture<Answer> acceptOrRepeat(Packet packet, Answer answer, Throwable error) {
     if (answer == null) {
-      return connection.ended().isDone() ? send(packet) : CompletableFuture.failedFuture(error);
+      return isDetached() ? send(packet) : CompletableFuture.failedFuture(error);
     }
     unansweredTries--;
     if (!answer.lacksQuorum()) {
@@ -161,9 +187,6 @@ final class Delivery {
 
   /** Returns a failed job to the broker. Fails if a PUBACK could still complete it. */
   private CompletableFuture<Void> report(Throwable error, boolean completed) {
-    if (error == null) {
-      return Futures.done();
-    }
     // An exception's methods and the log's appenders are the application's code, and may block.
     return CompletableFuture.supplyAsync(() -> logAndDescribe(error), Futures.CALLBACKS)
         .handleAsync((text, unprintable) -> text == null ? nameOf(error) : text, network)
@@ -172,7 +195,7 @@ final class Delivery {
 
   private CompletableFuture<Void> reject(Throwable error, String text) {
     String topic = (error instanceof PermanentException ? "$job/fail/" : "$job/retry/") + job.id();
-    var properties = new HashMap<>(Map.of("job-attempt", Integer.toString(job.attempt())));
+    var properties = new HashMap<>(Map.of("job-attempt", Integer.toString(attempt)));
     if (error instanceof RetryException retry) {
       properties.put("job-delay-ms", Long.toString(retry.delay().toMillis()));
     }
@@ -184,7 +207,7 @@ final class Delivery {
   }
 
   private String logAndDescribe(Throwable error) {
-    LOG.log(Level.ERROR, job + " failed", error);
+    Log.error(job + " failed", error);
     String text = describe(error, CAUSES_MAX);
     return text.substring(0, Math.min(text.length(), ERROR_LENGTH_MAX)) + framesOf(error);
   }

@@ -11,7 +11,7 @@ import java.util.function.Supplier;
 
 /** Helpers for CompletableFuture. */
 final class Futures {
-  /** For callbacks of the application, which may block. Idle threads end by themselves. */
+  /** For credentials, DNS and the log, which may block: one task for each attempt or job. */
   static final Executor CALLBACKS =
       Executors.newCachedThreadPool(new DefaultThreadFactory("avocet-callback", true));
 
@@ -37,13 +37,6 @@ final class Futures {
 
   static <T> void forward(CompletableFuture<T> from, CompletableFuture<T> to) {
     from.whenComplete((value, error) -> complete(to, value, error));
-  }
-
-  /** Returns a copy whose dependent stages never run on the network thread. */
-  static <T> CompletableFuture<T> forApplication(CompletableFuture<T> future) {
-    var copy = new CompletableFuture<T>();
-    future.whenCompleteAsync((value, error) -> complete(copy, value, error), CALLBACKS);
-    return copy;
   }
 
   /** An interrupt ends the wait, but not the call, so it makes the outcome unknown. */

@@ -1,7 +1,6 @@
 package avocet.client;
 
 import io.netty.util.concurrent.DefaultThreadFactory;
-import java.lang.System.Logger.Level;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.SynchronousQueue;
@@ -16,8 +15,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * the next one before it runs a handler, if others still wait.
  */
 final class HandlerPool {
-  private static final System.Logger LOG = System.getLogger(HandlerPool.class.getPackageName());
-
   private final Network network;
   private final Queue<Invocation> waiting = new ConcurrentLinkedQueue<>();
   private final AtomicBoolean waking = new AtomicBoolean();
@@ -50,7 +47,7 @@ final class HandlerPool {
       threads.execute(this::drain);
     } catch (OutOfMemoryError e) {
       network.after(1000, this::wake);
-      LOG.log(Level.ERROR, "cannot start a thread for a handler; trying again in a second", e);
+      Log.error("cannot start a thread for a handler; trying again in a second", e);
     }
   }
 

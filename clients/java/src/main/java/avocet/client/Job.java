@@ -80,7 +80,7 @@ public final class Job {
     return attempt;
   }
 
-  /** Returns true after the time limit or if a reconnect loses the job. It will run again. */
+  /** Returns true after the time limit or a stop's deadline, or if a reconnect loses the job. */
   public boolean isAbandoned() {
     return abandoned;
   }
@@ -134,6 +134,6 @@ public final class Job {
       result = message.get();
       return publisher.apply(result.toPacket("", codec));
     }), begun);
-    return Futures.forApplication(begun);
+    return new ApplicationFuture<>(begun);
   }
 }

@@ -1,6 +1,5 @@
 package avocet.client;
 
-import java.lang.System.Logger.Level;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.UnknownHostException;
@@ -17,10 +16,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
-/** Keeps a connection to one of the nodes. Owner: the network thread. */
+/** Keeps a connection to one of the nodes. Owner: the network thread; any may use the getters. */
 final class Link {
   static final String CLOSED = "the client is closed";
-  private static final System.Logger LOG = System.getLogger(Link.class.getPackageName());
   private static final long PAUSE_MIN_MS = 50;
   private static final long PAUSE_MAX_MS = 1000;
 
@@ -33,9 +31,11 @@ final class Link {
   private final List<Address> addresses;
   private final CompletableFuture<Void> started = new CompletableFuture<>();
   private final Set<String> reported = new HashSet<>();
-  private String problem = "no node has answered";
+  private volatile String problem = "no node has answered";
+  private volatile boolean refused;
+  private boolean background;
   private Connection latest;
-  private Connection current;
+  private volatile Connection current;
   private long pauseMs = PAUSE_MIN_MS;
   private int attempts; // since the last success
   private boolean stopped;
@@ -51,12 +51,20 @@ final class Link {
     Collections.shuffle(addresses);
   }
 
-  /** Fails if the first connection is refused, or does not succeed within the time-out. */
-  CompletableFuture<Void> start() {
-    Future<?> deadline = network.after(settings.timeoutMs(),
-        () -> stop(new UnavailableException("cannot connect: " + problem)));
+  /** Unless in the background, the first connection has the time-out, and must not be refused. */
+  void start(boolean background) {
+    this.background = background;
+    if (!background) {
+      Future<?> deadline = network.after(settings.timeoutMs(),
+          () -> stop(new UnavailableException("cannot connect: " + problem)));
+      started.whenComplete((ignored, error) -> deadline.cancel(false));
+    }
     connect();
-    return started.whenComplete((ignored, error) -> deadline.cancel(false));
+  }
+
+  /** Completes with the first connection, or fails if the link stops before it. */
+  CompletableFuture<Void> started() {
+    return started;
   }
 
   /** Returns null while there is no connection. */
@@ -67,6 +75,11 @@ final class Link {
   /** Returns why the last connection or attempt has failed. */
   String problem() {
     return problem;
+  }
+
+  /** Returns whether that was a refusal of the login or of a subscription. */
+  boolean isRefused() {
+    return refused;
   }
 
   /** Leaves the current connection open, and makes no further one. */
@@ -140,7 +153,8 @@ final class Link {
   }
 
   private void reconnect(Address address, Throwable cause) {
-    if (cause instanceof RefusedException && !started.isDone()) {
+    refused = cause instanceof RefusedException;
+    if (refused && !started.isDone() && !background) {
       stop(cause);
     }
     if (stopped) {
@@ -150,7 +164,7 @@ final class Link {
         ? "the credentials callback or the DNS lookup did not answer in time"
         : Objects.requireNonNullElse(cause.getMessage(), cause));
     if (reported.add(problem)) {
-      LOG.log(Level.WARNING, "no connection to " + problem);
+      Log.warning("no connection to " + problem);
     }
     network.after(pauseMs / 2 + ThreadLocalRandom.current().nextLong(pauseMs), this::connect);
     pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);

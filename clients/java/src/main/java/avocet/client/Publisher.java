@@ -23,8 +23,9 @@ final class Publisher {
         () -> List.copyOf(unsent).forEach(Pending::send));
   }
 
-  CompletableFuture<Void> start() {
-    return link.start();
+  CompletableFuture<Void> start(boolean background) {
+    link.start(background);
+    return link.started();
   }
 
   <T> CompletableFuture<T> send(Call<T> call) {

@@ -1,0 +1,12 @@
+CREATE TABLE IF NOT EXISTS orders (
+  id BIGINT PRIMARY KEY,
+  state VARCHAR NOT NULL, -- open, and then closed, or paid and shipped
+  payment VARCHAR
+);
+
+CREATE TABLE IF NOT EXISTS outbox (
+  id UUID PRIMARY KEY,
+  order_id BIGINT NOT NULL,
+  task VARCHAR NOT NULL,
+  due TIMESTAMP WITH TIME ZONE -- only for a time-out
+);

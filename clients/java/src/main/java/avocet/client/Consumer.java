@@ -1,0 +1,375 @@
+package avocet.client;
+
+import avocet.client.WorkerStatus.State;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Predicate;
+import java.util.stream.Collectors;
+
+/**
+ * A member of some groups. Its own connection keeps publishers from delaying acknowledgements.
+ * Handlers never run on the network thread, which owns the private methods.
+ *
+ * <p>A handler that runs past its time limit is overdue, and gives up its slot. With more of them
+ * than slots, the worker leaves its groups. So at most twice the concurrency of handlers run.
+ * A handler whose job is lost keeps its slot, and the worker asks for that many jobs fewer.
+ */
+final class Consumer {
+  private static final long EXTEND_INTERVAL_MS = 300; // ack_timeout_s can be set to 1 s at any time
+  private static final long EXIT_CHECK_INTERVAL_MS = 1000;
+  private static final long QOS0_BYTES_MAX = 16 << 20; // the broker's window does not limit these
+  /** A handler that is overdue for so long no longer counts, or one job could stop all workers. */
+  private static final long HUNG_AFTER_MS = 300_000;
+  /** For an abandoned handler to end, and after a stop's deadline also for the DISCONNECT. */
+  private static final long GRACE_MS = 500;
+  private static final ThreadLocal<Consumer> IN_HANDLER_OF = new ThreadLocal<>();
+
+  private final Network network;
+  private final Codec codec;
+  private final WorkOptions options;
+  private final Handler handler;
+  private final Link link;
+  private final HandlerPool threads;
+  private final Claims claims = new Claims();
+  private final Queue<Delivery> waiting = new ArrayDeque<>();
+  /** The jobs that have a slot. Another delivery of one of them waits for it. */
+  private final Map<Delivery.Identity, Delivery> active = new ConcurrentHashMap<>();
+  private final Set<Invocation> inTime = ConcurrentHashMap.newKeySet(); // running, and not overdue
+  private final CompletableFuture<Void> closed = new CompletableFuture<>();
+  private CompletableFuture<Void> membership = Futures.done(); // the last change; never fails
+  private CompletableFuture<Void> drained; // once close() has unsubscribed
+  private volatile boolean closing;
+  private boolean expired; // the deadline of a stop has passed
+  private Connection latest; // it may still be subscribing
+  private Connection member; // the connection that has subscribed
+  private int memberJobs; // its job-concurrency
+  private long qos0Bytes;
+  private volatile int overdue;
+
+  Consumer(Settings settings, Network network, WorkOptions options, Handler handler) {
+    this.network = network;
+    this.options = options;
+    this.handler = job -> {
+      IN_HANDLER_OF.set(this);
+      handler.handle(job);
+    };
+    codec = settings.codec();
+    link = new Link(settings, network, this::prepare, () -> {
+      claims.subscribed();
+      updateMembership();
+      Connection connection = latest;
+      watchClaims().thenRun(() -> shedSurplus(connection));
+      dispatch();
+    });
+    threads = new HandlerPool(network);
+  }
+
+  void start(boolean background) {
+    network.execute(() -> link.start(background));
+  }
+
+  CompletableFuture<Void> started() {
+    return link.started();
+  }
+
+  WorkerStatus status() {
+    int running = inTime.size() + overdue;
+    if (closing) {
+      return new WorkerStatus(closed.isDone() ? State.STOPPED : State.STOPPING, running, null);
+    } else if (link.current() == null) {
+      return new WorkerStatus(
+          link.isRefused() ? State.REFUSED : State.CONNECTING, running, link.problem());
+    } else if (overdue <= options.concurrency && lostJobs().size() < options.concurrency) {
+      return new WorkerStatus(State.WORKING, running, null);
+    }
+    return new WorkerStatus(State.PAUSED, running, "handlers that were told to stop are running");
+  }
+
+  boolean isCaller() {
+    return IN_HANDLER_OF.get() == this;
+  }
+
+  CompletableFuture<Void> stop() {
+    return stop(options.stopTimeoutMs);
+  }
+
+  /** Of several calls, the earliest deadline counts. */
+  CompletableFuture<Void> stop(long timeoutMs) {
+    try {
+      network.execute(() -> {
+        close();
+        if (timeoutMs != WorkOptions.NO_TIMEOUT) {
+          unlessClosedAfter(timeoutMs, this::expire);
+        }
+      });
+    } catch (RejectedExecutionException clientIsClosed) {
+      assert closed.isDone();
+    }
+    return closed;
+  }
+
+  CompletableFuture<Void> stopped() {
+    return closed;
+  }
+
+  private void close() {
+    if (closing) {
+      return;
+    }
+    closing = true;
+    if (link.current() == null && active.isEmpty()) {
+      link.stop();
+    }
+    // Stack traces of many threads would hold up the network thread.
+    network.repeatUntil(closed, EXIT_CHECK_INTERVAL_MS,
+        () -> Futures.CALLBACKS.execute(() -> inTime.forEach(Invocation::failIfExiting)));
+    closed.thenRun(threads::shutdown);
+    Futures.forward(drain().thenCompose(ignored -> link.close()), closed);
+  }
+
+  private void unlessClosedAfter(long delayMs, Runnable task) {
+    Future<?> timer = network.after(delayMs, task);
+    closed.thenRun(() -> timer.cancel(false));
+  }
+
+  /** The end of the connection returns the unfinished jobs. */
+  private void expire() {
+    if (expired) {
+      return;
+    }
+    expired = true;
+    var reason = new AvocetException("the worker has reached the deadline of its stop");
+    unlessClosedAfter(GRACE_MS, () -> Futures.forward(link.close(), closed));
+    unlessClosedAfter(2 * GRACE_MS, () -> latest.drop(reason));
+    link.stop();
+    removeWaiting(delivery -> true);
+    for (Delivery delivery : active.values()) {
+      Log.error("abandoned " + delivery.job + ": " + reason.getMessage(), null);
+      delivery.lose();
+    }
+    inTime.forEach(Invocation::interrupt);
+  }
+
+  /** No job follows the UNSUBACK. After a reconnect, there is another one to wait for. */
+  private CompletableFuture<Void> drain() {
+    return updateMembership().thenCompose(ignored -> {
+      boolean preparing = link.current() == null && latest != null && !latest.ended().isDone();
+      if (isIdle() && !preparing) {
+        return Futures.done();
+      }
+      drained = new CompletableFuture<>();
+      return drained.thenCompose(idle -> drain());
+    });
+  }
+
+  private CompletableFuture<Void> prepare(Connection connection) {
+    latest = connection;
+    connection.onMessage((packet, packetId) -> accept(connection, packet, packetId));
+    connection.ended().thenRun(this::detachAll);
+    network.repeatUntil(connection.ended(), EXTEND_INTERVAL_MS, () -> {
+      if (!isIdle()) {
+        connection.extendJobs();
+      }
+    });
+    return updateMembership(connection);
+  }
+
+  private CompletableFuture<Void> watchClaims() {
+    return Futures.all(claims.awaited().stream().map(Delivery::boundOrLost).toList())
+        .thenCompose(ignored -> updateMembership());
+  }
+
+  /** Returns the jobs that come in place of lost ones, while those handlers have the slots. */
+  private void shedSurplus(Connection connection) {
+    network.after(GRACE_MS, () -> {
+      if (connection == link.current() && !lostJobs().isEmpty()) {
+        removeWaiting(each -> each.job.id() != null && !active.containsKey(each.identity))
+            .forEach(Delivery::handBack);
+        shedSurplus(connection);
+      }
+    });
+  }
+
+  private Set<Delivery.Identity> lostJobs() {
+    return active.values().stream().filter(Delivery::isLost).map(delivery -> delivery.identity)
+        .collect(Collectors.toSet());
+  }
+
+  /** Returns the job-concurrency to subscribe with, or 0 to leave. It takes the present one. */
+  private int wantedJobs(int current) {
+    if (closing || overdue > options.concurrency) {
+      int awaited = claims.awaited().size(); // it subscribes only to get these back
+      return awaited == 0 ? 0 : Math.max(awaited, current);
+    }
+    Set<Delivery.Identity> lost = lostJobs();
+    long resent = waiting.stream().filter(delivery -> lost.contains(delivery.identity)).count();
+    return options.concurrency - (int) Math.max(lost.size() - resent, 0);
+  }
+
+  private CompletableFuture<Void> updateMembership() {
+    return link.current() == null ? Futures.done() : updateMembership(link.current());
+  }
+
+  private CompletableFuture<Void> updateMembership(Connection connection) {
+    membership = membership.thenCompose(ignored -> joinOrLeave(connection))
+        .exceptionallyAsync(error -> {
+          connection.drop(error);
+          return null;
+        }, network);
+    return membership;
+  }
+
+  private CompletableFuture<Void> joinOrLeave(Connection connection) {
+    int current = member == connection ? memberJobs : 0;
+    int wanted = wantedJobs(current);
+    if (wanted == current) {
+      return Futures.done();
+    }
+    member = connection;
+    memberJobs = wanted;
+    var properties = Map.of("job-properties", "true", "job-token", claims.token(),
+        "job-concurrency", Integer.toString(wanted));
+    var requests = new ArrayList<CompletableFuture<?>>();
+    for (String filter : options.subscriptions()) {
+      requests.add(wanted > 0
+          ? connection.subscribe(filter, properties).thenAccept(ack -> ack.requireSuccess(filter))
+          : connection.unsubscribe(filter));
+    }
+    return Futures.all(requests);
+  }
+
+  private void detachAll() {
+    claims.disconnected(active.values());
+    removeWaiting(delivery -> true);
+    dispatch();
+  }
+
+  private List<Delivery> removeWaiting(Predicate<Delivery> condition) {
+    List<Delivery> removed = waiting.stream().filter(condition).toList();
+    waiting.removeIf(condition);
+    removed.forEach(delivery -> qos0Bytes -= delivery.qos0Bytes);
+    return removed;
+  }
+
+  private void accept(Connection connection, Packet packet, int packetId) {
+    var delivery = new Delivery(network, connection, packet, packetId, codec);
+    if (packetId != 0 && delivery.job.id() == null) {
+      connection.drop(new AvocetException("a job has no id"));
+    } else if (packetId == 0 && qos0Bytes > QOS0_BYTES_MAX) {
+      Log.error(
+          "dropped a QoS 0 message to " + packet.topic() + ": too many wait; use QoS 1", null);
+    } else if (!claims.recognize(delivery) && !expired) {
+      qos0Bytes += delivery.qos0Bytes;
+      waiting.add(delivery);
+      if (active.containsKey(delivery.identity)) {
+        updateMembership();
+      }
+      dispatch();
+    }
+  }
+
+  private boolean isIdle() {
+    return active.isEmpty() && waiting.isEmpty();
+  }
+
+  private void dispatch() {
+    assert network.isCurrentThread();
+    // Until the SUBACK is handled, close() would drop the connection under a running job.
+    while (link.current() != null && active.size() < options.concurrency && !waiting.isEmpty()) {
+      Delivery delivery = takeStartable();
+      if (delivery == null) {
+        break;
+      }
+      active.put(delivery.identity, delivery);
+      run(delivery.job).thenCompose(error -> delivery.finish(error, () -> succeed(delivery)))
+          .whenComplete((ignored, error) -> release(delivery, error));
+    }
+    if (drained != null && isIdle()) {
+      drained.complete(null);
+    }
+  }
+
+  private Delivery takeStartable() {
+    for (var each = waiting.iterator(); each.hasNext(); ) {
+      Delivery delivery = each.next();
+      if (!active.containsKey(delivery.identity)) {
+        each.remove();
+        return delivery;
+      }
+    }
+    return null;
+  }
+
+  /** A job that timed out on a stalled link may have been sent again while it ran. */
+  private void succeed(Delivery delivery) {
+    claims.succeeded(delivery);
+    // With several groups, a copy may belong to another one.
+    if (!waiting.isEmpty() && options.subscriptions().size() == 1) {
+      removeWaiting(copy -> copy.identity.equals(delivery.identity)).forEach(Delivery::acknowledge);
+    }
+  }
+
+  private void release(Delivery delivery, Throwable error) {
+    active.remove(delivery.identity);
+    qos0Bytes -= delivery.qos0Bytes;
+    if (delivery.isLost()) {
+      updateMembership();
+    } else if (error != null) {
+      delivery.dropConnection(error); // only that can return the job
+      claims.giveUp();
+    }
+    dispatch();
+  }
+
+  /** Completes with the job's error or null, when the handler ends or at its time limit. */
+  private CompletableFuture<Throwable> run(Job job) {
+    if (inTime.size() + overdue >= 2 * options.concurrency) { // the job came before the UNSUBACK
+      // Leave first, or each failure would bring the next job.
+      return watchClaims().thenApply(
+          ignored -> new AvocetException("too many handlers are running past their time limit"));
+    }
+    var invocation = new Invocation(handler, job);
+    var outcome = new CompletableFuture<Throwable>();
+    inTime.add(invocation);
+    Future<?> limit = network.after(options.limitMs, () -> {
+      inTime.remove(invocation);
+      job.end();
+      job.abandon();
+      watchOverdue(invocation);
+      // Leaves before the failure report makes room for another job.
+      updateMembership().thenRun(() -> outcome.complete(
+          new AvocetException("the job exceeded its time limit of " + options.limitMs + " ms")));
+    });
+    invocation.ended().thenAcceptAsync(error -> {
+      if (limit.cancel(false)) {
+        inTime.remove(invocation);
+        outcome.complete(error);
+      }
+    }, network);
+    threads.execute(invocation);
+    return outcome;
+  }
+
+  private void watchOverdue(Invocation invocation) {
+    invocation.interrupt();
+    if (overdue++ == options.concurrency) {
+      Log.error("the worker of " + String.join(", ", options.subscriptions())
+          + " pauses: " + overdue + " handlers are running past their time limit", null);
+    }
+    invocation.ended().copy()
+        .completeOnTimeout(null, HUNG_AFTER_MS, TimeUnit.MILLISECONDS)
+        .thenRunAsync(() -> {
+          overdue--;
+          updateMembership();
+        }, network);
+  }
+}
