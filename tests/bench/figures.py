@@ -29,6 +29,7 @@ import node_worker
 import orders
 import queue_cost
 import rabbitmq
+import race
 import sinks
 import steps
 import streams
@@ -95,7 +96,7 @@ def order_timeouts(options):
            "Median lateness", "p99"]
     for title, name, nodes in (("MQTT, three nodes", "mqtt", 3), ("HTTPS, three nodes", "https", 3),
                                ("HTTPS in bulk, three nodes", "bulk", 3),
-                               ("MQTT, one node", "mqtt", 1), ("BullMQ, one Redis", "bullmq", 1)):
+                               ("MQTT, one node", "mqtt", 1)):
         load = orders.parse_options(
             ["--nodes", str(nodes), "--orders", str(scaled(100000, options))])
         result = brokers.medians([orders.measure(name, load) for _ in range(options.rounds)])
@@ -165,7 +166,7 @@ def across_zones(options):
 
 
 def devices(options):
-    yield ["Traffic", "CPU", "Median latency", "Mosquitto: CPU", "Median latency"]
+    yield ["Traffic", "CPU", "Median latency", "Mosquitto: CPU", "Mosquitto: median latency"]
     for load in loads.DEVICES:
         if load.options is None:
             found = mosquitto.measure(load, ["avocet", "mosquitto"], options)
@@ -327,6 +328,23 @@ def sink_rate(kind, per_s, options):
     return brokers.lasting(options.seconds, per_s, measure)
 
 
+def library_race(options):
+    def row(language, calls, seconds, rounds, note=""):
+        both = race.measure(language, calls, seconds, rounds)
+        return [f"{language}, {calls:,} in flight{note}",
+                *(rounded(one[key]) for key in ("schedule_per_s", "orders_per_s") for one in both),
+                *(f"{duration(one['orders_library'])}; {duration(one['orders_servers'])}"
+                  for one in both)]
+
+    yield ["Library and calls", "Scheduled/s", "BullMQ: scheduled/s", "Orders/s",
+           "BullMQ: orders/s", "CPU: library; servers", "BullMQ: library; Redis"]
+    for language in race.DRIVERS:
+        for calls in race.CALLS:
+            yield row(language, calls, 2 * options.seconds, options.rounds)
+    seconds = scaled(race.BEYOND_DUPLICATE_WINDOW_S, options)
+    yield row("Node.js", max(race.CALLS), seconds, 1, f", orders for {seconds} s")
+
+
 def worker_library(options):
     yield ["Concurrency", "Avocet: jobs/s", "BullMQ: jobs/s"]
     load = types.SimpleNamespace(jobs=round(30000 * options.scale), nodes=3, rounds=options.rounds)
@@ -366,6 +384,7 @@ def features(options):
 TABLES = {
     "machine": ("Performance", machine),
     "orders": ("Order time-outs", order_timeouts),
+    "race": ("The libraries beside BullMQ", library_race),
     "worker": ("A Node.js worker", worker_library),
     "durable": ("Durable messages", on_loopback),
     "zones": ("Across three zones", across_zones),

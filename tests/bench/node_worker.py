@@ -3,10 +3,8 @@
 With --java, it runs beside a worker of clients/java instead.
 
 The time runs from the first job of a backlog until the server reports that none is unfinished.
-The servers are those of orders.py, which also says how to install BullMQ. Rounds alternate, and
-the table has their medians."""
+The servers are those of race.py. Rounds alternate, and the table has their medians."""
 import argparse
-import contextlib
 import json
 import os
 import statistics
@@ -15,8 +13,8 @@ import time
 
 import system_modules  # noqa: F401
 import brokers
+import bullmq_server
 import keyload
-import orders
 from testlib import jvm, page
 
 
@@ -26,7 +24,7 @@ def run(system, **task):
     return json.loads(subprocess.run(
         command, check=True, stdout=subprocess.PIPE, timeout=600,
         input=json.dumps({"system": system, "password": keyload.PASSWORD, **task}).encode(),
-        env={**os.environ, "NODE_PATH": brokers.ROOT + "/build/bullmq/node_modules"}).stdout)
+        env={**os.environ, "NODE_PATH": bullmq_server.NODE_PATH}).stdout)
 
 
 def avocet(options, system="avocet", **task):
@@ -41,8 +39,8 @@ def avocet(options, system="avocet", **task):
 
 
 def bullmq(**task):
-    with contextlib.ExitStack() as stack:
-        result = run("bullmq", port=orders.BullMq(stack).port, **task)
+    with bullmq_server.redis() as (port, _):
+        result = run("bullmq", port=port, **task)
         return task["jobs"] / (result["ended_s"] - result["began_s"])
 
 

@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
 """Orders: each gets a time-out, 90 % are paid in random order, and a worker consumes all outcomes.
 
-    tests/bench/orders.py                            MQTT, HTTPS, HTTPS in bulk, and BullMQ
+    tests/bench/orders.py                            MQTT, HTTPS, and HTTPS in bulk
     tests/bench/orders.py mqtt --released --no-fire  alternating rounds with the previous release
 
 A time-out has a name and `once`. A payment has a deduplication key, and cancels the time-out in the
-same step. Avocet checks a login and an ACL, or an API key. BullMQ uses one Redis server with
-`appendfsync always`; install it with `npm install --prefix build/bullmq bullmq@5`. REDIS_SERVER can
-name Valkey.
+same step. Avocet checks a login and an ACL, or an API key. The load generator is written in C, so
+this shows the capacity of the broker. race.py measures the libraries.
 
 CPU time is that of all servers, and bytes are those that one server writes. Both are per operation,
 and include the following checkpoint. "Leader" is the CPU time of the leader's cluster thread, which
@@ -15,12 +14,7 @@ limits the rate on larger machines. About 1,000 time-outs are due at each full s
 import argparse
 import concurrent.futures
 import contextlib
-import json
-import os
 import random
-import socket
-import subprocess
-import tempfile
 import time
 
 import system_modules  # noqa: F401
@@ -142,49 +136,7 @@ class Bulk(Https):
         return keyload.in_bulk(self.nodes, {"topic": self.cancel_topic, "payload": ""}, keys)
 
 
-class BullMq:
-    """One Node.js process with as many requests in flight as over MQTT, and one for the worker."""
-    slowest_per_s = 3000
-
-    def __init__(self, stack, *_):
-        folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="avocet-bench-"))
-        self.port = brokers.free_ports(1)[0]
-        server = stack.enter_context(subprocess.Popen(
-            [os.environ.get("REDIS_SERVER", "redis-server"), "--bind", "127.0.0.1",
-             "--port", str(self.port), "--dir", folder, "--save", "", "--appendonly", "yes",
-             "--appendfsync", "always", "--requirepass", keyload.PASSWORD],
-            stdout=subprocess.DEVNULL))
-        stack.callback(server.terminate)
-        self.pids, self.leader = [server.pid], server.pid
-        brokers.wait_until(lambda: self.pending() == 0, 30, "Redis serves")
-
-    def run(self, step, **task):
-        task.update(step=step, port=self.port, password=keyload.PASSWORD, in_flight=1600)
-        return json.loads(subprocess.run(
-            ["node", brokers.HERE + "/orders_bullmq.js"], input=json.dumps(task).encode(),
-            env={**os.environ, "NODE_PATH": brokers.ROOT + "/build/bullmq/node_modules"},
-            check=True, stdout=subprocess.PIPE).stdout)
-
-    def schedule(self, keys, clock):
-        return self.run("schedule", keys=keys, clock=clock, payload=PAYLOAD)
-
-    def pay(self, keys):
-        return self.run("pay", keys=keys, payload=PAYLOAD)
-
-    def cancel(self, keys):
-        return self.run("cancel", keys=keys)
-
-    def pending(self):
-        with (contextlib.suppress(ConnectionRefusedError),
-              socket.create_connection(("127.0.0.1", self.port), 10) as redis):
-            redis.sendall(f"AUTH {keyload.PASSWORD}\nZCARD bull:orders:delayed\nQUIT\n".encode())
-            return int(redis.makefile().readlines()[1][1:])
-
-    def consume(self, count, until_s):
-        return self.run("consume", count=count, until_s=until_s)
-
-
-SYSTEMS = {"mqtt": Mqtt, "http": Http, "https": Https, "bulk": Bulk, "bullmq": BullMq}
+SYSTEMS = {"mqtt": Mqtt, "http": Http, "https": Https, "bulk": Bulk}
 
 
 def phase(system, name, count, work):
@@ -252,7 +204,7 @@ def measure(name, options, program=brokers.AVOCETD):
 
 def compare(name, options):
     programs = {name: brokers.AVOCETD}
-    if options.released and name != "bullmq":
+    if options.released:
         programs[name + ", released"] = brokers.released_program()
     rounds = [[measure(name, options, program) for program in programs.values()]
               for _ in range(options.rounds)]
@@ -268,7 +220,7 @@ def compare(name, options):
 def parse_options(arguments=None):
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("systems", nargs="*", default=["mqtt", "https", "bulk", "bullmq"],
+    parser.add_argument("systems", nargs="*", default=["mqtt", "https", "bulk"],
                         help=", ".join(SYSTEMS))
     parser.add_argument("--orders", type=int, default=200000)
     parser.add_argument("--nodes", type=int, default=3)

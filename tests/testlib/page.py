@@ -44,6 +44,21 @@ def cell(heading, title, column):
     return next((row[head.index(column)] for row in rows if row[0].startswith(title)), MISSING)
 
 
+def orders_headline():
+    """The broker's capacity, and the race of the libraries if the page has its figures."""
+    title = "Orders per second, three nodes"
+    capacity = "%s paid and consumed with a load generator in C" % cell(
+        "Order time-outs", "MQTT, three", "Paid/s")
+    race = [cell("The libraries beside BullMQ", f"Node.js, {calls} in flight", column)
+            for calls in (64, 1)
+            for column in ("Scheduled/s", "Orders/s", "BullMQ: scheduled/s", "BullMQ: orders/s")]
+    if MISSING in race:
+        return [title, capacity]
+    return [title, "Node.js library, 64 calls in flight: %s scheduled, or %s also paid and consumed"
+            " (BullMQ on one Redis: %s or %s). One call at a time: %s or %s (BullMQ: %s or %s). "
+            "The broker's capacity: %s" % (*race, capacity)]
+
+
 def headlines():
     """The README's table."""
     top = ("Durable messages", "Three nodes, full speed")
@@ -51,19 +66,19 @@ def headlines():
     devices = ("Device traffic", "5,000 to one, QoS 1")
     return [
         ["Measurement", "Result"],
-        ["Orders paid and consumed, three nodes",
-         "%s per second" % cell("Order time-outs", "MQTT, three", "Paid/s")],
+        orders_headline(),
         ["Durable QoS 1 messages of 128 bytes, three nodes",
-         "%s per second (RabbitMQ with quorum queues: %s)"
+         "%s per second (RabbitMQ over MQTT, with quorum queues: %s)"
          % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
         ["Their latency at 20,000 per second",
          "median %s, p99 %s" % (cell(*paced, "Median"), cell(*paced, "p99"))],
         ["A publisher's median wait when the leader is killed",
-         "%s ms on another node (RabbitMQ: %s ms); %s if its session was on the leader"
+         "%s ms on another node (RabbitMQ over MQTT: %s ms); %s if its session was on the leader"
          % (*(cell("Failover", "PUBACK", name).split(";")[0] for name in ("Avocet", "RabbitMQ")),
             cell("Failover under load", "Publish acknowledged, client of the killed", "Median"))],
-        ["CPU time per message with 5,000 devices, QoS 1",
-         "%s (Mosquitto: %s)" % (cell(*devices, "CPU"), cell(*devices, "Mosquitto: CPU"))]]
+        ["CPU time per message and median latency with 5,000 devices, QoS 1",
+         "%s and %s (Mosquitto: %s and %s)" % tuple(cell(*devices, column) for column in (
+             "CPU", "Median latency", "Mosquitto: CPU", "Mosquitto: median latency"))]]
 
 
 def save(heading, table):
