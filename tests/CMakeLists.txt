@@ -252,7 +252,8 @@ if(TARGET avocetd AND PYTHON3)
       deep_only(stacks_${name})
     endif()
   endforeach()
-  set_tests_properties(system_library_workers system_library_programs PROPERTIES TIMEOUT 900)
+  set_tests_properties(system_library_workers system_library_programs system_library_lifecycle
+    PROPERTIES TIMEOUT 900)
 
   # Hostile clients: tests/abuse/README.md.
   process_tests(abuse names)

@@ -386,6 +386,10 @@ if wanted compatibility && is_built dev; then
         step "process tests of release $release" \
             tests/compatibility/run.py $release --resume || true
     done
+    for release in 0.5.0 0.4.0; do
+        step "library tests of release $release" \
+            tests/compatibility/run.py $release --libraries || true
+    done
 fi
 if wanted archive && is_built dev; then portable_archives; fi
 if wanted tsan; then

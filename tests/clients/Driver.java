@@ -12,6 +12,7 @@ import avocet.client.RetryException;
 import avocet.client.Schedule;
 import avocet.client.UnknownOutcomeException;
 import avocet.client.WorkOptions;
+import avocet.client.Worker;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.TextNode;
@@ -23,13 +24,17 @@ import java.nio.file.Path;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
 import java.time.Duration;
+import java.time.Instant;
 import java.time.OffsetDateTime;
 import java.time.ZoneId;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
@@ -43,7 +48,10 @@ final class Driver {
   private static final CompletableFuture<Object> RELEASED = new CompletableFuture<>();
   private static final ThreadLocal<String> CONTEXT = new ThreadLocal<>();
   private static volatile AvocetClient client;
+  private static volatile Worker worker;
   private static boolean futures;
+
+  record Typed(long id, Instant at, Optional<String> note, Optional<String> none) {}
 
   private static final class Tagged implements Codec {
     @Override
@@ -102,6 +110,30 @@ final class Driver {
         System.exit(3);
       }
       case "work" -> client.work(workOptions(args.get(0), options), Driver::handle);
+      case "worker" -> worker = client.worker(workOptions(args.get(0), options), Driver::handle);
+      case "ready" -> worker.ready().get();
+      case "status" -> {
+        var status = worker.status();
+        return Map.of("state", plain(status.state()), "running", status.running(),
+            "problem", String.valueOf(status.problem()));
+      }
+      case "stop" -> {
+        if (args.isEmpty()) {
+          worker.stop();
+        } else {
+          worker.stop(duration(args.get(0)));
+        }
+      }
+      case "enqueue_typed" -> client.enqueue(name,
+          new Typed((1L << 53) + 1, Instant.EPOCH, Optional.of("gift"), Optional.empty()));
+      case "blocking_stages" -> {
+        return threadsOfBlockingStages(name, args.get(1).asInt());
+      }
+      case "try_schedule" -> {
+        Message message = message(args, 1, options);
+        return futures ? client.async().trySchedule(name, message, schedule(options))
+            : client.trySchedule(name, message, schedule(options));
+      }
       case "enqueue" -> {
         Message message = message(args, 0, options);
         Duration delay = options.has("delay") ? duration(options.get("delay")) : Duration.ZERO;
@@ -132,6 +164,24 @@ final class Driver {
     return null;
   }
 
+  /** Each stage waits for another call, directly or through a dependent stage. */
+  private static int threadsOfBlockingStages(String topic, int count) {
+    var threads = ConcurrentHashMap.<Thread>newKeySet();
+    var calls = new CompletableFuture<?>[count];
+    for (int i = 0; i < count; i++) {
+      calls[i] = client.async().enqueue(topic, i).thenRun(() -> {
+        threads.add(Thread.currentThread());
+        client.async().enqueue(topic, 0).thenRun(() -> {
+          threads.add(Thread.currentThread());
+          client.async().enqueue(topic, 0).join();
+        }).join();
+      });
+    }
+    CompletableFuture.allOf(calls).join();
+    threads.remove(Thread.currentThread());
+    return threads.size();
+  }
+
   private static void handle(Job job) throws Exception {
     print("began", job.topic(), "attempt", job.attempt(), "properties", job.properties());
     var results = new ArrayList<>();
@@ -160,6 +210,7 @@ final class Driver {
         }
         yield true;
       }
+      case "text" -> text;
       case "context" -> CONTEXT.get();
       default -> call(name, argument, argument);
     };
@@ -191,12 +242,13 @@ final class Driver {
         case "timeout" -> builder.timeout(duration(value));
         case "keep_alive" -> builder.keepAlive(duration(value));
         case "max_pending_bytes" -> builder.maxPendingBytes(value.asLong());
+        case "background" -> {}
         case "around" -> builder.around(Driver::around);
         case "encode" -> builder.codec(new Tagged());
         default -> throw new UnsupportedOperationException(option.getKey());
       }
     }
-    return builder.connect();
+    return options.has("background") ? builder.connectInBackground() : builder.connect();
   }
 
   private static TrustManagerFactory trust(String file) throws Exception {
@@ -245,6 +297,9 @@ final class Driver {
         WorkOptions.of(strings(filters)).withConcurrency(options.path("concurrency").asInt(1));
     if (options.has("time_limit")) {
       work = work.withTimeLimit(duration(options.get("time_limit")));
+    }
+    if (options.has("stop_timeout")) {
+      work = work.withStopTimeout(duration(options.get("stop_timeout")));
     }
     return options.has("group") ? work.withGroup(options.get("group").asText()) : work;
   }

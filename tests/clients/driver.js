@@ -4,12 +4,15 @@ const {AsyncLocalStorage} = require("async_hooks");
 const {once} = require("events");
 const fs = require("fs");
 const readline = require("readline");
-const {connect, createJob, PermanentError, RetryError} = require("../../clients/node");
+const {connect, createJob, decodeBigInts, PermanentError, RetryError} =
+  require("../../clients/node");
 
 const print = event => console.log(JSON.stringify(event));
 const context = new AsyncLocalStorage();
-let client, release;
+let client, worker, release;
 const released = new Promise(resolve => release = resolve);
+
+const typed = {id: BigInt("9007199254740993"), at: new Date(0)};
 
 const steps = {
   wait: () => released,
@@ -26,6 +29,8 @@ const steps = {
   abandoned: job => job.signal.aborted,
   until_abandoned: ({signal}) => signal.aborted || once(signal, "abort").then(() => true),
   close: () => client.close(),
+  stop: () => worker.stop(),
+  text: (job, value) => String(value),
 };
 
 async function handle(job) {
@@ -58,6 +63,7 @@ async function call(method, args, given) {
     options.encode = data => "v2" + JSON.stringify(data);
     options.decode = payload => JSON.parse(String(payload).split("v2")[1]);
   }
+  if (given.decode) options.decode = decodeBigInts;
   if (given.credentials) {
     options.credentials = async () =>
       ({username: "shop", password: await fs.promises.readFile(given.credentials, "utf8")});
@@ -65,6 +71,10 @@ async function call(method, args, given) {
   if (method === "unit_test") return unitTest(createJob(...args, options));
   if (method === "connect") client = await connect(...args, options);
   else if (method === "release") release();
+  else if (method === "worker") worker = client.worker(...args, handle, options);
+  else if (["status", "ready", "stop"].includes(method)) return worker[method](...args);
+  else if (method === "try_schedule") return client.trySchedule(...args, options);
+  else if (method === "enqueue_typed") return client.enqueue(...args, typed);
   else return client[method](...args, ...method === "work" ? [handle] : [], options);
 }
 

@@ -6,7 +6,9 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
+import dataclasses
 import datetime
+import decimal
 import inspect
 import json
 import os
@@ -15,13 +17,22 @@ import ssl
 import sys
 import threading
 import time
+import uuid
 
 from avocet_client import AsyncClient, AvocetError, Client, Job, PermanentError, RetryError
 
 ASYNC = sys.argv[1:] == ["async"]
 released = asyncio.Event() if ASYNC else threading.Event()
 context = contextvars.ContextVar("context")
-client = None
+client = worker = None
+
+
+@dataclasses.dataclass
+class Typed:
+    id: int = 2 ** 53 + 1
+    at: object = datetime.datetime.fromtimestamp(0, datetime.timezone.utc)
+    price: object = decimal.Decimal("0.10")
+    token: object = uuid.UUID(int=1)
 
 
 def report(**event):
@@ -78,6 +89,10 @@ def step(job, name, argument=None):
             return asyncio.to_thread(job.abandoned.wait) if ASYNC else job.abandoned.wait()
         case "close":
             return client.close()
+        case "stop":
+            return worker.stop()
+        case "text":
+            return str(argument)
 
 
 def steps(job):
@@ -122,18 +137,28 @@ def call(method, arguments, options):
         test = unit_test(Job(*arguments, **options))
         return test if ASYNC else asyncio.run(test)
     if method == "connect":
+        background = options.pop("background", False)
         client = (AsyncClient if ASYNC else Client)(*arguments, **options)
-        return client.connect()
+        return None if background else client.connect()
     if method == "release":
         return released.set()
-    if method == "work":
+    if method == "enqueue_typed":
+        return client.enqueue(*arguments, Typed())
+    if method == "status":
+        return dataclasses.asdict(worker.status())
+    if method in ("ready", "stop"):
+        return getattr(worker, method)(*arguments)
+    if method in ("work", "worker"):
         arguments.append(handle_async if ASYNC else handle)
     return getattr(client, method)(*arguments, **options)
 
 
 async def answer(number, *request):
+    global worker
     try:
         value = await (resolved(call(*request)) if ASYNC else asyncio.to_thread(call, *request))
+        if request[0] == "worker":
+            worker, value = value, None
         report(id=number, value=value)
     except Exception as error:
         report(id=number, error=type(error).__name__, message=str(error), **vars(error))
@@ -141,9 +166,10 @@ async def answer(number, *request):
 
 async def main():
     asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(500))
-    async with asyncio.TaskGroup() as tasks:
-        while line := await asyncio.to_thread(sys.stdin.readline):
-            tasks.create_task(answer(*json.loads(line)))
+    tasks = []
+    while line := await asyncio.to_thread(sys.stdin.readline):
+        tasks.append(asyncio.create_task(answer(*json.loads(line))))
+    await asyncio.gather(*tasks)
 
 
 asyncio.run(main())

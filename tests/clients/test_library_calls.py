@@ -17,7 +17,8 @@ class Calls:
         return self.node.api(f"/api/v5/mqtt/delayed/messages?topic={self.topic}")[1]["data"]
 
     def test_each_end_of_a_time_out_is_reported(self):
-        call, topic = self.connect().call, self.topic
+        client = self.connect()
+        call, topic = client.call, self.topic
         self.group(declared=True)
         for name, delay in ("paid", "1h30m"), ("dropped", "15m"), ("late", "1ms"):
             self.assertEqual(call("schedule", name, topic, None, delay=delay), "accepted")
@@ -29,7 +30,13 @@ class Calls:
         for name, state in ends.items():
             self.assertEqual(call("settle", name, topic, 1, dedup_id="cash"), state)
             self.assertEqual(call("cancel", name, topic), state)
+        for name in "paid", "dropped", "late":
+            self.assertEqual(call("try_schedule", name, topic, 1, delay="1h"), ends[name])
+        for method, result in [("try_schedule", "pending")] * 2 + [("schedule", "duplicate")]:
+            self.assertEqual(call(method, "open", "other", 1, delay="1h", dedup_id="a"), result)
+        self.assertEqual(client.errors(), "")
         self.assertEqual(call("schedule", "paid", topic, 1, delay="1h"), "duplicate")
+        self.assertRegex(client.errors(), r"time-out paid was not set.*\(settled\)")
         self.assertEqual((self.pending(), self.group()["depth"]), ([], 2))
         self.assertEqual(call("schedule", "paid", topic, 1, delay="1h", reuse=True), "accepted")
         call("schedule", "report", topic, 1, cron="30 6 29 2 *", timezone="Europe/Berlin")

@@ -83,6 +83,29 @@ class Features:
         self.wait_for_group(dead_letters_stored=1)
         self.assertIn("cannot be decoded", self.group("/dead_letters")["data"][0]["error"])
 
+    def test_the_usual_types_are_encoded_and_a_long_is_read_exactly(self):
+        client, reader = self.connect(), mqtt.Client(self.node.mqtt)
+        reader.subscribe(f"$queue/{self.topic}/typed", qos=1)
+        client.call("enqueue_typed", self.topic + "/typed")
+        self.assertEqual(json.loads(reader.message().payload), {"id": 2 ** 53 + 1, **self.typed})
+        values = [2 ** 53 - 1, 2 ** 53 + 1, -2 ** 63, f'\\" {2 ** 60}', 0.1234567890123456]
+        payload = json.dumps([[["text", value] for value in values]])
+        client.call("work", self.topic)
+        if self.library == NODE:
+            reader.publish(self.topic, json.dumps([[], values[0], *values[3:]]), qos=1)
+            client.expect(ended=self.topic)
+            self.assertEqual(client.errors(), "")
+            for _ in range(2):
+                reader.publish(self.topic, payload, qos=1)
+            client.expect(3, ended=self.topic)
+            client.call("close")
+            self.assertEqual(client.errors().count("job.data rounds an integer"), 1)
+            client = self.connect(decode=True)
+            client.call("work", self.topic)
+        reader.publish(self.topic, payload, qos=1)
+        self.assertEqual(client.expect(ended=self.topic)["results"], list(map(str, values)))
+        self.assertEqual(client.errors(), "")
+
     def test_a_cancelled_cron_schedule_can_be_set_again(self):
         call = self.connect().call
         for _ in range(2):
@@ -164,14 +187,17 @@ class Features:
 
 class NodeTest(Features, LibraryCase):
     library = NODE
+    typed = {"at": "1970-01-01T00:00:00.000Z"}
 
 
 class PythonTest(Features, LibraryCase):
     library = PYTHON
+    typed = {"at": "1970-01-01T00:00:00+00:00", "price": "0.10",
+             "token": "00000000-0000-0000-0000-000000000001"}
 
 
 @tier.deep_only
-class AsyncioTest(Features, LibraryCase):
+class AsyncioTest(PythonTest):
     library = ASYNCIO
 
 

@@ -1,4 +1,5 @@
 """Whole programs: forks, signals, and the READMEs' examples with the installed packages."""
+import os
 import pathlib
 import re
 import shutil
@@ -7,8 +8,10 @@ import sys
 import tempfile
 import textwrap
 import unittest
+import unittest.mock
 
 import system_modules  # noqa: F401
+import harness
 import tier
 from testlib import libraries
 from testlib.library_case import PATIENCE_S, LibraryCase
@@ -16,11 +19,18 @@ from testlib.library_case import PATIENCE_S, LibraryCase
 CLIENTS = libraries.ROOT / "clients"
 
 
+def testing_example(language):
+    page = (libraries.ROOT / "docs/guides/testing.md").read_text()
+    return re.search(f"```{language}\n(.*?)```", page, re.S)[1]
+
+
 class ProgramCase(LibraryCase):
     def setUp(self):
         super().setUp()
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.url, = libraries.urls(self.node)
+        path = f"{os.path.dirname(os.path.abspath(harness.AVOCETD))}:{os.environ['PATH']}"
+        self.enterContext(unittest.mock.patch.dict(os.environ, PATH=path))
 
     def own(self, process):
         self.enterContext(process)
@@ -224,6 +234,8 @@ class PackageTest(ProgramCase):
         self.check_example("node", ["node"], "shop.mjs")
         self.run_here(CLIENTS / "node/node_modules/.bin/tsc", "--strict", "--checkJs", "--noEmit",
                       "--module", "node16", "--skipLibCheck", "--types", "node", "shop.mjs")
+        (self.folder / "shop.test.mjs").write_text(testing_example("js"))
+        self.run_here("node", "--test", "shop.test.mjs")
 
     def test_python(self):
         shutil.copytree(CLIENTS / "python", self.folder / "source")

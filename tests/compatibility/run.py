@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -24,6 +25,8 @@ BUILD = pathlib.Path(AVOCETD).resolve().parents[1]
 # The suites that use the broker as programs and operators do, the most telling ones first.
 SUITES = ("jobs", "tenants", "api", "shop", "clients", "streams", "sinks", "system", "operations",
           "bridges", "interop", "logins", "plugins/postgresql", "conformance", "abuse")
+LIBRARY_TESTS = ("clients/test_*.py", "shop/test_shop_libraries.py", "stacks/test_java_*.py",
+                 "stacks/test_python_frameworks.py")
 # These need spare CPU time, so they run when the other files have ended.
 ALONE = ("system/test_large_messages.py",)
 TIMEOUT_S = 1200
@@ -38,7 +41,7 @@ def read_differences(text, release):
         if not line or line.startswith("#"):
             continue
         fields = re.fullmatch(r"(\S+) (\S+\.py) (\w+\.\w+): \S.+", line)
-        if not fields or not set(fields[1].split(",")) <= set(RELEASES):
+        if not fields or not set(fields[1].replace("-libraries", "").split(",")) <= set(RELEASES):
             raise ValueError(f"line {number} is not 'RELEASE[,RELEASE] FILE CLASS.TEST: REASON'")
         if release in fields[1].split(","):
             differences.setdefault(fields[2], set()).add(fields[3])
@@ -65,10 +68,11 @@ def complaints(failed, expected):
 
 
 class Checkout:
-    """A release's source tree, whose build/dev is this build."""
+    """A release's source tree, whose build/dev is this build. With `libraries`, so is clients."""
 
-    def __init__(self, release):
-        self.home = ROOT / "build/compatibility" / release
+    def __init__(self, release, libraries=False):
+        self.home = ROOT / "build/compatibility" / (release + "-libraries" * libraries)
+        self.patterns = LIBRARY_TESTS if libraries else [suite + "/test_*.py" for suite in SUITES]
         self.source = self.home / "source"
         self.stopping = threading.Event()
         link = self.source / "build/dev"
@@ -77,6 +81,9 @@ class Checkout:
             archive = subprocess.check_output(["git", "archive", RELEASES[release].commit],
                                               cwd=ROOT)
             subprocess.run(["tar", "-x", "-C", self.source], input=archive, check=True)
+        if libraries and not (self.source / "clients").is_symlink():
+            shutil.rmtree(self.source / "clients", ignore_errors=True)
+            (self.source / "clients").symlink_to(ROOT / "clients")
         if not (link.parent / "released").is_symlink():  # for tests that build an older release
             (ROOT / "build/released").mkdir(exist_ok=True)
             (link.parent / "released").symlink_to(ROOT / "build/released")
@@ -86,8 +93,8 @@ class Checkout:
 
     def files(self):
         tests = self.source / "tests"
-        return [str(path.relative_to(tests)) for suite in SUITES
-                for path in sorted((tests / suite).glob("test_*.py"))]
+        return [str(path.relative_to(tests)) for pattern in self.patterns
+                for path in sorted(tests.glob(pattern))]
 
     def result_path(self, file):
         return (self.home / "results" / file).with_suffix(".json")
@@ -159,6 +166,8 @@ def main():
                         help="only these files, such as 'jobs/*'")
     parser.add_argument("--jobs", type=int, default=2 * os.cpu_count(),
                         help="files that run at the same time (default: %(default)s)")
+    parser.add_argument("--libraries", action="store_true",
+                        help="run the tests of the client libraries, with today's libraries")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--resume", action="store_true",
                       help="skip the files whose stored result is as expected")
@@ -166,8 +175,8 @@ def main():
     args = parser.parse_intermixed_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
 
-    checkout = Checkout(args.release)
-    differences = read_differences(DIFFERENCES.read_text(), args.release)
+    checkout = Checkout(args.release, args.libraries)
+    differences = read_differences(DIFFERENCES.read_text(), checkout.home.name)
     for pattern in [*args.patterns, *differences]:
         if not fnmatch.filter(checkout.files(), pattern):
             parser.error(f"release {args.release} has no test file '{pattern}'")

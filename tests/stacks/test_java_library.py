@@ -5,6 +5,7 @@ import system_modules  # noqa: F401
 import tier
 from clients.test_library_calls import Calls
 from clients.test_library_features import Features
+from clients.test_library_lifecycle import Lifecycle
 from clients.test_library_workers import WAIT, Workers
 from testlib import jvm
 from testlib.library_case import JAVA, JAVA_FUTURES, LibraryCase
@@ -24,6 +25,16 @@ class CallsTest(Calls, LibraryCase):
 class FuturesTest(Calls, LibraryCase):
     library = JAVA_FUTURES
 
+    def test_blocking_stages_share_64_threads(self):
+        self.group(declared=True)
+        self.assertLessEqual(self.connect().call("blocking_stages", self.topic, 5000), 64)
+        self.assertEqual(self.group()["depth"], 15000)
+
+
+@tier.deep_only
+class LifecycleTest(Lifecycle, LibraryCase):
+    library = JAVA
+
 
 class WorkersTest(Workers, LibraryCase):
     library = JAVA
@@ -35,6 +46,7 @@ class WorkersTest(Workers, LibraryCase):
         self.enqueue(client, [["exit"]])
         self.wait_for_group(dead_letters_stored=1, unfinished=1)
         self.assertEqual(self.errors(), ["AvocetError: the handler called System.exit()"])
+        self.assertIn("the handler called System.exit()", client.errors())  # during the shutdown
         client.send("release")
         self.assertEqual(client.process.wait(60), 3)
         self.wait_for_group(dead_letters_stored=1, unfinished=0)
@@ -42,6 +54,7 @@ class WorkersTest(Workers, LibraryCase):
 
 class FeaturesTest(Features, LibraryCase):
     library = JAVA_FUTURES
+    typed = {"at": "1970-01-01T00:00:00Z", "note": "gift", "none": None}
 
 
 if __name__ == "__main__":

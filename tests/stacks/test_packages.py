@@ -1,4 +1,5 @@
 """Installs the libraries outside the checkout as their READMEs say, and runs the examples."""
+import os
 import re
 import shutil
 import subprocess
@@ -11,11 +12,13 @@ import requests
 import system_modules  # noqa: F401
 import harness
 import tier
-from clients.test_library_programs import CLIENTS, ProgramCase
-from testlib import jvm
-from testlib.library_case import PATIENCE_S
+from clients.test_library_programs import CLIENTS, ProgramCase, testing_example
+from testlib import jvm, postgres
+from testlib.library_case import PATIENCE_S, wait_until
 
 BUILT = shutil.ignore_patterns("target", "build", "__pycache__", "*.egg-info")
+PAHO_VERSIONS = "1.6.1", "2.0.0", "2.1.0", "2.2.0"  # each that pyproject.toml allows
+SPRING_BOOT_3 = "3.5.7"
 
 
 @tier.deep_only
@@ -25,22 +28,48 @@ class PythonTest(ProgramCase):
         for words in ["init"], ["add", "."], ["commit", "--message", "test"]:
             self.run_here("git", "-C", "avocet", "-c", "user.name=test", "-c",
                           "user.email=test@example.org", *words)
-        self.run_here(sys.executable, "-m", "venv", "v")
-        self.run_here("v/bin/pip", "install",
+        self.run_here(os.environ.get("LIBRARY_PYTHON", sys.executable), "-m", "venv", "v")
+        self.run_here("v/bin/pip", "install", "pytest==9.2.0", "httpx==0.29.0",
                       f"git+file://{self.folder}/avocet#subdirectory=clients/python")
         shutil.rmtree(self.folder / "avocet")
         self.check_example("python", ["v/bin/python", "-u"], "shop.py")
+        (self.folder / "test_shop.py").write_text(testing_example("python"))
+        for version in PAHO_VERSIONS:
+            self.run_here("v/bin/pip", "install", "paho-mqtt==" + version)
+            self.run_here("v/bin/pytest", "test_shop.py")
+            self.run_here("env", f"LIBRARY_PYTHON={self.folder}/v/bin/python", sys.executable,
+                          jvm.ROOT / "tests/clients/test_library_calls.py",
+                          "PythonTest.test_tls_and_logins", "PythonTest.test_a_hung_node_is_left")
 
 
 @tier.deep_only
 class JavaTest(ProgramCase):
-    def test_the_spring_shop_and_the_readme(self):
+    def build_shop(self, change=lambda example: None):
         """Like a user, it installs the library into the local Maven repository."""
         source = shutil.copytree(CLIENTS / "java", self.folder / "java", ignore=BUILT)
+        example = source / "example"
+        (example / "src/test/java/shop/TimeOutTest.java").write_text(testing_example("java"))
+        change(example)
         jvm.maven(source / "pom.xml", "install")
-        jvm.maven(source / "example/pom.xml", "package")
-        jar = source / "example/target/shop.jar"
-        self.check_shop(jar)
+        self.assertIn("Tests run: 3, Failures: 0", jvm.maven(
+            example / "pom.xml", "package", "-DargLine=" + " ".join(jvm.SHORT_LIVED)))
+        return example / "target/shop.jar"
+
+    def test_spring_boot_3_with_a_worker_that_no_bean_stops(self):
+        def change(example):
+            for file, old, new in (("pom.xml", r"(?<=<version>)4[.\d]+", SPRING_BOOT_3),
+                                   ("src/main/java/shop/OrderWorker.java", "@Bean",
+                                    '@Bean(destroyMethod = "")'),
+                                   ("src/main/java/shop/ShopApplication.java", "@Bean",
+                                    '@Bean(destroyMethod = "")')):
+                text, count = re.subn(old, new, (example / file).read_text())
+                self.assertEqual(count, 1, file)
+                (example / file).write_text(text)
+
+        self.check_shop(self.build_shop(change))
+
+    def test_the_spring_shop_and_the_readme(self):
+        self.check_shop(jar := self.build_shop())
         with zipfile.ZipFile(jar) as archive:
             archive.extractall(self.folder)
         for logger in self.folder.glob("BOOT-INF/lib/logback*"):  # it would print debug lines
@@ -48,29 +77,30 @@ class JavaTest(ProgramCase):
         self.check_example("java", ["java", *jvm.SHORT_LIVED, "-cp", "BOOT-INF/lib/*"], "Shop.java")
 
     def check_shop(self, jar):
-        def put(path):
-            answer = requests.put(f"http://127.0.0.1:{port}/orders/{path}", timeout=PATIENCE_S)
-            return answer.status_code, answer.json()
+        def status(path, method="PUT"):
+            return requests.request(method, f"http://127.0.0.1:{port}/{path}",
+                                    timeout=PATIENCE_S).status_code
 
         self.topic, (port,) = "orders/+/+", harness.free_ports(1)
+        database = self.enterContext(postgres.Postgres())
+        self.node.kill()
         shop = self.own(subprocess.Popen(
             ["java", *jvm.SHORT_LIVED, "-jar", jar, f"--avocet.urls={self.url}",
-             f"--server.port={port}", "--shop.payment-time=5s", "--shop.work-time=5s"],
+             f"--server.port={port}", "--shop.work-time=8s",
+             f"--spring.datasource.url=jdbc:postgresql://127.0.0.1:{database.port}/sink?user=sink"],
+            env={**os.environ, "SPRING_DATASOURCE_PASSWORD": postgres.PASSWORD},
             stdout=subprocess.PIPE, text=True))
         self.assertTrue(any("Started ShopApplication" in line for line in shop.stdout))
-        self.assertEqual(put("1/payments/card"), (404, "UNKNOWN"))
-        self.node.kill()
+        self.assertEqual((status("health", "GET"), status("orders/1/payments/card")), (503, 404))
+        for order in range(8):
+            paths = "", "", "/payments/card", "/payments/card", "/payments/cash"
+            self.assertEqual([status(f"orders/{order}{path}") for path in paths], [200] * 4 + [409])
         self.node.cluster.start()
-        self.assertEqual([put("1"), put("1/payments/card")], [(200, "ACCEPTED")] * 2)
-        self.assertEqual(put("1/payments/card"), (200, "DUPLICATE"))
-        self.assertEqual(put("1/payments/cash"), (409, "SETTLED"))
-        self.wait_for_group(unfinished=0)
-        put("2")
-        self.wait_for_group(inflight=1)
-        self.assertEqual(put("2/payments/card"), (409, "FIRED"))
+        wait_until(lambda: status("health", "GET") == 200, "the worker has joined")
+        self.wait_for_group(inflight=8)
         shop.terminate()
-        self.assertEqual(re.findall(r"order \d is \w+|Commencing graceful", shop.stdout.read()),
-                         ["order 1 is paid", "Commencing graceful", "order 2 is closed"])
+        self.assertEqual(re.findall(r"is shipped|Commencing graceful", shop.stdout.read()),
+                         ["Commencing graceful"] + ["is shipped"] * 8)
         self.wait_for_group(unfinished=0, member_count=0)
 
 
