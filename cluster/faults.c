@@ -23,6 +23,15 @@ enum cluster_data_fault cluster_stored_fault(const struct cluster *c,
     return fault;
 }
 
+static void store_flag(const char *state, const char *flag, bool set)
+{
+    int rc = flag_store(state, flag, set);
+    if (rc != 0) {
+        log_error("cluster", "cannot update the file %s/%s: %s", state, flag,
+                  error_text(rc));
+    }
+}
+
 /* The only write on the cluster thread: the node must not act on the fault
  * before a restart would remember it. */
 void cluster_store_fault(void *ctx, enum cluster_data_fault fault)
@@ -36,14 +45,19 @@ void cluster_store_fault(void *ctx, enum cluster_data_fault fault)
         return;
     }
     char *state = mem_printf("%s/state", c->data_dir);
-    if (fault == CLUSTER_DATA_DAMAGED) {
+    if (fault == CLUSTER_DATA_INTACT) {
+        store_flag(state, FLAG_DAMAGED, false);
+        store_flag(state, FLAG_STALE, false);
+    } else if (fault == CLUSTER_DATA_STALE) {
+        /* Another thread may rename the staging directory to `state` at any
+         * moment. If the first call comes too late, the second one finds it. */
+        if (c->install != INSTALL_NONE) {
+            (void)flag_store(c->staging, FLAG_STALE, true);
+        }
+        store_flag(state, FLAG_STALE, true);
+    } else {
         log_error("cluster", "%s is damaged; check the disk", state);
-    }
-    const char *flag = fault == CLUSTER_DATA_STALE ? FLAG_STALE : FLAG_DAMAGED;
-    int rc = flag_store(state, flag, fault != CLUSTER_DATA_INTACT);
-    if (rc != 0) {
-        log_error("cluster", "cannot update the file %s/%s: %s", state, flag,
-                  error_text(rc));
+        store_flag(state, FLAG_DAMAGED, true);
     }
     mem_free(state);
 }

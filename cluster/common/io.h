@@ -50,7 +50,8 @@ struct core_world {
      * answered by core_incarnation_stored(). */
     void (*store_incarnation)(void *ctx, uint64_t incarnation);
     /* Stores the fault durably with the present state, for core_start.fault.
-     * A snapshot that replaces the state removes it. May be NULL. */
+     * A snapshot that replaces the state removes it, except for an old copy
+     * that is found during that install. May be NULL. */
     void (*store_fault)(void *ctx, enum cluster_data_fault fault);
     void *ctx;
 };

@@ -8,13 +8,18 @@
 /* Between attempts to hand over, and between snapshots for one node. */
 #define RETRY_MS 3000u
 
+static void store_fault(const struct core *c)
+{
+    if (c->opt.world.store_fault != NULL) {
+        c->opt.world.store_fault(c->opt.world.ctx, c->repair.fault);
+    }
+}
+
 static void set_fault(struct core *c, enum cluster_data_fault fault)
 {
     c->repair.fault = fault;
     c->next_tick = c->now;
-    if (c->opt.world.store_fault != NULL) {
-        c->opt.world.store_fault(c->opt.world.ctx, fault);
-    }
+    store_fault(c);
     core_meet_again(c);
 }
 
@@ -225,6 +230,7 @@ void core_installed(struct core *c)
     if (remains) {
         core_report_fault(c, fault);
     } else if (fault != CLUSTER_DATA_INTACT) {
+        store_fault(c);
         log_notice("cluster", "this node's data is repaired");
     }
     core_meet_again(c);

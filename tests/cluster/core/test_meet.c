@@ -122,3 +122,20 @@ Test(meet, a_repair_waits_until_the_log_follows_the_previous_snapshot)
     nodes[installer].full = false;
     assert_is_repaired_as_standby();
 }
+
+static enum cluster_data_fault stored_fault;
+
+static void store_fault(void *ctx, enum cluster_data_fault fault)
+{
+    stored_fault = fault;
+}
+
+Test(meet, a_repair_clears_the_stored_fault)
+{
+    nodes[installer].core->opt.world.store_fault = store_fault;
+    expose_old_copy(leader);
+    core_installed(nodes[installer].core);
+    cr_assert_eq(stored_fault, CLUSTER_DATA_STALE);
+    assert_is_repaired_as_standby();
+    cr_assert_eq(stored_fault, CLUSTER_DATA_INTACT);
+}
