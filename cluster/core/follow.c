@@ -217,6 +217,7 @@ void core_follow_tick(struct core *c)
     if (core_is_leader(c)) {
         c->lease.next_ask = c->now + c->opt.lease_ask_ms;
     } else if (c->now >= c->lease.next_ask) {
+        c->lease.last_ask = c->now;
         c->lease.next_ask = c->now + ask_interval_ms(c);
         ask(c, core_change_wish(c));
     }

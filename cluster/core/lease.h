@@ -75,7 +75,7 @@ struct lease {
     uint64_t until; /* own clock; 0: none */
     uint64_t since;  /* when the latest grant was requested */
     uint64_t commit; /* the leader's commit index at that grant */
-    uint64_t next_ask;
+    uint64_t last_ask, next_ask;
     uint64_t heard; /* leader's clock, to be echoed */
     uint64_t heard_term;
 };

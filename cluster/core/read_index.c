@@ -71,8 +71,19 @@ static void send_round(struct core *c)
     CLUSTER_FOREACH_NODE (id, consensus_voters(c->raft) & c->met) {
         core_frame_send(c, id);
     }
-    if (c->roster.level < READ_INDEX_LEVEL && c->lease.next_ask > c->now) {
-        c->lease.next_ask = c->now + 1; /* for index_by_lease() */
+}
+
+/* index_by_lease() needs a request that is later than the read. If that one is
+ * lost, the regular renewal repeats it. */
+static void hurry_renewal(struct core *c)
+{
+    if (c->roster.level >= READ_INDEX_LEVEL || list_empty(&c->reads.asking)) {
+        return;
+    }
+    const struct cluster_read *newest =
+        container_of(c->reads.asking.prev, struct cluster_read, link);
+    if (c->lease.last_ask <= newest->started_ms && c->lease.next_ask > c->now) {
+        c->lease.next_ask = c->now + 1;
     }
 }
 
@@ -140,6 +151,7 @@ void read_index_step(struct core *c)
         expire(&x->asking, UINT64_MAX);
     } else if (x->round_due) {
         send_round(c);
+        hurry_renewal(c);
     }
     LIST_FOREACH_SAFE (it, &x->asking) {
         struct cluster_read *r = container_of(it, struct cluster_read, link);
