@@ -405,7 +405,8 @@ static int start(struct http *h, struct web_options *web, unsigned cache_max,
     h->host->without(h->host,
                      (h->login.url == NULL ? AVOCET_WITHOUT_AUTHENTICATE : 0) |
                          (h->right.url == NULL ? AVOCET_WITHOUT_AUTHORISE : 0));
-    if (h->right.url != NULL) {
+    if (h->right.url != NULL &&
+        h->host->struct_size > offsetof(struct avocet_host, recheck_after)) {
         h->host->recheck_after(h->host, h->right.cache_s);
     }
     cache_init(&h->cache, cache_max);

@@ -160,9 +160,11 @@ static int start(struct sql_instance *instance, const struct settings *settings,
     if (settings->auth_query == NULL) {
         host->without(host, AVOCET_WITHOUT_AUTHENTICATE);
     }
-    if (settings->acl_query != NULL) {
+    if (settings->acl_query != NULL &&
+        host->struct_size > offsetof(struct avocet_host, recheck_after)) {
         host->recheck_after(host, settings->cache_s);
-    } else if (!instance->superusers) {
+    }
+    if (settings->acl_query == NULL && !instance->superusers) {
         host->without(host, AVOCET_WITHOUT_AUTHORISE);
     }
     instance->pool = query_pool_start(&settings->pool, error);
