@@ -92,6 +92,8 @@ struct host_state {
     struct wheel *ends; /* of logins that are not for ever; made at the first */
     struct wheel *rechecks; /* see recheck.h; created at the first use */
     unsigned rechecks_pending;
+    unsigned idle_rechecks; /* rounds that began in idle_second */
+    uint64_t idle_second;
     struct buf topic;   /* one with a mount point before it */
     struct buf changed[3];    /* by plugins: topic, payload, properties */
     struct buf filters, will; /* the same; what they see of its properties */

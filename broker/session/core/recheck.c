@@ -13,6 +13,7 @@
 /* A round checks each cached combination of QoS and RETAIN, one at a time. */
 struct recheck {
     struct wheel_item timer; /* in host_state.rechecks, unless due is 0 */
+    uint64_t messages;       /* publisher.messages that the last check covers */
     uint32_t ticket;         /* of the pending request; 0: none */
     uint8_t asked;           /* rights_bit() of the last request */
     uint8_t done;            /* the bits that this round has asked about */
@@ -37,7 +38,7 @@ static void schedule(struct session *s, uint64_t delay_ms)
               s->host->now_ms + delay_ms, s->conn);
 }
 
-void recheck_restart(struct session *s)
+static void schedule_round(struct session *s, uint64_t messages)
 {
     uint32_t interval_ms = rights_recheck_ms(s);
     if (interval_ms == 0) {
@@ -47,8 +48,14 @@ void recheck_restart(struct session *s)
         s->extra->recheck = mem_zalloc(1, sizeof(struct recheck));
     }
     cancel(s);
+    s->extra->recheck->messages = messages;
     schedule(s, interval_ms +
                     rand_below(&s->host->rand, interval_ms / JITTER_DIVISOR));
+}
+
+void recheck_restart(struct session *s)
+{
+    schedule_round(s, s->publisher->messages + 1);
 }
 
 /* After a denial, the next PUBLISH is authorized like a first one. */
@@ -87,13 +94,33 @@ static void ask(struct session *s, uint8_t qos, bool retain)
     }
 }
 
+static bool admit_idle_round(struct session_host *h)
+{
+    struct host_state *st = host_state(h);
+    if (st->idle_second != h->now_ms / 1000) {
+        st->idle_second = h->now_ms / 1000;
+        st->idle_rechecks = 0;
+    }
+    if (st->idle_rechecks * h->workers >= RECHECK_IDLE_RATE_MAX) {
+        return false;
+    }
+    st->idle_rechecks++;
+    return true;
+}
+
 static void continue_round(struct session *s)
 {
     const struct publisher *p = s->publisher;
     if (p->allowed == 0 || p->access_generation != s->host->access_generation) {
         return; /* nothing is cached */
     }
-    uint8_t left = p->allowed & (uint8_t)~s->extra->recheck->done;
+    const struct recheck *r = s->extra->recheck;
+    if (r->done == 0 && p->messages <= r->messages &&
+        !admit_idle_round(s->host)) {
+        schedule_round(s, p->messages);
+        return;
+    }
+    uint8_t left = p->allowed & (uint8_t)~r->done;
     for (uint8_t qos = 0; qos <= 2; qos++) {
         bool retain = (left & rights_bit(qos, true)) != 0;
         if (retain || (left & rights_bit(qos, false)) != 0) {
@@ -101,7 +128,7 @@ static void continue_round(struct session *s)
             return;
         }
     }
-    recheck_restart(s);
+    schedule_round(s, p->messages);
 }
 
 void recheck_run(struct session_host *h)

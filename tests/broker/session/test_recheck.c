@@ -99,7 +99,7 @@ Test(recheck, a_fleet_is_spread_out_and_its_requests_are_limited)
     client_gone(gone);
     rig.later_topic = NULL;
     for (int i = 0; i < 40; i++) {
-        (void)sensor();
+        expect_allowed(sensor(), "t");
     }
     unsigned first_half = wait_ms(INTERVAL_MS + INTERVAL_MS / 8);
     cr_assert(first_half > 10 && first_half < 30);
@@ -108,6 +108,22 @@ Test(recheck, a_fleet_is_spread_out_and_its_requests_are_limited)
                  RECHECK_PENDING_MAX / rig.host.workers - 1);
     answer(conn, ticket, REASON_SUCCESS);
     cr_assert_eq(wait_ms(0), 1);
+}
+
+Test(recheck, an_idle_fleet_causes_few_requests_and_delays_no_revocation)
+{
+    struct client *fleet[40];
+    for (int i = 0; i < 40; i++) {
+        fleet[i] = sensor();
+    }
+    for (int round = 0; round < 2; round++) {
+        cr_assert_eq(wait_ms(LATEST_MS),
+                     RECHECK_IDLE_RATE_MAX / rig.host.workers);
+    }
+    for (int i = 0; i < 40; i++) {
+        expect_allowed(fleet[i], "t");
+    }
+    cr_assert_eq(wait_ms(LATEST_MS), 40);
 }
 
 Test(recheck, the_permission_to_receive_expires_too)
