@@ -6,12 +6,13 @@
 
 #include <pthread.h>
 
-/* A time in the past; a map cannot hold 0. */
-#define NOT_BLOCKED 1U
+/* An id's value is the end of its block, shifted left, and REDIRECT_EXPECTED in
+ * the lowest bit. */
+#define UNTIL_SHIFT 1U
 
 struct redirects {
     pthread_mutex_t lock;
-    struct u64map newer, older; /* hash of an id -> the end of its block */
+    struct u64map newer, older; /* hash of an id -> its value */
     uint64_t rotate_ms;
 };
 
@@ -37,10 +38,10 @@ static void rotate(struct redirects *r)
     r->newer = (struct u64map){0};
 }
 
-/* Raises the id's value to at least `until_ms`, and returns it. A missing id
- * has the value 0. */
+/* Merges `added` into the id's value, and returns the result. A missing id has
+ * the value 0. */
 static uint64_t touch(struct redirects *r, struct bytes client_id,
-                      uint64_t until_ms)
+                      uint64_t added)
 {
     uint64_t hash = hash_bytes(client_id.p, client_id.len);
     pthread_mutex_lock(&r->lock);
@@ -48,38 +49,36 @@ static uint64_t touch(struct redirects *r, struct bytes client_id,
     if (found == NULL) {
         found = u64map_get(&r->older, hash);
     }
-    if (until_ms < (uintptr_t)found) {
-        until_ms = (uintptr_t)found;
-    }
-    if (until_ms != 0) {
-        (void)u64map_put(&r->newer, hash, (void *)(uintptr_t)until_ms);
+    uint64_t old = (uintptr_t)found;
+    uint64_t value =
+        (added > old ? added : old) | ((added | old) & REDIRECT_EXPECTED);
+    if (value != 0) {
+        (void)u64map_put(&r->newer, hash, (void *)(uintptr_t)value);
     }
     if (r->newer.count == REDIRECTS_GENERATION_MAX) {
         rotate(r);
     }
     pthread_mutex_unlock(&r->lock);
-    return until_ms;
+    return value;
 }
 
 void redirects_expect(struct redirects *r, struct bytes client_id)
 {
-    (void)touch(r, client_id, NOT_BLOCKED);
+    (void)touch(r, client_id, REDIRECT_EXPECTED);
 }
 
 void redirects_block(struct redirects *r, struct bytes client_id,
                      uint64_t now_ms)
 {
-    (void)touch(r, client_id, now_ms + REDIRECT_MS);
+    (void)touch(r, client_id, (now_ms + REDIRECT_MS) << UNTIL_SHIFT);
 }
 
-enum redirect redirects_find(struct redirects *r, struct bytes client_id,
-                             uint64_t now_ms)
+unsigned redirects_find(struct redirects *r, struct bytes client_id,
+                        uint64_t now_ms)
 {
-    uint64_t until_ms = touch(r, client_id, 0);
-    if (until_ms == 0) {
-        return REDIRECT_NONE;
-    }
-    return now_ms < until_ms ? REDIRECT_BLOCKED : REDIRECT_EXPECTED;
+    uint64_t value = touch(r, client_id, 0);
+    unsigned flags = (unsigned)(value & REDIRECT_EXPECTED);
+    return now_ms < value >> UNTIL_SHIFT ? flags | REDIRECT_BLOCKED : flags;
 }
 
 void redirects_expire(struct redirects *r, uint64_t now_ms)

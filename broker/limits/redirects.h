@@ -18,12 +18,12 @@
 /* Longer than the usual delay before a library reconnects, up to 10 s. */
 #define REDIRECT_MS 15000U
 
-enum redirect {
-    REDIRECT_NONE,
-    REDIRECT_EXPECTED,
+enum redirect_flags {
+    REDIRECT_NONE = 0,
+    REDIRECT_EXPECTED = 1, /* a refusal has no CONNACK */
     /* Not even accepted for QoS 0, because libraries with a list of servers try
      * the next one only if CONNECT fails. */
-    REDIRECT_BLOCKED,
+    REDIRECT_BLOCKED = 2,
 };
 
 struct redirects;
@@ -31,14 +31,14 @@ struct redirects;
 struct redirects *redirects_create(void);
 void redirects_destroy(struct redirects *r);
 
-/* Adds the id. An existing block stays. */
+/* These two each set one flag, and keep the other. */
 void redirects_expect(struct redirects *r, struct bytes client_id);
-/* Adds the id, and blocks it for REDIRECT_MS. */
+/* The block lasts for REDIRECT_MS. */
 void redirects_block(struct redirects *r, struct bytes client_id,
                      uint64_t now_ms);
-/* Counts as a use of an id that is found. */
-enum redirect redirects_find(struct redirects *r, struct bytes client_id,
-                             uint64_t now_ms);
+/* Returns redirect_flags. Counts as a use of an id that is found. */
+unsigned redirects_find(struct redirects *r, struct bytes client_id,
+                        uint64_t now_ms);
 /* Forgets unused ids. Call it about once a second. */
 void redirects_expire(struct redirects *r, uint64_t now_ms);
 

@@ -95,6 +95,8 @@ class RedirectTest(unittest.TestCase):
             homes = {"early": killed, "late": killed, "here": last, "stopped": stopped}
             clients = {name: connect_with_will(node, name) for name, node in homes.items()}
             connect_with_will(last, "finished").disconnect()
+            idle = mqtt.Client(killed.mqtt, "idle")
+            self.addCleanup(idle.close)
             stopped.terminate()
             killed.kill()
             for name in homes:  # the first comes before the node has noticed
@@ -105,6 +107,17 @@ class RedirectTest(unittest.TestCase):
                 self.assertEqual(connect_with_will(last, name).connack.reason, 0x9C)
             bridge = mqtt.Client(last.mqtt, "here", version=0x84, clean=False)
             self.assertEqual(bridge.connack.reason, 3)
+
+            for name in "one-shot", "service", "idle":
+                client = mqtt.Client(last.mqtt, name, timeout=60)
+                if name == "service":
+                    client.publish("status", "up")
+                with self.assertRaises(mqtt.Closed):
+                    client.publish("jobs", "x", 1)
+            self.assertEqual(mqtt.Client(last.mqtt, "one-shot").connack.reason, 3)
+            for name in "service", "idle":
+                with self.subTest(name), self.assertRaises(mqtt.Closed):
+                    mqtt.Client(last.mqtt, name)
 
     def test_the_disk_of_the_first_node_hangs(self):
         with faulty_cluster() as c:

@@ -62,15 +62,17 @@ static bool redirects(const struct session_host *h)
     return h->redirects != NULL && !h->limits.refuse_without_quorum;
 }
 
-static void note_redirect(const struct session *s)
+static void note_redirect(const struct session *s, bool expected)
 {
     if (!redirects(s->host) || s->state != SESSION_CONNECTED) {
         return;
     }
+    if (expected) {
+        redirects_expect(s->host->redirects, session_client_id(s));
+    }
     /* A CONNECT with a session or a will is refused anyway, and that client may
      * come back without them. */
     if (s->durable || (s->extra != NULL && s->extra->will != NULL)) {
-        redirects_expect(s->host->redirects, session_client_id(s));
         return;
     }
     redirects_block(s->host->redirects, session_client_id(s), s->host->now_ms);
@@ -83,7 +85,9 @@ static void note_redirect(const struct session *s)
 int apart_publish(struct session *s)
 {
     if (s->stayed || apart_refuses(s->host)) {
-        note_redirect(s);
+        /* A new client that has sent only CONNECT was never served, so it gets
+         * a reason code next time. Paho's publish.single() fails only then. */
+        note_redirect(s, !s->unregistered || s->received_packets > 1);
         return -apart_reason(s);
     }
     s->publisher->hold_until_ms = s->host->now_ms + FENCE_GRACE_MS;
@@ -102,7 +106,7 @@ bool apart_may_open(const struct session *s, bool clean_start, bool has_will)
     }
     /* Only the cluster thread knows whether an id is connected elsewhere, which
      * decides the form of its refusal. */
-    enum redirect known =
+    unsigned known =
         redirects_find(h->redirects, session_client_id(s), h->now_ms);
     return known == REDIRECT_NONE || (known == REDIRECT_EXPECTED && is_local);
 }
@@ -133,7 +137,7 @@ static void send_away(struct session_host *h, bool all, bool closed)
             if (PLANTED(answer_in_minority)) {
                 acknowledge_uncommitted(s);
             }
-            note_redirect(s);
+            note_redirect(s, true);
             session_end(s, all ? REASON_USE_ANOTHER_SERVER : apart_reason(s));
             gone++;
             continue;
@@ -228,6 +232,7 @@ void apart_opened(struct session *s, const struct exchange_opened *o)
 {
     s->id = o->session;
     s->apart = false;
+    s->unregistered = false;
     if (o->present) {
         /* Just now somebody made this session elsewhere, and it is not ours to
          * end: it stays for who comes back for it. */

@@ -532,6 +532,7 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     if (s->stayed && !apart_may_open(s, p->clean_start, p->has_will)) {
         return connect_refuse(s, p->version, apart_reason(s));
     }
+    s->unregistered = s->stayed;
     s->unnamed_guest = s->stayed && s->connecting->id_assigned &&
                        !session_policy(s)->username_as_client_id;
     s->state = SESSION_OPENING;

@@ -344,8 +344,8 @@ static bool omits_connack(const struct session *s, uint8_t reason)
                      (reason == REASON_SERVER_UNAVAILABLE &&
                       s->state == SESSION_OPENING && !host_has_lease(h));
     return is_outage && h->redirects != NULL &&
-           redirects_find(h->redirects, session_client_id(s), h->now_ms) !=
-               REDIRECT_NONE;
+           (redirects_find(h->redirects, session_client_id(s), h->now_ms) &
+            REDIRECT_EXPECTED) != 0;
 }
 
 void reply_refusal(struct session *s, uint8_t version, uint8_t reason)

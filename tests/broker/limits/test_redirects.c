@@ -25,9 +25,11 @@ Test(redirects, a_block_ends_and_the_id_is_still_expected)
     struct bytes id = bytes_str("a");
     cr_assert_eq(redirects_find(table, id, NOW_MS), REDIRECT_NONE);
     redirects_block(table, id, NOW_MS);
+    cr_assert_eq(redirects_find(table, id, NOW_MS), REDIRECT_BLOCKED);
     redirects_expect(table, id);
     uint64_t end_ms = NOW_MS + REDIRECT_MS;
-    cr_assert_eq(redirects_find(table, id, end_ms - 1), REDIRECT_BLOCKED);
+    cr_assert_eq(redirects_find(table, id, end_ms - 1),
+                 REDIRECT_BLOCKED | REDIRECT_EXPECTED);
     cr_assert_eq(redirects_find(table, id, end_ms), REDIRECT_EXPECTED);
 }
 
