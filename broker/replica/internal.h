@@ -26,6 +26,7 @@
 #include "broker/mqtt/topic.h"
 #include "broker/replica/clock.h"
 #include "broker/replica/fanouts.h"
+#include "broker/replica/logins.h"
 #include "broker/replica/policies/policy_file.h"
 #include "broker/replica/propose.h"
 #include "broker/replica/replica.h"

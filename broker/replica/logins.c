@@ -1,7 +1,5 @@
-/* Records in the log whether several logins use the cluster, which decides
- * whether shares apply. Apply cannot tell: a cluster of one does not log its
- * clean sessions, and the state does not know the roles of API callers.
- * Owner: the cluster thread. */
+#include "broker/replica/logins.h"
+
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/units.h"

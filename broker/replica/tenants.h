@@ -25,7 +25,7 @@ uint64_t replica_share_grace_ms(struct replica *r, enum quota_bound bound);
 /* NULL on a node without workers. */
 struct user_connections *replica_user_connections(const struct replica *r);
 
-/* The next five are private to broker/replica. These two return the cause of a
+/* The rest is private to broker/replica. These two return the cause of a
  * refusal, or NULL. It is valid until the next refusal. */
 const struct quota_refusal *
 replica_tenant_refuses_publish(struct replica *r,
@@ -40,23 +40,5 @@ void replica_tenant_admit_filters(struct replica *r,
                                   struct exchange_subscribe *x);
 /* Call in each turn. */
 void replica_tenants_step(struct replica *r);
-
-/* ---- logins.c */
-
-/* Zero-initialised is valid. Times are cluster time. */
-struct replica_logins {
-    bool seen_several; /* and the log may not say so yet */
-    uint64_t seen_due_ms;
-    uint64_t count_due_ms;
-    uint64_t users;  /* MQTT users that held something in the last turn */
-    uint64_t caller; /* hash of the one that was proposed last */
-    uint64_t caller_due_ms;
-};
-
-/* A publish of this API caller, "key:NAME" or "user:NAME", has been applied.
- * Administrators do not count as logins, so do not call it for them. */
-void replica_logins_note_caller(struct replica *r, struct bytes caller);
-/* Call in each turn. Private to broker/replica. */
-void replica_logins_step(struct replica *r);
 
 #endif

@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
-#include "broker/replica/tenants.h"
+#include "broker/replica/logins.h"
 #include "broker/state/quota/refusals.h"
 
 #include <assert.h>
