@@ -200,8 +200,10 @@ static void reply_refused(struct request *q, enum handover_refusal refusal)
         [HANDOVER_HAS_MEMBERS] =
             "it has members; stop its consumers, and end the sessions of "
             "offline ones, which avocetctl groups show lists",
-        [HANDOVER_DECLARED] = "it is declared; to remove the declaration too, "
-                              "add --undeclare (in the API, ?undeclare=true)",
+        [HANDOVER_DECLARED] =
+            "it is declared; to remove the declaration too, "
+            "add --undeclare (in the API, ?undeclare=true), or first remove "
+            "its whole policy with avocetctl groups unset",
         [HANDOVER_AWAITS_JOBS] = "a pending broadcast has jobs for it; free "
                                  "disk space if that is full, and retry",
         [HANDOVER_SAME_GROUP] = "the destination is the same group",
