@@ -174,6 +174,7 @@ class CommandTest(LifeCase):
         ctl(self.node, "tenants", "set", "shop", "users=shop,shop-2")
         self.declare()
         self.refused("--undeclare", "POST", move, {"to": NEW}, status=409)
+        self.refused("groups unset", "POST", move, {"to": NEW}, status=409)
         self.refused("--undeclare", "POST", self.path + "/delete", status=409)
         self.assertEqual(self.end("delete", OLD, "--undeclare", "--dry-run"), {"dead_letters": 1})
         self.assertTrue(self.get(self.path)["policy"]["declared"])
@@ -256,6 +257,29 @@ class AlarmTest(LifeCase):
         ctl(self.node, "groups", "set", declared, "linger_s=0")
         wait_until(lambda: "queue_abandoned" not in str(self.get("/alarms")), PATIENCE_S, "silence")
         self.expect_jobs(self.worker(declared), range(50))
+
+    @tier.deep_only
+    def test_advice_among_more_queues_than_an_alarm_searches(self):
+        def add_queues(clients):
+            for client in clients:
+                worker = self.worker(f"$queue/other/{client}", version=4)
+                names = (f"$queue/other/{client}/{n}".encode() for n in range(99))
+                worker.send(mqtt.packet(mqtt.SUBSCRIBE, 2, b"\0\2" + b"".join(
+                    len(name).to_bytes(2, "big") + name + b"\1" for name in names)))
+                worker.expect(mqtt.SUBACK)
+
+        add_queues(range(99))
+        self.visit(OLD)
+        self.send(range(3))
+        other = self.worker(NEW)
+        self.clock.advance(300)
+        self.expect_alarm(OLD, "notice", NEW)
+        add_queues(range(99, 101))
+        other.disconnect()
+        wait_until(lambda: NEW not in str(self.get("/alarms")), PATIENCE_S, "it is not listed")
+        self.end("delete", OLD)
+        alarm = self.expect_alarm(OLD, "warning", "further queues", kind="group_ended")
+        self.assertNotIn("replay", str(alarm["commands"]))
 
     def test_the_notice_becomes_a_warning_on_the_last_day(self):
         self.visit(OLD)

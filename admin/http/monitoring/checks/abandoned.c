@@ -114,8 +114,8 @@ static void advise_keeping(struct finding *f, const struct queue *q,
     }
 }
 
-static void advise(struct finding *f, const struct machine *m,
-                   const struct queue *q)
+static void advise(struct finding *f, struct overlap_cache *overlaps,
+                   const struct machine *m, const struct queue *q)
 {
     const struct group *g = q->group;
     if (group_is_unattended(g) && group_had_only_observers(g)) {
@@ -127,9 +127,10 @@ static void advise(struct finding *f, const struct machine *m,
         return;
     }
     finding_advise(f, "start its consumers");
-    const struct overlaps others = overlaps_advise(f, m, g->groups, q->name);
-    for (size_t i = 0; i < others.served.count; i++) {
-        advise_moving(f, q, groups_get(g->groups, others.served.v[i].id));
+    const struct overlaps others =
+        overlaps_advise(f, overlaps, m, g->groups, q->name);
+    for (size_t i = 0; i < others.count; i++) {
+        advise_moving(f, q, groups_get(g->groups, others.served[i]));
     }
     advise_keeping(f, q, others.any);
     finding_advise(f,
@@ -173,8 +174,9 @@ static bool expects_consumers(const struct group *g)
            share_is_default(p, SHARE_LINGER);
 }
 
-void abandoned_check(struct findings *out, const struct machine *m,
-                     const struct group *g, uint64_t now_ms, uint32_t silence_s)
+void abandoned_check(struct findings *out, struct overlap_cache *overlaps,
+                     const struct machine *m, const struct group *g,
+                     uint64_t now_ms, uint32_t silence_s)
 {
     if (g->life.handover.active) {
         check_move(out, g);
@@ -196,8 +198,8 @@ void abandoned_check(struct findings *out, const struct machine *m,
                        g->life.missed_ms + MISSED_RECENTLY_MS > now_ms};
     bool ends_soon = q.ends_ms != 0 && q.ends_ms <= now_ms + WARNING_LEAD_MS;
     if (ends_soon || q.has_stopped || silence_s != 0) {
-        advise(add(out, &q, ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE), m,
-               &q);
+        advise(add(out, &q, ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE),
+               overlaps, m, &q);
     }
     buf_close(&name);
 }

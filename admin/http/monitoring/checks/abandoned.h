@@ -7,11 +7,12 @@
 
 struct group;
 struct machine;
+struct overlap_cache;
 
 /* `now_ms` is cluster time. `silence_s` is consumer_silence_alarm; 0 turns off
  * the notice, but not the warnings. */
-void abandoned_check(struct findings *out, const struct machine *m,
-                     const struct group *g, uint64_t now_ms,
-                     uint32_t silence_s);
+void abandoned_check(struct findings *out, struct overlap_cache *overlaps,
+                     const struct machine *m, const struct group *g,
+                     uint64_t now_ms, uint32_t silence_s);
 
 #endif

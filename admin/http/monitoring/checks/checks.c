@@ -1,6 +1,7 @@
 #include "admin/http/monitoring/checks/checks.h"
 
 #include "admin/http/messages/group_walk.h"
+#include "admin/http/monitoring/checks/abandoned.h"
 #include "admin/http/monitoring/checks/access.h"
 #include "admin/http/monitoring/checks/bridges.h"
 #include "admin/http/monitoring/checks/cluster.h"
@@ -10,6 +11,7 @@
 #include "admin/http/monitoring/checks/in_memory.h"
 #include "admin/http/monitoring/checks/letters.h"
 #include "admin/http/monitoring/checks/mistakes.h"
+#include "admin/http/monitoring/checks/overlaps.h"
 #include "admin/http/monitoring/checks/owners.h"
 #include "admin/http/monitoring/checks/resources.h"
 #include "admin/http/monitoring/checks/shares.h"
@@ -27,6 +29,7 @@ struct checks {
     struct share_checks shares;
     struct silence silence;
     struct letter_reasons letters;
+    struct overlap_cache overlaps;
     struct findings sampled;  /* by the last complete sample */
     struct findings resolved; /* the local findings that it has looked up */
     struct pair zone_cursor;
@@ -57,6 +60,7 @@ struct sample {
     struct findings found;
     struct findings local; /* of other threads, which do not know tenants */
     struct backlog_status backlog;
+    struct overlap_cache overlaps;
     struct letter_sample letters;
     bool letters_outdated; /* a read was in progress when the sample began */
     struct buf zones;
@@ -70,6 +74,8 @@ static void sample_group(struct group_walk *w, struct group *g)
     struct sample *s = (struct sample *)w;
     group_alarms_sample_group(&s->found, w->machine, g, w->now_ms,
                               s->silence_s);
+    abandoned_check(&s->found, &s->overlaps, w->machine, g, w->now_ms,
+                    s->silence_s);
 }
 
 static void sample_letters(struct group_walk *w, const struct lane *lane)
@@ -113,6 +119,7 @@ static void sample_done(struct request *q, struct job *j)
         c->zone_cursor = s->zone_cursor;
     }
     buf_close(&s->zones);
+    c->overlaps = s->overlaps;
     c->delayed_full = s->delayed_full;
     c->sampling = false;
 }
@@ -129,6 +136,8 @@ static void start_sample(struct checks *c, struct http *h,
     struct sample *s = mem_zalloc(1, sizeof *s);
     s->checks = c;
     findings_move(&s->local, local);
+    s->overlaps = c->overlaps;
+    s->letters.overlaps = &s->overlaps;
     s->letters.known = c->letters.tallies;
     s->letters_outdated = c->letters.reading;
     s->zone_cursor = c->zone_cursor;

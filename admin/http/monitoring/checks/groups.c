@@ -2,7 +2,6 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_wait.h"
-#include "admin/http/monitoring/checks/abandoned.h"
 #include "admin/http/monitoring/checks/owners.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/incidents.h"
@@ -153,7 +152,6 @@ void group_alarms_sample_group(struct findings *out, const struct machine *m,
     check_progress(out, m, g, now_ms, silence_s);
     check_members(out, g);
     check_stream(out, g);
-    abandoned_check(out, m, g, now_ms, silence_s);
 }
 
 /* ---- incidents */

@@ -112,8 +112,8 @@ static void advise_on_copies(struct finding *f, struct bytes name)
         SHELL_WORD(name), SHELL_WORD(name));
 }
 
-static void advise_on_ended(struct finding *f, struct machine *m,
-                            const struct lane *lane,
+static void advise_on_ended(struct finding *f, struct overlap_cache *overlaps,
+                            struct machine *m, const struct lane *lane,
                             const struct letter_counts *counts)
 {
     struct bytes name = buf_bytes(&lane->name);
@@ -122,16 +122,19 @@ static void advise_on_ended(struct finding *f, struct machine *m,
         return;
     }
     const struct group *g = groups_named(machine_groups(m), name);
-    if ((g == NULL || g->member_count == 0) && owner_of(name) == NULL &&
-        overlaps_advise(f, m, machine_groups(m), name).served.count > 0) {
+    struct overlaps others = {0};
+    if ((g == NULL || g->member_count == 0) && owner_of(name) == NULL) {
+        others = overlaps_advise(f, overlaps, m, machine_groups(m), name);
+    }
+    if (others.count > 0 || others.may_have_more) {
         advise_on_copies(f, name);
     } else {
         advise_replaying(f, m, name);
     }
 }
 
-static void report_ended(struct findings *out, struct machine *m,
-                         const struct lane *lane,
+static void report_ended(struct findings *out, struct overlap_cache *overlaps,
+                         struct machine *m, const struct lane *lane,
                          const struct letter_counts *counts)
 {
     struct bytes name = buf_bytes(&lane->name);
@@ -147,7 +150,7 @@ static void report_ended(struct findings *out, struct machine *m,
         age_ms != 0 ? units_format_time(
                           date_of_deadline(counts->ended_ms + age_ms), date)
                     : "");
-    advise_on_ended(f, m, lane, counts);
+    advise_on_ended(f, overlaps, m, lane, counts);
 }
 
 static void report_unconfirmed(struct findings *out, struct machine *m,
@@ -167,8 +170,9 @@ static void report_unconfirmed(struct findings *out, struct machine *m,
                    "set redeliver_qos2=true or subscribe at QoS 1");
 }
 
-static void report_group(struct findings *out, struct machine *m,
-                         const struct lane *lane, struct letter_counts counts)
+static void report_group(struct findings *out, struct overlap_cache *overlaps,
+                         struct machine *m, const struct lane *lane,
+                         struct letter_counts counts)
 {
     struct bytes name = buf_bytes(&lane->name);
     struct finding *f = findings_add_for(
@@ -177,8 +181,8 @@ static void report_group(struct findings *out, struct machine *m,
         bridge_owns_letters(m, name) ? "the bridge's list" : "group",
         BYTES_TEXT(name), lane->count);
     if (counts.ended > 0) {
-        advise_on_ended(f, m, lane, &counts);
-        report_ended(out, m, lane, &counts);
+        advise_on_ended(f, overlaps, m, lane, &counts);
+        report_ended(out, overlaps, m, lane, &counts);
         finding_caused_by(f, ALARM_GROUP_ENDED, name);
     } else {
         advise_listing(f, name);
@@ -225,11 +229,11 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
             "publish those again if they are still needed, and delete them "
             "from the list; start a consumer for the others");
     } else if (s->tallies.count < LETTER_LISTS_MAX) {
-        report_group(out, m, lane,
+        report_group(out, s->overlaps, m, lane,
                      letter_tallies_add(&s->tallies, &s->known, lane));
     } else if (findings_have_reserve(out, owners_of_letters(m, name),
                                      ALARM_DEAD_LETTERS, SEVERITY_WARNING)) {
-        report_group(out, m, lane, (struct letter_counts){0});
+        report_group(out, s->overlaps, m, lane, (struct letter_counts){0});
     } else {
         s->unnamed_lists++;
     }

@@ -6,8 +6,12 @@
 #include "admin/http/monitoring/checks/letter_reasons.h"
 #include "admin/http/monitoring/findings/finding.h"
 
-/* One walk over the lists. The caller sets `known`, and zeroes the rest. */
+struct overlap_cache;
+
+/* One walk over the lists. The caller sets `overlaps` and `known`, and zeroes
+ * the rest. */
 struct letter_sample {
+    struct overlap_cache *overlaps;
     struct letter_tallies known, tallies;
     uint64_t disk_bytes;
     uint64_t unnamed_lists;

@@ -5,24 +5,35 @@
 #define ADMIN_HTTP_MONITORING_CHECKS_OVERLAPS_H
 
 #include "admin/http/monitoring/findings/finding.h"
-#include "admin/http/walk/ranking.h"
 
 #define OVERLAPS_LISTED 5U
-/* Each alarm searches once a second, so it looks at no more groups than this.
- */
-#define OVERLAPS_SEARCHED 10000U
+#define OVERLAPS_CACHED 512U
 
 struct groups;
 struct machine;
 
 struct overlaps {
-    struct ranking served; /* the ids of the newest ones */
-    bool any; /* another queue may get its jobs too, even one without consumers
-               */
+    uint64_t served[OVERLAPS_LISTED]; /* the ids of the newest ones */
+    size_t count;
+    bool may_have_more; /* served ones */
+    bool any;           /* another queue, served or not, may get its jobs too */
 };
 
-/* Names each of `served` in a step of the remedy. Finds none if `f` is NULL. */
-struct overlaps overlaps_advise(struct finding *f, const struct machine *m,
+/* Alarms are rebuilt every second, and a search is linear in the groups. So a
+ * result is reused, the longer the more groups there are. Zero-initialised is
+ * valid, and the struct may be copied. */
+struct overlap_cache {
+    struct cached_overlaps {
+        uint64_t hash;       /* of the subscription */
+        uint64_t expires_ms; /* boot time */
+        struct overlaps found;
+    } v[OVERLAPS_CACHED];
+};
+
+/* Names each of `served` in a step of the remedy. These groups exist and have
+ * consumers. Finds none if `f` is NULL. */
+struct overlaps overlaps_advise(struct finding *f, struct overlap_cache *cache,
+                                const struct machine *m,
                                 const struct groups *gs,
                                 struct bytes subscription);
 
