@@ -295,6 +295,24 @@ class OwnershipTest(TwoTeams):
         wait_until(lambda: "queue_abandoned/" + used in self.column("/alarms", "name"), PATIENCE_S,
                    "the team learns that its workers are gone")
 
+    def test_a_team_gets_the_alarms_of_the_readers_of_its_own_streams(self):
+        worker = connect(self.node, "shop", keepalive=0)
+        self.addCleanup(worker.close)
+        for team in "rival", "shop":
+            reader = "$queue/$stream/" + team
+            self.api("/streams", "POST", {"name": team, "topic_filter": team + "/#", "tenant": team,
+                                          "limits": {"max_shard_message_bytes": 4096}})
+            self.declare(reader)
+            worker.subscribe(reader, 1)
+            self.api("/publish", "POST", message(team + "/jobs"))
+            worker.message(ack=False)
+            job = self.api(group(reader) + "/inflight")["data"][0]["job_id"]
+            worker.publish("$job/fail/" + job, "failed", 1)
+        self.await_alarm("dead_letters/" + reader, "")
+        self.assertIn(reader, self.column("/alarms", "subject"))
+        self.expect_views({reader: 1})
+        self.assertEqual(self.call(group(reader) + "/dead_letters")[0], 403)
+
     def test_a_first_subscriber_does_not_bring_its_limit_to_a_declared_queue(self):
         self.api("/tenants/rival", "PUT", {"max_disk": "8MB"})
         self.declare("$queue/shop/jobs")

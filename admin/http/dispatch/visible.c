@@ -1,5 +1,6 @@
 #include "admin/http/dispatch/visible.h"
 
+#include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/groups/groups.h"
@@ -74,11 +75,27 @@ static void grant(struct inquiry *q, const struct tenant *t,
     buf_add_blob(q->viewers, t->name);
 }
 
-static void grant_within_topics(struct inquiry *q, const struct tenant *t,
-                                struct bytes filter)
+static bool reads_stream_of(const struct tenant *t, const struct machine *m,
+                            struct bytes filter)
 {
-    if (t != NULL && tenant_has_topic(t, filter)) {
+    struct stream_filter f;
+    struct stream_info stream;
+    return stream_filter_parse(&f, filter) && stream_find(m, f.name, &stream) &&
+           scope_has_stream(t, &stream.record);
+}
+
+/* A reader's dead letters may be from an earlier stream of the same name, and
+ * so from other topics. */
+static void grant_within_topics(struct inquiry *q, const struct machine *m,
+                                const struct tenant *t, struct bytes filter)
+{
+    if (t == NULL) {
+        return;
+    }
+    if (tenant_has_topic(t, filter)) {
         grant(q, t, GROUP_FULL_ACCESS);
+    } else if (reads_stream_of(t, m, filter)) {
+        grant(q, t, GROUP_COUNTS_ONLY);
     }
 }
 
@@ -89,19 +106,20 @@ static void decide(struct inquiry *q, const struct machine *m, struct subject s)
     if (owner != NULL && g != NULL && g->policy.tenant.len > 0) {
         grant(q, owner, GROUP_COUNTS_ONLY);
     }
-    grant_within_topics(q, owner, s.filter);
+    grant_within_topics(q, m, owner, s.filter);
     if (owner != NULL || g == NULL) {
         return;
     }
-    grant_within_topics(q, tenant_of_holder(m, g->charge.creator), s.filter);
-    grant_within_topics(q, tenant_of_holder(m, g->charge.consumer), s.filter);
+    grant_within_topics(q, m, tenant_of_holder(m, g->charge.creator), s.filter);
+    grant_within_topics(q, m, tenant_of_holder(m, g->charge.consumer),
+                        s.filter);
     LIST_FOREACH_LINK (it, &g->members) {
         const struct group_member *member =
             container_of(it, const struct group_member, link);
         struct machine_session session;
         if (machine_session_by_id(m, member->session, &session)) {
             const struct delayed_owner login = {false, session.username};
-            grant_within_topics(q, tenant_of(m, login), s.filter);
+            grant_within_topics(q, m, tenant_of(m, login), s.filter);
         }
     }
 }

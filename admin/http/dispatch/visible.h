@@ -20,7 +20,8 @@ bool scope_has_stream(const struct tenant *scope,
  * A tenant has full access to a group within its topics if it owns the group,
  * or consumes it while no other declared tenant owns it. The first and the
  * latest consumer count also after they have left. Outside its topics, it sees
- * the counts of a group whose policy names it. */
+ * the counts of a group whose policy names it, and of its readers of its own
+ * streams. */
 
 enum group_access {
     GROUP_HIDDEN,
