@@ -103,6 +103,14 @@ class IncomingTest(BridgeCase):
         self.assertIsNone(self.there.message(0.3))
         self.await_status(self.node, incoming_backlog=0, missed=1)
 
+    def test_a_look_at_the_topic_takes_no_job_from_a_queue_without_workers(self):
+        self.connect(f"shared_group $queue/site/jobs declared=false max_messages={ROOM}")
+        worker = self.subscriber("$queue/site/jobs")
+        worker.unsubscribe("$queue/site/jobs")
+        self.send([("site/jobs", payload) for payload in numbers(3 * ROOM)])
+        self.expect(self.subscriber("site/jobs"), numbers(3 * ROOM)[ROOM:])
+        self.expect(self.subscriber("$queue/site/jobs"), numbers(3 * ROOM))
+
     @tier.deep_only
     def test_more_topics_than_lanes_stop_no_other(self):
         self.connect("max_queue_memory 4MiB", "shared_group $queue/site/temp")

@@ -181,7 +181,7 @@ bool incoming_retry(struct machine *m, const struct lane *lane,
     }
     const struct route_context context = {.publisher = bridge_of_incoming(s),
                                           .can_wait = true,
-                                          .was_retained = true,
+                                          .stored_ms = parts.published_ms,
                                           .needs_no_queue = is_wanted};
     struct bridge_record bridge;
     (void)bridge_find(m, context.publisher, &bridge);

@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/quota/disk.h"
@@ -72,7 +73,7 @@ static bool route_retained(struct routing *r,
                            const struct route_context *context)
 {
     struct machine *m = r->m;
-    if (!r->msg->retain || context->was_retained) {
+    if (!r->msg->retain || context->stored_ms != 0) {
         return true;
     }
     struct bytes topic = message_topic(r->msg);
@@ -636,20 +637,50 @@ static bool promise_group(struct routing *r, const struct plan *plan,
     return false;
 }
 
-/* Like promise_queue(), without the promise. An idle consumer accepts even a
- * message that is too large to wait. */
-static bool finds_room(struct routing *r, const struct plan *plan)
+/* It accepts even a message that is too large to wait. */
+static bool has_idle_consumer(const struct machine *m, const struct plan *plan)
 {
     for (size_t i = 0; i < plan->groups; i++) {
-        const struct group *g = planned_group(r->m, plan, i);
+        const struct group *g = planned_group(m, plan, i);
         if (g != NULL && g->durable && g->ready.count > 0 &&
-            group_waiting(g) == 0 && groups_gate_admits(r->m->groups, g)) {
+            group_waiting(g) == 0 && groups_gate_admits(m->groups, g)) {
             return true;
         }
     }
-    bool found = promise_queue(r, plan);
-    r->promised = 0;
-    return found;
+    return false;
+}
+
+/* The full queue without workers for which a bridge has stored the message, or
+ * 0. It still refused messages at that time, or no other queue has room. */
+static uint64_t owed_queue(const struct routing *r, const struct plan *plan,
+                           bool another_has_room)
+{
+    uint64_t stored_ms = plan->context->stored_ms;
+    uint64_t first = 0;
+    for (size_t i = 0; stored_ms != 0 && i < plan->groups; i++) {
+        const struct group *g = planned_group(r->m, plan, i);
+        if (deliver_group_outlook(r, g) != DELIVER_NO_ROOM ||
+            g->policy.overflow != SHARE_REJECT || !group_awaits_worker(g)) {
+            continue;
+        }
+        if (group_keeps_refusing(g, stored_ms)) {
+            return g->row.key;
+        }
+        first = first != 0 ? first : g->row.key;
+    }
+    return another_has_room ? 0 : first;
+}
+
+/* Like promise_queue(), for a message that its bridge can store. A stored one
+ * has been acknowledged, so it must not pass the queue that it waits for. */
+static bool finds_room(struct routing *r, const struct plan *plan)
+{
+    bool is_taken = has_idle_consumer(r->m, plan);
+    if (!is_taken && !promise_queue(r, plan)) {
+        return false;
+    }
+    r->promised = owed_queue(r, plan, is_taken || r->promised != 0);
+    return true;
 }
 
 struct route_result machine_route_new(struct machine *m, struct message *msg,

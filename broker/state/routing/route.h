@@ -19,7 +19,9 @@ struct route_context {
     bool step;
     /* It is refused likewise, because its bridge can store it. */
     bool can_wait;
-    bool was_retained; /* machine_route_retain() has handled its retain flag */
+    /* When the bridge stored it, or 0. machine_route_retain() has then handled
+     * its retain flag. */
+    uint64_t stored_ms;
     /* With `step` or `can_wait`: a connected subscriber may get it instead. */
     bool needs_no_queue;
     bool needs_group;   /* with `step`: that queue must be a durable group */

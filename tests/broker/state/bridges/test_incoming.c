@@ -1,6 +1,7 @@
 /* A bridge's incoming messages that a full queue refuses. */
 #include "base/rand.h"
 #include "broker/state/backlog/incoming_plan.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/bridges.h"
 #include "tests/broker/state/queue_world.h"
 
@@ -93,6 +94,33 @@ Test(incoming, a_queue_that_stays_full_costs_few_log_entries)
     }
     cr_assert(attempts > 10 && attempts < 25, "%u in a minute", attempts);
     cr_assert_eq(stored(), 1);
+}
+
+Test(incoming, a_queue_that_stops_refusing_gets_those_that_it_refused)
+{
+    f->at.level = BRIDGE_INCOMING_LEVEL;
+    set_policy("declared=true");
+    (void)fixture_setting(f, "durable_queues", "true");
+    (void)fixture_setting(f, "shared_group/$queue/t/#",
+                          "declared=false max_messages=3 paused=true");
+    uint64_t worker =
+        OPEN(f, .node = 1, .conn = 9, .client = "w", .clean = true);
+    (void)SUBSCRIBE(f, .node = 1, .conn = 9, .session = worker,
+                    .filter = "$queue/t/#", .qos = 1);
+    for (unsigned job = 0; job < 20; job++) {
+        cr_assert_eq(bring_in(job), 0);
+    }
+    (void)CLOSE(f, .node = 1, .conn = 9, .session = worker);
+    cr_assert_eq(stored(), 17);
+    f->at.stamp_ms += GROUP_FULL_GRACE_MS;
+    cr_assert_eq(bring_in(20), 0); /* it waits too, but the queue misses it */
+    while (retry()) {
+    }
+    cr_assert_eq(group_waiting(the_group()), 21);
+    const struct group *queue =
+        groups_named(machine_groups(f->m[0]), bytes_str("$queue/t/#"));
+    cr_assert_eq(group_waiting(queue), 20);
+    fixture_check(f);
 }
 
 Test(incoming, each_arrives_once_and_in_order_through_restarts)
