@@ -1,13 +1,16 @@
 /* The parsers behind the HTTP API: request validation, user imports, form
- * uploads, the API key file, rule lists and EMQX 4 messages. Each input is
- * given to all of them. */
+ * uploads, the API key file, rule lists, EMQX 4 messages and the numbers of
+ * payloads. Each input is given to all of them. */
 #include "admin/http/access/rule_set.h"
 #include "admin/http/access/user_file.h"
 #include "admin/http/assets/openapi.h"
 #include "admin/http/auth/key_file.h"
 #include "admin/http/core/multipart.h"
 #include "admin/http/v4/shapes.h"
+#include "admin/http/validate/payloads.h"
 #include "admin/json/reply.h"
+#include "base/mem.h"
+#include "plugins/sinks/common/decimals.h"
 
 #include <assert.h>
 
@@ -88,6 +91,38 @@ static void check_converters(const json_t *spec, json_t *body)
     buf_close(&packed);
 }
 
+static void check_text_of(const json_t *value, const char *text)
+{
+    json_t *again = json_loads(text, JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
+    assert(json_equal(value, again));
+    json_decref(again);
+}
+
+static void check_payload(const json_t *message, const json_t *rewritten)
+{
+    if (!json_equal(message, rewritten)) {
+        check_text_of(json_object_get(message, "payload"),
+                      json_string_value(json_object_get(rewritten, "payload")));
+    }
+}
+
+/* Rewriting changes only the spelling of numbers. */
+static void check_decimals(const json_t *body, struct bytes source)
+{
+    char *text = decimals_dump(body, JSON_ENCODE_ANY);
+    json_t *rewritten = json_deep_copy(body);
+    check_text_of(body, text);
+    json_decref(payloads_keep_decimals(rewritten, source));
+    for (size_t i = 0; i < json_array_size(body); i++) {
+        check_payload(json_array_get(body, i), json_array_get(rewritten, i));
+    }
+    if (!json_is_array(body)) {
+        check_payload(body, rewritten);
+    }
+    json_decref(rewritten);
+    mem_free(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static json_t *spec;
@@ -112,6 +147,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     }
     if (body != NULL) {
+        check_decimals(body, input);
         check_converters(spec, body);
     }
     json_decref(body);

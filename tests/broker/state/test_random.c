@@ -650,6 +650,7 @@ static void wind_down(void)
             OPEN(f, .node = 1, .conn = 1, .client = name, .clean = true);
         (void)CLOSE(f, .node = 1, .conn = 1, .session = s);
     }
+    end_incoming(f);
     f->at.stamp_ms += 100000000;
     (void)fixture_setting(f, "queue_disk_max", "");
     unsigned rounds = 0;
