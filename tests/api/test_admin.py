@@ -686,8 +686,8 @@ class AloneTest(unittest.TestCase):
             path = API + "/clients/c%d" % i
             self.assertEqual(self.node.api(path)[0], 200)
             self.assertEqual(self.node.api(path + "/subscriptions")[0], 200)
-            self.assertIn(self.node.api(path + "/subscribe", "POST",
-                                        {"topic": "a"})[0], (404, 409))
+            # It may be connected to another node by now, so 404 would be a guess.
+            self.assertEqual(self.node.api(path + "/subscribe", "POST", {"topic": "a"})[0], 503)
 
     def test_what_waits_for_a_quorum_does_not_keep_the_operator_out(self):
         def publish(_):
