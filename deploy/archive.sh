@@ -23,6 +23,9 @@ PATH=$PATH:/usr/sbin:/sbin
 say() { printf 'archive: %s\n' "$*"; }
 die() { say "$*" >&2; exit 1; }
 
+# shellcheck source=deploy/apt.sh
+. "$steps/../apt.sh"
+
 debian_architecture() {
     case $1 in
     x86_64 | x86-64 | amd64) echo amd64 ;;
@@ -43,9 +46,9 @@ install_debootstrap() {
     command -v debootstrap >/dev/null && [ -r "$keyring" ] && return
     command -v apt-get >/dev/null ||
         die "install debootstrap and $keyring (in EPEL and Fedora: debootstrap, debian-keyring), or build the archive on Debian or Ubuntu"
-    step "updating the package lists" apt-get update
-    step "installing debootstrap" env DEBIAN_FRONTEND=noninteractive \
-        apt-get install -y --no-install-recommends debootstrap debian-archive-keyring
+    say "installing debootstrap"
+    apt_update
+    apt_install debootstrap debian-archive-keyring
 }
 
 # A root gets its name only when it is complete. Mounts exist only in a private namespace, so an

@@ -5,7 +5,7 @@
 
 FROM debian:13 AS build
 WORKDIR /src
-COPY deploy/dependencies.sh deploy/dependencies.sh
+COPY deploy/apt.sh deploy/dependencies.sh deploy/
 RUN apt-get update && deploy/dependencies.sh package
 COPY . .
 RUN cmake --preset release && cmake --build --preset release -j "$(nproc)" && cpack --preset release

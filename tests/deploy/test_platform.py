@@ -45,7 +45,7 @@ class PlatformTest(unittest.TestCase):
         for name, script in {"getconf": "echo 64", "sed": "echo noble", **scripts}.items():
             (self.dir / name).write_text("#!/bin/sh\n" + script)
             (self.dir / name).chmod(0o755)
-        for name in ("bash", "awk", "dpkg"):
+        for name in ("bash", "awk", "dirname", "dpkg"):
             (self.dir / name).symlink_to(shutil.which(name))
         return self.refusal(ROOT / "deploy/dependencies.sh", "build", PATH=str(self.dir))
 
