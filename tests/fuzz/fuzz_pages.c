@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t at = reader_u16(&input) % sizeof bytes;
         bytes[at] = reader_u8(&input);
     }
-    struct page_file file = {memfd_create("pages", 0), PAGE_BYTES, PAGES};
+    struct page_file file = {memfd_create("pages", 0), PAGE_BYTES, PAGES, NULL};
     ssize_t written = write(file.fd, bytes, sizeof bytes);
     assert(written == sizeof bytes);
 
