@@ -23,7 +23,7 @@ add_avocet() {
     install -D -t libexec/avocet /src/deploy/archive/install.sh /src/deploy/debian/preinst
     # The files that the README's examples use, at the same paths.
     tar -C /src -c --exclude={__pycache__,'*.egg-info','.*',build,dist,node_modules,target} \
-        README.md LICENSE clients deploy/{quickstart.sh,examples,monitoring} | tar -x
+        README.md CHANGELOG.md LICENSE clients deploy/{quickstart.sh,examples,monitoring} | tar -x
 }
 
 # The quickstart needs these, and RHEL and Amazon Linux have no package with them.

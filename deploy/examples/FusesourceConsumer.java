@@ -16,7 +16,7 @@ import org.fusesource.mqtt.client.Topic;
 /**
  * A member of two shared groups. It processes one job at a time, and
  * acknowledges it when the work is done. If the program dies, its jobs go to
- * another member. It follows docs/guides/writing-clients.md as far as MQTT 3.1.1 can:
+ * another member. It follows docs/contributing/writing-clients.md as far as MQTT 3.1.1 can:
  * to return a job that throws or exceeds its time limit, it reconnects.
  *
  * <p>While it works, it extends ack_timeout_s. On SIGTERM or SIGINT it

@@ -17,7 +17,7 @@ import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * A member of two shared groups, which follows docs/guides/writing-clients.md and needs
+ * A member of two shared groups, which follows docs/contributing/writing-clients.md and needs
  * no policy. It processes one job at a time, and acknowledges each when its
  * work is done. A job that throws or exceeds its time limit is retried, and an
  * IllegalArgumentException makes it a dead letter. On SIGTERM or SIGINT the

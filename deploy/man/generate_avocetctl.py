@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes avocetctl's manual page and shell completions from its command tables.
+"""Writes avocetctl's man page, reference page and shell completions from its command tables.
 
     deploy/man/generate_avocetctl.py [--check] [AVOCETCTL]
 
@@ -7,6 +7,7 @@ The results are committed, so that packaging does not have to run the binary.
 With --check, nothing is written, and the exit status is 1 if one is outdated.
 """
 import argparse
+import itertools
 import json
 import pathlib
 import subprocess
@@ -83,6 +84,11 @@ The cluster differs from the definitions file.
 .SH SEE ALSO
 .BR avocetd (8),
 .BR avocet.conf (5)"""
+
+REFERENCE_HEAD = """# Commands of avocetctl
+
+`avocetctl help COMMAND` and `man avocetctl` add details and examples.
+[Manage over HTTP](../guides/http-api.md#avocetctl) shows how to connect."""
 
 BASH = r"""
 _avocetctl()
@@ -196,6 +202,23 @@ def manual(commands: list[Row], options: list[Row]) -> str:
     return "\n".join([*lines, MANUAL_TAIL, ""])
 
 
+def reference(commands: list[Row], options: list[Row]) -> str:
+    def row(code: str, text: str) -> str:
+        return "| `{}` | {} |".format(*(cell.strip().replace("|", r"\|") for cell in (code, text)))
+
+    lines = [f"<!-- {NOTICE} -->", REFERENCE_HEAD]
+    for section, members in itertools.groupby(commands, lambda c: c["section"]):
+        lines.append(f"\n## {section}\n\n| Command | Purpose |\n|---|---|")
+        lines += [row(" ".join(filter(None, [c["name"], c["arguments"],
+                                             *(f"[--{name}]" for name in c["options"])])),
+                      c["summary"]) for c in members]
+    for is_global, title in (True, "every command"), (False, "the commands that list them"):
+        lines.append(f"\n## Options for {title}\n\n| Option | Meaning |\n|---|---|")
+        lines += [row(f"--{o['name']} {o['value'] or ''}", o["help"])
+                  for o in options if o["global"] == is_global]
+    return "\n".join([*lines, ""])
+
+
 def verbs_by_noun(commands: list[Row]) -> dict[str, list[str]]:
     verbs: dict[str, list[str]] = {"help": []}
     for c in commands:
@@ -280,6 +303,7 @@ def main() -> int:
     tables = json.loads(subprocess.check_output([args.avocetctl, "help", "--json"]))
     status = 0
     for name, render in (("man/avocetctl.1", manual),
+                         ("../docs/reference/commands.md", reference),
                          ("completion/avocetctl.bash", bash),
                          ("completion/avocetctl.zsh", zsh)):
         text = render(tables["commands"], tables["options"])

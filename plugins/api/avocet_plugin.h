@@ -1,6 +1,6 @@
 /* Avocet's plugin interface, ABI version 1. This header depends on nothing else
  * in Avocet, so you can copy it into your project. See
- * docs/guides/writing-plugins.md for a guide, and plugins/example/ for a
+ * docs/contributing/writing-plugins.md for a guide, and plugins/example/ for a
  * starting point.
  *
  * A plugin is a shared object that exports

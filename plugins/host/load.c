@@ -86,7 +86,7 @@ static int reject_mosquitto_plugin(const char *path, char *error)
              "%.80s is a Mosquitto plugin, which Avocet cannot load; use "
              "user_database, "
              "'plugin http' or 'plugin jwt' instead, or port it (see "
-             "guides/writing-plugins.md)",
+             "contributing/writing-plugins.md)",
              strrchr(path, '/') + 1);
     return ERR_INVALID;
 }

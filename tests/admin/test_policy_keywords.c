@@ -72,11 +72,10 @@ Test(policy_keywords, the_configuration_file_lists_them)
                                 "^# [a-z0-9_]+(, [a-z0-9_]+)*:"));
 }
 
-Test(policy_keywords, the_guide_lists_them)
+Test(policy_keywords, the_manual_lists_them)
 {
-    expect_keywords(keywords_in(SOURCE_DIR
-                                "/docs/guides/shared-subscriptions.md",
-                                "## ", "Policy reference", "^[|] `[^|]*"));
+    expect_keywords(keywords_in(SOURCE_DIR "/docs/reference/policies.md", "# ",
+                                "Policy keywords", "^[|] `[^|]*"));
 }
 
 Test(policy_keywords, a_response_shows_each_type_of_value)

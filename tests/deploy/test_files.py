@@ -123,7 +123,7 @@ class PackageTest(Files):
 
     def test_it_brings_what_a_plugin_is_built_with(self):
         command = re.search(r"^(gcc .* -I/usr/include/avocet .*)$",
-                            (ROOT / "docs/guides/writing-plugins.md").read_text(),
+                            (ROOT / "docs/contributing/writing-plugins.md").read_text(),
                             re.M)
         words = command.group(1).replace("/usr/", "%s/usr/" % self.root)
         r = run(*words.split(), "-Werror", cwd=self.scratch())

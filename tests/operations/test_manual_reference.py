@@ -24,6 +24,10 @@ class PageTest(unittest.TestCase):
         subprocess.run([sys.executable, ROOT / "deploy/man/generate_http_routes.py", "--check"],
                        check=True, timeout=60)
 
+    def test_the_options_keywords_and_alarms_are_up_to_date(self):
+        subprocess.run([sys.executable, ROOT / "deploy/man/generate_reference.py", "--check"],
+                       check=True, timeout=60)
+
     def test_each_reason_code_of_the_broker_is_listed(self):
         codes = dict(in_source(r"(REASON_\w+) = (0x\w\w)", "broker/mqtt/reason.h"))
         used = in_source(r"REASON_\w+", "broker/session/**/*.c", "broker/replica/*.c",
