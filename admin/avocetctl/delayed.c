@@ -98,7 +98,8 @@ int delayed_list_messages(const struct control *c)
                                             {"NAME", "delayed_id"},
                                             {"EVERY", "delayed_every"},
                                             {"TIMES", "delayed_times"},
-                                            {"PUBLISHER", "from_clientid"}};
+                                            {"PUBLISHER", "from_clientid"},
+                                            {"OWNER", "owner"}};
     struct filters f;
     int rc = USAGE;
     if (filters_init(&f, c)) {
@@ -446,7 +447,22 @@ int timeouts_fire(const struct control *c)
                         json_pack("{s:i}", "delayed_remaining", 0));
 }
 
+/* It looks first, because an attempt to cancel another owner's name raises an
+ * alarm that is meant for applications. */
 int timeouts_cancel(const struct control *c)
 {
-    return call_timeout(c, "DELETE", "", NULL);
+    struct api_reply own;
+    bool found = false;
+    char *path = timeout_path(c, "");
+    int rc = control_look(c, path, &own);
+    if (rc == DONE && own.status == 404) {
+        rc = report_owner(c, NULL, &found);
+    }
+    if (rc == DONE) {
+        rc = found ? control_check(c, &own)
+                   : call_timeout(c, "DELETE", "", NULL);
+    }
+    api_reply_close(&own);
+    mem_free(path);
+    return rc;
 }

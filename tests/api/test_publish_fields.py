@@ -148,6 +148,16 @@ class PublishTest(ApiCase):
         self.assertIn("settled", self.timeouts(*postpone, *owner, code=1))
         self.assertEqual(self.pending(), [])
 
+    def test_a_forgotten_owner_raises_no_alarm(self):
+        """The alarm names the last mistake, so a program makes one first."""
+        self.reader.publish(f"$delayed/900;id=forgotten/{self.topic}", "close", 1)
+        self.call(404, "DELETE", NAMES + "forgotten", user=self.key("till", role="publisher"))
+        self.assertIn("--owner mqtt:shop", self.timeouts("cancel", "forgotten", code=1))
+        self.assertIn("mqtt:shop", ctl(self.node, "delayed", "list", "--topic", self.topic).stdout)
+        alarm, = wait_until(lambda: [a for a in self.get("/alarms")["data"]
+                                     if a["name"] == "timeout_owner_mismatch"], 60, "the alarm")
+        self.assertIn("till", alarm["message"])
+
     def test_an_operator_fires_and_cancels_the_time_outs_of_an_mqtt_user(self):
         for name, action in (("cancelled", "cancel"), ("fired", "fire")):
             self.reader.publish(f"$delayed/900;id={name}/{self.topic}", name, 1)
