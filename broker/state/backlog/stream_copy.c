@@ -201,11 +201,14 @@ static void add_holes(struct copying *c, uint32_t end)
 /* Its checksum was right, so every replica has the same record. */
 static bool add_unusable(struct copying *c, const struct lane_item *item)
 {
-    c->is_malformed = !c->reports_unusable;
+    if (!c->reports_unusable) {
+        c->is_malformed = true;
+        return false;
+    }
     add_holes(c, item->receipt.position);
     buf_add_blob(&c->records, bytes_str(UNUSABLE_RECORD));
     c->position++;
-    return !c->is_malformed;
+    return true;
 }
 
 static bool add_record(void *ctx, const struct lane_item *item)
