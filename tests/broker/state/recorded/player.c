@@ -15,7 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ABSENT_NODE 63 /* has no clients, so it gets only the common effects */
+/* It has no clients, so it gets only the common effects. */
+#define ABSENT_NODE 63
 
 struct player {
     bool signs;

@@ -23,7 +23,7 @@ WRAP(machine_level_raised);
 WRAP(machine_node_up);
 WRAP(machine_node_down);
 
-#define FILE_BYTES_MAX (4L << 20)
+#define FILE_BYTES_MAX (20L << 20) /* more than a window in bytes */
 
 /* While this machine exists, a further one is a copy that the test loads. */
 static struct machine *recorded;

@@ -1,0 +1,233 @@
+/* The levels at which the rules for sessions, groups and streams change. */
+#include "broker/mqtt/bridge_names.h"
+#include "broker/mqtt/identity.h"
+#include "broker/state/model/backlog_private.h"
+#include "broker/state/model/bridges.h"
+#include "broker/state/model/streams.h"
+#include "tests/broker/state/levels/both_sides.h"
+
+static void publish_in_one_entry(unsigned count)
+{
+    const struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = NEVER,
+                    .message = {.topic = bytes_str("t/a"), .qos = 1}}};
+    struct buf batch = {0};
+    for (unsigned i = 0; i < count; i++) {
+        command_encode(&batch, &c);
+    }
+    cr_assert(fixture_batch(f, 1, buf_bytes(&batch)).routed);
+    buf_close(&batch);
+}
+
+/* ---- sessions */
+
+/* Connects the persistent session "c", with a window of QUEUE_WINDOW_MIN. */
+static uint64_t connect_as(const char *user)
+{
+    struct command c = open_command(&(struct open_options){
+        .conn = 1, .client = "c", .expiry_s = NEVER, .receive_max = 20});
+    c.open.username = bytes_str(user);
+    cr_assert_not(fixture_apply(f, 1, &c).ignored);
+    return f->session;
+}
+
+static uint8_t subscribe(uint64_t session, const char *filter)
+{
+    const struct machine_result result =
+        SUBSCRIBE(f, .node = 1, .conn = 1, .session = session, .filter = filter,
+                  .qos = 1);
+    return result.reasons[0];
+}
+
+TEST_BOTH_SIDES(queue_levels, a_backlog_skips_a_packet_id_in_use,
+                RENUMBER_LEVEL)
+{
+    const unsigned step = QUEUE_WINDOW_MIN - 1;
+    uint64_t session = connect_as("user");
+    cr_assert_eq(subscribe(session, "t/a"), 1);
+    for (unsigned n = 0; n <= QUEUE_SPAN; n += QUEUE_WINDOW_MIN) {
+        publish_in_one_entry(QUEUE_WINDOW_MIN);
+    }
+    /* The last message would get the packet id of message 1. */
+    for (uint64_t seq = 2; seq + step <= QUEUE_SPAN; seq += step) {
+        (void)fixture_ack(f, 1, COMMAND_ACK_DONE, session, seq, step);
+    }
+    cr_assert_eq(session_of(f, "c").queued, has_level ? 0 : 1);
+}
+
+TEST_BOTH_SIDES(queue_levels, a_full_window_queues_no_retained_message,
+                RETAINED_ORDER_LEVEL)
+{
+    uint64_t session = connect_as("user");
+    cr_assert_eq(subscribe(session, "t/a"), 1);
+    publish_in_one_entry(QUEUE_WINDOW_MIN);
+    (void)PUBLISH(f, .topic = "r", .payload = "1", .qos = 1, .retain = true);
+    cr_assert_eq(subscribe(session, "r"), 1);
+    cr_assert_eq(session_of(f, "c").queued, has_level ? 0 : 1);
+    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, session, 1, QUEUE_WINDOW_MIN);
+    (void)fixture_work(f);
+    cr_assert_eq(session_of(f, "c").inflight, 1);
+}
+
+TEST_BOTH_SIDES(queue_levels, a_disconnected_bridge_queues_on_disk,
+                BRIDGE_LEVEL)
+{
+    const struct bridge_record record = {
+        .absent = true, .local_id = bytes_str("c"), .name = bytes_str("north")};
+    char name[BRIDGE_SETTING_SIZE];
+    struct buf value = {0};
+    bridge_record_encode(&value, &record);
+    store_setting(bridge_setting_name(name, record.local_id), &value);
+    set_limit("queue_memory_max", "1048576");
+    uint64_t session = connect_as(BRIDGE_USERNAME);
+    cr_assert_eq(subscribe(session, "t/a"), 1);
+    publish_range(0, 0, "t/a", 300000);
+    publish_in_one_entry(QUEUE_WINDOW_MIN);
+    const struct queue *q = &session_by_id(f->m[0], session)->durable->queue;
+    cr_assert_eq(q->lane != NULL, has_level);
+}
+
+/* ---- groups */
+
+TEST_BOTH_SIDES(queue_levels, a_member_has_a_window_in_bytes, LANES_LEVEL)
+{
+    set_policy("declared=true");
+    join(0, 1, false);
+    worker_set_window(f, the_group(), consumers[0].session, 10);
+    publish_range(0, 0, "t/a", GROUP_MEMBER_WINDOW_BYTES);
+    publish_jobs(1, 1, 1);
+    cr_assert_eq(group_waiting(the_group()), has_level ? 1 : 0);
+}
+
+TEST_BOTH_SIDES(queue_levels, an_overdue_qos2_job_leaves_its_group, RETRY_LEVEL)
+{
+    workers_keep_time = true;
+    consumers[0].answer = hold_all;
+    set_policy("declared=true ack_timeout_s=1");
+    join(0, 2, true);
+    publish_jobs(0, 0, 2);
+    pass_seconds(1);
+    cr_assert_eq(jobs[0].deliveries, 1);
+    cr_assert_eq(the_group()->entry_count, has_level ? 0 : 1);
+}
+
+TEST_BOTH_SIDES(queue_levels, back_offs_starve_a_sticky_group, SIDE_LANES_LEVEL)
+{
+    consumers[0].answer = reject_all;
+    set_policy("declared=true strategy=sticky on_reject=retry retry_min_s=60");
+    join(0, 1, false);
+    publish_jobs(0, 0, 1);
+    settle();
+    cr_assert_eq(the_group()->deferred.count, 1);
+    cr_assert_eq(backlog_group_is_starved(f->m[0], the_group()), has_level);
+}
+
+/* The leader refills more jobs at once from a lane with a longer streak. */
+TEST_BOTH_SIDES(queue_levels, a_key_lane_counts_its_refills, GROUP_KEYS_LEVEL)
+{
+    set_limit("queue_head_max", "64");
+    set_policy("declared=true strategy=hash_topic ordered=true prefetch=2");
+    for (size_t i = 0; i < 2; i++) {
+        consumers[i].answer = hold_all;
+        join(i, 1, false);
+    }
+    publish_range(0, 149, "t/a", 300);
+    settle();
+    for (unsigned i = 0; i < 60; i++) {
+        cr_assert(answer_oldest(0, ANSWER_ACK) || answer_oldest(1, ANSWER_ACK));
+        settle();
+    }
+    const struct lane *lane = group_next_lane(the_group(), the_group()->lane);
+    cr_assert_not_null(lane);
+    cr_assert_eq(lane->side->streak > 0, has_level);
+}
+
+/* Below the level, each command has its own budget for drops. */
+TEST_BOTH_SIDES(queue_levels, drop_oldest_keeps_up_with_a_large_entry,
+                FANOUT_LEVEL)
+{
+    set_policy("declared=true max_messages=1 overflow=drop_oldest");
+    publish_in_one_entry(2 * MACHINE_SLICE_MAX);
+    cr_assert_eq(group_waiting(the_group()), 1);
+}
+
+TEST_BOTH_SIDES(queue_levels, the_id_of_a_firing_is_sought_on_disk,
+                IDENTITY_LEVEL)
+{
+    set_limit("queue_head_max", "1");
+    set_policy("declared=true");
+    publish_in_one_entry(3);
+    cr_assert_eq(operate(COMMAND_JOBS_DELETE, IDENTITY_DERIVED_BITS | 1).reason,
+                 has_level ? REASON_SUCCESS : COMMAND_JOBS_NOT_FOUND);
+}
+
+/* ---- dead letters */
+
+TEST_BOTH_SIDES(queue_levels, a_letter_at_qos0_is_replayed,
+                REFILL_ISOLATION_LEVEL)
+{
+    set_policy("declared=true max_age_s=1 on_max_age=dead_letter");
+    (void)publish_job(0, "t/a", 0, 1000);
+    pass_ms(2000);
+    fixture_fire(f, f->at.stamp_ms);
+    cr_assert_eq(group_waiting(the_group()), 1);
+    pass_ms(2000);
+    cr_assert_eq(read_letters(GROUP), 1);
+    (void)request_letters(GROUP, true, 0);
+    settle();
+    cr_assert_eq(group_waiting(the_group()), has_level ? 1 : 0);
+}
+
+TEST_BOTH_SIDES(queue_levels, the_list_of_a_bridge_needs_no_group, BRIDGE_LEVEL)
+{
+    static const char policy[] = "shared_group/$bridge.north/#";
+    set_limit(policy, "declared=true max_age_s=1 on_max_age=dead_letter");
+    publish_jobs(0, 0, 1);
+    pass_ms(2000);
+    set_limit(policy, "");
+    const struct machine_result result =
+        request_letters("$share/$bridge.north/#", true, 0);
+    cr_assert_not(result.ignored);
+    cr_assert_eq(result.reason,
+                 has_level ? REASON_SUCCESS : REASON_NO_MATCHING_SUBSCRIBERS);
+}
+
+/* ---- streams */
+
+#define RETENTION_MS UINT64_C(10000)
+#define READER       "$share/g/$stream/s"
+
+static void define_stream(void)
+{
+    struct buf batch = {0};
+    stream_propose_record(
+        &batch, bytes_str("s"),
+        &(struct stream_record){bytes_str("t/#"), RETENTION_MS, 1U << 20, {0}});
+    cr_assert_not(fixture_batch(f, 1, buf_bytes(&batch)).ignored);
+    buf_close(&batch);
+}
+
+TEST_BOTH_SIDES(queue_levels, a_filter_outside_the_stream_is_refused,
+                STREAM_GAPS_LEVEL)
+{
+    define_stream();
+    cr_assert_eq(subscribe(connect_as("user"), "$stream/s/other"),
+                 has_level ? REASON_TOPIC_FILTER_INVALID : 1);
+}
+
+TEST_BOTH_SIDES(queue_levels, a_seek_to_a_deleted_message_reports_a_gap,
+                STREAM_GAPS_LEVEL)
+{
+    struct stream_info stream;
+    define_stream();
+    publish_jobs(0, 0, 1);
+    pass_ms(10 * RETENTION_MS);
+    cr_assert(stream_find(f->m[0], bytes_str("s"), &stream));
+    cr_assert_eq(stream.messages, 0);
+    cr_assert_eq(subscribe(connect_as("user"), READER), 1);
+    const struct command seek = {.type = COMMAND_SEEK,
+                                 .seek = {bytes_str(READER), stream.last_ts}};
+    cr_assert_not(fixture_apply(f, 1, &seek).ignored);
+    cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_OVERTAKEN), has_level);
+}

@@ -1,0 +1,193 @@
+/* The levels at which the rules for named time-outs change. */
+#include "base/units.h"
+#include "broker/calendar/cron.h"
+#include "broker/mqtt/property.h"
+#include "broker/mqtt/step.h"
+#include "broker/state/model/tenants.h"
+#include "broker/state/timeouts/timeout_names.h"
+#include "tests/broker/state/levels/both_sides.h"
+
+#define DELAY_MS 60000U
+
+/* Schedules the time-out "order", unless the caller changes the command. */
+static struct command timeout_of(const char *user)
+{
+    return (struct command){
+        .type = COMMAND_PUBLISH,
+        .publish = {.delayed = true,
+                    .delay = DELAY_MS,
+                    .delayed_id = bytes_str("order"),
+                    .expiry_s = NEVER,
+                    .client_id = bytes_str("client"),
+                    .username = bytes_str(user),
+                    .naming.has_mount = HAS_LEVEL(TIMEOUT_STATE_LEVEL),
+                    .message = {.topic = bytes_str("t/a"),
+                                .payload = bytes_str("1"),
+                                .qos = 1}}};
+}
+
+static struct machine_result apply(struct command c)
+{
+    return fixture_apply(f, 1, &c);
+}
+
+static struct machine_result apply_with_key(struct command c, const char *key)
+{
+    struct buf properties = {0};
+    property_put_pair(&properties, bytes_str(STEP_KEY_PROPERTY),
+                      bytes_str(key));
+    c.type = COMMAND_STEP;
+    c.publish.message.properties = buf_bytes(&properties);
+    c.publish.step.digest = (struct pair){hash_stable(0, key, strlen(key)), 7};
+    const struct machine_result result = apply(c);
+    buf_close(&properties);
+    return result;
+}
+
+static struct machine_result cancel(const char *user)
+{
+    struct command c = timeout_of(user);
+    c.publish.message.payload = (struct bytes){0};
+    return apply(c);
+}
+
+static struct machine_result pay(const char *key)
+{
+    struct command c = timeout_of("shop");
+    c.publish.step.cancel = c.publish.delayed_id;
+    c.publish.step.owner = c.publish.username;
+    c.publish.delayed = false;
+    c.publish.delayed_id = (struct bytes){0};
+    return apply_with_key(c, key);
+}
+
+static size_t pending_timeouts(void)
+{
+    return delayed_count(machine_delayed(f->m[0]));
+}
+
+/* Ended names are remembered for longer than keys. */
+static void outlive_keys(void)
+{
+    pass_ms(2 * UNITS_DAY_MS);
+}
+
+TEST_BOTH_SIDES(timeout_levels, a_late_repeat_revives_no_timeout,
+                TIMEOUT_STATE_LEVEL)
+{
+    struct command c = timeout_of("shop");
+    c.publish.delay_absolute = true;
+    c.publish.delay = f->at.stamp_ms + 3 * UNITS_DAY_MS;
+    cr_assert_eq(apply_with_key(c, "opened").reason, REASON_SUCCESS);
+    cr_assert_eq(cancel("shop").reason, REASON_SUCCESS);
+    outlive_keys();
+    cr_assert_eq(apply_with_key(c, "opened").duplicate, has_level);
+    cr_assert_eq(pending_timeouts(), has_level ? 0 : 1);
+}
+
+TEST_BOTH_SIDES(timeout_levels, an_empty_timeout_is_counted,
+                TIMEOUT_STATE_LEVEL)
+{
+    cr_assert_eq(cancel("shop").reason, REASON_NO_MATCHING_SUBSCRIBERS);
+    cr_assert_eq(dropped_of(f, COUNTER_MESSAGES_DELAYED_EMPTY), has_level);
+}
+
+TEST_BOTH_SIDES(timeout_levels, a_cancel_by_another_login_is_reported,
+                TENANT_LEVEL)
+{
+    struct tenant_mismatch pair;
+    (void)apply(timeout_of("shop"));
+    cr_assert_eq(cancel("billing").reason, REASON_NO_MATCHING_SUBSCRIBERS);
+    cr_assert_eq(tenants_mismatch(f->m[0], f->at.stamp_ms, &pair), has_level);
+}
+
+static void open_and_pay(const char *key)
+{
+    set_policy("declared=true");
+    (void)apply(timeout_of("shop"));
+    cr_assert(pay(key).routed);
+    cr_assert_eq(pending_timeouts(), 0);
+}
+
+static void repeat_first_payment(bool is_remembered)
+{
+    outlive_keys();
+    (void)apply(timeout_of("shop"));
+    cr_assert_eq(pay("first").duplicate, is_remembered);
+    cr_assert_eq(pending_timeouts(), is_remembered ? 1 : 0);
+}
+
+TEST_BOTH_SIDES(timeout_levels, a_reused_name_keeps_its_settlement,
+                REUSED_NAMES_LEVEL)
+{
+    open_and_pay("first");
+    repeat_first_payment(has_level);
+}
+
+TEST_BOTH_SIDES(timeout_levels, a_reused_name_keeps_two_settlements,
+                REUSED_NAMES_LEVEL)
+{
+    open_and_pay("first");
+    open_and_pay("second");
+    repeat_first_payment(has_level);
+}
+
+TEST_BOTH_SIDES(timeout_levels, a_duplicate_reports_the_pending_timeout,
+                REUSED_NAMES_LEVEL)
+{
+    open_and_pay("first");
+    (void)apply(timeout_of("shop"));
+    const struct machine_result result = pay("first");
+    cr_assert(result.duplicate);
+    cr_assert_eq(result.timeout_state,
+                 has_level ? TIMEOUT_PENDING : TIMEOUT_NONE);
+}
+
+TEST_BOTH_SIDES(timeout_levels, once_restarts_a_cancelled_cron_schedule,
+                REUSED_NAMES_LEVEL)
+{
+    struct buf cron = {0};
+    cr_assert_null(cron_compile(&cron, bytes_str("@daily"), bytes_str(""),
+                                bytes_str(""), f->at.stamp_ms));
+    struct command c = timeout_of("shop");
+    c.publish.cron = buf_bytes(&cron);
+    c.publish.naming.once = true;
+    (void)apply(c);
+    cr_assert_eq(cancel("shop").reason, REASON_SUCCESS);
+    cr_assert_eq(apply(c).duplicate, !has_level);
+    cr_assert_eq(pending_timeouts(), has_level ? 1 : 0);
+    buf_close(&cron);
+}
+
+/* The level moves the removal from before routing to after it. A tenant has a
+ * name twice if two of its logins used that name before they joined. */
+TEST_BOTH_SIDES(timeout_levels, a_due_replacement_removes_one_timeout,
+                ADMITTED_JOB_LEVEL)
+{
+    set_policy("declared=true");
+    (void)apply(timeout_of("shop"));
+    (void)apply(timeout_of("billing"));
+    struct buf value = {0};
+    tenant_encode(
+        &value, &(struct tenant){.shared_names = true,
+                                 .member_count = 2,
+                                 .members = {{.name = bytes_str("shop")},
+                                             {.name = bytes_str("billing")}}});
+    store_setting(bytes_str(TENANT_SETTING "t"), &value);
+    struct command c = timeout_of("shop");
+    c.publish.delay = 0;
+    cr_assert(apply(c).routed);
+    cr_assert_eq(pending_timeouts(), 1);
+}
+
+TEST_BOTH_SIDES(timeout_levels, a_lone_login_gets_the_whole_bound,
+                LONE_LOGIN_LEVEL)
+{
+    set_limit("delayed_max", "10");
+    set_limit(QUOTA_SHARE_SETTING, "50");
+    set_limit(QUOTA_SHARED_SETTING, "2000000");
+    for (unsigned i = 0; i < 11; i++) {
+        (void)publish_job(i, "t/a", 1, DELAY_MS);
+    }
+    cr_assert_eq(pending_timeouts(), has_level ? 10 : 5);
+}
