@@ -410,6 +410,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->tls = opt->tls;
     list_init(&h->requests);
     list_init(&h->late);
+    list_init(&h->held_submits);
     h->history = history_create();
     h->group_history = group_history_create();
     h->watch = watch_create(h);

@@ -1,9 +1,12 @@
 """All nodes give the same answers, or say that they cannot."""
+import concurrent.futures
+import contextlib
 import itertools
 import unittest
 
 import system_modules  # noqa: F401
 import mqtt
+import tier
 from api_case import send
 from ctl import ctl
 from harness import Cluster, wait_until
@@ -23,6 +26,11 @@ def insist(node, *request):
         response = call(node, *request)
         return response.status != 503 and response
     return wait_until(attempt, 60, "an answer other than 503")
+
+
+def is_stale(node):
+    with contextlib.suppress(OSError):
+        return "Avocet-Stale" in call(node, "GET", "/cluster").headers
 
 
 class StaleNodeTest(unittest.TestCase):
@@ -72,6 +80,55 @@ class StaleNodeTest(unittest.TestCase):
         self.assertEqual(call(node, "GET", "/whoami", user=team).status, 200)
         self.assertEqual(call(node, "GET", "/listeners/none").status, 404)
         self.assertLess(call(node, "POST", "/listeners/tcp:default/restart").status, 300)
+
+    def assert_failed_changes_are_dropped(self, node, end_outage):
+        wait_until(lambda: is_stale(node), 60, "the node has no quorum")
+        changes = [("DELETE", NAME + "kept"), ("PUT", NAME + "late", TIMEOUT),
+                   ("POST", "/publish", {"topic": "late", "payload": "x", "retain": True})]
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            self.assertEqual(set(pool.map(lambda each: call(node, *each).status, changes)), {503})
+        end_outage()
+        insist(node, "PUT", NAME + "next", TIMEOUT)
+        paths = [NAME + "kept", NAME + "late", "/mqtt/retainer/message/late"]
+        self.assertEqual([insist(node, "GET", path).status for path in paths], [200, 404, 404])
+
+    def restart_cut_off(self, node):
+        node.terminate()
+        self.cluster.network.isolate(node.number)
+        node.start()
+
+    def test_a_starting_node_drops_the_changes_that_got_503(self):
+        node = self.cluster.followers()[0]
+        insist(node, "PUT", NAME + "kept", TIMEOUT)
+        self.restart_cut_off(node)
+        self.assert_failed_changes_are_dropped(node, self.cluster.network.heal)
+
+    @tier.deep_only
+    def test_the_last_running_node_drops_the_changes_that_got_503(self):
+        node, others = self.cluster.leader(), self.cluster.followers()
+        insist(node, "PUT", NAME + "kept", TIMEOUT)
+        for other in others:
+            other.kill()
+        self.assert_failed_changes_are_dropped(node, lambda: [each.start() for each in others])
+        for other in others:
+            other.wait_serving(60)
+
+    @tier.deep_only
+    def test_changes_wait_in_order_for_a_quorum_that_returns_in_time(self):
+        node = self.cluster.followers()[0]
+        self.restart_cut_off(node)
+        wait_until(lambda: is_stale(node), 60, "the node has no quorum")
+        consumer = mqtt.Client(self.cluster.leader().mqtt, "consumer")
+        self.addCleanup(consumer.disconnect)
+        consumer.subscribe("held/#", 0)
+        topics = [f"held/{number}" for number in range(20)]
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            bulk = pool.submit(call, node, "POST", "/publish/bulk",
+                               [{"topic": topic, "payload": "x"} for topic in topics])
+            self.assertFalse(concurrent.futures.wait([bulk], 0.3).done)
+            self.cluster.network.heal()
+            self.assertEqual(bulk.result().status, 200)
+        self.assertEqual([consumer.receive().topic for _ in topics], topics)
 
     def test_a_node_that_catches_up_over_a_slow_link(self):
         leader, node = self.cluster.leader(), self.cluster.followers()[0]

@@ -93,6 +93,7 @@ struct http {
     struct list turns;                /* turn_take() */
     unsigned calls;               /* pending jobs that finish in bounded time */
     size_t submits, submit_bytes; /* commands in flight */
+    struct list held_submits;     /* those that wait for a lease, in order */
     size_t visits;                /* see job_cluster() */
     struct list waiting_visits;
     bool evacuated; /* from the start of an evacuation until it is stopped */

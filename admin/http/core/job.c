@@ -3,6 +3,7 @@
 #include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/hasher.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
@@ -11,10 +12,13 @@
 
 #include <assert.h>
 #include <event2/event.h>
+#include <stdatomic.h>
 
 /* Commands that wait for a quorum at most. */
 #define SUBMITS_MAX 16384u
 #define VISITS_MAX  8u
+
+#define LEASE_POLL_MS 10u
 
 /* Lives on the cluster thread. */
 struct agent {
@@ -70,11 +74,16 @@ static void admit_visits(struct http *h)
 }
 
 /* Without reply_to, whoever runs it sends it back by itself. */
-static void send_to(struct job *j, struct inbox *to, struct inbox *reply_to)
+static void prepare_call(struct job *j, struct inbox *reply_to)
 {
     mark_out(j);
     j->call = (struct exchange_call){
         .item = {.type = EXCHANGE_CALL}, .fn = run_there, .reply_to = reply_to};
+}
+
+static void send_to(struct job *j, struct inbox *to, struct inbox *reply_to)
+{
+    prepare_call(j, reply_to);
     j->rationed = to == replica_inbox(j->http->replica) && reply_to != NULL &&
                   may_walk(j->request);
     if (j->rationed) {
@@ -279,6 +288,45 @@ bool job_may_submit(const struct http *h, size_t n, size_t bytes)
            h->submit_bytes + bytes <= SUBMIT_BYTES_MAX;
 }
 
+static bool has_lease(const struct http *h, uint64_t now_ms)
+{
+    return atomic_load(cluster_lease(replica_cluster(h->replica))) > now_ms;
+}
+
+static void review_held(struct request *q, struct job *poll)
+{
+    struct http *h = poll->http;
+    uint64_t now_ms = clock_boot_ms();
+    bool leased = has_lease(h, now_ms);
+    LIST_FOREACH_SAFE (it, &h->held_submits) {
+        struct job *j = container_of(it, struct job, link);
+        bool expired = now_ms >= j->request->deadline_ms;
+        if (expired && j->request->answered) { /* by intake_expire() */
+            list_remove(it);
+            job_returned(&j->call.item);
+        } else if (!expired && leased) {
+            list_remove(it);
+            inbox_post(replica_inbox(h->replica), &j->call.item);
+        }
+    }
+    if (!list_empty(&h->held_submits)) {
+        job_pause(poll, LEASE_POLL_MS, review_held);
+    }
+}
+
+/* A proposal cannot be withdrawn. It would be applied whenever the quorum
+ * returns, and could undo what the caller has done elsewhere since its 503. */
+static void hold_submit(struct http *h, struct job *j)
+{
+    if (list_empty(&h->held_submits)) {
+        struct job *poll = mem_zalloc(1, sizeof *poll);
+        set_up(h, NULL, poll, NULL, NULL);
+        job_pause(poll, LEASE_POLL_MS, review_held);
+    }
+    prepare_call(j, NULL);
+    list_push_back(&h->held_submits, &j->link);
+}
+
 static void submit(struct http *h, struct request *q, const struct command *c,
                    size_t number, struct job *read, job_done_fn *done)
 {
@@ -295,7 +343,12 @@ static void submit(struct http *h, struct request *q, const struct command *c,
     h->submit_bytes += s->command.len;
     set_up(h, q, &s->job, submit_run, done);
     s->job.bounded = false; /* a quorum may be long in coming */
-    send_to(&s->job, replica_inbox(h->replica), NULL);
+    if (q != NULL &&
+        (!list_empty(&h->held_submits) || !has_lease(h, clock_boot_ms()))) {
+        hold_submit(h, &s->job);
+    } else {
+        send_to(&s->job, replica_inbox(h->replica), NULL);
+    }
 }
 
 void job_submit(struct request *q, const struct command *c, size_t number,

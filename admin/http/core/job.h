@@ -32,7 +32,7 @@ struct job {
     bool bounded;                /* comes back soon whatever happens */
     bool hashing;                /* on the thread that hashes */
     bool rationed;               /* counts in http->visits */
-    struct list link;            /* in http->waiting_visits */
+    struct list link;            /* in http->waiting_visits or held_submits */
 };
 
 /* The routes of viewers and administrators may walk the state. Only a few of
@@ -85,7 +85,8 @@ struct submit {
 /* What waits for a quorum is bounded: false when `n` more of together `bytes`
  * would be too much. */
 bool job_may_submit(const struct http *h, size_t n, size_t bytes);
-/* `done` gets the struct submit as its job. */
+/* `done` gets the struct submit as its job. A node without a lease holds the
+ * command, and drops it at the request's deadline. */
 void job_submit(struct request *q, const struct command *c, size_t number,
                 job_done_fn *done);
 
@@ -95,7 +96,7 @@ void job_submit(struct request *q, const struct command *c, size_t number,
 void job_submit_and_read(struct request *q, const struct command *c,
                          struct job *read, job_done_fn *done);
 
-/* The same without a request. Not once the server is stopping. */
+/* The same without a request, so never held. Not while the server stops. */
 void job_submit_unattached(struct http *h, const struct command *c,
                            job_done_fn *done);
 
