@@ -86,6 +86,29 @@ class StartingNodeTest(unittest.TestCase):
         wait_until(lambda: not self.node.serving(), PATIENCE_S, "the lease ends")
         self.assertEqual(login(self.node, "nobody", "wrong"), 0x86)
 
+    @tier.deep_only
+    def test_a_login_with_old_data_is_treated_like_an_earlier_one(self):
+        def connect(user):
+            return mqtt.Client(self.node.mqtt, version=5, username=user, password="old",
+                               timeout=PATIENCE_S)
+        users = "changed", "removed"
+        for user in users:
+            self.call("POST", USERS, user_id=user, password="old")
+        wait_until(lambda: login(self.node, "removed", "old") == 0, PATIENCE_S, "the users")
+        earlier = [connect(user) for user in users]
+        self.cluster.network.isolate(self.node.number)
+        self.assertEqual(login(self.node, "changed", "old"), 0x9C)
+        self.call("PUT", USERS + "/changed", password="new")
+        self.call("DELETE", USERS + "/removed")
+        later = [connect(user) for user in users]
+        self.assertEqual([each.connack.reason for each in later], [0, 0])
+        self.cluster.network.heal()
+        self.node.wait_serving(PATIENCE_S)
+        for changed, removed in earlier, later:
+            self.assertEqual(removed.expect(mqtt.DISCONNECT).reason, 0x98)
+            changed.ping()
+        self.assertEqual(login(self.node, "changed", "old"), 0x86)
+
 
 @tier.deep_only
 class OtherSetupsTest(unittest.TestCase):
