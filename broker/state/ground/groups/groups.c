@@ -255,8 +255,12 @@ bool group_is_stalled(struct group *g, uint64_t now_ms)
 {
     uint64_t limit = g->policy.ack_timeout_s * UINT64_C(2000);
     limit = limit > GROUP_STALL_MS ? limit : GROUP_STALL_MS;
+    /* A job that crashes its worker at every retry is one long stall. */
+    bool restarts = group_backoff_count(g) > 0 &&
+                    g->disconnected_ms > g->moved_ms + limit &&
+                    now_ms < g->disconnected_ms + GROUP_STALL_MS;
     if (g->moved_ms == 0 || group_waiting(g) == group_backoff_count(g) ||
-        g->online == 0 || groups_gate_delays(g)) {
+        (g->online == 0 && !restarts) || groups_gate_delays(g)) {
         g->moved_ms = now_ms;
     }
     return now_ms > g->moved_ms + limit;
