@@ -68,7 +68,8 @@ static const char *check_group(struct machine *m, const struct tenant *t,
     enum group_access access =
         scope_named_access(t, m, request_parameter(q, 0));
     if (access == GROUP_HIDDEN) {
-        return "the tenant has no such group within its topics";
+        return "the tenant has no such group within its topics; an operator "
+               "can assign one with tenant= in its policy";
     }
     return require(access == GROUP_FULL_ACCESS ||
                        route_scope_check(q->route) == SCOPE_GROUP_COUNTS,
