@@ -79,8 +79,6 @@ void share_edit_undeclare(struct buf *out, struct bytes stored,
                           bool inherits_declaration)
 {
     struct parts parts = split(stored, DECLARED);
-    if (parts.before.len + parts.after.len > 0 || inherits_declaration) {
-        parts.word = bytes_str(DECLARED "false");
-        join(out, &parts);
-    }
+    parts.word = bytes_str(inherits_declaration ? DECLARED "false" : "");
+    join(out, &parts);
 }

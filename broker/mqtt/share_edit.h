@@ -21,8 +21,8 @@
  * in order of name, so is the result. False if `edit` is not an edit. */
 bool share_edit_apply(struct buf *out, struct bytes edit, struct bytes stored,
                       bool inherits_pause);
-/* Appends the stored words with declared=false, or nothing if that word would
- * be the only one and is not needed. */
+/* Appends the stored words without `declared`, so that a later change of the
+ * policy declares the group again. An inherited declaration is overridden. */
 void share_edit_undeclare(struct buf *out, struct bytes stored,
                           bool inherits_declaration);
 

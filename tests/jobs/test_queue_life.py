@@ -149,6 +149,16 @@ class CommandTest(LifeCase):
         ctl(self.node, "dead-letters", "replay", OLD, "--all")
         self.expect_jobs(worker, range(3))
 
+    def test_only_a_new_policy_declares_a_deleted_queue_again(self):
+        ctl(self.node, "groups", "set", OLD, "max_deliveries=3")
+        self.end("delete", OLD, "--undeclare")
+        self.assertEqual([row["setting"] for row in self.get("/shared_policies")["data"]],
+                         [{"declared": False, "max_deliveries": 3}], "as definitions export it")
+        ctl(self.node, "groups", "set", OLD, "ack_timeout_s=1m")
+        self.assertEqual(self.groups(), [OLD])
+        self.send(range(3))
+        self.expect_jobs(self.worker(OLD), range(3))
+
     def test_a_reader_of_a_stream_can_be_deleted(self):
         reader = "$queue/$stream/log"
         self.call(200, "POST", "/streams", {"name": "log", "topic_filter": "jobs/#"})
@@ -280,6 +290,23 @@ class AlarmTest(LifeCase):
         self.end("delete", OLD)
         alarm = self.expect_alarm(OLD, "warning", "further queues", kind="group_ended")
         self.assertNotIn("replay", str(alarm["commands"]))
+
+    @tier.deep_only
+    def test_a_stall_lasts_while_a_crashed_worker_restarts(self):
+        ctl(self.node, "groups", "set", OLD, "ordered=true", "retry_min_s=600")
+        self.send(range(150))
+        worker = self.worker(OLD)
+        worker.message(ack=False)
+        job = self.get(self.path + "/inflight")["data"][0]["job_id"]
+        worker.publish("$job/retry/" + job, "failed", 1)
+        self.wait_for(retrying=1)
+        self.clock.advance(400)
+        self.expect_alarm(OLD, "warning", kind="group_stalled")
+        worker.close()
+        wait_until(lambda: "consumers online: 0" in str(self.get("/alarms")),
+                   PATIENCE_S, "it lasts")
+        self.clock.advance(30)
+        wait_until(lambda: "group_stalled" not in str(self.get("/alarms")), PATIENCE_S, "it ends")
 
     def test_the_notice_becomes_a_warning_on_the_last_day(self):
         self.visit(OLD)

@@ -254,8 +254,8 @@ static void reply(struct request *q, bool pending)
     }
     if (s->is_declared) {
         request_warn(
-            q, "any other keywords of its policy stay under the old name, with "
-               "declared=false; remove them with avocetctl groups unset");
+            q, "any other keywords of its policy stay under the old name; "
+               "remove them with avocetctl groups unset");
     }
     if (s->is_paused) {
         request_warn(q,

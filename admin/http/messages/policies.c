@@ -3,6 +3,7 @@
 #include "admin/http/core/definition.h"
 #include "admin/http/core/settings.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/mqtt/topic.h"
 #include "broker/state/model/streams.h"
 
 static bool starts_with(struct bytes text, const char *prefix)
@@ -25,6 +26,21 @@ static json_t *subscription_json(struct bytes scope)
     return name;
 }
 
+/* A PUT declares a group by default. The listed policy of a deleted group must
+ * not do that when it is imported. */
+static json_t *setting_json(struct bytes subscription, struct bytes words)
+{
+    json_t *setting = group_words_json(words);
+    bool is_only_pause = json_object_size(setting) == 1 &&
+                         json_object_get(setting, "paused") != NULL;
+    struct topic_filter f;
+    if (!is_only_pause && json_object_get(setting, "declared") == NULL &&
+        topic_filter_parse(&f, subscription) == 0 && f.group.len > 0) {
+        json_object_set_new(setting, "declared", json_false());
+    }
+    return setting;
+}
+
 static void listed(struct request *q, struct job *j)
 {
     const struct setting_rows *all = (const struct setting_rows *)j;
@@ -35,7 +51,9 @@ static void listed(struct request *q, struct job *j)
     while (setting_next(&r, &scope, &words)) {
         json_t *row =
             json_pack("{s:o}", "subscription", subscription_json(scope));
-        json_object_set_new(row, "setting", group_words_json(words));
+        json_object_set_new(
+            row, "setting",
+            setting_json(json_get_bytes(row, "subscription"), words));
         json_array_append_new(rows, row);
     }
     bool more = all->page.skip + all->page.limit < all->matched;

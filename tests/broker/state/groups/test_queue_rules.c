@@ -166,7 +166,7 @@ Test(queue_rules, only_a_successful_move_removes_the_declaration)
     cr_assert_eq(undeclare_and_end(NEW), HANDOVER_ALLOWED);
     cr_assert_null(find(OLD));
     cr_assert_eq(group_waiting(find(NEW)), 1500);
-    cr_assert(has_policy("ack_timeout_s=9 declared=false prefetch=2"));
+    cr_assert(has_policy("ack_timeout_s=9 prefetch=2"));
 }
 
 Test(queue_rules, a_bare_declaration_goes_and_an_inherited_one_is_overridden)
