@@ -1,5 +1,5 @@
 # A Dapr pub/sub component. The type is pubsub.mqtt in older Dapr
-# releases. docs/guides/clients.md shows how to create the secret "mqtt".
+# releases. docs/guides/mqtt-libraries.md shows how to create the secret "mqtt".
 #
 # Make each group that the application subscribes to durable. Otherwise it loses
 # messages when a replica or a node stops. The time-out retries failed messages:
@@ -7,7 +7,7 @@
 #   avocetctl groups set '$share/billing/orders/new' durable=true ack_timeout_s=60
 #
 # After a reconnect, Dapr calls the handler twice for each message: see
-# docs/guides/clients.md.
+# docs/guides/mqtt-libraries.md.
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

@@ -1,5 +1,5 @@
 # A Rancher Octopus device that reports its state over MQTT. The "mqtt" section is
-# the same for every adaptor. docs/guides/clients.md shows how to create the secret.
+# the same for every adaptor. docs/guides/mqtt-libraries.md shows how to create the secret.
 apiVersion: edge.cattle.io/v1alpha1
 kind: DeviceLink
 metadata:

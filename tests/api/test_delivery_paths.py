@@ -1,4 +1,4 @@
-"""The table "Paths to a client" in docs/operations/security.md.
+"""The table "Denied deliveries" in docs/contributing/rules/management.md.
 In each test both users stand
 at the end of the path, and only "a" has the permission for the message."""
 import itertools

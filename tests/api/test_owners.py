@@ -1,4 +1,5 @@
-"""The table "Names and their owners" in docs/operations/security.md: client ids with
+"""The table "Names and their owners" in docs/contributing/rules/management.md:
+client ids with
 `session_owner user`, names of delayed messages, and the repeating messages of deleted accounts."""
 import concurrent.futures
 import ssl

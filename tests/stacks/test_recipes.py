@@ -1,5 +1,5 @@
 """Paho for Java, Dapr and Quarkus meet backlogs, long jobs and failures: at default settings, and
-with the recipes of docs/guides/clients.md."""
+with the recipes of docs/guides/mqtt-libraries.md."""
 import pathlib
 import re
 import shlex
@@ -16,7 +16,7 @@ from harness import Cluster, wait_until
 from testlib import jvm
 from testlib.shop_case import call
 
-GUIDE = jvm.ROOT / "docs/guides/clients.md"
+GUIDE = jvm.ROOT / "docs/guides/mqtt-libraries.md"
 
 
 def recipe(heading, language="sh"):
