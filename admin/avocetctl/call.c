@@ -199,14 +199,21 @@ static int get_rest(const struct control *c, const char *path, json_t *body)
     return rc;
 }
 
+int control_get_page(const struct control *c, const char *path,
+                     struct api_reply *r)
+{
+    int rc = control_call(c, "GET", path, NULL, r);
+    while (rc == DONE && cut_at(r->body) != NULL) {
+        rc = get_rest(c, path, r->body);
+    }
+    return rc;
+}
+
 int control_get_rows(const struct control *c, const char *path,
                      const struct column *columns, size_t count)
 {
     struct api_reply r;
-    int rc = control_call(c, "GET", path, NULL, &r);
-    while (rc == DONE && cut_at(r.body) != NULL) {
-        rc = get_rest(c, path, r.body);
-    }
+    int rc = control_get_page(c, path, &r);
     if (rc == DONE) {
         control_print_rows(c, r.body, columns, count);
     }

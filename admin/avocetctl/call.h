@@ -77,6 +77,9 @@ void control_print_json(const json_t *body);
 void control_print_rows(const struct control *c, const json_t *body,
                         const struct column *columns, size_t count);
 int control_get_object(const struct control *c, const char *path);
+/* Gets a page, also if it comes in parts. The caller closes `r`. */
+int control_get_page(const struct control *c, const char *path,
+                     struct api_reply *r);
 /* Prints the rows of a page, or of a plain array. */
 int control_get_rows(const struct control *c, const char *path,
                      const struct column *columns, size_t count);

@@ -14,6 +14,21 @@
 
 #define GROUPS "/shared_groups"
 
+/* The API counts only stored messages, so 0 says nothing of a group in memory.
+ */
+static void hide_unknown_counts(json_t *group)
+{
+    static const char *const names[] = {"depth", "inflight", "unfinished",
+                                        "bytes", "oldest_age"};
+    if (json_is_false(json_object_get(group, "durable")) &&
+        json_integer_value(json_object_get(group, "member_count")) > 0 &&
+        json_integer_value(json_object_get(group, "unfinished")) == 0) {
+        for (size_t i = 0; i < COUNT(names); i++) {
+            (void)json_object_set_new(group, names[i], json_null());
+        }
+    }
+}
+
 void groups_print(FILE *out, const json_t *group)
 {
     static const struct column columns[] = {
@@ -32,6 +47,7 @@ void groups_print(FILE *out, const json_t *group)
     json_t *numbers = json_copy((json_t *)(uintptr_t)group);
     (void)json_object_del(numbers, "policy");
     (void)json_object_del(numbers, "members");
+    hide_unknown_counts(numbers);
     table_print_object(out, numbers);
     json_decref(numbers);
     if (policy != NULL) {
@@ -93,7 +109,22 @@ int groups_list(const struct control *c)
                                              "dead_letters_stored"},
                                             {"PAUSED", "paused"},
                                             {"WAIT REASON", "wait_reason"}};
-    return control_list(c, GROUPS, columns, COUNT(columns));
+    char *path = control_list_path(c, GROUPS);
+    if (path == NULL) {
+        return control_usage("a filter must have the form NAME=VALUE");
+    }
+    struct api_reply r;
+    int rc = control_get_page(c, path, &r);
+    if (rc == DONE) {
+        const json_t *rows = json_object_get(r.body, "data");
+        for (size_t i = 0; !c->json && i < json_array_size(rows); i++) {
+            hide_unknown_counts(json_array_get(rows, i));
+        }
+        control_print_rows(c, r.body, columns, COUNT(columns));
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
 }
 
 int groups_unset(const struct control *c)
