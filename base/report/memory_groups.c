@@ -31,8 +31,8 @@ size_t memory_groups_list(enum memory_group_event event, uint64_t now_ms,
     size_t count = tables[event].count;
     for (size_t i = 0; i < count; i++) {
         const struct event_record *e = &tables[event].v[i];
-        out[i] = (struct memory_group_record){.count = e->count,
-                                              .first_ms = e->first_ms};
+        out[i] = (struct memory_group_record){
+            .count = e->count, .first_ms = e->first_ms, .last_ms = e->last_ms};
         memcpy(&out[i].group, e->subject.data, sizeof out[i].group);
     }
     (void)pthread_mutex_unlock(&lock);

@@ -21,7 +21,7 @@ enum memory_group_event {
 struct memory_group_record {
     uint64_t group;
     uint64_t count; /* of events since first_ms */
-    uint64_t first_ms;
+    uint64_t first_ms, last_ms;
 };
 
 void memory_groups_note(enum memory_group_event event, uint64_t group,

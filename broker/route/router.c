@@ -398,6 +398,7 @@ static void update_group(struct router *r, const struct exchange_route *route)
     struct filter_node *node = place->node;
     struct router_entry *e = entry_of(node);
     bool was_sink = place->group->sink;
+    bool was_durable = place->group->durable;
     e->durable_groups -= place->group->durable;
     router_group_settings(place->group, route);
     e->durable_groups += place->group->durable;
@@ -415,7 +416,8 @@ static void update_group(struct router *r, const struct exchange_route *route)
         router_group_leave(place->group, route->member);
     }
     if (place->group->member_count == 0 && !place->group->durable) {
-        if (route->kind == EXCHANGE_ROUTE_LEAVE && route->qos > 0) {
+        if (was_durable ||
+            (route->kind == EXCHANGE_ROUTE_LEAVE && route->qos > 0)) {
             ended_groups_add(&r->ended, route);
         }
         group_remove(r, place);

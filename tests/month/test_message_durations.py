@@ -89,6 +89,15 @@ class QueueTest(DurationCase):
             self.publish("jobs")
         self.assert_lasts(MINUTE, lambda: self.severity("messages_dropped"))
 
+    def test_loss_of_a_group_in_memory(self):
+        group = "$share/g/jobs"
+        member = self.join()
+        member.subscribe(group, 1)
+        member.unsubscribe(group)
+        member.unsubscribe(QUEUE)
+        self.publish("jobs")
+        self.assert_lasts(HOUR, lambda: self.severity("messages_dropped"))
+
     def test_longest_back_off(self):
         member = self.fail_repeatedly("retry_min_s=40m", 2, lambda _: 40 * MINUTE)
         self.assert_lasts(HOUR, lambda: not member.message(0.1))

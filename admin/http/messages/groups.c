@@ -262,7 +262,8 @@ static void warn_of_policy(struct request *q, const struct group_row *row,
     if (policy.durable &&
         share_never_lingers(row != NULL ? &row->policy : &policy)) {
         request_warn(q, "linger_s=0 wins over durable=true, so a group ends "
-                        "with its last consumer; remove linger_s");
+                        "with its last consumer; remove linger_s to store its "
+                        "messages, or else set durable=false");
     }
     /* A policy that was read and sent back names linger_s too. */
     if (row != NULL && row->durable && !policy.durable &&

@@ -12,6 +12,8 @@
 /* A member's messages can pass through other members before they are discarded.
  * A discard within this time of an abrupt departure is attributed to it. */
 #define ATTRIBUTION_MS 10000U
+/* A loss is reported for this long, unless the group has the remedy by then. */
+#define LOSS_ALARM_MS 3600000U
 
 struct report {
     struct findings *out;
@@ -60,11 +62,15 @@ static bool is_reported(const struct report *r, struct bytes name,
 }
 
 /* Of a group's losses with one severity, only the first takes a place. */
-static void report_loss(struct report *r, struct bytes name,
+static void report_loss(struct report *r, struct bytes name, uint64_t at_ms,
                         enum severity severity, const char *what)
 {
     const struct group *g = groups_named(r->groups, name);
-    if ((g != NULL && share_never_lingers(&g->policy)) ||
+    uint64_t lasts_ms = g != NULL && g->policy.durable
+                            ? alarm_kinds[ALARM_DROPS].lasts_ms
+                            : LOSS_ALARM_MS;
+    if (at_ms + lasts_ms <= r->now_ms ||
+        (g != NULL && share_never_lingers(&g->policy)) ||
         is_reported(r, name, severity)) {
         return;
     }
@@ -98,7 +104,7 @@ static void report_miss(struct report *r, uint64_t group, uint64_t at_ms)
     struct departure last;
     if (departures_find(r->groups, DEPARTURE_LAST, group, &last) &&
         at_ms < last.last_ms + SHARE_DEFAULT_LINGER_S * UINT64_C(1000)) {
-        report_loss(r, last.subscription,
+        report_loss(r, last.subscription, at_ms,
                     was_abrupt(r, group, last.last_ms) ? SEVERITY_WARNING
                                                        : SEVERITY_NOTICE,
                     "missed messages while it had no consumer");
@@ -107,16 +113,15 @@ static void report_miss(struct report *r, uint64_t group, uint64_t at_ms)
 
 static void report_misses(struct report *r, bool is_leader)
 {
-    uint64_t lasts_ms = alarm_kinds[ALARM_DROPS].lasts_ms;
     struct memory_group_record records[MEMORY_GROUPS_MAX];
-    size_t count =
-        memory_groups_list(MEMORY_GROUP_MISS, r->now_ms, lasts_ms, records);
+    size_t count = memory_groups_list(MEMORY_GROUP_MISS, r->now_ms,
+                                      LOSS_ALARM_MS, records);
     for (size_t i = 0; i < count; i++) {
-        report_miss(r, records[i].group, records[i].first_ms);
+        report_miss(r, records[i].group, records[i].last_ms);
     }
     struct departure d;
     for (size_t i = 0; departures_at(r->groups, DEPARTURE_MISS, i, &d); i++) {
-        if (is_leader && d.last_ms + lasts_ms > r->now_ms) {
+        if (is_leader && d.last_ms + LOSS_ALARM_MS > r->now_ms) {
             report_miss(r, d.group, d.last_ms);
         }
     }
@@ -140,7 +145,7 @@ static void report_discard(struct report *r,
     (void)snprintf(what, sizeof what,
                    "discarded messages (%" PRIu64 ") when a consumer %s",
                    record->count, is_abrupt ? "lost its connection" : "left");
-    report_loss(r, buf_bytes(&name),
+    report_loss(r, buf_bytes(&name), record->last_ms,
                 is_abrupt ? SEVERITY_WARNING : SEVERITY_NOTICE, what);
     buf_close(&name);
 }
@@ -150,9 +155,7 @@ static void report_departures(struct report *r, enum departure_kind kind,
 {
     struct departure d;
     for (size_t i = 0; departures_at(r->groups, kind, i, &d); i++) {
-        if (d.last_ms + alarm_kinds[ALARM_DROPS].lasts_ms > r->now_ms) {
-            report_loss(r, d.subscription, SEVERITY_WARNING, what);
-        }
+        report_loss(r, d.subscription, d.last_ms, SEVERITY_WARNING, what);
     }
 }
 
@@ -175,8 +178,8 @@ void in_memory_alarms_sample(struct findings *out, const struct groups *gs,
                           "may have lost messages when a consumer's node "
                           "stopped");
     }
-    count = memory_groups_list(MEMORY_GROUP_DISCARD, now_ms,
-                               alarm_kinds[ALARM_DROPS].lasts_ms, records);
+    count = memory_groups_list(MEMORY_GROUP_DISCARD, now_ms, LOSS_ALARM_MS,
+                               records);
     for (size_t i = 0; i < count; i++) {
         report_discard(&r, &records[i]);
     }

@@ -4,6 +4,10 @@
 
 #include <assert.h>
 
+/* A group's messages are stored just after it becomes durable. A node whose
+ * failure is noticed within this time may not have done so. */
+#define SWITCH_MS 5000U
+
 bool group_is_in_memory_by_default(const struct group *g)
 {
     return !g->durable && !g->stream.reads && !share_never_lingers(&g->policy);
@@ -21,15 +25,39 @@ static void record(const struct group *g, enum departure_kind kind)
                            buf_bytes(&gs->incident_name), 1, gs->now_ms);
 }
 
+/* This includes a group that is still durable after its policy was removed. */
+static bool ends_with_members(const struct group *g)
+{
+    return !g->policy.declared && g->policy.linger_s == 0 && !g->stream.reads &&
+           !share_never_lingers(&g->policy);
+}
+
+static bool is_switching(const struct group *g)
+{
+    struct departure d;
+    return departures_find(g->groups, DEPARTURE_SWITCH, g->row.key, &d) &&
+           g->groups->now_ms < d.last_ms + SWITCH_MS;
+}
+
+void departures_note_switch(const struct group *g)
+{
+    record(g, DEPARTURE_SWITCH);
+}
+
 void departures_note(const struct group_member *m, enum departure_kind kind)
 {
     struct group *g = m->group;
-    if (m->qos == 0 || !group_is_in_memory_by_default(g)) {
+    if (m->qos == 0) {
         return;
     }
-    record(g, kind);
-    if (kind == DEPARTURE_LAST) {
-        (void)u64map_put(&g->groups->before_miss, g->row.key, g);
+    if (group_is_in_memory_by_default(g) ||
+        (kind <= DEPARTURE_ABRUPT && ends_with_members(g))) {
+        record(g, kind);
+        if (kind == DEPARTURE_LAST) {
+            (void)u64map_put(&g->groups->before_miss, g->row.key, g);
+        }
+    } else if (kind == DEPARTURE_NODE_FAILED && is_switching(g)) {
+        record(g, DEPARTURE_NODE_STOPPED); /* the loss is only possible */
     }
 }
 

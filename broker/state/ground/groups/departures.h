@@ -12,6 +12,7 @@
 enum departure_kind {
     DEPARTURE_LAST,   /* the last member has left, in any way */
     DEPARTURE_MISS,   /* after that, it has missed a message in the log */
+    DEPARTURE_SWITCH, /* a policy has made it durable while it had members */
     DEPARTURE_ABRUPT, /* a connection has ended without DISCONNECT */
     /* These are abrupt too, and the member's node cannot report the loss. */
     DEPARTURE_NODE_STOPPED, /* recorded only if it may have lost messages */
@@ -28,11 +29,13 @@ struct departure {
 /* Is the group in memory, although no policy has asked for that? */
 bool group_is_in_memory_by_default(const struct group *g);
 
-/* These two record nothing for other groups, or for a member at QoS 0.
+/* These two record nothing for a group that can lose no message through the
+ * departure, or for a member at QoS 0.
  * `memberships` is a session's list, before its members leave. */
 void departures_note(const struct group_member *m, enum departure_kind kind);
 void departures_note_session(const struct list *memberships,
                              enum departure_kind kind);
+void departures_note_switch(const struct group *g);
 /* Records only the first call after each DEPARTURE_LAST. */
 void departures_note_miss(const struct group *g);
 

@@ -409,7 +409,11 @@ void groups_review_policy(struct groups *gs, struct group *g)
 {
     bool was_declared = g->policy.declared;
     bool was_queue = g->policy.queue;
+    bool was_durable = g->durable;
     groups_take_policy(gs, g);
+    if (g->durable && !was_durable && g->member_count > 0) {
+        departures_note_switch(g);
+    }
     if (g->policy.durable && !was_queue && g->left_ms != 0 &&
         g->policy.linger_s != 0) {
         durable_set(gs, g); /* its consumers may just be restarting */
