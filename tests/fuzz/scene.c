@@ -439,7 +439,8 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
             bit(c, 1), bit(c, 2)};
         break;
     case COMMAND_PASS:
-        out->pass = (struct command_pass){filter, publish_of(c).message};
+        out->pass = (struct command_pass){.group = filter,
+                                          .message = publish_of(c).message};
         break;
     case COMMAND_REFILL:
         out->refill = refill_of(m, c);

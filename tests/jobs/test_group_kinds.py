@@ -153,7 +153,7 @@ class GroupKindsTest(ApiCase):
         self.assertLessEqual({row["reason"] for row in rows}, {"unconfirmed"}, group.name)
         return {int(base64.b64decode(row["payload"])) for row in rows}
 
-    def finish(self):
+    def finish(self, letters_share=0.25):
         """Each job of a durable group is handled, or at QoS 2 may be a dead letter."""
         for group in self.groups:
             group.job_s = 0
@@ -163,7 +163,7 @@ class GroupKindsTest(ApiCase):
                            f"{group.name} is empty")
                 letters = self.dead_letters(group) if group.qos == 2 else set()
                 self.assertEqual(group.unhandled() - letters, set(), group.name)
-                self.assertLess(len(letters), group.acknowledged // 4, group.name)
+                self.assertLess(len(letters), group.acknowledged * letters_share, group.name)
             if group.qos == 2:
                 self.assertEqual(len(group.handled), len(set(group.handled)), group.name)
 
@@ -250,18 +250,29 @@ class GroupKindsTest(ApiCase):
                        f"{group.name} has all its messages")
 
     def test_advised_command(self):
-        """It stores the backlog that was in memory. Jobs that had been sent stay there."""
+        """It stores the backlog that was in memory, and the jobs that had been sent."""
         self.begin([MEMORY])
+        for group in self.groups:
+            group.job_s = 2 * PATIENCE_S
         for command in self.expect_alarms("group_in_memory", "notice", "", self.groups):
             ctl(self.node, *shlex.split(command)[1:])
         wait_until(lambda: not self.alarms("group_in_memory"), PATIENCE_S, "the notices end")
         for group in self.groups:
             group.durable = True
-            sent = set(group.begun)
-            wait_until(lambda g=group, s=sent: s <= set(g.handled), PATIENCE_S, "the sent jobs")
+            wait_until(lambda g=group: self.get(g.path)["unfinished"] == len(g.unhandled()),
+                       PATIENCE_S, "all jobs are stored")
         self.nodes[0].kill()
         self.restart(self.nodes[0])
-        self.finish()
+        self.finish(letters_share=0.6)  # the silence has filled the windows
+
+    def test_command_too_late_for_a_failed_node(self):
+        self.begin([MEMORY], backlog=2)
+        self.nodes[2].kill()
+        self.addCleanup(self.restart, self.nodes[2])
+        groups = [group for group in self.groups if group.size == 3]
+        for group in groups:
+            self.call(200, "PUT", group.path, {"durable": True})
+        self.expect_alarms("messages_dropped", "warning", "node", groups)
 
 
 if __name__ == "__main__":

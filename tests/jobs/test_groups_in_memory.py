@@ -1,4 +1,6 @@
 """The special cases of groups in memory, on one node. test_group_kinds.py has the common ones."""
+import threading
+import time
 import unittest
 
 import system_modules  # noqa: F401
@@ -92,12 +94,85 @@ class DefaultsTest(MemoryCase):
         for _ in range(count):
             publisher.expect(mqtt.PUBACK)
         ctl(self.node, "groups", "set", "$share/" + self.topic, "durable=true")
-        self.wait_for(unfinished=count - 1)  # the first one has been sent
+        self.wait_for(unfinished=count)
         self.node.kill()
         self.restart()
         member = self.member()
-        self.assertEqual({int(member.message().payload) for _ in range(1, count)},
-                         set(range(1, count)))
+        self.assertEqual({int(member.message().payload) for _ in range(count)}, set(range(count)))
+
+    def switch_with_sent(self, qos, *policy):
+        """Returns a consumer, and the two messages that it got before its group became durable."""
+        member = self.member()
+        member.subscribe(self.group, qos)
+        publisher = mqtt.Client(self.node.mqtt, timeout=PATIENCE_S)
+        for payload in "ab":
+            publisher.publish(self.topic, payload, qos)
+        sent = [member.message(ack=False) for _ in "ab"]
+        ctl(self.node, "groups", "set", "$share/" + self.topic, "durable=true", *policy)
+        self.wait_for(inflight=2)
+        return member, sent
+
+    def test_a_sent_message_is_finished_or_survives_a_crash(self):
+        member, sent = self.switch_with_sent(1, "ordered=true")
+        member.ack(mqtt.PUBACK, sent[0].id)
+        self.wait_for(unfinished=1)
+        self.node.kill()
+        self.restart()
+        self.assertEqual(self.member().message().payload, b"b")
+
+    def test_sent_qos_2_messages_become_dead_letters(self):
+        self.switch_with_sent(2)[0].close()
+        self.wait_for(unfinished=0, dead_letters_stored=2)
+
+    def test_sent_qos_2_messages_are_redelivered_by_policy(self):
+        self.switch_with_sent(2, "redeliver_qos2=true")[0].close()
+        member = self.member()
+        self.assertEqual({member.message().payload for _ in "ab"}, {b"a", b"b"})
+
+    def test_sent_messages_time_out(self):
+        member, _ = self.switch_with_sent(1, "ack_timeout_s=2")
+        self.assertEqual({member.message().payload for _ in "ab"}, {b"a", b"b"})
+        self.wait_for(unfinished=0)
+
+    def test_skipped_messages_do_not_stall_the_durable_group(self):
+        member, _ = self.switch_with_sent(1)
+        self.publish(30)
+        self.assertEqual([int(member.message().payload) for _ in range(30)], list(range(30)))
+        self.wait_for(unfinished=2)
+
+    def test_a_fast_consumer_gets_each_message_once_across_the_command(self):
+        member = self.member()
+        command = threading.Thread(
+            target=ctl, args=(self.node, "groups", "set", self.group, "durable=true"))
+        self.publish(500)
+        command.start()
+        received = []
+        for _ in range(500):
+            received.append(int(member.message().payload))
+            time.sleep(0.002)
+        command.join()
+        self.assertEqual(sorted(received), list(range(500)))
+        self.wait_for(durable=True, unfinished=0)
+
+    def test_messages_that_wait_in_the_client_raise_the_notice(self):
+        self.member()
+        self.publish(2)
+        wait_until(lambda: "group_in_memory/" + self.group in self.alarms(), PATIENCE_S, "notice")
+
+    def test_the_list_shows_no_count_that_it_does_not_know(self):
+        self.busy_member()
+        self.publish(5)
+        self.assertRegex(ctl(self.node, "groups", "list").stdout,
+                         r"\$share/test_the_list\S+ +round_robin +no +1 +1 +- +- +- ")
+
+    def test_a_miss_after_the_policy_was_removed(self):
+        ctl(self.node, "groups", "set", "$share/" + self.topic, "durable=true")
+        member = self.member()
+        ctl(self.node, "groups", "unset", "$share/" + self.topic)
+        member.unsubscribe(self.group)
+        member.subscribe("barrier", 1)
+        member.publish(self.topic, "", 1)
+        self.expect_loss("notice", "while it had no consumer")
 
     def test_a_policy_without_effect_gets_a_warning(self):
         for scope, policy, text in (("$share%2Fx", {"durable": True, "linger_s": 0}, "wins"),

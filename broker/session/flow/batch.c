@@ -10,6 +10,7 @@
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/forward.h"
+#include "broker/session/flow/job_store.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
@@ -82,12 +83,14 @@ static void batch_lost(struct session_host *h, const struct exchange_batch *b)
 {
     for (uint32_t i = 0; i < b->count; i++) {
         struct session *s = session_by_conn(h, b->waiters[i].conn);
-        if (b->waiters[i].kind == BATCH_PASS) {
+        if (b->waiters[i].kind == BATCH_PASS ||
+            b->waiters[i].kind == BATCH_SENT) {
             counter_add(COUNTER_DELIVERY_DROPPED, 1);
             counter_add(COUNTER_DELIVERY_DROPPED_NODE_LOST, 1);
             discard_note(COUNTER_DELIVERY_DROPPED_NODE_LOST,
                          bytes_str("shared group handover"), 1);
-        } else if (s != NULL) {
+        }
+        if (s != NULL) {
             session_end(s, REASON_SERVER_BUSY);
         }
     }
@@ -123,6 +126,10 @@ static void answer(struct session *s, uint64_t index,
                    const struct exchange_result *r)
 {
     struct publisher *p = s->publisher;
+    if (w->kind == BATCH_SENT) {
+        job_store_committed(s, w->slot, r->id);
+        return;
+    }
     if (r->ignored && r->reason == REASON_SUCCESS) {
         /* Another connection has the session, and what this one said was not
          * taken: no acknowledgement. */
@@ -175,6 +182,7 @@ static void count_accepted(const struct exchange_batch *b)
     for (uint32_t i = 0; i < b->count; i++) {
         const struct exchange_result *r = &b->results[i];
         count += r->id != 0 && !r->duplicate && !r->missed &&
+                 b->waiters[i].kind != BATCH_SENT &&
                  (r->reason < REASON_UNSPECIFIED || r->only_unretained);
     }
     counter_add(COUNTER_MESSAGES_ACCEPTED, count);

@@ -6,6 +6,7 @@
 #include "broker/session/flow/handback.h"
 #include "broker/session/flow/job_list.h"
 #include "broker/session/flow/job_report.h"
+#include "broker/session/flow/job_store.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/window.h"
@@ -78,24 +79,20 @@ void job_tick_progress(struct job_list *l)
     }
 }
 
-/* Moves the reservations into the log, once their group has become durable. */
-static void store_reservations(struct job_list *l)
+/* Sent jobs can wait too: in the client, behind the one that it works on. */
+static bool has_backlog(const struct job_list *l)
 {
-    struct session_host *h = l->consumer->session->host;
-    LIST_FOREACH_SAFE (it, &l->reserved) {
-        struct held_job *job = held_job_of(it);
-        if (!shared_store(h, job->message, l->group)) {
-            return;
-        }
-        job_list_unreserve(job);
-        held_job_free(job);
-    }
+    const struct consumer *c = l->consumer;
+    return l->reserved_count > 0 ||
+           (l->sent_count > 1 &&
+            c->session->host->now_ms >=
+                held_job_of(c->sent.next)->since_ms + JOB_STALL_MS);
 }
 
 static void report_backlog(struct job_list *l)
 {
     struct session_host *h = l->consumer->session->host;
-    if (l->reserved_count == 0) {
+    if (!has_backlog(l)) {
         l->backlog_due_ms = 0;
     } else if (h->now_ms >= l->backlog_due_ms) {
         if (l->backlog_due_ms != 0) {
@@ -182,7 +179,7 @@ static void tick_list(struct job_list *l)
     } else if (l->member != 0) {
         job_tick_review(l);
     } else {
-        store_reservations(l);
+        job_store_list(l);
         report_backlog(l);
         pass_on(l);
     }

@@ -10,6 +10,7 @@
 #include "broker/session/flow/handback.h"
 #include "broker/session/flow/job_list.h"
 #include "broker/session/flow/job_report.h"
+#include "broker/session/flow/job_store.h"
 #include "broker/session/flow/job_tick.h"
 #include "broker/session/flow/overflow.h"
 #include "broker/session/flow/returns.h"
@@ -724,7 +725,8 @@ static uint64_t give_up_sent(struct consumer *c)
         leave_window(e, false);
         inflight_remove(&c->session->receiver->outgoing, e);
         list_remove(it);
-        lost += job->id == 0 && !pass_on(job, true);
+        lost += job->list->member == 0 && !job_store_sent(job) &&
+                !pass_on(job, true);
         held_job_free(job);
     }
     return lost;

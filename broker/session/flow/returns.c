@@ -321,7 +321,7 @@ INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
     bool rejected = reason >= 0x80;
     host_state(s->host)->acked++;
     if (e->kind == INFLIGHT_JOB) {
-        if (e->job->list->member != 0) {
+        if (e->job->list->member != 0 || e->job->id != 0) {
             report_job(s, e, rejected);
         }
         jobs_acked(s, e);

@@ -36,6 +36,7 @@ struct held_job {
     bool begun : 1;  /* see struct machine_delivery */
     bool resent : 1; /* see struct share_job */
     bool failed : 1; /* revoked; its acknowledgement only frees the packet id */
+    bool stored : 1; /* see job_store.h; `id` is 0 until that is committed */
 };
 
 /* The numbers of a REPORT_PACE. */

@@ -8,6 +8,8 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/step.h"
+#include "broker/state/ground/groups/jobs.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
@@ -207,6 +209,25 @@ void machine_do_step(struct machine *m, const struct command_publish *p,
     machine_do_publish(m, p, result);
 }
 
+/* Returns the id of the job. The consumers' windows bound these messages, so
+ * the limits of the backlog do not apply. */
+static uint64_t store_sent(struct machine *m, struct group *g,
+                           struct body *body, const struct command_sent_to *to)
+{
+    uint64_t id = machine_new_id(m);
+    struct group_member *gm = groups_member_find(m->groups, g, to->session);
+    bool holds = gm != NULL && !gm->durable && gm->node == m->at.node &&
+                 gm->conn == to->conn;
+    groups_linger_note_job(g);
+    groups_add(m->groups, g, id, body,
+               &(struct group_origin){.node = m->at.node});
+    g->counts.received++;
+    groups_adopt_sent(m->groups, groups_entry(m->groups, id), holds ? gm : NULL,
+                      to->session, to->qos);
+    groups_settle(m->groups, g);
+    return id;
+}
+
 void machine_do_pass(struct machine *m, const struct command_pass *c,
                      struct machine_result *result)
 {
@@ -218,7 +239,14 @@ void machine_do_pass(struct machine *m, const struct command_pass *c,
         return;
     }
     struct message *msg = message_create(&c->message);
-    result->reason = machine_route_group(m, msg, id, g);
+    if (c->sent_to.qos > 0 && machine_level(m) >= DURABLE_POLICY_LEVEL &&
+        !g->policy.sink && !g->policy.stream && !g->stream.reads) {
+        struct body *body = body_add(m->bodies, id, msg);
+        result->id = store_sent(m, g, body, &c->sent_to);
+        body_unref(m->bodies, body);
+    } else {
+        result->reason = machine_route_group(m, msg, id, g);
+    }
     message_unref(msg);
 }
 

@@ -683,12 +683,14 @@ static void pass_put(struct buf *out, const struct command_pass *c)
 {
     buf_add_blob(out, c->group);
     message_parts_encode(out, &c->message);
+    command_sent_to_encode(out, c);
 }
 
 static void pass_take(struct reader *r, struct command_pass *c)
 {
     c->group = reader_blob(r);
     r->failed |= message_decode(&c->message, r) != 0;
+    command_sent_to_decode(r, c);
 }
 
 static void import_put(struct buf *out, const struct bytes *c)

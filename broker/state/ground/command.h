@@ -239,6 +239,12 @@ static inline bool command_needs_subscriber(const struct command_publish *p)
 struct command_pass {
     struct bytes group;           /* named, as for DRAIN */
     struct message_parts message; /* with its origin and times */
+    /* The connection of the proposing node to which it was sent already; needs
+     * DURABLE_POLICY_LEVEL. The result's id is then that of the group's job. */
+    struct command_sent_to {
+        uint64_t session, conn;
+        uint8_t qos; /* of the delivery; 0: it was not sent */
+    } sent_to;
 };
 
 struct command_release {

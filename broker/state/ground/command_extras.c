@@ -83,3 +83,22 @@ struct bytes command_section_decode(struct reader *r, uint8_t tag)
     r->failed |= list.len == 0;
     return list;
 }
+
+void command_sent_to_encode(struct buf *out, const struct command_pass *c)
+{
+    if (c->sent_to.qos > 0) {
+        buf_add_u8(out, c->sent_to.qos);
+        buf_add_uvarint(out, c->sent_to.session);
+        buf_add_uvarint(out, c->sent_to.conn);
+    }
+}
+
+void command_sent_to_decode(struct reader *r, struct command_pass *c)
+{
+    if (reader_left(r) > 0) {
+        c->sent_to.qos = reader_u8(r);
+        c->sent_to.session = reader_uvarint(r);
+        c->sent_to.conn = reader_uvarint(r);
+        r->failed |= c->sent_to.qos == 0 || c->sent_to.qos > c->message.qos;
+    }
+}

@@ -10,6 +10,10 @@
 void command_extras_encode(struct buf *out, const struct command_publish *p);
 void command_extras_decode(struct reader *r, struct command_publish *p);
 
+/* The end of PASS. */
+void command_sent_to_encode(struct buf *out, const struct command_pass *c);
+void command_sent_to_decode(struct reader *r, struct command_pass *c);
+
 /* A list after a tag, with which nothing else in its place may begin. */
 void command_section_encode(struct buf *out, uint8_t tag, struct bytes list);
 struct bytes command_section_decode(struct reader *r, uint8_t tag);

@@ -248,4 +248,16 @@ static uint64_t number_of(const struct conn *c)
     return (uint64_t)(c - w->conns);
 }
 
+/* Proposes the PASS for a message that some connection has already. */
+static inline void put_as_sent(struct command pass)
+{
+    const struct conn *holder =
+        w->f->at.level >= DURABLE_POLICY_LEVEL ? any_open() : NULL;
+    if (holder != NULL) {
+        pass.pass.sent_to = (struct command_sent_to){
+            holder->session, number_of(holder), pass.pass.message.qos};
+        put(holder->node, &pass);
+    }
+}
+
 #endif

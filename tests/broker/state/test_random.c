@@ -335,6 +335,7 @@ static void do_group(void)
                                   .drain = {.group = bytes_str(names[below(3)]),
                                             .max = (uint32_t)below(3)}};
     put(1 + below(2), below(2) == 0 ? &pass : &drain);
+    put_as_sent(pass);
     if (w->f->at.level < 3) {
         return;
     }

@@ -78,4 +78,11 @@ void groups_unsubscribe(struct groups *gs, struct group_member *m);
 /* Restarts GROUP_LEAVE_MS if the member is leaving. */
 void groups_extend_leaving(struct groups *gs, struct group_member *m);
 
+/* The new, waiting entry was sent to `session` at `qos` while its group was in
+ * memory. It is assigned to `m` without a number and without another delivery.
+ * If `m` is NULL, that consumer has left, and the entry is retried or becomes
+ * a dead letter. Call groups_settle() afterwards. */
+void groups_adopt_sent(struct groups *gs, struct group_entry *e,
+                       struct group_member *m, uint64_t session, uint8_t qos);
+
 #endif

@@ -68,9 +68,9 @@ uint32_t group_member_window(const struct group_member *m)
     return prefetch != 0 ? lower(m->pace.window, prefetch) : m->pace.window;
 }
 
-/* The worker does not count assignments from below level 3, and so would not
- * raise the allowance for a consumer that keeps them. They come first in the
- * member's list. */
+/* The worker does not count assignments from below level 3 or from
+ * groups_adopt_sent(), and so would not raise the allowance for a consumer that
+ * keeps them. They come first in the member's list. */
 static bool holds_unnumbered(const struct group_member *m)
 {
     if (list_empty(&m->entries)) {

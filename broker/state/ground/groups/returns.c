@@ -263,6 +263,30 @@ void groups_member_take_back(struct groups *gs, struct group_member *m,
     }
 }
 
+void groups_adopt_sent(struct groups *gs, struct group_entry *e,
+                       struct group_member *m, uint64_t session, uint8_t qos)
+{
+    groups_entry_unwait(gs, e);
+    e->deliveries = 1;
+    e->group->counts.delivered++;
+    if (m != NULL) {
+        e->state = GROUP_ENTRY_ASSIGNED;
+        e->handed = qos & 3U;
+        e->assigned_ms = gs->now_ms;
+        m->delivered++;
+        groups_entry_give(e, m);
+        if (e->key != NULL) {
+            groups_key_give(e);
+            groups_key_settle(e);
+        }
+        groups_member_arm(gs, m);
+    } else if (qos == 2 && !e->group->policy.redeliver_qos2) {
+        groups_entry_bury(gs, e, LETTER_UNCONFIRMED, session);
+    } else {
+        entry_return(gs, e, session, GROUP_CAUSE_EXCUSED, NULL);
+    }
+}
+
 /* ---- what a member says */
 
 /* Takes the entry from the member of this session; NULL if that has it not. */
