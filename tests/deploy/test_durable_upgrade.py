@@ -40,7 +40,7 @@ class DurableUpgradeTest(unittest.TestCase):
                          [*last.api(PATH)[1]["policy"].items(), ("durable", False)])
 
         releases.upgrade(last)
-        wait_until(lambda: first.api(PATH)[1].get("unfinished") == 49, PATIENCE_S,
+        wait_until(lambda: first.api(PATH)[1].get("unfinished") == 50, PATIENCE_S,
                    "the file's line has stored the backlog")
         consumer.close()
         consumer = mqtt.Client(last.mqtt, timeout=PATIENCE_S)
