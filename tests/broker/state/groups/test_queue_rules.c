@@ -58,8 +58,8 @@ static uint8_t order_after_a_look(void)
 
 Test(queue_levels, a_queue_that_has_overflowed_refuses_only_after_it_was_empty)
 {
-    ONLY_BELOW(SMALL_QUEUE_LEVEL);
     open_at(SMALL_QUEUE_LEVEL - 1);
+    ONLY_BELOW(SMALL_QUEUE_LEVEL);
     set_policy("declared=true"); /* a bystander */
     set("backlog_bytes_max", "10000");
     visit(OLD);
@@ -108,8 +108,8 @@ static void expect_a_small_queue_to_grow(void)
 
 Test(queue_levels, a_small_queue_grows_until_dead_letters_would_go)
 {
-    ONLY_BELOW(SMALL_QUEUE_LEVEL);
     open_at(SMALL_QUEUE_LEVEL - 1);
+    ONLY_BELOW(SMALL_QUEUE_LEVEL);
     set("queue_disk_max", "1000000");
     set("tenant_share", "80");
     expect_a_small_queue_to_grow();
@@ -117,8 +117,8 @@ Test(queue_levels, a_small_queue_grows_until_dead_letters_would_go)
 
 Test(queue_levels, a_small_queue_grows_within_the_limit_of_its_tenant)
 {
-    ONLY_BELOW(SMALL_QUEUE_LEVEL);
     open_at(SMALL_QUEUE_LEVEL - 1);
+    ONLY_BELOW(SMALL_QUEUE_LEVEL);
     declare_tenant(NULL, DISK_BYTES);
     expect_a_small_queue_to_grow();
 }
@@ -195,8 +195,8 @@ static bool is_in_tenant(const char *queue)
 
 Test(queue_levels, a_declared_queue_joins_within_topics_and_stored_owners_stay)
 {
-    ONLY_BELOW(TENANT_TOPICS_LEVEL);
     open_at(TENANT_TOPICS_LEVEL - 1);
+    ONLY_BELOW(TENANT_TOPICS_LEVEL);
     declare_tenant(NULL, 0);
     set(OLD_POLICY, "declared=true");
     visit(OLD);
