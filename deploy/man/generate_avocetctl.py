@@ -207,7 +207,7 @@ def reference(commands: list[Row], options: list[Row]) -> str:
         return "| `{}` | {} |".format(*(cell.strip().replace("|", r"\|") for cell in (code, text)))
 
     lines = [f"<!-- {NOTICE} -->", REFERENCE_HEAD]
-    for section, members in itertools.groupby(commands, lambda c: c["section"]):
+    for section, members in itertools.groupby(commands, lambda c: str(c["section"])):
         lines.append(f"\n## {section}\n\n| Command | Purpose |\n|---|---|")
         lines += [row(" ".join(filter(None, [c["name"], c["arguments"],
                                              *(f"[--{name}]" for name in c["options"])])),

@@ -165,6 +165,11 @@ class ProcedureTest(RunbookCase):
             self.shell("until avocetctl status; do sleep 0.1; done", node)
             self.probe.wait_for_progress()
 
+    def test_a_dead_disk_is_replaced(self):
+        self.shell("systemctl kill; rm -r /var/lib/avocet/log /var/lib/avocet/state", 3)
+        self.follow("operations/recovery.md", "Replace a dead disk", 3)
+        self.probe.wait_for_progress()
+
     def test_recovery_from_the_most_complete_log(self):
         page = ROOT / "docs/operations/recovery.md"
         (inspect, _), (recover, _) = blocks(page, "bash",
