@@ -20,6 +20,7 @@ from harness import wait_until
 PATIENCE_S = 60
 JOB_S = 0.4
 BACKLOG = 80  # for each consumer
+QOS2_JOBS_MAX = 20  # that a durable group assigns to one consumer
 QUEUE, DURABLE, MEMORY, SILENCED = "$queue", "$share/durable", "$share/memory", "$share/silenced"
 
 
@@ -153,7 +154,17 @@ class GroupKindsTest(ApiCase):
         self.assertLessEqual({row["reason"] for row in rows}, {"unconfirmed"}, group.name)
         return {int(base64.b64decode(row["payload"])) for row in rows}
 
-    def finish(self, letters_share=0.25):
+    def in_flight(self, group):
+        """The sent jobs, and those that a node may send at any moment."""
+        sent = group.begun & group.unhandled()
+        rows = self.get(group.path + "/inflight?limit=1000")["data"]
+        jobs = {int(base64.b64decode(row["payload"])) for row in rows}
+        self.assertLessEqual(sent, jobs, group.name)
+        if group.qos == 2:
+            self.assertLessEqual(len(jobs - sent), QOS2_JOBS_MAX * group.size, group.name)
+        return jobs
+
+    def finish(self, in_flight=None):
         """Each job of a durable group is handled, or at QoS 2 may be a dead letter."""
         for group in self.groups:
             group.job_s = 0
@@ -163,7 +174,10 @@ class GroupKindsTest(ApiCase):
                            f"{group.name} is empty")
                 letters = self.dead_letters(group) if group.qos == 2 else set()
                 self.assertEqual(group.unhandled() - letters, set(), group.name)
-                self.assertLess(len(letters), group.acknowledged * letters_share, group.name)
+                if in_flight:
+                    self.assertEqual(letters - in_flight[group] - group.begun, set(), group.name)
+                else:
+                    self.assertLess(len(letters), group.acknowledged // 4, group.name)
             if group.qos == 2:
                 self.assertEqual(len(group.handled), len(set(group.handled)), group.name)
 
@@ -261,9 +275,10 @@ class GroupKindsTest(ApiCase):
             group.durable = True
             wait_until(lambda g=group: self.get(g.path)["unfinished"] == len(g.unhandled()),
                        PATIENCE_S, "all jobs are stored")
+        in_flight = {group: self.in_flight(group) for group in self.groups}
         self.nodes[0].kill()
         self.restart(self.nodes[0])
-        self.finish(letters_share=0.6)  # the silence has filled the windows
+        self.finish(in_flight)
 
     def test_command_too_late_for_a_failed_node(self):
         self.begin([MEMORY], backlog=2)
