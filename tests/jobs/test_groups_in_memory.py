@@ -40,6 +40,9 @@ class MemoryCase(ControlCase):
         for name in (returned, silenced, observed, quiet, self.group):
             member.subscribe(name, 0 if name == observed else 1)
             member.unsubscribe(name)
+        persistent = mqtt.Client(self.node.mqtt, self.topic, clean=False, timeout=PATIENCE_S)
+        persistent.subscribe("$share/persistent/" + self.topic, 1)
+        persistent.unsubscribe("$share/persistent/" + self.topic)
         member.subscribe(returned, 1)
         publisher.publish("quiet/" + self.topic, "", 0)
         publisher.publish("$delayed/900/quiet/" + self.topic, "later", 1)
@@ -133,6 +136,14 @@ class DefaultsTest(MemoryCase):
         member, _ = self.switch_with_sent(1, "ack_timeout_s=2")
         self.assertEqual({member.message().payload for _ in "ab"}, {b"a", b"b"})
         self.wait_for(unfinished=0)
+
+    def test_a_job_request_does_not_strand_a_sent_message(self):
+        member, sent = self.switch_with_sent(1)
+        for row in self.get(self.path + "/inflight")["data"]:
+            member.publish("$job/retry/" + row["job_id"], "failed", 1)
+        for message in sent:
+            member.ack(mqtt.PUBACK, message.id)
+        self.wait_for(inflight=0)
 
     def test_skipped_messages_do_not_stall_the_durable_group(self):
         member, _ = self.switch_with_sent(1)

@@ -8,9 +8,12 @@
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/returns.h"
 
+/* A delivery from memory can get an id later (see job_store.h), but it has no
+ * assignment number, without which the state machine ignores a report. */
 static bool is_named(const struct held_job *job, const struct job_request *r)
 {
-    return job->id == r->id && (r->attempt == 0 || r->attempt == job->attempt);
+    return job->list->member != 0 && job->id == r->id &&
+           (r->attempt == 0 || r->attempt == job->attempt);
 }
 
 /* The unacknowledged deliveries that a request names. */

@@ -51,7 +51,7 @@ void departures_note(const struct group_member *m, enum departure_kind kind)
         return;
     }
     if (group_is_in_memory_by_default(g) ||
-        (kind <= DEPARTURE_ABRUPT && ends_with_members(g))) {
+        (kind <= DEPARTURE_ABRUPT && !m->durable && ends_with_members(g))) {
         record(g, kind);
         if (kind == DEPARTURE_LAST) {
             (void)u64map_put(&g->groups->before_miss, g->row.key, g);
