@@ -12,10 +12,10 @@ WAIT, STUBBORN, ABANDONED = ["wait"], ["stubborn"], ["abandoned"]
 
 
 class Lifecycle:
-    def running(self, node, *jobs, **options):
+    def running(self, node, *jobs, filters=None, **options):
         """Returns a client whose worker runs jobs with these steps in their first attempts."""
         client = self.connect(node)
-        client.call("worker", self.topic, **options)
+        client.call("worker", filters or self.topic, **options)
         client.call("ready")
         for number, steps in enumerate(jobs):
             client.call("enqueue", self.topic, [steps], properties={"number": number})
@@ -112,7 +112,8 @@ class Lifecycle:
     @tier.deep_only
     def test_a_job_that_times_out_on_a_stalled_link_runs_once(self):
         self.group(ack_timeout_s=2, retry_min_s=0)
-        client = self.running(proxy := self.proxy(), [WAIT], concurrency=4)
+        client = self.running(proxy := self.proxy(), [WAIT], concurrency=4,
+                              filters=[self.topic, self.topic + "/other"])
         proxy.deaf = True
         wait_until(lambda: "'attempt': 1" not in str(self.group("/inflight")), "it times out")
         proxy.deaf = False
@@ -121,6 +122,19 @@ class Lifecycle:
         client.expect(results=[])
         client.call("release")
         self.wait_for_group(unfinished=0)
+        client.call("stop")
+        self.assertEqual(len(client.seen(began=self.topic)), 2)
+
+    @tier.deep_only
+    def test_a_message_in_two_of_its_groups_is_two_jobs(self):
+        client = self.running(proxy := self.proxy(), [WAIT],
+                              filters=[self.topic, self.topic + "/#"])
+        self.disconnect(client, proxy)
+        client.call("release")
+        client.expect(ended=self.topic)
+        proxy.refusing = False
+        for topic in self.topic, self.topic + "/#":
+            self.wait_for_group(topic, unfinished=0)
         client.call("stop")
         self.assertEqual(len(client.seen(began=self.topic)), 2)
 

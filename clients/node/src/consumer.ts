@@ -321,7 +321,6 @@ export class Consumer implements Worker {
   /** A job that timed out on a stalled link may have been sent again while it ran. */
   #succeed(job: Delivery): void {
     this.#claims.succeeded(job);
-    if (this.#subscriptions.length > 1) return; // a copy may belong to another group
     for (const copy of this.#waiting) {
       if (copy.identity !== job.identity) continue;
       this.#forget(copy);

@@ -295,8 +295,6 @@ class Consumer:
     def _succeed(self, job: Delivery) -> None:
         """A job that timed out on a stalled link may have been sent again while it ran."""
         self._claims.succeeded(job)
-        if len(self._options.subscriptions) > 1:  # a copy may belong to another group
-            return
         for copy in [copy for copy in self._waiting if copy.identity == job.identity]:
             self._forget(copy)
             copy.acknowledge()

@@ -312,8 +312,7 @@ final class Consumer {
   /** A job that timed out on a stalled link may have been sent again while it ran. */
   private void succeed(Delivery delivery) {
     claims.succeeded(delivery);
-    // With several groups, a copy may belong to another one.
-    if (!waiting.isEmpty() && options.subscriptions().size() == 1) {
+    if (!waiting.isEmpty()) {
       removeWaiting(copy -> copy.identity.equals(delivery.identity)).forEach(Delivery::acknowledge);
     }
   }
