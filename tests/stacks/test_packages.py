@@ -51,7 +51,7 @@ class JavaTest(ProgramCase):
         (example / "src/test/java/shop/TimeOutTest.java").write_text(testing_example("java"))
         change(example)
         jvm.maven(source / "pom.xml", "install")
-        self.assertIn("Tests run: 3, Failures: 0", jvm.maven(
+        self.assertIn("Tests run: 4, Failures: 0", jvm.maven(
             example / "pom.xml", "package", "-DargLine=" + " ".join(jvm.SHORT_LIVED)))
         return example / "target/shop.jar"
 

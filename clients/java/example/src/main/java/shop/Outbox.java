@@ -1,9 +1,10 @@
 package shop;
 
 import avocet.client.AvocetClient;
-import avocet.client.AvocetException;
 import avocet.client.Message;
 import avocet.client.Schedule;
+import avocet.client.UnavailableException;
+import avocet.client.UnknownOutcomeException;
 import java.time.OffsetDateTime;
 import java.util.List;
 import java.util.UUID;
@@ -36,7 +37,7 @@ class Outbox {
   /** Adds a job to the caller's transaction, or with a due time, the order's time-out. */
   @Transactional(propagation = Propagation.MANDATORY)
   void add(long orderId, String task, OffsetDateTime due) {
-    db.sql("INSERT INTO outbox VALUES (?, ?, ?, ?)")
+    db.sql("INSERT INTO outbox (id, order_id, task, due) VALUES (?, ?, ?, ?)")
         .params(UUID.randomUUID(), orderId, task, due).update();
   }
 
@@ -44,15 +45,22 @@ class Outbox {
   @Scheduled(fixedDelay = 200)
   @Transactional
   void relay() {
-    List<Row> rows =
-        db.sql("SELECT * FROM outbox LIMIT 500 FOR UPDATE SKIP LOCKED").query(Row.class).list();
-    try {
-      for (Row row : rows) {
+    List<Row> rows = db.sql("""
+        SELECT * FROM outbox WHERE next_try <= CURRENT_TIMESTAMP
+        ORDER BY next_try LIMIT 500 FOR UPDATE SKIP LOCKED""").query(Row.class).list();
+    for (Row row : rows) {
+      try {
         publish(row);
-        db.sql("DELETE FROM outbox WHERE id = ?").param(row.id()).update();
+      } catch (UnavailableException | UnknownOutcomeException e) {
+        LOG.warn("the outbox waits: {}", e.getMessage());
+        return;
+      } catch (RuntimeException refused) { // a full queue, for example, must not stop the others
+        LOG.warn("{} waits: {}", row, refused.getMessage());
+        db.sql("UPDATE outbox SET next_try = CURRENT_TIMESTAMP + INTERVAL '2' SECOND WHERE id = ?")
+            .param(row.id()).update();
+        continue;
       }
-    } catch (AvocetException e) {
-      LOG.warn("the outbox waits: {}", e.getMessage());
+      db.sql("DELETE FROM outbox WHERE id = ?").param(row.id()).update();
     }
   }
 

@@ -20,6 +20,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 class ShopTest {
   static TestNode node;
   @Autowired Orders orders;
+  @Autowired Outbox outbox;
   @Autowired TransactionTemplate transaction;
 
   @DynamicPropertySource
@@ -56,6 +57,14 @@ class ShopTest {
     orders.place(2);
     await().until(() -> node.fire("order-2"));
     await().until(() -> state(2).equals("closed"));
+  }
+
+  @Test
+  void refusedJobDoesNotStopOthers() {
+    transaction.executeWithoutResult(status -> outbox.add(4, "without/worker", null));
+    orders.place(4);
+    orders.pay(4, "card");
+    await().until(() -> state(4).equals("shipped"));
   }
 
   private String state(long id) {
