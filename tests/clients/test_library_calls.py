@@ -39,6 +39,8 @@ class Calls:
         self.assertRegex(client.errors(), r"time-out paid was not set.*\(settled\)")
         self.assertEqual((self.pending(), self.group()["depth"]), ([], 2))
         self.assertEqual(call("schedule", "paid", topic, 1, delay="1h", reuse=True), "accepted")
+        self.assertEqual(call("settle", "paid", topic, 1, dedup_id="card"), "duplicate")
+        self.assertIn("time-out paid is still pending", client.errors())
         call("schedule", "report", topic, 1, cron="30 6 29 2 *", timezone="Europe/Berlin")
         self.assertEqual(len(self.pending()), 2)
         self.assertIn("Europe/Berlin", str(self.pending()))

@@ -166,7 +166,8 @@ export class Client {
     const state = scheduleStateOf(answer);
     if (state !== 'pending' && state !== 'unknown') {
       this.#settings.report(new AvocetError(`the time-out ${name} was not set, because it has ` +
-        `already ended (${state}); use a new name or reuse, or check with trySchedule()`));
+        `already ended (${state}); use a new name or reuse, and no earlier dedupId, ` +
+        'or check with trySchedule()'));
     }
     return outcomeOf(answer);
   }
@@ -207,6 +208,10 @@ export class Client {
     properties['delayed-cancel'] = checkName(name);
     const payload = toPayload(data, this.#settings.codec);
     const answer = await this.#call(checkTopic(topic), payload, properties);
+    if (answer.properties['timeout-pending']) {
+      this.#settings.report(new AvocetError(`the time-out ${name} is still pending, because ` +
+        'settle() has repeated an earlier payment; give each payment its own dedupId'));
+    }
     return stateOf(answer) ?? outcomeOf(answer);
   }
 

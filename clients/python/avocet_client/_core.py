@@ -66,8 +66,16 @@ def _schedule_state(answer: Answer) -> ScheduleState:
 def _schedule_outcome(name: str, answer: Answer) -> Outcome:
     if (state := _schedule_state(answer)) not in ("pending", "unknown"):
         log.warning("the time-out %s was not set, because it has already ended (%s); "
-                    "use a new name or reuse, or check with try_schedule()", name, state)
+                    "use a new name or reuse, and no earlier dedup_id, "
+                    "or check with try_schedule()", name, state)
     return _outcome(answer)
+
+
+def _settle_outcome(name: str, answer: Answer) -> Outcome | TimeoutState:
+    if "timeout-pending" in answer.properties:
+        log.warning("the time-out %s is still pending, because settle() has repeated an earlier "
+                    "payment; give each payment its own dedup_id", name)
+    return _state(answer) or _outcome(answer)
 
 
 def _due_time(delay: Duration | None, at: datetime | None, cron: str | None) -> str:
@@ -214,7 +222,7 @@ class Core:
             raise TypeError("settle() needs dedup_id, the payment's idempotency key")
         message = self._message("", topic, data, properties, dedup_id)
         message.properties["delayed-cancel"] = check_name(name)
-        return Call(message, lambda answer: _state(answer) or _outcome(answer))
+        return Call(message, partial(_settle_outcome, name))
 
     def cancel(self, name: str, topic: str) -> Call[TimeoutState]:
         """Cancels a time-out, and returns how it has ended. `topic` is the time-out's."""

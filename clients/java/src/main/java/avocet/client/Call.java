@@ -24,7 +24,8 @@ record Call<T>(Packet packet, Function<Answer, T> result) {
       if (state != ScheduleState.PENDING && state != ScheduleState.UNKNOWN) {
         Log.warning("the time-out " + name + " was not set, because it has already ended ("
             + state.name().toLowerCase(Locale.ROOT)
-            + "); use a new name or withReuse(), or check with trySchedule()");
+            + "); use a new name or withReuse(), and no earlier dedupId, "
+            + "or check with trySchedule()");
       }
       return answer.outcome();
     });
@@ -40,8 +41,13 @@ record Call<T>(Packet packet, Function<Answer, T> result) {
         "settle() needs a message with a dedupId, the payment's idempotency key");
     Packet packet = message.toPacket("", codec);
     packet.properties().put("delayed-cancel", Checks.name(name));
-    return new Call<>(packet,
-        answer -> Settlement.valueOf(answer.state().orElse(answer.outcome().name())));
+    return new Call<>(packet, answer -> {
+      if (answer.properties().containsKey("timeout-pending")) {
+        Log.warning("the time-out " + name + " is still pending, because settle() has repeated "
+            + "an earlier payment; give each payment its own dedupId");
+      }
+      return Settlement.valueOf(answer.state().orElse(answer.outcome().name()));
+    });
   }
 
   /** With a deduplication id, a repeat would be answered as a duplicate, without the state. */
