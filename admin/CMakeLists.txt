@@ -39,6 +39,7 @@ install(TARGETS avocetd RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 add_executable(avocetctl avocetctl/cli/avocetctl.c)
 target_link_libraries(avocetctl PRIVATE admin_client)
 install(TARGETS avocetctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+bundle_libraft(avocetd avocetctl)
 # The way from the one to the other, under any prefix.
 file(RELATIVE_PATH installed_daemon ${CMAKE_INSTALL_FULL_BINDIR}
   ${CMAKE_INSTALL_FULL_SBINDIR}/avocetd)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs Avocet's dependencies from the packages of Debian 12 or 13.
+# Installs Avocet's dependencies from the packages of Debian 12 or 13, or Ubuntu 24.04.
 #
 #   deploy/dependencies.sh build     what the build and the quickstart need
 #   deploy/dependencies.sh package   that, and what makes the Debian package
@@ -11,9 +11,9 @@
 #
 # "list-libraries" prints the packages of the libraries but libraft, and installs nothing.
 #
-# Debian 13 has libraft 0.22.1. On Debian 12 it comes from bookworm-backports, which
-# this script enables with a copy of the system's own source entry.
+# Where apt does not offer libraft 0.22.1, libraft.sh builds it. No package source is changed.
 set -euo pipefail
+here=$(dirname "$0")
 
 libraries=(libc6-dev libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
@@ -34,7 +34,7 @@ ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml 
 command -v npm >/dev/null || test_packages+=(npm)
 ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb)
 
-codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null || true)
 
 # Debian 13 has no ClickHouse, and keeps time zone names such as US/Eastern in another package.
 if [ "$codename" = bookworm ]; then
@@ -49,120 +49,48 @@ say() { printf '%s\n' "dependencies: $*"; }
 die() { printf '%s\n' "dependencies: $*" >&2; exit 1; }
 
 # shellcheck source=deploy/apt.sh
-. "$(dirname "$0")/apt.sh"
+. "$here/apt.sh"
 
 installed() { dpkg-query -W -f='${Status}' "$1" 2>/dev/null | grep -q 'ok installed'; }
 
 is_good_version() { dpkg --compare-versions "$1" ge 0.22.1 && dpkg --compare-versions "$1" lt 0.23; }
-raft_is_good() { is_good_version "$(dpkg-query -W -f='${Version}' libraft-dev 2>/dev/null)"; }
-
-# Prints a deb822 entry for the suite $1-backports, made from the entry that
-# this system uses for $1 itself.
-backports_entry() {
-    local codename=$1 file
-    for file in /etc/apt/sources.list.d/*.sources; do
-        [ -r "$file" ] || continue
-        awk -v suite="$codename" '
-            BEGIN { RS = ""; FS = "\n" }
-            {
-                hit = 0
-                for (i = 1; i <= NF; i++)
-                    if ($i ~ /^Suites:/) {
-                        n = split($i, words, /[ \t]+/)
-                        for (w = 2; w <= n; w++) if (words[w] == suite) hit = 1
-                    }
-                if (hit && !done) {
-                    for (i = 1; i <= NF; i++) {
-                        if ($i ~ /^#/) continue
-                        if ($i ~ /^Suites:/) print "Suites: " suite "-backports"
-                        else print $i
-                    }
-                    done = 1
-                }
-            }' "$file"
-    done | awk '/^Types:/ { if (seen++) exit } { print }'
-    [ -r /etc/apt/sources.list ] || return 0
-    awk -v suite="$codename" '
-        $1 == "deb" && !done {
-            at = 2; options = ""
-            if ($2 ~ /^\[/) {
-                while (at < NF && $at !~ /\]$/) { options = options $at " "; at++ }
-                options = options $at " "; at++
-            }
-            if ($(at + 1) == suite) {
-                print "# one-line"
-                print "deb " options $at " " suite "-backports main"
-                done = 1
-            }
-        }' /etc/apt/sources.list
-}
-
-enable_backports() {
-    local entry
-    if apt-cache policy | grep -q "n=$codename-backports"; then
-        return
-    fi
-    entry=$(backports_entry "$codename")
-    [ -n "$entry" ] || die "no apt source for '$codename' found; add $codename-backports, which has libraft 0.22.1, to apt's sources"
-    say "enabling $codename-backports (for libraft 0.22.1)"
-    if printf '%s\n' "$entry" | grep -q '^Types:'; then
-        printf '%s\n' "$entry" | sed '/^# one-line/,$d' |
-            as_root tee /etc/apt/sources.list.d/avocet-backports.sources >/dev/null
-    else
-        printf '%s\n' "$entry" | grep '^deb ' |
-            as_root tee /etc/apt/sources.list.d/avocet-backports.list >/dev/null
-    fi
-    apt_update
-}
-
-refuse() {
-    die "$1. Run 'deploy/archive.sh' instead. It builds a portable archive for this system, which has all libraries and the quickstart; see docs/guides/archive.md. The tests need Debian 12 or 13."
-}
-
 offered_raft() { LC_ALL=C apt-cache policy libraft-dev | awk '/Candidate: [0-9]/ { print $2 }'; }
 
-# Stops before anything is installed. Other distributions pass if they offer the right libraft.
-check_system() {
-    local offered
-    [ "$(getconf LONG_BIT)" = 64 ] ||
-        die "Avocet needs a 64-bit system, such as x86-64 or arm64; this one has 32 bits"
-    command -v apt-get >/dev/null || refuse "this system does not use Debian's packages"
-    if [[ $codename == @(bookworm|trixie) ]] || raft_is_good; then
-        return
-    fi
-    offered=$(offered_raft)
-    is_good_version "$offered" ||
-        refuse "libraft 0.22.1 is required, but this system offers ${offered:-none}"
+has_raft() {
+    is_good_version "$(PKG_CONFIG_PATH=$("$here/libraft.sh" prefix)/lib/pkgconfig \
+        pkg-config --modversion raft 2>/dev/null)"
 }
 
+# Stops before anything is installed.
+check_system() {
+    [ "$(getconf LONG_BIT)" = 64 ] ||
+        die "Avocet needs a 64-bit system, such as x86-64 or arm64; this one has 32 bits"
+    "$here/supported.sh" ||
+        die "this script needs Debian 12 or 13, or Ubuntu 24.04. On other systems, deploy/quickstart.sh and tests/run.sh use Docker or Podman, and deploy/archive.sh builds a portable archive for Linux; see docs/guides/archive.md"
+}
+
+# An installed libraft of another version stays, because other programs may need it.
 install_raft() {
-    local from=()
-    raft_is_good && return
-    if [ "$codename" = bookworm ] && ! is_good_version "$(offered_raft)"; then
-        enable_backports
-        from=(-t "$codename-backports")
+    if ! installed libraft-dev && is_good_version "$(offered_raft)"; then
+        say "installing: libraft-dev"
+        apt_update
+        apt_install libraft-dev
     fi
-    apt_install "${from[@]}" libraft-dev
-    raft_is_good || refuse "libraft 0.22.1 could not be installed: see 'apt-cache policy libraft-dev'"
+    has_raft || "$here/libraft.sh" install
 }
 
 install_missing() {
-    local missing=() wanted=() p
+    local missing=() p
     check_system
     for p in "$@"; do
         installed "$p" || missing+=("$p")
     done
-    if [ ${#missing[@]} -eq 0 ] && raft_is_good; then
-        return
-    fi
-    wanted=("${missing[@]}")
-    raft_is_good || wanted+=(libraft-dev)
-    say "installing: ${wanted[*]}"
-    apt_update
     if [ ${#missing[@]} -gt 0 ]; then
+        say "installing: ${missing[*]}"
+        apt_update
         apt_install "${missing[@]}"
     fi
-    install_raft
+    has_raft || install_raft
 }
 
 # Debian starts services when it installs them. These are here to compare with, and
@@ -189,7 +117,7 @@ ci)
     install_stopped "${ci_services[@]}"
     ;;
 list-libraries) printf '%s\n' "${libraries[@]}" ;;
-archive) install_missing qemu-user-static patchelf ;;
+archive) install_missing "${build_packages[@]}" qemu-user-static patchelf ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}" apache2-utils
     install_stopped "${ci_services[@]}" redis-server

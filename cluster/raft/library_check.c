@@ -1,4 +1,4 @@
-/* cmake/library_checks.cmake compiles this file alone, so it may use only
+/* cmake/libraft.cmake compiles this file alone, so it may use only
  * libraft. */
 #include "cluster/raft/library_check.h"
 

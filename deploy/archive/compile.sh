@@ -15,6 +15,6 @@ triplet=$(dpkg-architecture -a"$1" -qDEB_HOST_GNU_TYPE 2>/dev/null)
 # Unlike DT_RUNPATH, a program's DT_RPATH also applies to its plugins and to the libraries of its
 # libraries, so Debian's binaries need no change. It also precedes LD_LIBRARY_PATH.
 cmake -S /src -B /build -G Ninja --toolchain /toolchain.cmake -DCMAKE_BUILD_TYPE=Release \
-    -DTESTS=OFF -DCMAKE_INSTALL_PREFIX=/usr -DCMAKE_INSTALL_SBINDIR=bin \
+    -DTESTS=OFF -DCMAKE_INSTALL_PREFIX=/usr -DCMAKE_INSTALL_SBINDIR=bin -DCMAKE_SKIP_RPATH=ON \
     -DCMAKE_EXE_LINKER_FLAGS="-Wl,--disable-new-dtags,-rpath,'\$ORIGIN/../lib'"
 cmake --build /build -j "$(nproc)"

@@ -13,5 +13,6 @@ endforeach()
 # Only the PostgreSQL plugin and the PostgreSQL and Kafka sinks need these
 # libraries, so the package just suggests them. An entry without a package tells
 # dpkg-shlibdeps to add no dependency. CPack removes the folder afterwards.
+# libraft is part of the package.
 file(WRITE "${CPACK_TEMPORARY_INSTALL_DIRECTORY}/debian/shlibs.local"
-  "libpq 5\nlibrdkafka 1\n")
+  "libpq 5\nlibrdkafka 1\nlibraft 0\n")

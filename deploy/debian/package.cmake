@@ -7,9 +7,7 @@ set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "clustered MQTT broker")
 set(CPACK_PACKAGE_DESCRIPTION
 "MQTT 3.1, 3.1.1 and 5.0, over TCP, TLS and WebSocket. Three nodes replicate
 sessions, queues, retained and delayed messages, so that acknowledged messages
-survive the loss of a node. A single node runs as a cluster of one.
-.
-On Debian 12, enable bookworm-backports first: it provides libraft0 0.22.1.")
+survive the loss of a node. A single node runs as a cluster of one.")
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
 
@@ -17,11 +15,7 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_COMPRESSION_TYPE xz)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-# libraft 0.22.0 has another ABI, and 0.23 changes who owns memory. The alternatives
-# are not packages: apt prints them as advice when the library is missing.
 string(JOIN ", " CPACK_DEBIAN_PACKAGE_DEPENDS
-  "libraft0 (>= 0.22.1) | outside-debian-use-the-avocet-portable-archive"
-  "libraft0 (<< 0.23) | libraft0-is-in-bookworm-backports"
   "systemd | systemd-standalone-sysusers"
   "systemd | systemd-standalone-tmpfiles"
   tzdata

@@ -5,7 +5,7 @@
 
 FROM debian:13 AS build
 WORKDIR /src
-COPY deploy/apt.sh deploy/dependencies.sh deploy/
+COPY deploy/apt.sh deploy/dependencies.sh deploy/libraft.sh deploy/supported.sh deploy/
 RUN apt-get update && deploy/dependencies.sh package
 COPY . .
 RUN cmake --preset release && cmake --build --preset release -j "$(nproc)" && cpack --preset release

@@ -79,16 +79,8 @@ apt() { chroot "$root" env DEBIAN_FRONTEND=noninteractive LC_ALL=C apt-get -y "$
 # From the mirror, before the network is gone: the libraries alone, so that the
 # package itself is installed where systemd runs.
 fetch() {
-    local said
     mount -t proc proc "$root/proc"
     apt update >/dev/null
-    if [ "$suite" = bookworm ]; then
-        say "without the backports apt says what is missing"
-        said=$(apt install --no-install-recommends /root/avocet.deb 2>&1) && die "it was installed"
-        grep -q libraft0-is-in-bookworm-backports <<<"$said" || die "$said"
-        sed 's/ bookworm / bookworm-backports /' "$root/etc/apt/sources.list" >"$root/etc/apt/sources.list.d/backports.list"
-        apt update >/dev/null
-    fi
     apt install --no-install-recommends --download-only /root/avocet.deb >/dev/null
     umount "$root/proc"
     rm "$root/usr/sbin/policy-rc.d"

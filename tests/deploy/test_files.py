@@ -136,12 +136,12 @@ class PackageTest(Files):
         self.assertEqual(self.text("DEBIAN/conffiles"),
                          "/etc/avocet/avocet.conf\n")
 
-    def test_it_depends_on_the_raft_that_is_safe(self):
+    def test_it_carries_its_own_libraft(self):
         depends = re.search("^Depends: (.*)$", self.text("DEBIAN/control"),
                             re.M).group(1)
-        self.assertIn("libraft0 (<< 0.23) | libraft0-is-in-bookworm-backports",
-                      depends)
-        self.assertRegex(depends, r"libraft0 \(>= 0\.22\.1\)")
+        self.assertNotIn("libraft", depends)
+        self.assertIn(f"{self.root}/usr/sbin/../lib/avocet/libraft.so.0",
+                      self.succeeds("ldd", self.root / "usr/sbin/avocetd"))
         self.assertIn("libc6", depends)
 
     def test_it_only_suggests_the_libraries_of_sinks(self):

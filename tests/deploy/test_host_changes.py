@@ -16,6 +16,7 @@ ARCHIVE_FROM_PACKAGE = """mkdir -p /tmp/new/{bin,libexec/avocet}; cd /tmp/new
 cat >libexec/avocet/install.sh
 cp /var/lib/dpkg/info/avocet.preinst libexec/avocet/preinst
 cp /usr/sbin/avocetd /usr/bin/avocetctl bin
+(cd /usr; cp -r --parents lib/avocet ~-)
 (cd /usr; cp --parents lib/{systemd/system,sysusers.d,tmpfiles.d}/avocet* share/man/*/avocet* ~-)
 dpkg-query --show --showformat='Avocet ${Version}' avocet >VERSIONS
 find . -type f ! -name SHA256SUMS -exec sha256sum {} + >SHA256SUMS

@@ -42,18 +42,35 @@ class PlatformTest(unittest.TestCase):
 
     def refusal_of_dependencies(self, scripts):
         """Runs dependencies.sh with these commands, and with none that installs anything."""
-        for name, script in {"getconf": "echo 64", "sed": "echo noble", **scripts}.items():
+        for name, script in {"getconf": "echo 64", "sed": "echo jammy", **scripts}.items():
             (self.dir / name).write_text("#!/bin/sh\n" + script)
             (self.dir / name).chmod(0o755)
         for name in ("bash", "awk", "dirname", "dpkg"):
             (self.dir / name).symlink_to(shutil.which(name))
         return self.refusal(ROOT / "deploy/dependencies.sh", "build", PATH=str(self.dir))
 
-    def test_the_scripts_refuse_the_libraft_of_ubuntu(self):
+    def test_the_scripts_refuse_an_older_ubuntu(self):
+        (self.dir / "grep").symlink_to(shutil.which("grep"))
         self.assertRegex(self.refusal_of_dependencies({
-            "apt-get": "exit 9", "dpkg-query": "echo 0.22.0-1",
-            "apt-cache": "echo '  Candidate: 0.22.0-1'"}),
-            "libraft 0.22.1 is required.* offers 0.22.0-1.*deploy/archive.sh")
+            "apt-get": "exit 9", "apt-cache": "echo '  Candidate: 0.11.3-1'"}),
+            "Ubuntu 24.04.*Docker or Podman.*deploy/archive.sh")
+
+    @unittest.skipUnless(os.geteuid() == 0, "apt downloads as root")
+    def test_a_wrong_source_of_libraft_is_refused_by_name(self):
+        name = "raft_0.22.1.orig.tar.gz"
+        for folder in ("deploy", "build/downloads", "debian/pool/main/r/raft"):
+            (self.dir / folder).mkdir(parents=True)
+        for script in ("apt.sh", "libraft.sh"):
+            shutil.copy(ROOT / "deploy" / script, self.dir / "deploy")
+        (self.dir / "apt-get").symlink_to(shutil.which("true"))  # no mirror of the system
+        copy = self.dir / "build/downloads" / name
+        for wrong, advice in ((self.dir / "debian/pool/main/r/raft" / name, f"save it as {copy}"),
+                              (copy, f"{copy} does not have the SHA-256")):
+            wrong.write_text("another file")
+            self.assertIn(advice, self.refusal(
+                self.dir / "deploy/libraft.sh", "source", self.dir,
+                AVOCET_DEBIAN_MIRROR=f"copy:{self.dir}", PATH=f"{self.dir}:{os.environ['PATH']}"))
+            self.assertFalse((self.dir / name).exists())
 
     def test_the_scripts_name_the_archive_without_apt(self):
         self.assertIn("deploy/archive.sh", self.refusal_of_dependencies({}))
@@ -85,10 +102,11 @@ class PlatformTest(unittest.TestCase):
 
     def test_the_daemon_refuses_another_libraft(self):
         wrapper = str(self.dir / "wrapper.so")
+        prefix = subprocess.check_output([ROOT / "deploy/libraft.sh", "prefix"], text=True).strip()
         for description, source in WRAPPERS.items():
             subprocess.run(["cc", "-shared", "-fPIC", "-D_GNU_SOURCE", "-include", "dlfcn.h",
-                            "-include", "raft.h", "-o", wrapper, "-xc", "-"], input=source,
-                           text=True, check=True, timeout=120)
+                            f"-I{prefix}/include", "-include", "raft.h", "-o", wrapper, "-xc", "-"],
+                           input=source, text=True, check=True, timeout=120)
             self.assertRegex(
                 self.refusal(BUILD / "admin/avocetd", "--test-config", status=3,
                              LD_PRELOAD=wrapper, ASAN_OPTIONS="detect_leaks=0"),

@@ -65,7 +65,9 @@ class SinksUpgradeTest(unittest.TestCase):
     def test_a_library_of_interface_2(self):
         prefix = pathlib.Path(self.node.dir, "prefix")
         (prefix / "bin").mkdir(parents=True)
-        (prefix / "lib").symlink_to(pathlib.Path(OLD).resolve().parents[1] / "lib")
+        for daemon in (harness.AVOCETD, OLD):  # this build's libraft, and the old sinks
+            shutil.copytree(pathlib.Path(daemon).resolve().parents[1] / "lib", prefix / "lib",
+                            dirs_exist_ok=True)
         self.expect_the_same_ids(shutil.copy(harness.AVOCETD, prefix / "bin"))
 
 
