@@ -12,7 +12,8 @@
 #   deploy/quickstart.sh stop       stop the nodes that this script started
 #   deploy/quickstart.sh cafile     print the path of the CA certificate
 #
-# In the portable archive, it installs and builds nothing.
+# In the portable archive, it installs and builds nothing. On a system other than
+# Debian 12 or 13 or Ubuntu 24.04, it runs in a container (container.sh).
 #
 # Ports of nodes 1 to 3: MQTT 1883-1885, TLS 8883-8885, WebSocket 8083-8085 (path
 # /mqtt), HTTP 18083-18085, cluster 17881-17883.
@@ -25,15 +26,29 @@
 #   AVOCET_QUICKSTART_BIN      directory with avocetd and avocetctl; skips the build
 set -euo pipefail
 
+say() { printf '%s\n' "$*"; }
+die() { printf 'quickstart: %s\n' "$*" >&2; exit 1; }
+
+offset=${AVOCET_QUICKSTART_OFFSET:-0}
+[[ $offset =~ ^(0|[1-9][0-9]{0,4})$ ]] && [ "$offset" -le 47000 ] ||
+    die "AVOCET_QUICKSTART_OFFSET must be a number from 0 to 47000, not '$offset'"
+
 root=$(cd "$(dirname "$0")/.." && pwd)
 if [ -e "$root/VERSIONS" ]; then # the portable archive, which also has the MQTT clients
     : "${AVOCET_QUICKSTART_BIN:=$root/bin}"
     PATH=$root/bin:$PATH
 fi
+# Up to here, the script must run in the bash 3.2 of macOS.
+if [ -z "${AVOCET_QUICKSTART_BIN:-}" ] && ! "$root/deploy/supported.sh"; then
+    exec "$root/deploy/container.sh" quickstart ${1+"$@"}
+fi
+
+address=127.0.0.1
+# container.sh publishes the ports on its host's loopback address.
+[ -z "${AVOCET_QUICKSTART_IN_CONTAINER:-}" ] || address=0.0.0.0
 home=${AVOCET_QUICKSTART_DIR:-$root/build/quickstart}
 bin=$(realpath -m "${AVOCET_QUICKSTART_BIN:-$root/build/release/admin}")
 daemon=$bin/avocetd
-offset=${AVOCET_QUICKSTART_OFFSET:-0}
 nodes=(1 2 3)
 mqtt_port() { echo $((1882 + offset + $1)); }
 tls_port() { echo $((8882 + offset + $1)); }
@@ -41,12 +56,6 @@ ws_port() { echo $((8082 + offset + $1)); }
 http_port() { echo $((18082 + offset + $1)); }
 ports() { echo "$(mqtt_port "$1") $(tls_port "$1") $(ws_port "$1") $(http_port "$1") $(peer_port "$1")"; }
 peer_port() { echo $((17880 + offset + $1)); }
-
-say() { printf '%s\n' "$*"; }
-die() { printf 'quickstart: %s\n' "$*" >&2; exit 1; }
-
-[[ $offset =~ ^(0|[1-9][0-9]{0,4})$ ]] && [ "$offset" -le 47000 ] ||
-    die "AVOCET_QUICKSTART_OFFSET must be a number from 0 to 47000, not '$offset'"
 
 # ---- what runs: only processes that this script started, of this binary
 pid_of() {
@@ -118,11 +127,11 @@ prepare() {
         {
             echo "# Node $n of the quickstart: loopback only, so anonymous clients are allowed."
             echo "allow_anonymous true"
-            echo "listener $(mqtt_port "$n") 127.0.0.1"
-            echo "listener $(tls_port "$n") 127.0.0.1"
+            echo "listener $(mqtt_port "$n") $address"
+            echo "listener $(tls_port "$n") $address"
             echo "certfile $home/tls/node$n.crt"
             echo "keyfile $home/tls/node$n.key"
-            echo "listener $(ws_port "$n") 127.0.0.1"
+            echo "listener $(ws_port "$n") $address"
             echo "protocol websockets"
             echo "websockets_path /mqtt"
             echo "websockets_origin local" # no page from elsewhere
@@ -139,7 +148,7 @@ prepare() {
             for m in "${nodes[@]}"; do
                 echo "cluster_node $m 127.0.0.1:$(peer_port "$m")"
             done
-            echo "admin_listener 127.0.0.1:$(http_port "$n")"
+            echo "admin_listener $address:$(http_port "$n")"
             echo "admin_password_file $home/admin-password"
         } >"$home/node$n/avocet.conf"
     done

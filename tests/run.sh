@@ -20,6 +20,8 @@
 # The last line, "N passed, M failed, K skipped", counts test cases.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+# Up to here, the script must run in the bash 3.2 of macOS.
+deploy/supported.sh || exec deploy/container.sh tests ${1+"$@"}
 
 tier=first
 if [[ ${1:-} == @(first|second|deep) ]]; then

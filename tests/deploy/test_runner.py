@@ -23,7 +23,8 @@ INTERRUPT = "kill -KILL 0"  # the process group, which last_line() has created
 class RunnerTest(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name in ("deploy/dependencies.sh", "tests/clients/build.sh", "tests/process.sh"):
+        for name in ("deploy/dependencies.sh", "deploy/supported.sh", "tests/clients/build.sh",
+                     "tests/process.sh"):
             self.script(name, "true")
         for name in ("tests/run.sh", "tests/report.py", "CMakePresets.json"):
             shutil.copy(ROOT / name, self.root / name)

@@ -1,0 +1,51 @@
+name: The README's commands
+
+on:
+  schedule:
+    - cron: "43 3 * * 3"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  linux:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: Debian 13, runner: ubuntu-24.04, image: "debian:13"}
+          - {name: Ubuntu 24.04, runner: ubuntu-24.04}
+          - {name: Docker, runner: ubuntu-22.04}
+          - {name: Podman, runner: ubuntu-22.04}
+    name: ${{ matrix.name }}
+    runs-on: ${{ matrix.runner }}
+    container:
+      image: ${{ matrix.image }}
+      options: --init
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - if: matrix.name == 'Podman'
+        run: sudo systemctl stop docker.socket docker
+      - shell: bash
+        run: |
+          deploy/quickstart.sh
+          curl -sS --fail -u "admin:$(cat build/quickstart/admin-password)" http://127.0.0.1:18083/api/v5/shared_groups
+          eval "$(deploy/quickstart.sh env)"
+          avocetctl cluster status
+          deploy/quickstart.sh stop
+      - run: tests/run.sh
+
+  # These runners have no container engine, so both commands must ask for one.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: /bin/bash deploy/quickstart.sh 2>&1 | grep 'Install Docker or Podman'
+      - run: /bin/bash tests/run.sh 2>&1 | grep 'Install Docker or Podman'
