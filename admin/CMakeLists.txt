@@ -45,3 +45,12 @@ file(RELATIVE_PATH installed_daemon ${CMAKE_INSTALL_FULL_BINDIR}
   ${CMAKE_INSTALL_FULL_SBINDIR}/avocetd)
 set_source_files_properties(avocetctl/offline.c PROPERTIES
   COMPILE_DEFINITIONS INSTALLED_DAEMON="${installed_daemon}")
+
+# deploy/release.sh writes the file COMMIT, for --version.
+set(version_suffix "")
+if(EXISTS ${PROJECT_SOURCE_DIR}/COMMIT)
+  file(STRINGS ${PROJECT_SOURCE_DIR}/COMMIT commit LIMIT_COUNT 1)
+  set(version_suffix " (commit ${commit})")
+endif()
+set_source_files_properties(avocetd/avocetd.c avocetctl/cli/avocetctl.c PROPERTIES
+  COMPILE_DEFINITIONS "VERSION_SUFFIX=\"${version_suffix}\"")

@@ -3,6 +3,7 @@
 #
 #   deploy/dependencies.sh build     what the build and the quickstart need
 #   deploy/dependencies.sh package   that, and what makes the Debian package
+#   deploy/dependencies.sh release   "build", and what packs the three client libraries
 #   deploy/dependencies.sh test      "build", and what tests/run.sh needs
 #   deploy/dependencies.sh ci        that, and what the other test tiers need (linters, a
 #                                    browser, databases, other clients, Mosquitto)
@@ -22,6 +23,7 @@ libraries=(libc6-dev libevent-dev liblmdb-dev
 build_packages=(cmake make gcc pkg-config "${libraries[@]}"
     openssl mosquitto-clients curl ca-certificates tzdata python3)
 package_packages=(dpkg-dev file)
+release_packages=(python3-pip nodejs default-jdk-headless maven)
 test_packages=(ninja-build lld libcriterion-dev libjwt-dev procps python3-jsonschema
     python3-paho-mqtt python3-requests nodejs)
 ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml shellcheck systemd
@@ -31,7 +33,7 @@ ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml 
     libclang-rt-dev llvm clang-format clang-tidy kcat restic flake8 mypy eslint maven python3-dev
     lintian)
 # Other builds of Node.js include npm, and conflict with Debian's.
-command -v npm >/dev/null || test_packages+=(npm)
+command -v npm >/dev/null || { test_packages+=(npm) && release_packages+=(npm); }
 ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb)
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null || true)
@@ -111,6 +113,7 @@ install_stopped() {
 case "$mode" in
 build) install_missing "${build_packages[@]}" ;;
 package) install_missing "${build_packages[@]}" "${package_packages[@]}" ;;
+release) install_missing "${build_packages[@]}" "${release_packages[@]}" ;;
 test) install_missing "${build_packages[@]}" "${test_packages[@]}" ;;
 ci)
     install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}"
@@ -122,5 +125,5 @@ all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}" apache2-utils
     install_stopped "${ci_services[@]}" redis-server
     ;;
-*) die "usage: $0 build|package|test|ci|archive|all" ;;
+*) die "usage: $0 build|package|release|test|ci|archive|all" ;;
 esac

@@ -175,7 +175,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
             out->offline.yes = true;
             break;
         case 'v':
-            puts("avocetd " AVOCET_VERSION);
+            puts("avocetd " AVOCET_VERSION VERSION_SUFFIX);
             return 0;
         case 'h':
             usage(stdout);

@@ -36,7 +36,7 @@ static int run(int argc, char **argv, char *password)
         return USAGE;
     }
     if (c.version) {
-        puts("avocetctl " AVOCET_VERSION);
+        puts("avocetctl " AVOCET_VERSION VERSION_SUFFIX);
         return DONE;
     }
     if (c.count > 0 && strcmp(c.words[0], "help") == 0) {

@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""Lists the libraries that the files of a release bundle.
+
+    manifest.py sbom DIRECTORY    a software bill of materials in CycloneDX format
+    manifest.py lgpl DIRECTORY    the Debian 12 source packages whose licences mention the LGPL
+
+Dependencies that a package manager installs, and the image's Debian base, are not listed.
+"""
+import hashlib
+import json
+import pathlib
+import re
+import sys
+import tarfile
+import urllib.parse
+from typing import NamedTuple
+
+import versions
+
+
+class Library(NamedTuple):
+    name: str
+    version: str
+    source: str  # NAME=VERSION, as 'apt-get source' takes it
+    is_lgpl: bool
+
+
+def libraries_of_archive(path: pathlib.Path) -> list[Library]:
+    texts = {}
+    with tarfile.open(path) as archive:
+        for member in archive:
+            name = member.name.partition("/")[2]
+            if name.startswith(("VERSIONS", "licenses/")) and (file := archive.extractfile(member)):
+                texts[name] = file.read().decode(errors="replace")
+    rows = [row.split() for row in texts["VERSIONS"].split("SOURCE\n")[1].splitlines()]
+    lgpl = re.compile(r"LGPL|(Lesser|Library)\s+General\s+Public", re.I)
+    return [Library(name, version, source, bool(lgpl.search(texts[f"licenses/{name}.txt"])))
+            for name, version, _, source in rows]
+
+
+def libraries_of(path: pathlib.Path) -> list[Library]:
+    if path.match("*-linux-*.tar.gz"):
+        return libraries_of_archive(path)
+    if path.name.endswith((".deb", "-image.tar.gz")):
+        script = (versions.ROOT / "deploy/libraft.sh").read_text()
+        version, = re.findall(r"^version=(\S+)", script, re.M)
+        return [Library("libraft0", version, f"raft={version}", True)]
+    return []
+
+
+def component(path: pathlib.Path) -> dict[str, object]:
+    return {
+        "type": "file",
+        "name": path.name,
+        "hashes": [{"alg": "SHA-256", "content": hashlib.sha256(path.read_bytes()).hexdigest()}],
+        "components": [{"type": "library", "name": name, "version": version,
+                        "purl": f"pkg:deb/debian/{name}@{urllib.parse.quote(version)}"}
+                       for name, version, _, _ in libraries_of(path)],
+    }
+
+
+def main() -> None:
+    if len(sys.argv) != 3 or sys.argv[1] not in ("sbom", "lgpl"):
+        sys.exit(__doc__)
+    files = sorted(p for p in pathlib.Path(sys.argv[2]).glob("avocet*") if p.suffix != ".json")
+    if sys.argv[1] == "lgpl":  # libraft.sh downloads the source of libraft
+        print(*sorted({library.source for path in files for library in libraries_of(path)
+                       if library.is_lgpl and library.name != "libraft0"}))
+        return
+    product = {"type": "application", "name": "avocet", "version": versions.agreed_version([]),
+               "licenses": [{"license": {"id": "Apache-2.0"}}]}
+    print(json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
+                      "metadata": {"component": product},
+                      "components": [component(path) for path in files]}, indent=2))
+
+
+if __name__ == "__main__":
+    main()
