@@ -2,7 +2,9 @@
 # Installs the portable archive that contains this script. 'avocetctl cluster install' runs it;
 # admin/avocetctl/deploy/archive.h describes the steps.
 #
-#   install.sh stage | activate | install TIMEOUT_S [downgrade]
+#   install.sh stage | activate QUORUM | install TIMEOUT_S QUORUM [downgrade]
+#
+# QUORUM is its state if the node restarts: unaffected, lost, unknown or ignored.
 #
 # Each version has a directory of its own, because a running node loads plugins from there at any
 # time. The host gets the paths of the Debian package, which lead through the link "current".
@@ -123,17 +125,30 @@ remove_versions_but() {
     done
 }
 
+check_quorum() {
+    if [ "$1" = lost ]; then
+        die "the node was not upgraded: another voter is down, so a restart would end the quorum. 'avocetctl cluster status' shows which. Repeat this command when it is back, or add --yes to accept the outage"
+    elif [ "$1" = unknown ] && grep -rqsE '^\s*cluster_listener\s' $config /etc/avocet/conf.d; then
+        echo "warning: 'avocetctl cluster status' fails here, so the other nodes were not checked"
+    fi
+}
+
+# activate QUORUM
 activate() {
-    local running previous
+    local running previous restarts=false
     running=$(running_program)
     previous=${running%/bin/*}
     [ ! -e $config ] || "$target/bin/avocetd" --config $config --test-config >/dev/null ||
         die "Avocet $version does not accept the configuration, so the node was not restarted; correct the error above, and repeat this command"
+    if [[ $running == "$versions"/* && $running != "$target/bin/avocetd" ]]; then
+        check_quorum "$1"
+        restarts=true
+    fi
     switch_to "$target"
     if has_systemd && systemctl --quiet is-enabled avocet-backup.timer; then
         systemctl start avocet-backup.timer # 'apt remove' stops it
     fi
-    [[ $running == "$versions"/* && $running != "$target/bin/avocetd" ]] || return 0
+    $restarts || return 0
 
     echo "restarting the node with Avocet $version"
     if ! systemctl restart avocet; then
@@ -187,10 +202,10 @@ stage)
     stage
     printf %s "$target/bin/avocetd" >&3
     ;;
-activate) activate ;;
+activate) activate "${2:-unknown}" ;;
 install)
-    stage "${3:-}"
-    activate
+    stage "${4:-}"
+    activate "${3:-unknown}"
     serve $(($2 > 0 ? $2 : default_timeout_s))
     ;;
 *) die "run 'avocetctl cluster install' instead of this script" ;;

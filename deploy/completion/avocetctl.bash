@@ -41,7 +41,7 @@ _avocetctl()
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
         "cluster init "*) next="--name" ;;
-        "cluster install "*) next="--timeout --force" ;;
+        "cluster install "*) next="--timeout --yes --force" ;;
         "cluster trust "*) next="--prune" ;;
         "cluster restore "*) next="--timeout --yes --paused --frozen --force" ;;
         "cluster rejoin "*) next="--timeout --yes" ;;

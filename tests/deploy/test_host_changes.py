@@ -37,6 +37,28 @@ class HostTest(PackageCase):
         self.install_package(a)
         a.run("systemctl is-active avocet-backup.timer")
 
+    def test_an_upgrade_from_the_archive_keeps_the_quorum(self):
+        a, b = self.boot("a"), self.boot("b")
+        a.run("cd /tmp; avocetctl cluster init a.test b.test c.test")
+        c = self.boot("c")
+        for host in (a, b, c):
+            host.run("avocetctl cluster install -",
+                     a.run(f"cat /tmp/{host.name}.test.bundle").encode())
+        install = "/tmp/new/bin/avocetctl cluster install"
+        rebuild = "cd /tmp/new; echo >>other; sha256sum other >>SHA256SUMS"
+        a.run(ARCHIVE_FROM_PACKAGE, (chart.ROOT / "deploy/archive/install.sh").read_bytes())
+        a.run("chmod +x /tmp/new/libexec/avocet/*; dpkg --no-triggers --remove avocet; " + install)
+        self.assert_voters(a, "a.test", "b.test", "c.test")
+        c.run("systemctl stop avocet")
+        a.run(install)  # restarts nothing
+        a.run(rebuild)
+        state = f"{MAIN_PID}; readlink /opt/avocet/current"
+        before = a.run(state)
+        for bundle in ("", "/tmp/a.test.bundle"):
+            self.assertIn("would end the quorum", a.run(f"{install} {bundle}", status=1))
+        self.assertEqual(a.run(state), before)
+        self.assertIn("restarting the node", a.run(f"{install} --yes"))
+
     def test_the_archive_takes_over_from_a_removed_package(self):
         a = self.boot("a")
         a.run(ARCHIVE_FROM_PACKAGE, (chart.ROOT / "deploy/archive/install.sh").read_bytes())

@@ -34,7 +34,7 @@ const struct ctl_command commands_cluster[] = {
     {
         .name = "cluster install",
         .arguments = "[BUNDLE]",
-        .options = OPTION(FORCE) | OPTION(TIMEOUT),
+        .options = OPTION(FORCE) | OPTION(TIMEOUT) | OPTION(YES),
         .raw = true,
         .run = deploy_install,
         .summary = "Make this host a node, from its bundle",
@@ -54,7 +54,9 @@ const struct ctl_command commands_cluster[] = {
             "From the portable archive, it also installs the programs in "
             "/opt/avocet, the user and the units, and restarts a node that "
             "runs another version. Without BUNDLE it does only that, and waits "
-            "up to 10 minutes; --force then only allows an older version.",
+            "up to 10 minutes; --force then only allows an older version. "
+            "It refuses a restart that would end the quorum of three or more "
+            "voters, unless you add --yes.",
         .examples = "sudo avocetctl cluster install 10.0.0.1.bundle",
     },
     {

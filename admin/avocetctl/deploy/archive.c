@@ -2,6 +2,8 @@
 
 #include "admin/avocetctl/call.h"
 #include "admin/avocetctl/deploy/node.h"
+#include "admin/avocetctl/deploy/quorum.h"
+#include "admin/avocetctl/deploy/survey.h"
 #include "admin/avocetctl/deploy/system.h"
 #include "base/mem.h"
 
@@ -28,11 +30,38 @@ char *archive_path(const char *name)
     return is_archive ? mem_printf("%s/%s", root, name) : NULL;
 }
 
-static int run_step(const char *step, struct buf *output)
+/* The script's argument QUORUM. Only the script knows whether it restarts the
+ * node. */
+static const char *quorum_argument(const struct control *c)
+{
+    if (c->yes) {
+        return "ignored";
+    }
+    struct api api = c->api;
+    char *password = NULL;
+    json_t *cluster = node_use_own_api(&api, &password) == DONE
+                          ? survey_host(NULL, &api, NULL)
+                          : NULL;
+    mem_free(password);
+    if (cluster == NULL) {
+        return "unknown";
+    }
+    bool is_needed = quorum_needs_node(cluster);
+    json_decref(cluster);
+    return is_needed ? "lost" : "unaffected";
+}
+
+/* `c` is NULL for a step that restarts nothing. */
+static int run_step(const char *step, const struct control *c,
+                    struct buf *output)
 {
     char *script = archive_path(SCRIPT);
-    const char *argv[] = {script, step, NULL};
-    bool succeeded = script == NULL || system_run(argv, output);
+    if (script == NULL) {
+        return DONE;
+    }
+    const char *argv[] = {script, step, c != NULL ? quorum_argument(c) : NULL,
+                          NULL};
+    bool succeeded = system_run(argv, output);
     mem_free(script);
     return succeeded ? DONE : FAILED;
 }
@@ -50,8 +79,12 @@ int archive_install(const struct control *c, uint64_t timeout_ms)
         return rc;
     }
     char *timeout_s = mem_printf("%" PRIu64, (timeout_ms + 999) / 1000);
-    const char *argv[] = {script, "install", timeout_s,
-                          c->force ? "downgrade" : NULL, NULL};
+    const char *argv[] = {script,
+                          "install",
+                          timeout_s,
+                          quorum_argument(c),
+                          c->force ? "downgrade" : NULL,
+                          NULL};
     bool succeeded = system_run(argv, NULL);
     mem_free(timeout_s);
     mem_free(script);
@@ -60,12 +93,12 @@ int archive_install(const struct control *c, uint64_t timeout_ms)
 
 int archive_stage(void)
 {
-    return run_step("stage", &staged_daemon);
+    return run_step("stage", NULL, &staged_daemon);
 }
 
-int archive_activate(void)
+int archive_activate(const struct control *c)
 {
-    return run_step("activate", NULL);
+    return run_step("activate", c, NULL);
 }
 
 char *archive_staged_daemon(void)

@@ -25,9 +25,10 @@ int archive_install(const struct control *c, uint64_t timeout_ms);
 /* The two steps around the installation of a bundle. Outside an archive, they
  * do nothing. The first gives a new host the user, the units and the first
  * configuration, and leaves an existing node alone. The second switches to
- * this version, and restarts a node that runs another one. */
+ * this version, and restarts a node that runs another one. Without --yes, it
+ * refuses a restart that would end the quorum, as archive_install() does. */
 int archive_stage(void);
-int archive_activate(void);
+int archive_activate(const struct control *c);
 
 /* The copy of avocetd that archive_stage() has made, or NULL. The service's
  * user can read its plugins, unlike those in a home directory. The caller frees

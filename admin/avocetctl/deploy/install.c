@@ -286,7 +286,8 @@ static int start(const struct install *in)
                                                : "reload-or-restart");
 }
 
-static int install(struct install *in, uint64_t timeout_ms)
+static int install(const struct control *c, struct install *in,
+                   uint64_t timeout_ms)
 {
     if (archive_stage() != DONE) {
         return FAILED;
@@ -295,7 +296,7 @@ static int install(struct install *in, uint64_t timeout_ms)
     if (rc == DONE) {
         rc = in->layout.installed ? update_node(in) : become_node(in);
     }
-    rc = rc != DONE ? rc : archive_activate();
+    rc = rc != DONE ? rc : archive_activate(c);
     rc = rc != DONE ? rc : start(in);
     layout_close(&in->layout);
     return rc != DONE ? rc : await_node(&in->bundle, timeout_ms);
@@ -312,7 +313,7 @@ int deploy_install(const struct control *c)
     }
     rc = rc != DONE ? rc : node_read_bundle(c->words[0], &in.bundle, &owner);
     rc = rc != DONE ? rc : node_begin_command(c);
-    rc = rc != DONE ? rc : install(&in, timeout_ms);
+    rc = rc != DONE ? rc : install(c, &in, timeout_ms);
     json_decref(owner);
     return rc;
 }
