@@ -276,7 +276,8 @@ static void check_file(struct check *k, const struct config_file *f)
         say_where(k, f->at);
         fprintf(
             k->errors,
-            "warning: %s: %s is world-readable; restrict it with chmod o-r\n",
+            "warning: %s: %s is world-readable; restrict it with chmod o-r, "
+            "after giving it to the user or group that runs avocetd\n",
             f->option, f->shown);
     }
 }

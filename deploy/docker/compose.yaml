@@ -1,6 +1,6 @@
 # Three nodes behind HAProxy, reachable from localhost only:
 #
-#   mkdir -p deploy/docker/secrets
+#   mkdir -p -m 700 deploy/docker/secrets
 #   openssl rand -hex 12 >deploy/docker/secrets/admin
 #   docker compose -f deploy/docker/compose.yaml up -d --build
 name: avocet
@@ -63,9 +63,15 @@ services:
     depends_on: [avocet1, avocet2, avocet3]
     volumes:
       - ./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
-    ports:
+    ulimits:
+      nofile: 1048576
+    ports: # those of the quickstart; each leads to any healthy node
       - "127.0.0.1:1883:1883"
+      - "127.0.0.1:1884:1883"
+      - "127.0.0.1:1885:1883"
       - "127.0.0.1:18083:18083"
+      - "127.0.0.1:18084:18083"
+      - "127.0.0.1:18085:18083"
 
 volumes:
   certificates:

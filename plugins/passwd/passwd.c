@@ -38,7 +38,7 @@ static int passwd_open(const struct avocet_host *host,
                        void **state, char *error, size_t error_size)
 {
     struct lines lines;
-    char warning[256];
+    char warning[512];
     const char *file =
         lines_option(options, option_count, "password-file", error, error_size);
     if (file == NULL || lines_open(&lines, file, error, error_size) != 0) {
@@ -47,7 +47,9 @@ static int passwd_open(const struct avocet_host *host,
     lines.host = host;
     if (lines.world_readable) {
         snprintf(warning, sizeof warning,
-                 "%s is world-readable; run chmod o-r on it", file);
+                 "%s is world-readable; run chmod o-r on it, after giving it "
+                 "to the user or group that runs avocetd",
+                 file);
         host->log(host, AVOCET_LOG_WARNING, warning);
     }
     struct users *users = NULL;
