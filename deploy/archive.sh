@@ -14,6 +14,11 @@
 #   http_proxy             a proxy for that server
 set -euo pipefail
 
+if [ "$(uname -s)" != Linux ]; then
+    echo "archive: the archive is built on Linux only; deploy/quickstart.sh also runs here" >&2
+    exit 1
+fi
+
 steps=$(cd "$(dirname "$0")/archive" && pwd)
 home=$(realpath -m "${AVOCET_ARCHIVE_DIR:-$steps/../../build/archive}")
 mirror=${AVOCET_DEBIAN_MIRROR:-http://deb.debian.org}
@@ -39,6 +44,8 @@ step() {
     say "$1"
     "${@:2}" >>"$log" 2>&1 </dev/null && return
     tail -n 20 "$log" >&2
+    ! grep -q 'signed by unknown key' "$log" ||
+        die "$keyring lacks the keys of Debian 12; install a newer package of Debian's keyring"
     die "$1 failed; see $log. Repeat this command to continue."
 }
 
@@ -51,6 +58,18 @@ install_debootstrap() {
     apt_install debootstrap debian-archive-keyring
 }
 
+# Ubuntu 22.04 has Debian's keys of 2021, which cannot verify Debian 12.
+update_keyring() {
+    local installed package=debian-archive-keyring
+    installed=$(dpkg-query --show --showformat="\${Version}" $package 2>/dev/null) || return 0
+    dpkg --compare-versions "$installed" lt-nl 2023 || return 0
+    say "getting Debian 12's keys, because this system has those of $installed"
+    debian_download "pool/main/d/$package/${package}_2023.3+deb12u2_all.deb" \
+        f699e2f88dca05212f2a452b58475f2993cb6993dfbafb1d0205a3291eb8b4b8 "$home/keys.deb"
+    dpkg-deb --extract "$home/keys.deb" "$home/keys"
+    keyring=$home/keys$keyring
+}
+
 # A root gets its name only when it is complete. Mounts exist only in a private namespace, so an
 # interruption leaves none behind.
 create_root() {
@@ -58,6 +77,7 @@ create_root() {
     rm -rf --one-file-system "$partial"
     if [ ! -d "$home/debian" ]; then
         install_debootstrap
+        update_keyring
         step "installing Debian 12 in $home/debian" unshare --mount debootstrap --arch="$native" \
             --variant=minbase --keyring="$keyring" --include=ca-certificates bookworm "$partial" \
             "$mirror/debian"
