@@ -22,6 +22,7 @@ endif()
 if(NOT CMAKE_CROSSCOMPILING OR CMAKE_CROSSCOMPILING_EMULATOR)
   cmake_push_check_state(RESET)
   set(CMAKE_REQUIRED_LIBRARIES PkgConfig::RAFT)
+  set(CMAKE_REQUIRED_LINK_OPTIONS -Wl,-rpath,${RAFT_LIBDIR}) # also with CMAKE_SKIP_RPATH
   set(CMAKE_REQUIRED_INCLUDES ${PROJECT_SOURCE_DIR})
   check_c_source_runs([[
     #include "cluster/raft/library_check.c"

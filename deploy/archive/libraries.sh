@@ -33,6 +33,8 @@ generate_libevent() {
     autoreconf -fi
 }
 
+CC=$triplet-gcc "$(dirname "$0")/../libraft.sh" install # Debian 12's version is too old
+
 # Without arc4random(), both libraries use their own code to get entropy from the kernel.
 no_arc4random=(ac_cv_func_arc4random=no ac_cv_func_arc4random_buf=no)
 rebuild libevent-dev generate_libevent install "${no_arc4random[@]}" --disable-samples \

@@ -8,6 +8,7 @@ triplet=$(dpkg-architecture -a"$target" -qDEB_HOST_GNU_TYPE 2>/dev/null)
 glibc=2.34
 version=$(sed -n 's/^CMAKE_PROJECT_VERSION:STATIC=//p' /build/CMakeCache.txt)
 name=avocet-$version-linux-${target/amd64/x86_64}
+raft=$(/src/deploy/libraft.sh prefix)
 declare -A origins # of each Debian package in the archive: "binary" or "rebuilt"
 
 die() { echo "$*" >&2; exit 1; }
@@ -20,6 +21,7 @@ add_avocet() {
     cp -rL /out/usr/. /out/etc .
     mv share/doc/avocet docs
     rmdir share/doc
+    cp "$raft/lib/libraft.so.0" lib
     install -D -t libexec/avocet /src/deploy/archive/install.sh /src/deploy/debian/preinst
     # The files that the README's examples use, at the same paths.
     tar -C /src -c --exclude={__pycache__,'*.egg-info','.*',build,dist,node_modules,target} \
@@ -63,7 +65,7 @@ check_glibc() {
 }
 
 add_licenses_and_versions() {
-    local package row='%-24s %-32s %-8s %s\n'
+    local package raft_version row='%-24s %-32s %-8s %s\n'
     mkdir licenses
     cp -rL /usr/share/common-licenses licenses
     cat >VERSIONS <<END
@@ -72,12 +74,17 @@ Avocet $version for ${target/amd64/x86_64} Linux with glibc $glibc or later
 This archive includes files of the following Debian 12 packages. Their licences are in the folder
 licenses. On Debian, 'apt-get source SOURCE' downloads a package's source code. The script
 licenses/rebuild.sh shows how the packages marked "rebuilt" were compiled from it.
+libraft0 is from Debian 13's source package; see licenses/libraft.sh.
 
 END
     install --mode=644 /src/deploy/archive/libraries.sh licenses/rebuild.sh
+    install --mode=644 /src/deploy/libraft.sh licenses
+    cp "$raft/LICENSE" licenses/libraft0.txt
+    raft_version=$(sed -n 's/^Version: //p' "$raft/lib/pkgconfig/raft.pc")
     # shellcheck disable=SC2059,SC2046
     {
         printf "$row" PACKAGE VERSION FORM SOURCE
+        printf "$row" libraft0 "$raft_version" rebuilt "raft=$raft_version"
         for package in "${!origins[@]}"; do
             cp -L "/usr/share/doc/$package/copyright" "licenses/$package.txt"
             printf "$row" "$package" $(dpkg-query -W \

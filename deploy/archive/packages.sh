@@ -7,13 +7,11 @@ mirror=$2
 for type in deb deb-src; do
     echo "$type $mirror/debian bookworm main"
     echo "$type $mirror/debian bookworm-updates main"
-    echo "$type $mirror/debian bookworm-backports main"
     echo "$type $mirror/debian-security bookworm-security main"
 done >/etc/apt/sources.list
 
 packages=(autoconf automake ca-certificates cmake dpkg-dev libtool make ninja-build patchelf
-    "pkgconf:$target" "mosquitto-clients:$target"
-    "libraft-dev:$target/bookworm-backports" "libraft0:$target/bookworm-backports")
+    "pkgconf:$target" "mosquitto-clients:$target")
 for library in $(../dependencies.sh list-libraries); do
     packages+=("$library:$target")
 done
