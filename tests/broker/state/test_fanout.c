@@ -250,17 +250,15 @@ Test(fanout, the_result_follows_from_the_receivers)
 
 Test(fanout, full_queues_are_reported_also_at_the_retained_limit)
 {
-    const struct machine_result unretained = {.reason = REASON_QUOTA_EXCEEDED,
-                                              .only_unretained = true};
-    struct machine_result r = unretained;
-    machine_result_resolve(&r, false, true);
-    cr_assert_not(r.only_unretained);
-    r = unretained;
+    struct machine_result r = {.reason = REASON_QUOTA_EXCEEDED,
+                               .only_unretained = true};
     machine_result_resolve(&r, true, true);
     cr_assert(r.only_unretained);
-    r.received = true;
-    machine_result_resolve(&r, false, true);
-    cr_assert(r.only_unretained);
+    for (int received = 1; received >= 0; received--) {
+        r.received = received;
+        machine_result_resolve(&r, false, true);
+        cr_assert_eq(r.only_unretained, received);
+    }
 }
 
 /* A cluster of one keeps the subscriptions of clean sessions out of the log. */
