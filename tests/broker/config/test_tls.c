@@ -180,7 +180,8 @@ Test(config_tls, a_key_that_everybody_can_read_is_worth_a_warning)
     mem_free(key);
     expect_warning(
         OPEN CERTS, 4,
-        "keyfile: {dir}/key is world-readable; restrict it with chmod o-r");
+        "keyfile: {dir}/key is world-readable; restrict it with chmod o-r, "
+        "after giving it to the user or group that runs avocetd");
 }
 
 /* ---- that of no listener */
