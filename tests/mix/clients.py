@@ -282,6 +282,8 @@ class Consumer(Client):
         properties = {"job-attempt": job["job-attempt"]}
         if verb == "retry" and self.world.jitter.random() < 0.5:
             properties["job-delay-ms"] = self.world.jitter.choice((0, 50, 700))
+        elif verb == "retry" and self.world.jitter.random() < 0.5:
+            properties["job-started"] = "false"
         self.publish(f"$job/{verb}/{job['job-id']}", "it failed", 1, on_answer,
                      props=user_properties(properties))
 
