@@ -26,9 +26,10 @@ class ClientLog(unittest.TestCase):
             input=b"right\n", check=True, capture_output=True, timeout=30)
         with open(acl, "w") as f:
             f.write("user alice\ntopic open/#\ntopic read $SYS/#\n")
+        # Each worker thread has its own rate limit.
         cluster = Cluster(1, options=["password_file " + passwords,
                                       "acl_file " + acl,
-                                      "message_size_limit 100"])
+                                      "message_size_limit 100"], workers=1)
         cls.node = cluster.__enter__().nodes[0]
         cls.addClassCleanup(cluster.__exit__, None, None, None)
 
