@@ -5,7 +5,6 @@
 
 #include <assert.h>
 #include <stdbool.h>
-#include <string.h>
 
 #define CAP_MIN 8u
 /* An empty table with more slots than this is freed. */
@@ -33,7 +32,11 @@ static void grow(struct inflight *t)
     struct inflight old = *t;
     t->cap = old.cap == 0 ? CAP_MIN << old.shift : old.cap * 2;
     t->grew = old.cap != 0;
-    t->slots = mem_zalloc(t->cap, sizeof(*t->slots));
+    t->slots = mem_alloc(t->cap * sizeof(*t->slots));
+#pragma GCC unroll 8
+    for (size_t i = 0; i < t->cap; i++) {
+        t->slots[i].id = 0;
+    }
     t->displaced = 0;
     for (uint32_t i = 0; i < old.cap; i++) {
         if (old.slots[i].id != 0) {
@@ -52,7 +55,7 @@ struct inflight_entry *inflight_add_slow(struct inflight *t, uint16_t id)
         grow(t);
     }
     struct inflight_entry *e = free_slot(t, id);
-    e->id = id;
+    *e = (struct inflight_entry){.id = id};
     t->count++;
     t->displaced += is_displaced(t, e);
     return e;
@@ -84,7 +87,7 @@ static __attribute__((noinline)) void release(struct inflight *t)
     t->shift = (uint8_t)shift;
 }
 
-void inflight_remove(struct inflight *t, struct inflight_entry *e)
+void inflight_remove_slow(struct inflight *t, struct inflight_entry *e)
 {
     assert(t->count > 0 && e->id != 0);
     t->count--;
@@ -92,7 +95,7 @@ void inflight_remove(struct inflight *t, struct inflight_entry *e)
         t->displaced -= is_displaced(t, e) ? 1 : 0;
         e = close_hole(t, (uint32_t)(e - t->slots));
     }
-    memset(e, 0, sizeof(*e));
+    e->id = 0;
     if (t->count == 0 && t->cap > CAP_KEPT) {
         release(t);
     }

@@ -78,6 +78,10 @@ static inline struct inflight_entry *inflight_find(const struct inflight *t,
         return NULL;
     }
     uint32_t mask = t->cap - 1;
+    if (t->displaced == 0) {
+        struct inflight_entry *e = &t->slots[id & mask];
+        return e->id == id && id != 0 ? e : NULL;
+    }
     for (uint32_t i = id & mask; t->slots[i].id != 0; i = (i + 1) & mask) {
         if (t->slots[i].id == id) {
             return &t->slots[i];
@@ -95,14 +99,23 @@ static inline struct inflight_entry *inflight_add(struct inflight *t,
     if (t->count + t->count / 4 < t->cap) {
         struct inflight_entry *e = &t->slots[id & (t->cap - 1)];
         if (e->id == 0) {
-            e->id = id;
+            *e = (struct inflight_entry){.id = id};
             t->count++;
             return e;
         }
     }
     return inflight_add_slow(t, id);
 }
-void inflight_remove(struct inflight *t, struct inflight_entry *e);
+void inflight_remove_slow(struct inflight *t, struct inflight_entry *e);
+static inline void inflight_remove(struct inflight *t, struct inflight_entry *e)
+{
+    if (t->count > 1 && t->displaced == 0 && e->id != 0) {
+        e->id = 0;
+        t->count--;
+    } else {
+        inflight_remove_slow(t, e);
+    }
+}
 /* Iterates: start with *cursor = 0; NULL at the end. No change meanwhile. */
 struct inflight_entry *inflight_next(const struct inflight *t,
                                      uint32_t *cursor);

@@ -17,6 +17,9 @@
 #define SEND_ORDER_PASSES      20U
 #define SEND_ORDER_SKIPPED_MAX 1024U /* further ones stay in the window */
 
+/* Consecutive ids that are acknowledged in order need no search for a
+ * neighbour: the newest entry already links to the next id, and the oldest
+ * entry's link to an older one is never read. */
 struct send_chain {
     uint16_t oldest, newest; /* packet ids; 0: it is empty */
 };
@@ -36,52 +39,57 @@ static inline struct inflight_entry *send_chain_entry(const struct inflight *t,
     return e;
 }
 
-static inline void send_chain_append(struct send_chain *chain,
-                                     const struct inflight *t,
-                                     struct inflight_entry *e)
+static inline __attribute__((always_inline)) void
+send_chain_append(struct send_chain *chain, const struct inflight *t,
+                  struct inflight_entry *e)
 {
     e->older = chain->newest;
-    e->newer = 0;
-    if (e->older != 0) {
-        send_chain_entry(t, e->older)->newer = e->id;
-    } else {
+    e->newer = (uint16_t)(e->id + 1);
+    if (e->older == 0) {
         chain->oldest = e->id;
+    } else if (e->id != e->older + 1) {
+        send_chain_entry(t, e->older)->newer = e->id;
     }
     chain->newest = e->id;
 }
 
 /* Returns the entry before `e`, or NULL. */
-static inline struct inflight_entry *
+static inline __attribute__((always_inline)) struct inflight_entry *
 send_chain_remove(struct send_chain *chain, const struct inflight *t,
                   const struct inflight_entry *e)
 {
-    if (e->newer != 0) {
-        send_chain_entry(t, e->newer)->older = e->older;
-    } else {
-        chain->newest = e->older;
-    }
-    if (e->older == 0) {
-        chain->oldest = e->newer;
+    if (e->id == chain->oldest) {
+        if (e->id == chain->newest) {
+            *chain = (struct send_chain){0};
+        } else {
+            chain->oldest = e->newer;
+        }
         return NULL;
     }
     struct inflight_entry *older = send_chain_entry(t, e->older);
-    older->newer = e->newer;
+    if (e->id == chain->newest) {
+        chain->newest = older->id;
+        older->newer = (uint16_t)(older->id + 1);
+    } else {
+        send_chain_entry(t, e->newer)->older = older->id;
+        older->newer = e->newer;
+    }
     return older;
 }
 
 /* `e` is a new entry of `t`. */
-static inline void send_order_add(struct send_order *o,
-                                  const struct inflight *t,
-                                  struct inflight_entry *e)
+static inline __attribute__((always_inline)) void
+send_order_add(struct send_order *o, const struct inflight *t,
+               struct inflight_entry *e)
 {
     e->awaited = true;
     send_chain_append(&o->awaited, t, e);
 }
 
 /* Call before `e` leaves `t`. It need not have been added. */
-static inline void send_order_remove(struct send_order *o,
-                                     const struct inflight *t,
-                                     struct inflight_entry *e, bool acked)
+static inline __attribute__((always_inline)) void
+send_order_remove(struct send_order *o, const struct inflight *t,
+                  struct inflight_entry *e, bool acked)
 {
     if (e->awaited) {
         e->awaited = false;
@@ -101,7 +109,7 @@ static inline void send_order_remove(struct send_order *o,
 
 /* Removes and returns the oldest awaited entry if enough acknowledgements have
  * passed it, and send_order_skip() has room for it. Otherwise NULL. */
-static inline struct inflight_entry *
+static inline __attribute__((always_inline)) struct inflight_entry *
 send_order_pop_passed(struct send_order *o, const struct inflight *t)
 {
     if (o->passes < SEND_ORDER_PASSES ||

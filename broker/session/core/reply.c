@@ -220,13 +220,18 @@ INLINED void send_plain(struct session *s, uint8_t type, uint16_t id)
     }
 }
 
+void session_send_puback(struct session *s, uint16_t id)
+{
+    send_plain(s, PACKET_PUBACK, id); /* specialized for the constant */
+}
+
 void session_send_ack(struct session *s, uint8_t type, uint16_t id,
                       uint8_t reason)
 {
     if (reason != 0 && s->version == MQTT_5_0) {
         send_reason(s, type, id, reason);
     } else if (type == PACKET_PUBACK) {
-        send_plain(s, PACKET_PUBACK, id); /* specialized for the constant */
+        session_send_puback(s, id);
     } else {
         send_plain(s, type, id);
     }

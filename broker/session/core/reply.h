@@ -8,6 +8,8 @@
 /* Copies a packet into the outbox; false, and dropped, if the client cannot
  * take it. */
 bool session_send(struct session *s, struct bytes packet);
+/* The most frequent case of session_send_ack(): a PUBACK with success. */
+void session_send_puback(struct session *s, uint16_t id);
 void session_send_ack(struct session *s, uint8_t type, uint16_t id,
                       uint8_t reason);
 /* A PUBACK or PUBREC of MQTT 5.0 with encoded user properties, if the client

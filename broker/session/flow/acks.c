@@ -201,8 +201,9 @@ void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
 {
     const struct publisher *p = s->publisher;
     /* The common case compiles to a tail call without a stack frame. */
-    if (type == PACKET_PUBACK && reason < 0x80 && p->head == p->tail) {
-        send(s, type, id, reason);
+    if (type == PACKET_PUBACK && reason == REASON_SUCCESS &&
+        p->head == p->tail && s->state != SESSION_CLOSING) {
+        session_send_puback(s, id);
     } else {
         send_or_queue(s, type, id, reason);
     }

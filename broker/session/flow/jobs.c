@@ -115,8 +115,7 @@ INLINED void skip_passed_jobs(struct consumer *c)
     struct inflight_entry *e = NULL;
     while ((e = send_order_pop_passed(&c->order, sent)) != NULL) {
         struct job_list *l = e->job->list;
-        if (e->job->qos == 1 && s->window_adapts && l->prefetch == 0 &&
-            !l->single_attempt) {
+        if (e->job->qos == 1 && l->prefetch == 0 && !l->single_attempt) {
             send_order_skip(&c->order, sent, e, s->host->now_ms);
             l->skipped_count++;
             job_list_wake(l);
@@ -227,7 +226,9 @@ INLINED void enter_window(struct held_job *job, uint32_t bytes)
     e->kind = INFLIGHT_JOB;
     e->bytes = bytes;
     e->job = job;
-    send_order_add(&c->order, &r->outgoing, e);
+    if (s->window_adapts) {
+        send_order_add(&c->order, &r->outgoing, e);
+    }
     if (r->jobs_in_flight++ == 0) {
         forget_publishing(c);
     }

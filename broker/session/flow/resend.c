@@ -78,7 +78,7 @@ static void skip_resumed(struct session *s, const struct kept_message *k)
 {
     struct receiver *r = s->receiver;
     struct inflight_entry *e = send_chain_entry(&r->outgoing, k->id);
-    if (!k->resumed || !e->awaited || !s->window_adapts ||
+    if (!k->resumed || !e->awaited ||
         r->order.skipped_count == SEND_ORDER_SKIPPED_MAX) {
         return;
     }

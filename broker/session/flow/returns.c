@@ -307,7 +307,7 @@ INLINED void adapt_window(struct session *s, uint16_t acked_id)
     struct inflight_entry *e = NULL;
     while ((e = send_order_pop_passed(&r->order, &r->outgoing)) != NULL) {
         if (e->state == INFLIGHT_PUBACK && e->kind != INFLIGHT_SHARED &&
-            s->window_adapts && !s->own_bridge) {
+            !s->own_bridge) {
             send_order_skip(&r->order, &r->outgoing, e, s->host->now_ms);
         }
     }

@@ -391,9 +391,9 @@ static bool is_overloaded(const struct session_host *h,
 /* A key waits for a busy member. But a transient group has no time-out and no
  * backlog, so the key moves before that member's queue overflows. True if
  * another member has the message now. */
-static bool give_substitute(struct session_host *h, struct publication *p,
-                            const struct router_group *g,
-                            const struct router_member *home, struct way way)
+INLINED bool give_substitute(struct session_host *h, struct publication *p,
+                             const struct router_group *g,
+                             const struct router_member *home, struct way way)
 {
     if (!hashes(g) || way.reach != ANYWHERE || !is_overloaded(h, home)) {
         return false;

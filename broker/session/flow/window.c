@@ -84,10 +84,10 @@ static bool is_waiting(const struct session *s)
 
 /* ---- sending */
 
-static inline struct inflight_entry *begin(struct session *s,
-                                           const struct publication *p,
-                                           const struct delivery *d,
-                                           enum inflight_kind kind)
+INLINED struct inflight_entry *begin(struct session *s,
+                                     const struct publication *p,
+                                     const struct delivery *d,
+                                     enum inflight_kind kind)
 {
     struct receiver *r = window_state(s);
     if (kind == INFLIGHT_SHARED) {
@@ -99,12 +99,16 @@ static inline struct inflight_entry *begin(struct session *s,
     e->state = d->qos == 1 ? INFLIGHT_PUBACK : INFLIGHT_PUBREC;
     e->kind = kind & 0x1Fu;
     e->bytes = (uint32_t)p->payload.len;
-    send_order_add(&r->order, &r->outgoing, e);
+    if (s->window_adapts) { /* nothing leaves a fixed window early */
+        send_order_add(&r->order, &r->outgoing, e);
+    }
     s->unacked++;
     r->unacked_bytes += e->bytes;
     window_control_sent(&r->control, s->host->now_ms, d->id, d->qos,
                         window_used(s));
-    window_update(s);
+    if (window_used(s) == 1 || kind == INFLIGHT_SHARED) {
+        window_update(s); /* it may have returned to its floor */
+    }
     return e;
 }
 
@@ -447,8 +451,10 @@ void window_give(struct session *s, struct publication *p, struct delivery *d,
                  struct inflight_shared *shared)
 {
     assert(d->qos > 0 && (shared == NULL || shared->entry != 0));
-    if (has_room(s) && !is_waiting(s) &&
-        (shared == NULL || !host_state(s->host)->draining)) {
+    bool sends = has_room(s) && !is_waiting(s);
+    if (sends && shared == NULL) {
+        send_transient(s, p, d, NULL); /* specialized for the constant */
+    } else if (sends && !host_state(s->host)->draining) {
         send_transient(s, p, d, shared);
     } else {
         wait_transient(s, p, d, shared);

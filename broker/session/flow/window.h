@@ -98,8 +98,11 @@ INLINED uint32_t window_used(const struct session *s)
 INLINED void window_update(struct session *s)
 {
     const struct receiver *r = s->receiver;
-    uint32_t window = (uint32_t)r->control.window + r->order.skipped_count;
-    s->window = window < r->total_max ? (uint16_t)window : r->total_max;
+    s->window = r->control.window;
+    if (r->order.skipped_count > 0) {
+        uint32_t window = (uint32_t)s->window + r->order.skipped_count;
+        s->window = window < r->total_max ? (uint16_t)window : r->total_max;
+    }
 }
 /* A delivery in flight stops counting against the window. */
 INLINED void window_leave(struct session *s, struct inflight_entry *e,
