@@ -227,6 +227,9 @@ if(TARGET avocetd AND PYTHON3)
   # Its members are equally fast only while they get the CPU in time.
   set_tests_properties(system_shares PROPERTIES RUN_SERIAL TRUE)
 
+  # It measures delivery delays at a fixed message rate.
+  set_tests_properties(system_slow_readers PROPERTIES RUN_SERIAL TRUE)
+
   # The destinations of sinks, against real servers.
   add_executable(sink_driver sinks/driver.c)
   target_link_libraries(sink_driver PRIVATE base PkgConfig::JANSSON ${CMAKE_DL_LIBS})

@@ -2,11 +2,8 @@
 acknowledged message, or they are disconnected."""
 import itertools
 import json
-import select
 import signal
 import struct
-import threading
-import time
 import unittest
 
 import mqtt
@@ -251,48 +248,6 @@ class SlowSubscribers(Base):
                     return 'queue="%s"' % name in log.read()
             wait_until(logged, 10, "the discard is logged")
         self.assertEqual(metric(self.node, "client.closed.queue_full"), 2)
-
-    def worst_delay(self, qos, topics):
-        """Publishes 2,000 messages a second, and returns how late the healthy
-        subscriber got any, measured from when it was to be sent."""
-        slow = self.subscriber(topics[0], qos)
-        healthy = self.subscriber(topics[-1], qos)
-        publisher = self.client()
-        done = threading.Event()
-        rounds = 150
-
-        def read_slowly():
-            while not done.wait(0.005):
-                slow.message(0.01)
-
-        def publish():
-            start = time.monotonic()
-            for i in range(rounds):
-                due = start + i * 0.02
-                time.sleep(max(0, due - time.monotonic()))
-                payload = struct.pack("d", due).ljust(4000)
-                publisher.send(publishes(
-                    publisher, [(t, payload) for t in topics] * 40, qos))
-                while select.select([publisher.sock], [], [], 0)[0]:
-                    assert publisher.sock.recv(65536)
-
-        threads = [threading.Thread(target=f) for f in (read_slowly, publish)]
-        for thread in threads:
-            thread.start()
-        try:
-            return max(
-                -struct.unpack_from("d", receive(healthy, 40)[0].payload)[0] +
-                time.monotonic() for _ in range(rounds))
-        finally:
-            done.set()
-            for thread in threads:
-                thread.join()
-
-    def test_a_slow_reader_delays_no_other_on_its_topic(self):
-        self.assertLess(self.worst_delay(0, ["shared"]), 1)
-
-    def test_a_slow_reader_delays_no_other_on_another_topic(self):
-        self.assertLess(self.worst_delay(1, ["slow", "other"]), 1)
 
 
 if __name__ == "__main__":
