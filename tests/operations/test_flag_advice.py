@@ -6,8 +6,8 @@ import system_modules  # noqa: F401
 from manual import ROOT
 
 EFFECTS = {"--rejoin": "aside", "--recover": "one-node cluster", "--skip": "lose",
-           "--force": "overwrite|replace|older version", "--discard": "delete",
-           "--prune": "remove"}
+           "--force": "overwrite|replace|older version|a second time-out",
+           "--discard": "delete", "--prune": "remove"}
 STRING = r'"((?:[^"\\\n]|\\.)*)"'
 
 
