@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # Functions that run apt. The script that sources this file defines say() and die().
 
+configured_mirror=${AVOCET_DEBIAN_MIRROR:-http://deb.debian.org}
+
 as_root() {
     if [ "$(id -u)" -eq 0 ]; then
         "$@"
@@ -36,7 +38,7 @@ apt_install() {
 debian_mirrors() {
     # shellcheck disable=SC2016
     apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 2>/dev/null | sort -u
-    echo "${AVOCET_DEBIAN_MIRROR:-http://deb.debian.org}/debian/"
+    echo "$configured_mirror/debian/"
 }
 
 has_sha256() { [ "$(sha256sum <"$1")" = "$2  -" ]; }

@@ -21,7 +21,6 @@ fi
 
 steps=$(cd "$(dirname "$0")/archive" && pwd)
 home=$(realpath -m "${AVOCET_ARCHIVE_DIR:-$steps/../../build/archive}")
-mirror=${AVOCET_DEBIAN_MIRROR:-http://deb.debian.org}
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -80,7 +79,7 @@ create_root() {
         update_keyring
         step "installing Debian 12 in $home/debian" unshare --mount debootstrap --arch="$native" \
             --variant=minbase --keyring="$keyring" --include=ca-certificates bookworm "$partial" \
-            "$mirror/debian"
+            "$configured_mirror/debian"
         mv "$partial" "$home/debian"
     fi
     cp -a "$home/debian" "$partial"
@@ -91,7 +90,8 @@ build() {
     local target=$1 root=$home/root-$1 file
     local inside=("$steps/enter.sh" "$root" env -C /src/deploy/archive)
     [ -d "$root" ] || create_root "$root"
-    step "$target: installing Debian's packages" "${inside[@]}" ./packages.sh "$target" "$mirror"
+    step "$target: installing Debian's packages" "${inside[@]}" ./packages.sh "$target" \
+        "$configured_mirror"
     step "$target: rebuilding libraries" "${inside[@]}" ./libraries.sh "$target"
     step "$target: compiling Avocet" "${inside[@]}" ./compile.sh "$target"
     step "$target: packing" "${inside[@]}" ./pack.sh "$target"
