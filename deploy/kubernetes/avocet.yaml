@@ -42,7 +42,7 @@ data:
   # The numbers of voters and of pods.
   size: "3 3\n"
   # These tell the next upgrade's hook whether pods will restart, and whether that is safe.
-  revision: "a05e1dd818c7fc4a90f3fb4b20310922f9633bb63084c16d852a1b2fc6e1c7b2"
+  revision: "f0f90905f141ac117297ba9ba3792632b622191c5b0aa2cff059b9ef4c2c969d"
   guarded: "true"
   # The pods whose broker is stopped, one on each line.
   maintenance: ""
