@@ -142,6 +142,7 @@ if(NOT SANITIZE MATCHES "thread")
   # These cross durations of several minutes.
   set_tests_properties(cluster_core_test_monitor cluster_snapshot_test_stream PROPERTIES TIMEOUT 400)
   if(SANITIZE OR COVERAGE) # each then takes a minute of CPU time or more, beside other tests
+    deep_only(broker_state_recorded)
     foreach(name random side_lanes side_lanes_random)
       set_tests_properties(broker_state_test_${name} broker_state_test_${name}_current
         PROPERTIES TIMEOUT 600)
