@@ -51,3 +51,16 @@ Test(share_edit, other_text_is_not_an_edit)
         cr_assert_eq(out.len, 0);
     }
 }
+
+Test(share_edit, undeclaring_overrides_only_an_inherited_declaration)
+{
+    struct bytes stored = bytes_str("ack_timeout_s=9 declared=true fair=true");
+    struct buf out = {0};
+    share_edit_undeclare(&out, stored, false);
+    cr_assert(bytes_equal_str(buf_bytes(&out), "ack_timeout_s=9 fair=true"));
+    buf_clear(&out);
+    share_edit_undeclare(&out, stored, true);
+    cr_assert(bytes_equal_str(buf_bytes(&out),
+                              "ack_timeout_s=9 declared=false fair=true"));
+    buf_close(&out);
+}

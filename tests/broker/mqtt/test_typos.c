@@ -35,3 +35,18 @@ Test(typos, an_unforwarded_message_needs_its_whole_prefix_and_a_topic)
     cr_assert_not(
         unforwarded_is(bytes_str(UNFORWARDED_OUT "a"), UNFORWARDED_IN));
 }
+
+static bool splits_name(const char *topic)
+{
+    struct topic_publish parsed;
+    cr_assert_eq(topic_publish_parse(&parsed, bytes_str(topic)), 0);
+    return typo_splits_name(&parsed);
+}
+
+Test(typos, a_slash_in_a_name_moves_once_into_the_target)
+{
+    cr_assert(splits_name("$delayed/9;id=INV/2026/001;once/close"));
+    cr_assert(splits_name("$delayed/9;id=INV/001;once;every=9/close"));
+    cr_assert_not(splits_name("$delayed/9;id=INV-001;once/close"));
+    cr_assert_not(splits_name("$delayed/9/a;once/close"));
+}
