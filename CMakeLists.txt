@@ -80,9 +80,10 @@ if(SANITIZE)
     -fno-sanitize-recover=all)
   target_link_options(flags INTERFACE -fsanitize=${SANITIZE})
 elseif(HARDEN)
+  # Ubuntu's compilers predefine another level, and a redefinition is a warning.
   target_compile_options(flags INTERFACE -fstack-protector-strong
     -fstack-clash-protection
-    $<$<NOT:$<CONFIG:Debug>>:-D_FORTIFY_SOURCE=2>)
+    "$<$<NOT:$<CONFIG:Debug>>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=2>")
   target_link_options(flags INTERFACE -Wl,-z,relro,-z,now,-z,noexecstack)
   target_compile_options(options INTERFACE -fPIE)
   target_link_options(options INTERFACE -pie)
