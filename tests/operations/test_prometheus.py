@@ -70,9 +70,13 @@ class AlertsTest(unittest.TestCase):
     rules = yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]
 
     def expect_firing(self, alert, series, labels, minutes=20, severity=".*"):
-        """With these constant series, `alert` fires for exactly the label sets in `labels`."""
+        """With these series, `alert` fires for exactly the label sets in `labels`.
+
+        A series is a constant, or a string in promtool's notation."""
         test = {"interval": "1m",
-                "input_series": [{"series": name, "values": f"{value}+0x{minutes}"}
+                "input_series": [{"series": name,
+                                  "values": value if isinstance(value, str)
+                                  else f"{value}+0x{minutes}"}
                                  for name, value in series.items()],
                 "promql_expr_test": [{
                     "expr": f'count without (alertname, alertstate, severity) '
@@ -130,6 +134,22 @@ class AlertsTest(unittest.TestCase):
                   for name, value in (("depth", 5), ("consumers", 0))}
         self.expect_firing("AvocetGroupWithoutConsumers", series,
                            ['{subscription="$share/workers/t"}'])
+
+    @needs_promtool
+    def test_a_queue_that_waits_for_its_worker_is_only_a_notice(self):
+        consumers = {"$queue/nightly": 0, "$queue/begun": "0+0x27 1+0x12", "$queue/slow": 1,
+                     "$share/$sink.db/t": 0, "other": 1}
+        series = {f'avocet_shared_group_{name}{{subscription="{group}"}}': value
+                  for group, online in consumers.items()
+                  for name, value in (("depth", 5), ("oldest_age_seconds", 7200), ("paused", 0),
+                                      ("consumers", online))}
+        for alert, severity, groups in (
+                ("AvocetGroupWithoutConsumers", "notice", ["$queue/nightly"]),
+                ("AvocetGroupWithoutConsumers", "warning", []),
+                ("AvocetGroupBehind", "notice", ["other"]),
+                ("AvocetGroupBehind", "warning", ["$queue/slow", "$share/$sink.db/t"])):
+            self.expect_firing(alert, series, [f'{{subscription="{g}"}}' for g in groups], 40,
+                               severity)
 
     @needs_promtool
     def test_a_certificate_is_reported_two_weeks_before_it_expires(self):

@@ -108,15 +108,17 @@ groups:
         expr: max by (job, subscription) (avocet_shared_group_depth{subscription!~"[$]share/[$]sink[.].*"}) > 0 and max by (job, subscription) (avocet_shared_group_consumers) == 0 unless max by (job, subscription) (avocet_shared_group_paused{subscription!="other"}) > 0
         for: 10m
         labels:
-          severity: warning
+          severity: notice
         annotations:
           summary: "Messages wait in {{ $labels.subscription }}, which has no consumer online"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetgroupwithoutconsumers"
       - alert: AvocetGroupBehind
-        expr: max by (job, subscription) (avocet_shared_group_oldest_age_seconds) > 900 unless max by (job, subscription) (avocet_shared_group_paused{subscription!="other"}) > 0
+        # The time without consumers does not count. "other" sums up many groups, of which some
+        # may have no consumer.
+        expr: max by (job, subscription) (avocet_shared_group_oldest_age_seconds) > 900 unless max by (job, subscription) (avocet_shared_group_paused{subscription!="other"}) > 0 unless max by (job, subscription) (min_over_time(avocet_shared_group_consumers{subscription!~"[$]share/[$]sink[.].*"}[15m])) == 0
         for: 5m
         labels:
-          severity: warning
+          severity: '{{ if eq $labels.subscription "other" }}notice{{ else }}warning{{ end }}'
         annotations:
           summary: "The oldest message in {{ $labels.subscription }} is unfinished after {{ $value | humanizeDuration }}"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetgroupbehind"
