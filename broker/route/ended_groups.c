@@ -31,8 +31,9 @@ void ended_groups_add(struct ended_groups *all,
     size_t *groups = filter_node_value(filter);
     ++*groups;
     all->v[all->count++] =
-        (struct ended_group){route->group, share_identity(route->full), filter};
-    all->expires_ms = 0;
+        (struct ended_group){.id = route->group,
+                             .name_hash = share_identity(route->full),
+                             .filter = filter};
 }
 
 void ended_groups_remove(struct ended_groups *all,
@@ -57,16 +58,22 @@ static bool is_found(const struct ended_groups *all, size_t i)
     return false;
 }
 
+static void expire(struct ended_groups *all, uint64_t now_ms)
+{
+    for (size_t i = all->count; i > 0 && all->v[i - 1].expires_ms == 0; i--) {
+        all->v[i - 1].expires_ms =
+            now_ms + SHARE_DEFAULT_LINGER_S * UINT64_C(1000);
+    }
+    while (all->count > 0 && now_ms >= all->v[0].expires_ms) {
+        remove_at(all, 0);
+    }
+}
+
 void ended_groups_note_message(struct ended_groups *all, struct bytes topic,
                                uint64_t now_ms)
 {
     assert(all->count > 0);
-    if (all->expires_ms == 0) {
-        all->expires_ms = now_ms + SHARE_DEFAULT_LINGER_S * UINT64_C(1000);
-    } else if (now_ms >= all->expires_ms) {
-        ended_groups_close(all);
-        return;
-    }
+    expire(all, now_ms);
     filter_index_match(all->index, topic, &all->found);
     for (size_t i = all->count; all->found.count > 0 && i > 0; i--) {
         if (is_found(all, i - 1)) {

@@ -13,13 +13,13 @@ struct router;
 /* Zeroed is empty. */
 struct ended_groups {
     size_t count;
-    uint64_t expires_ms; /* for all; 0: no message since the last addition */
     struct filter_index *index; /* a value counts the filter's groups */
     struct filter_matches found;
     struct ended_group {
         uint64_t id;
         uint64_t name_hash; /* a group may return with another id */
         struct filter_node *filter;
+        uint64_t expires_ms; /* 0 until the router's next message sets it */
     } v[MEMORY_GROUPS_MAX]; /* the oldest first, which a further one replaces */
 };
 
