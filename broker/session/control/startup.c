@@ -12,13 +12,14 @@
 
 void startup_tick(struct session_host *h)
 {
-    bool overdue = apart_now(h);
+    const bool apart = apart_now(h);
+    bool overdue = apart;
     LIST_FOREACH_SAFE (it, &host_state(h)->held[HOLD_STARTUP]) {
         struct session *s = container_of(it, struct session, hold_link);
         if (s->state != SESSION_CLOSING &&
-            (apart_now(h) || h->now_ms >= s->connecting->deadline_ms)) {
+            (apart || h->now_ms >= s->connecting->deadline_ms)) {
             uint8_t reason =
-                apart_now(h) ? apart_reason(s) : REASON_SERVER_UNAVAILABLE;
+                apart ? apart_reason(s) : REASON_SERVER_UNAVAILABLE;
             session_extra(s)->cause = "this node is still starting";
             audit_connect(s, AUDIT_REFUSED, reason);
             session_end(s, reason);
