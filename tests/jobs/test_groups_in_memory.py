@@ -1,4 +1,5 @@
 """The special cases of groups in memory, on one node. test_group_kinds.py has the common ones."""
+import struct
 import threading
 import time
 import unittest
@@ -122,6 +123,14 @@ class DefaultsTest(MemoryCase):
         self.node.kill()
         self.restart()
         self.assertEqual(self.member().message().payload, b"b")
+
+    def test_a_rejection_while_the_message_is_stored_leaves_a_dead_letter(self):
+        member = self.member(version=5)
+        self.publish(2)
+        sent = [member.message(ack=False) for _ in range(2)]
+        self.call(200, "PUT", "/shared_groups/$share%2F" + self.topic, {"durable": True})
+        member.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">HB", sent[0].id, 0x80)))
+        self.wait_for(unfinished=1, dead_letters_stored=1)
 
     def test_sent_qos_2_messages_become_dead_letters(self):
         self.switch_with_sent(2)[0].close()

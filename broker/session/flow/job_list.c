@@ -244,6 +244,7 @@ void consumer_destroy(struct consumer *c)
     }
     free_lists(&c->members);
     free_lists(&c->groups);
+    u64map_close(&c->rejected);
     list_remove(&c->tick_link);
     list_remove(&c->refuser_link);
     c->session->receiver->consumer = NULL;

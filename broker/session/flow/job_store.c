@@ -62,14 +62,27 @@ void job_store_list(struct job_list *l)
     }
 }
 
+void job_store_rejected(struct held_job *job)
+{
+    struct consumer *c = job->list->consumer;
+    assert(job->id == 0);
+    if (job_store_sent(job)) {
+        (void)u64map_put(&c->rejected, slot_of(job), c);
+    }
+}
+
 void job_store_committed(struct session *s, uint32_t slot, uint64_t id)
 {
     const struct inflight_entry *e = window_find(s, (uint16_t)slot);
+    bool rejected = u64map_remove(&consumer_of(s)->rejected, slot) != NULL;
     if (e != NULL && e->kind == INFLIGHT_JOB && e->job->stored &&
         slot_of(e->job) == slot) {
         e->job->id = id;
     } else if (id != 0) {
-        /* It was acknowledged meanwhile. The id alone identifies a job. */
-        returns_add_member(s, 0, id);
+        /* Without an id, only an acknowledgement takes a job out of the window.
+         * The id alone identifies the job. */
+        returns_group(s->host, 0, id, s->id,
+                      rejected ? COMMAND_ACK_GROUP_REJECTED
+                               : COMMAND_ACK_GROUP);
     }
 }

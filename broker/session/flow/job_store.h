@@ -13,6 +13,9 @@ void job_store_list(struct job_list *l);
 /* Proposes a sent job of a transient list, unless that was done before. False
  * if the group is in memory, or the cluster is below DURABLE_POLICY_LEVEL. */
 bool job_store_sent(struct held_job *job);
+/* The client has rejected a sent job that has no id. If the group is durable,
+ * the job is stored, and the rejection is reported once it has its id. */
+void job_store_rejected(struct held_job *job);
 /* The result of BATCH_SENT. `id` is 0 if the group has ended. */
 void job_store_committed(struct session *s, uint32_t slot, uint64_t id);
 

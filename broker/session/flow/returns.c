@@ -12,6 +12,7 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/flow/job_report.h"
+#include "broker/session/flow/job_store.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/window.h"
 #include "broker/session/pacing/window_control.h"
@@ -323,6 +324,8 @@ INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
     if (e->kind == INFLIGHT_JOB) {
         if (e->job->list->member != 0 || e->job->id != 0) {
             report_job(s, e, rejected);
+        } else if (rejected) {
+            job_store_rejected(e->job);
         }
         jobs_acked(s, e);
         return;

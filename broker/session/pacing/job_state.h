@@ -83,9 +83,10 @@ struct consumer {
     struct session *session;
     struct job_window window;
     struct send_order order;
-    struct u64map members; /* durable groups: member id -> struct job_list */
-    struct u64map groups;  /* transient groups: group id -> struct job_list */
-    struct job_list *last; /* the one that was looked up last, or NULL */
+    struct u64map members;  /* durable groups: member id -> struct job_list */
+    struct u64map groups;   /* transient groups: group id -> struct job_list */
+    struct u64map rejected; /* a set of slots; see job_store_rejected() */
+    struct job_list *last;  /* the one that was looked up last, or NULL */
     struct list ready[SHARE_PRIORITY_MAX + 1]; /* lists, served in turn */
     struct list active;    /* lists that were used in the last second */
     struct list sent;      /* in sending order */
