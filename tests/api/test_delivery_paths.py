@@ -1,6 +1,6 @@
-"""The table "Denied deliveries" in docs/contributing/rules/management.md.
-In each test both users stand
-at the end of the path, and only "a" has the permission for the message."""
+"""A node checks the permission to read just before it sends a message, on every path to a client.
+
+In each test both users are at the end of the path, and only "a" may read the message."""
 import itertools
 import json
 import unittest

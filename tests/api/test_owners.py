@@ -1,6 +1,5 @@
-"""The table "Names and their owners" in docs/contributing/rules/management.md:
-client ids with
-`session_owner user`, names of delayed messages, and the repeating messages of deleted accounts."""
+"""Names that belong to one user: client ids with `session_owner user`, names of delayed messages,
+and the repeating messages of deleted accounts."""
 import concurrent.futures
 import ssl
 import tempfile

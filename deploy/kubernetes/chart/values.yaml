@@ -1,4 +1,7 @@
 # docs/operations/kubernetes.md describes the installation. Unknown keys are refused.
+#
+# As a dependency of another chart, this one also accepts the value "enabled". The parent chart must
+# not use the release's name for its own objects, or for its label "app".
 
 image: avocet:0.6.0
 imagePullPolicy: IfNotPresent
@@ -14,6 +17,8 @@ replicas: 0
 # Installs a ValidatingAdmissionPolicy that delays restarts while a pod is not ready, and refuses
 # "kubectl scale". It needs Kubernetes 1.30, and the permission to create that cluster-wide object.
 # true, false, or auto: a new release gets the policy, and "helm upgrade" keeps what a release has.
+# "helm uninstall" does not delete the policy. Without the policy, the upgrade hook refuses a rolling
+# restart while a voter is down. It checks only once, before the restarts, and not with --no-hooks.
 quorumGuard: auto
 
 # Name of the Secret that make-secret.sh creates. Nodes reload it when it changes.
