@@ -105,12 +105,12 @@ class RecipeTest(ProxyCase):
         self.assertEqual(self.address_in_audit("a", source="127.0.0.7", headers=claim), "127.0.0.7")
         self.assertEqual(self.address_in_audit("b", headers=claim), "192.0.2.2")
 
-    def test_an_outdated_password_locks_out_only_its_own_address(self):
+    def test_an_outdated_password_locks_out_only_itself(self):
         for _ in range(16):
             reply = self.proxy.call("GET", "/nodes", user=("admin", "old"), source="127.0.0.8")
         self.assertEqual(reply.body["code"], "LOGIN_LOCKED")
-        for _ in range(3):
-            self.ok("POST", "/login", LOGIN, source="127.0.0.9")
+        for source in ("127.0.0.8", "127.0.0.9") * 3:
+            self.ok("POST", "/login", LOGIN, source=source)
 
     def test_every_node_passes_on_the_warnings_of_the_leader(self):
         sink = {"type": "http", "filter": "points", "url": self.proxy.origin,

@@ -50,7 +50,7 @@ class HaproxyTest(unittest.TestCase):
         self.addCleanup(haproxy.kill)
         return *ports, log
 
-    def test_a_stale_password_blocks_only_its_own_address(self):
+    def test_a_stale_password_blocks_itself_and_guesses_block_their_address(self):
         # As in the Compose file, the callers are in the trusted network too.
         with Cluster(1, options=["admin_trusted_proxies 127.0.0.0/8"]) as cluster:
             _, port, _ = self.start_haproxy(cluster)
@@ -64,6 +64,11 @@ class HaproxyTest(unittest.TestCase):
 
             wait_until(lambda: status("127.0.0.2", PASSWORD) == 200, 30, "HAProxy listens")
             wait_until(lambda: status("127.0.0.2", "stale") == 403, 60, "the caller is blocked")
+            # All programs on a Docker host have one address.
+            self.assertEqual(status("127.0.0.2", PASSWORD), 200)
+            for guess in range(4):  # the stale password was the first of five
+                self.assertEqual(status("127.0.0.2", guess), 401)
+            self.assertEqual(status("127.0.0.2", PASSWORD), 403)
             self.assertEqual(status("127.0.0.3", PASSWORD), 200)
 
     def test_an_evacuated_node_keeps_its_connections_and_a_hung_node_loses_them(self):

@@ -166,10 +166,11 @@ static void refuse(struct request *q, const struct check *c)
 }
 
 /* True when it was answered: too many wrong passwords. */
-static bool must_wait(struct request *q, struct bytes name)
+static bool must_wait(struct request *q, const struct check *c)
 {
     uint64_t wait =
-        auth_wait_ms(q->http->auth, request_address(q), name, clock_boot_ms());
+        auth_wait_ms(q->http->auth, request_address(q), buf_bytes(&c->name),
+                     buf_bytes(&c->secret), clock_boot_ms());
     if (wait == 0) {
         return false;
     }
@@ -186,7 +187,7 @@ static void hashed(struct request *q, struct job *j)
     struct auth *auth = q->http->auth;
     struct bytes name = buf_bytes(&c->name);
     struct bytes address = request_address(q);
-    if (must_wait(q, name)) {
+    if (must_wait(q, c)) {
         return; /* others came to an end meanwhile */
     }
     /* A reload may have replaced the node's own password meanwhile. */
@@ -302,7 +303,7 @@ static void found(struct request *q, struct job *j)
     }
     /* A secret of 256 random bits cannot be guessed: who has it never waits.
      * A secret from the file was chosen by a person, so it is rate-limited. */
-    if (takes_key(q, c, copy_key(h, c)) || must_wait(q, buf_bytes(&c->name)) ||
+    if (takes_key(q, c, copy_key(h, c)) || must_wait(q, c) ||
         takes_key(q, c, json_incref(key_from_file(h, buf_bytes(&c->name))))) {
         return;
     }

@@ -41,7 +41,8 @@ struct auth {
     struct guesser guessers[AUTH_GUESSERS_MAX];
     uint64_t friends[AUTH_FRIENDS_MAX]; /* a ring: users from addresses */
     size_t friend_next;
-    uint64_t failures[AUTH_GUESSERS_MAX]; /* a ring of keyed hashes */
+    /* A ring: each wrong secret of a user from an address, by keyed hash. */
+    struct guesser failures[AUTH_GUESSERS_MAX];
     size_t failure_next;
 };
 
@@ -129,11 +130,12 @@ static uint64_t who_of(enum scope scope, struct bytes address,
     return hash == 0 ? 1 : hash;
 }
 
-static struct guesser *guesser_find(struct auth *a, uint64_t who)
+/* `table` has AUTH_GUESSERS_MAX entries. */
+static struct guesser *guesser_find(struct guesser *table, uint64_t who)
 {
     for (size_t i = 0; i < AUTH_GUESSERS_MAX; i++) {
-        if (a->guessers[i].who == who) {
-            return &a->guessers[i];
+        if (table[i].who == who) {
+            return &table[i];
         }
     }
     return NULL;
@@ -157,13 +159,11 @@ static struct guesser *guesser_place(struct auth *a)
     return best;
 }
 
-static uint64_t scope_wait(struct auth *a, enum scope scope, uint64_t who,
-                           uint64_t now_ms)
+/* `g` may be NULL. */
+static uint64_t scope_wait(struct guesser *g, enum scope scope, uint64_t now_ms)
 {
-    struct guesser *g = guesser_find(a, who);
     if (g != NULL && now_ms - g->last_ms >= AUTH_WAIT_MAX_MS) {
-        *g = (struct guesser){0};
-        g = NULL;
+        g->count = 0;
     }
     if (g == NULL || g->count < scopes[scope].free) {
         return 0;
@@ -187,8 +187,19 @@ static bool is_friend(const struct auth *a, uint64_t who)
     return false;
 }
 
+static uint64_t failure_of(const struct auth *a, struct bytes address,
+                           struct bytes user, struct bytes secret)
+{
+    uint64_t who = who_of(USER_FROM_ADDRESS, address, user);
+    uint8_t hash[AUTH_HASH_SIZE];
+    uint64_t failure;
+    hash_keyed(a, bytes_of(&who, sizeof who), secret, hash);
+    memcpy(&failure, hash, sizeof failure);
+    return failure | 1;
+}
+
 uint64_t auth_wait_ms(struct auth *a, struct bytes address, struct bytes user,
-                      uint64_t now_ms)
+                      struct bytes secret, uint64_t now_ms)
 {
     uint64_t longest = 0;
     bool known = is_friend(a, who_of(USER_FROM_ADDRESS, address, user));
@@ -196,38 +207,43 @@ uint64_t auth_wait_ms(struct auth *a, struct bytes address, struct bytes user,
         if (scope == USER && known) {
             continue; /* others guessed, from elsewhere */
         }
+        uint64_t who = who_of(scope, address, user);
         uint64_t wait =
-            scope_wait(a, scope, who_of(scope, address, user), now_ms);
+            scope_wait(guesser_find(a->guessers, who), scope, now_ms);
         longest = wait > longest ? wait : longest;
     }
-    return longest;
+    /* A blocked caller must not learn which secrets others have sent. */
+    if (longest > 0) {
+        return longest;
+    }
+    uint64_t failure = failure_of(a, address, user, secret);
+    return scope_wait(guesser_find(a->failures, failure), USER_FROM_ADDRESS,
+                      now_ms);
 }
 
-/* Returns false if this failure is remembered already. */
-static bool remember_failure(struct auth *a, uint64_t who, struct bytes secret)
+/* Returns false if this failure is a repeat. */
+static bool count_failure(struct auth *a, uint64_t failure, uint64_t now_ms)
 {
-    uint8_t hash[AUTH_HASH_SIZE];
-    uint64_t failure;
-    hash_keyed(a, bytes_of(&who, sizeof who), secret, hash);
-    memcpy(&failure, hash, sizeof failure);
-    for (size_t i = 0; i < AUTH_GUESSERS_MAX; i++) {
-        if (a->failures[i] == failure) {
-            return false;
-        }
+    struct guesser *g = guesser_find(a->failures, failure);
+    bool is_new = g == NULL;
+    if (is_new) {
+        g = &a->failures[a->failure_next++ % AUTH_GUESSERS_MAX];
+        *g = (struct guesser){.who = failure};
     }
-    a->failures[a->failure_next++ % AUTH_GUESSERS_MAX] = failure;
-    return true;
+    g->count++;
+    g->last_ms = now_ms;
+    return is_new;
 }
 
 void auth_note_wrong(struct auth *a, struct bytes address, struct bytes user,
                      struct bytes secret, uint64_t now_ms)
 {
-    bool guess =
-        remember_failure(a, who_of(USER_FROM_ADDRESS, address, user), secret);
-    unsigned last = guess ? ADDRESS : USER_FROM_ADDRESS;
-    for (unsigned scope = 0; scope <= last; scope++) {
+    if (!count_failure(a, failure_of(a, address, user, secret), now_ms)) {
+        return;
+    }
+    for (unsigned scope = 0; scope < SCOPES; scope++) {
         uint64_t who = who_of(scope, address, user);
-        struct guesser *g = guesser_find(a, who);
+        struct guesser *g = guesser_find(a->guessers, who);
         if (g == NULL) {
             g = guesser_place(a);
             *g = (struct guesser){.who = who};
@@ -240,7 +256,7 @@ void auth_note_wrong(struct auth *a, struct bytes address, struct bytes user,
 void auth_note_right(struct auth *a, struct bytes address, struct bytes user)
 {
     uint64_t who = who_of(USER_FROM_ADDRESS, address, user);
-    struct guesser *g = guesser_find(a, who);
+    struct guesser *g = guesser_find(a->guessers, who);
     if (g != NULL) {
         *g = (struct guesser){0};
     }

@@ -36,11 +36,13 @@ void auth_destroy(struct auth *a); /* accepts NULL */
 #define AUTH_WAIT_MS     (15u * 1000)
 #define AUTH_WAIT_MAX_MS (10u * 60 * 1000)
 
-/* How long nobody may try this user from this address; 0: now. */
+/* How long this address must wait before it tries this user with this secret;
+ * 0: not at all. */
 uint64_t auth_wait_ms(struct auth *a, struct bytes address, struct bytes user,
-                      uint64_t now_ms);
-/* A program that repeats an outdated secret is not guessing. Its repeats count
- * only for this user from this address. */
+                      struct bytes secret, uint64_t now_ms);
+/* A program that repeats an outdated secret is not guessing. Its repeats delay
+ * only that secret, for this user from this address, because callers behind
+ * NAT or a container's published port share an address. */
 void auth_note_wrong(struct auth *a, struct bytes address, struct bytes user,
                      struct bytes secret, uint64_t now_ms);
 /* Forgives what was wrong before, from this address. */

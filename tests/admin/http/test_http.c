@@ -120,8 +120,10 @@ Test(http, nobody_comes_in_without_credentials)
 
 Test(http, five_wrong_passwords_lock)
 {
-    struct api wrong = {.url = url, .user = "admin", .password = "guess"};
+    char guess[] = "guess-a";
+    struct api wrong = {.url = url, .user = "admin", .password = guess};
     for (int i = 0; i < 5; i++) {
+        guess[sizeof guess - 2]++;
         json_decref(call(&wrong, "GET", "/nodes", NULL, 401));
     }
     json_decref(call(&admin, "GET", "/nodes", NULL, 403));
@@ -421,8 +423,10 @@ Test(http, guesses_do_not_keep_an_api_key_out)
         .url = url,
         .user = "k",
         .password = json_string_value(json_object_get(made, "api_secret"))};
-    struct api wrong = {.url = url, .user = "k", .password = "guess"};
+    char guess[] = "guess-a";
+    struct api wrong = {.url = url, .user = "k", .password = guess};
     for (int i = 0; i < 5; i++) {
+        guess[sizeof guess - 2]++;
         json_decref(call(&wrong, "GET", "/nodes", NULL, 401));
     }
     json_decref(call(&wrong, "GET", "/nodes", NULL, 403));

@@ -21,18 +21,36 @@ static void tear_down(void)
 TestSuite(auth, .init = set_up, .fini = tear_down);
 
 /* ---- wrong passwords */
+/* Each call sends new secrets. */
 static void wrong(const char *address, const char *user, unsigned times,
                   uint64_t now_ms)
 {
+    static unsigned secret;
+    for (unsigned i = 0; i < times; i++, secret++) {
+        auth_note_wrong(auth, bytes_str(address), bytes_str(user),
+                        bytes_of(&secret, sizeof secret), now_ms);
+    }
+}
+
+static void repeat_outdated(const char *address, const char *user,
+                            unsigned times)
+{
     for (unsigned i = 0; i < times; i++) {
         auth_note_wrong(auth, bytes_str(address), bytes_str(user),
-                        bytes_of(&i, sizeof i), now_ms);
+                        bytes_str("outdated"), 1000);
     }
+}
+
+static uint64_t wait_of_outdated(const char *address, const char *user)
+{
+    return auth_wait_ms(auth, bytes_str(address), bytes_str(user),
+                        bytes_str("outdated"), 1000);
 }
 
 static uint64_t wait_of(const char *address, const char *user, uint64_t now_ms)
 {
-    return auth_wait_ms(auth, bytes_str(address), bytes_str(user), now_ms);
+    return auth_wait_ms(auth, bytes_str(address), bytes_str(user),
+                        bytes_str("untried"), now_ms);
 }
 
 Test(auth, each_wrong_one_from_the_fifth_on_doubles_the_wait)
@@ -95,16 +113,25 @@ Test(auth, guesses_at_many_users_keep_an_address_out)
     cr_assert_eq(wait_of("b", "other", 1000), 0);
 }
 
-Test(auth, repeats_of_an_outdated_secret_delay_only_their_own_name)
+Test(auth, repeats_of_an_outdated_secret_delay_only_that_secret)
 {
     char key[16];
-    for (unsigned i = 0; i < 1000; i++) {
-        snprintf(key, sizeof key, "key%u", i % 10);
-        wrong("proxy", key, 1, 1000);
+    for (unsigned i = 0; i < 10; i++) {
+        snprintf(key, sizeof key, "key%u", i);
+        repeat_outdated("proxy", key, 100);
     }
-    cr_assert_eq(wait_of("proxy", "key0", 1000), AUTH_WAIT_MAX_MS);
-    cr_assert_eq(wait_of("other", "key0", 1000), 0);
+    cr_assert_eq(wait_of_outdated("proxy", "key0"), AUTH_WAIT_MAX_MS);
+    cr_assert_eq(wait_of_outdated("other", "key0"), 0);
+    cr_assert_eq(wait_of("proxy", "key0", 1000), 0);
     cr_assert_eq(wait_of("proxy", "admin", 1000), 0);
+}
+
+Test(auth, a_blocked_guesser_cannot_recognize_an_outdated_secret)
+{
+    repeat_outdated("a", "u", 100);
+    wrong("a", "u", AUTH_GUESSES - 1, 1000);
+    cr_assert_eq(wait_of("a", "u", 1000), AUTH_WAIT_MS);
+    cr_assert_eq(wait_of_outdated("a", "u"), AUTH_WAIT_MS);
 }
 
 Test(auth, an_ipv6_network_guesses_as_one)
