@@ -60,6 +60,22 @@ run_quickstart() {
         -e AVOCET_QUICKSTART_IN_CONTAINER=1 "$name" deploy/quickstart.sh "$@"
 }
 
+# print_client PROGRAM: a script that runs it inside. Ctrl-C reaches it only through a terminal;
+# otherwise a subscriber would stay and consume jobs. A background job must not read the terminal.
+print_client() {
+    cat <<END
+#!/bin/sh
+input=-i
+if [ -t 0 ]; then
+    case \$(ps -o stat= -p \$\$) in
+    *+*) [ ! -t 1 ] || input=-it ;;
+    *) input= ;;
+    esac
+fi
+exec $engine exec \$input -w /src -e AVOCET_URL -e AVOCET_ADMIN_PASSWORD $name $1 "\$@"
+END
+}
+
 # Gives this machine the password, the CA certificate, and scripts that run the clients inside.
 export_files() (
     umask 077
@@ -68,8 +84,7 @@ export_files() (
         inside cat /src/build/quickstart/$file >"$home/$file"
     done
     for program in /src/build/release/admin/avocetctl mosquitto_pub mosquitto_sub; do
-        printf '#!/bin/sh\nexec %s exec -i -w /src %s %s "$@"\n' $engine \
-            "-e AVOCET_URL -e AVOCET_ADMIN_PASSWORD $name" $program >"$home/bin/${program##*/}"
+        print_client $program >"$home/bin/${program##*/}"
     done
     chmod u+x "$home"/bin/*
 )
@@ -93,6 +108,7 @@ quickstart() {
         export_files
         [ "$action" = start ] || run_quickstart demo
         say "on this machine, the password is in $home/admin-password"
+        say "for avocetctl, mosquitto_pub and mosquitto_sub, run: eval \"\$(deploy/quickstart.sh env)\""
         ;;
     env:true) print_env ;;
     cafile:true) printf '%s\n' "$home/tls/ca.crt" ;;

@@ -82,6 +82,15 @@ class ContainerTest(unittest.TestCase):
         self.assertEqual([rest.split()[0] for rest in calls.split("--publish")[1:]],
                          [f"127.0.0.1:{p}-{p + 2}:{p}-{p + 2}" for p in (1883, 8883, 8083, 18083)])
         self.assertEqual(self.shell("deploy/quickstart.sh status"), "No node is running.\n")
+        self.check_that_only_a_foreground_client_gets_the_terminal()
+
+    def check_that_only_a_foreground_client_gets_the_terminal(self):
+        self.install("docker", '#!/bin/sh\necho "$2" >>"$BOX/options"')
+        (self.box / "bin/ps").symlink_to(shutil.which("ps"))
+        self.shell(f"""export SHELL=$BASH sub=build/quickstart/bin/mosquitto_sub
+            {shutil.which("script")} -qec 'set -m; $sub; $sub | cat; : | $sub; $sub & wait' \
+                /dev/null </dev/null""")
+        self.assertEqual((self.box / "options").read_text().split(), ["-it", "-i", "-i", "-w"])
 
 
 if __name__ == "__main__":
