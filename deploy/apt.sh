@@ -16,13 +16,14 @@ as_root() {
 # A new machine often runs its own apt at first, which holds the locks.
 lock_wait_s=600
 
-# apt's own time-out does not apply to the lock of the package lists.
+# apt's own time-out does not apply to the lock of the package lists. Other errors are warnings,
+# because the installation may not need the source that has failed.
 apt_update() {
     local output deadline=$((SECONDS + lock_wait_s))
+    as_root true
     until output=$(as_root env LC_ALL=C apt-get -qq update 2>&1); do
-        if [[ $output != *"Could not get lock"* ]] || [ $SECONDS -ge $deadline ]; then
-            die "$output"
-        fi
+        [[ $output == *"Could not get lock"* ]] || break
+        [ $SECONDS -lt $deadline ] || die "$output"
         say "waiting for another apt process"
         sleep 10
     done
@@ -43,22 +44,30 @@ debian_mirrors() {
 
 has_sha256() { [ "$(sha256sum <"$1")" = "$2  -" ]; }
 
-# debian_download PATH SHA256 TARGET: gets a file of Debian's pool, with apt's proxy and logins.
+# apt_download SHA256 TARGET URI...: tries each URI, with apt's proxy and logins.
 # A copy in build/downloads makes the network unnecessary.
-debian_download() {
-    local copy uri output errors=
-    copy=$(realpath -m "$(dirname "${BASH_SOURCE[0]}")/../build/downloads/${1##*/}")
+apt_download() {
+    local name=${2##*/} copy uri output errors=
+    copy=$(dirname "${BASH_SOURCE[0]}")/../build/downloads/$name
     if [ -e "$copy" ]; then
-        has_sha256 "$copy" "$2" || die "$copy does not have the SHA-256 $2; replace or delete it"
-        cp "$copy" "$3"
+        has_sha256 "$copy" "$1" ||
+            die "build/downloads/$name does not have the SHA-256 $1; replace or delete it"
+        cp "$copy" "$2"
         return
     fi
-    for uri in $(debian_mirrors | uniq); do
+    for uri in "${@:3}"; do
         output=$(as_root /usr/lib/apt/apt-helper -qq -o Acquire::Retries=3 \
-            download-file "$uri$1" "$3" "SHA256:$2" 2>&1) && has_sha256 "$3" "$2" && return
+            download-file "$uri" "$2" "SHA256:$1" 2>&1) && has_sha256 "$2" "$1" && return
         errors+=$output$'\n'
-        rm -f "$3"
+        rm -f "$2"
     done
     printf %s "$errors" >&2
-    die "cannot download ${1##*/}. Set AVOCET_DEBIAN_MIRROR, or get $1 from any Debian mirror and save it as $copy. Its SHA-256 is $2"
+    die "cannot download $name. Set AVOCET_DEBIAN_MIRROR, or get pool/${uri#*/pool/} from any Debian mirror and save it in the checkout as build/downloads/$name. Its SHA-256 is $1"
+}
+
+# debian_download PATH SHA256 DIRECTORY: gets a file of Debian's pool.
+debian_download() {
+    local uris
+    mapfile -t uris < <(debian_mirrors | uniq)
+    apt_download "$2" "$3/${1##*/}" "${uris[@]/%/$1}"
 }

@@ -60,12 +60,13 @@ install_debootstrap() {
 # Ubuntu 22.04 has Debian's keys of 2021, which cannot verify Debian 12.
 update_keyring() {
     local installed package=debian-archive-keyring
+    local file=${package}_2023.3+deb12u2_all.deb
     installed=$(dpkg-query --show --showformat="\${Version}" $package 2>/dev/null) || return 0
     dpkg --compare-versions "$installed" lt-nl 2023 || return 0
     say "getting Debian 12's keys, because this system has those of $installed"
-    debian_download "pool/main/d/$package/${package}_2023.3+deb12u2_all.deb" \
-        f699e2f88dca05212f2a452b58475f2993cb6993dfbafb1d0205a3291eb8b4b8 "$home/keys.deb"
-    dpkg-deb --extract "$home/keys.deb" "$home/keys"
+    debian_download "pool/main/d/$package/$file" \
+        f699e2f88dca05212f2a452b58475f2993cb6993dfbafb1d0205a3291eb8b4b8 "$home"
+    dpkg-deb --extract "$home/$file" "$home/keys"
     keyring=$home/keys$keyring
 }
 

@@ -19,7 +19,7 @@ die() { say "$*" >&2; exit 1; }
 # shellcheck source=deploy/apt.sh
 . "$(dirname "$0")/apt.sh"
 
-download() { debian_download "pool/main/r/raft/$file" $sha256 "$1/$file"; }
+download() { debian_download "pool/main/r/raft/$file" $sha256 "$1"; }
 
 # Avocet does all I/O itself, so the parts that need libuv and LZ4 are left out. The header and
 # NDEBUG are as in Debian's binary.

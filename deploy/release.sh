@@ -38,19 +38,25 @@ step_archives() {
     cp build/archive/avocet-*.tar.gz "$files"
 }
 
+# The archive's root knows the files and checksums of the exact versions that were packed.
 step_sources() {
-    local root=$PWD/build/archive/root-amd64 folder=avocet-$version-library-sources names
+    local root=$PWD/build/archive/root-amd64 folder=avocet-$version-library-sources
+    local names list='' uri name hash missing=()
     names=$(deploy/release/manifest.py lgpl "$files")
+    rm -rf "build/$folder" "$files/$folder.tar"
     mkdir -p "build/$folder"
     deploy/libraft.sh source "build/$folder"
     cp deploy/libraft.sh deploy/archive/libraries.sh "build/$folder"
-    if [ -n "$names" ]; then
-        as_root mkdir -p "$root/sources"
-        # shellcheck disable=SC2086
-        as_root deploy/archive/enter.sh "$root" env -C /sources \
-            apt-get source --download-only --only-source $names
-        cp "$root"/sources/* "build/$folder"
-    fi
+    # shellcheck disable=SC2086
+    [ -z "$names" ] || list=$(as_root deploy/archive/enter.sh "$root" \
+        apt-get -qq source --print-uris --only-source $names | grep "^'") ||
+        die "the sources of the bundled libraries are unknown; repeat the step 'archives'"
+    while read -r uri name _ hash && [ -n "$uri" ]; do
+        (apt_download "${hash#SHA256:}" "$PWD/build/$folder/$name" "${uri//\'/}") ||
+            missing+=("$name")
+    done <<<"$list"
+    [ ${#missing[@]} -eq 0 ] ||
+        die "sources are missing: ${missing[*]}. If Debian has replaced these versions, repeat the steps from 'archives' on"
     tar -C build --owner=0 --group=0 -cf "$files/$folder.tar" "$folder"
 }
 
@@ -103,6 +109,7 @@ source=$PWD/build/dist/$commit/source
 files=$PWD/build/dist/$commit/files
 mkdir -p "$source" "$files"
 git archive HEAD | tar -x -C "$source"
+[ ! -d build/downloads ] || cp -r --parents build/downloads "$source"
 cd "$source"
 [ -s COMMIT ] || echo "$commit" >COMMIT
 

@@ -64,8 +64,9 @@ class PlatformTest(unittest.TestCase):
             shutil.copy(ROOT / "deploy" / script, self.dir / "deploy")
         (self.dir / "apt-get").symlink_to(shutil.which("true"))  # no mirror of the system
         copy = self.dir / "build/downloads" / name
-        for wrong, advice in ((self.dir / "debian/pool/main/r/raft" / name, f"save it as {copy}"),
-                              (copy, f"{copy} does not have the SHA-256")):
+        for wrong, advice in ((self.dir / "debian/pool/main/r/raft" / name,
+                               f"in the checkout as build/downloads/{name}"),
+                              (copy, f"build/downloads/{name} does not have the SHA-256")):
             wrong.write_text("another file")
             self.assertIn(advice, self.refusal(
                 self.dir / "deploy/libraft.sh", "source", self.dir,
@@ -87,6 +88,12 @@ class PlatformTest(unittest.TestCase):
             "sed": "echo trixie", "id": "echo 0", "dpkg-query": "exit 1", "grep": "exit 1",
             "sleep": f": >{self.dir}/slept", "apt-get": apt}))
         self.assertEqual((self.dir / "calls").read_text().count("update"), 2)
+
+    def test_a_broken_package_source_does_not_stop_the_installation(self):
+        (self.dir / "env").symlink_to(shutil.which("env"))
+        self.assertRegex(self.refusal_of_dependencies({
+            "sed": "echo trixie", "id": "echo 0", "dpkg-query": "exit 1", "grep": "exit 1",
+            "apt-get": 'echo "$2 fails" >&2; exit 1'}), "update fails.*install fails")
 
     def test_cmake_refuses_the_libraft_of_ubuntu(self):
         (self.dir / "raft.pc").write_text("Name: raft\nDescription: raft\nVersion: 0.22.0\n")

@@ -1,5 +1,6 @@
 """The steps of deploy/release.sh that build nothing, in a repository of their own."""
 import json
+import os
 import pathlib
 import runpy
 import subprocess
@@ -13,6 +14,14 @@ ARCHIVE = r"""files=build/dist/$(git rev-parse --short=12 HEAD)/files; mkdir -p 
 printf 'PACKAGE VERSION FORM SOURCE\nlibx1 1:2 binary x=1:2\nliby0 3 rebuilt y=3\n' >a/VERSIONS
 echo LGPL-2.1 >a/licenses/libx1.txt; echo MIT >a/licenses/liby0.txt
 tar -czf $files/avocet-1-linux-arm64.tar.gz a
+"""
+# The archive's root lists three source files. The mirror lacks one, and has a wrong one.
+MIRROR = r"""mkdir -p pool deploy/archive; echo x >pool/x.dsc; echo y >pool/x.wrong
+echo '#!/bin/sh' | tee deploy/libraft.sh deploy/archive/{libraries,enter}.sh
+for name in x.dsc x.gone x.wrong; do
+    echo "echo \"'copy:$PWD/pool/$name' $name 2 SHA256:$(sha256sum <pool/x.dsc | cut -c -64)\""
+done >>deploy/archive/enter.sh
+chmod +x deploy/archive/enter.sh
 """
 
 
@@ -44,6 +53,18 @@ class ReleaseTest(unittest.TestCase):
                          ["pkg:deb/debian/libx1@1%3A2", "pkg:deb/debian/liby0@3"])
         self.assertEqual(self.shell("deploy/release/manifest.py lgpl build/dist/*/files"),
                          "x=1:2\n")
+
+    @unittest.skipUnless(os.geteuid() == 0, "apt downloads as root")
+    def test_sources_that_are_missing_or_wrong_are_named_and_can_be_supplied(self):
+        self.shell(MIRROR + COMMIT + ";" + ARCHIVE)
+        output = self.shell("deploy/release.sh sources", 1)
+        self.assertIn("sources are missing: x.gone x.wrong.", output)
+        self.assertIn("in the checkout as build/downloads/x.gone", output)
+        self.shell("! ls build/dist/*/files/*.tar")
+        self.shell("mkdir build/downloads; echo x | tee build/downloads/x.{gone,wrong}")
+        self.assertEqual(self.shell("deploy/release.sh sources >/dev/null;"
+                                    "tar -xOf build/dist/*/files/*.tar --wildcards '*/x.*'"),
+                         "x\n" * 3)
 
 
 if __name__ == "__main__":
