@@ -10,12 +10,15 @@ set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 home=${AVOCET_QUICKSTART_DIR:-$root/build/quickstart}
+case $home in /*) ;; *) home=$PWD/$home ;; esac
+record=$home/container # the engine, the name and the offset of the last start
 offset=${AVOCET_QUICKSTART_OFFSET:-0}
 image=docker.io/library/debian:13
 
 say() { printf 'avocet: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 quote() { printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g")"; }
+checksum() { printf %s "$1" | cksum | cut -d ' ' -f 1; }
 
 find_engine() {
     advice="Install Docker or Podman"
@@ -31,20 +34,31 @@ find_engine() {
 running() { $engine container inspect --format '{{.State.Running}}' "$name" 2>/dev/null || true; }
 inside() { $engine exec "$name" "$@"; }
 
-# start_container [OPTION...]. Its own network keeps other containers away from the nodes.
-start_container() {
-    say "using the container $name; '$engine rm -f $name; $engine network rm $name' deletes it"
-    if [ -z "$(running)" ]; then
+# create_container [OPTION...]. Its own network keeps Docker's other containers away from the nodes.
+# Rootless Podman needs none, and Podman 3 on Ubuntu 22.04 cannot use one that it has created.
+create_container() {
+    removal="$engine rm -f $name"
+    if ! $engine --version | grep -qi podman; then
         $engine network inspect "$name" >/dev/null 2>&1 || $engine network create "$name" >/dev/null
-        $engine create --name "$name" --network "$name" --init "$@" $image sleep infinity >/dev/null
+        set -- "$@" --network "$name"
+        removal="$removal; $engine network rm $name"
     fi
-    $engine start "$name" >/dev/null ||
-        die "the container does not start. If a port is in use, set AVOCET_QUICKSTART_OFFSET=100 to move all ports"
-    inside mkdir -p /src
+    say "using the container $name; '$removal' deletes it"
+    [ -n "$(running)" ] ||
+        $engine create --name "$name" --init "$@" $image sleep infinity >/dev/null
+}
+
+# The container may have been stopped while it installed packages.
+refresh_container() {
+    inside dpkg --configure --pending
+    inside mkdir -p /src /files
     inside find /src -mindepth 1 -maxdepth 1 ! -name build -exec rm -rf {} +
-    (cd "$root" && find . -mindepth 1 -maxdepth 1 ! -name build |
-        COPYFILE_DISABLE=1 tar -cf - --no-xattrs --exclude node_modules -T -) |
-        $engine exec -i "$name" tar -xf - --no-same-owner -C /src
+    cd "$root"
+    failed=$({ {
+        find . -mindepth 1 -maxdepth 1 ! -name build |
+            COPYFILE_DISABLE=1 tar -cf - --no-xattrs --exclude node_modules -T - || echo yes >&3
+    } | $engine exec -i "$name" tar -xf - --no-same-owner -C /src; } 3>&1)
+    [ -z "$failed" ] || die "cannot copy $root into the container"
 }
 
 start_with_ports() {
@@ -52,39 +66,28 @@ start_with_ports() {
         ports=$((first + offset))-$((first + offset + 2))
         set -- "$@" --publish "127.0.0.1:$ports:$ports"
     done
-    start_container "$@"
+    create_container "$@"
+    $engine start "$name" >/dev/null ||
+        die "the container does not start. If a port is in use, set AVOCET_QUICKSTART_OFFSET=100 to move all ports"
 }
 
 run_quickstart() {
-    $engine exec -w /src -e AVOCET_ADMIN_PASSWORD -e AVOCET_QUICKSTART_OFFSET \
+    $engine exec -w /src -e AVOCET_ADMIN_PASSWORD -e AVOCET_QUICKSTART_OFFSET="$offset" \
         -e AVOCET_QUICKSTART_IN_CONTAINER=1 "$name" deploy/quickstart.sh "$@"
 }
 
-# print_client PROGRAM: a script that runs it inside. Ctrl-C reaches it only through a terminal;
-# otherwise a subscriber would stay and consume jobs. A background job must not read the terminal.
-print_client() {
-    cat <<END
-#!/bin/sh
-input=-i
-if [ -t 0 ]; then
-    case \$(ps -o stat= -p \$\$) in
-    *+*) [ ! -t 1 ] || input=-it ;;
-    *) input= ;;
-    esac
-fi
-exec $engine exec \$input -w /src -e AVOCET_URL -e AVOCET_ADMIN_PASSWORD $name $1 "\$@"
-END
-}
-
 # Gives this machine the password, the CA certificate, and scripts that run the clients inside.
+# Those find the certificate at this machine's path too.
 export_files() (
     umask 077
     mkdir -p "$home/tls" "$home/bin"
     for file in admin-password tls/ca.crt; do
         inside cat /src/build/quickstart/$file >"$home/$file"
     done
+    inside install -D -m 644 /src/build/quickstart/tls/ca.crt "$home/tls/ca.crt"
     for program in /src/build/release/admin/avocetctl mosquitto_pub mosquitto_sub; do
-        print_client $program >"$home/bin/${program##*/}"
+        printf '#!/bin/sh\nexec %s %s "$@"\n' "$(quote "$root/deploy/container_client.sh")" \
+            "$engine $name $program" >"$home/bin/${program##*/}"
     done
     chmod u+x "$home"/bin/*
 )
@@ -92,23 +95,58 @@ export_files() (
 # The scripts come last in PATH, so that this machine's own clients are preferred.
 # shellcheck disable=SC2016
 print_env() {
-    home=$(cd "$home" && pwd)
+    [ -s "$home/admin-password" ] || die "the cluster has not been set up; run 'deploy/quickstart.sh start' first"
     printf 'export PATH="$PATH":%s\n' "$(quote "$home/bin")"
     printf 'export AVOCET_URL=http://127.0.0.1:%d\n' $((18083 + offset))
     printf 'export AVOCET_ADMIN_PASSWORD="$(cat %s)"\n' "$(quote "$home/admin-password")"
 }
 
+# A container's ports cannot change, so each offset has its own.
+choose_container() {
+    find_engine
+    name=avocet-quickstart-$(checksum "$root $home")-$offset
+}
+
+# Uses the container of the last start, unless that is stopped and all nodes are to start.
+find_container() {
+    wanted_offset=$offset
+    [ -s "$record" ] || { choose_container; return; }
+    read -r engine name offset <"$record"
+    [ "$action" = all ] || [ "$action" = start ] || return 0
+    if [ "$(running)" != true ]; then
+        offset=$wanted_offset
+        choose_container
+    elif [ "$offset" != "$wanted_offset" ]; then
+        die "the cluster runs with AVOCET_QUICKSTART_OFFSET=$offset; run 'deploy/quickstart.sh stop' first"
+    fi
+}
+
+start_cluster() {
+    # "exec" does not pass Ctrl-C on, so the build would continue.
+    [ "$(running)" = true ] || trap '$engine stop "$name" >/dev/null; exit 130' INT TERM
+    start_with_ports
+    refresh_container
+    if [ ! -e "$record" ]; then # deleting the directory deletes the data, as it does on Debian
+        run_quickstart stop >/dev/null
+        inside rm -rf /src/build/quickstart
+    fi
+    mkdir -p "$home"
+    echo "$engine $name $offset" >"$record"
+    run_quickstart start || die "'$engine cp $name:/src/build/quickstart logs' gets the logs"
+    trap - INT TERM
+    export_files
+}
+
 quickstart() {
-    name=$name-$offset # a container's ports cannot change
     action=${*:-all}
+    find_container
     case $action:$(running) in
     all:* | start:*)
-        start_with_ports
-        run_quickstart start
-        export_files
+        start_cluster
         [ "$action" = start ] || run_quickstart demo
         say "on this machine, the password is in $home/admin-password"
         say "for avocetctl, mosquitto_pub and mosquitto_sub, run: eval \"\$(deploy/quickstart.sh env)\""
+        say "they read and write files in the container; '$engine cp' reaches those at $name:/files"
         ;;
     env:true) print_env ;;
     cafile:true) printf '%s\n' "$home/tls/ca.crt" ;;
@@ -124,9 +162,16 @@ quickstart() {
 
 # Stopping the container also ends the tests after Ctrl-C, which "exec" does not pass on.
 tests() {
+    case ${1:-} in
+    second | deep) die "the $1 tier mounts file systems and creates namespaces, which this container forbids; run it on Debian" ;;
+    esac
+    find_engine
+    name=avocet-tests-$(checksum "$root")
     trap '$engine stop "$name" >/dev/null' EXIT
     trap 'exit 130' INT TERM
-    start_container
+    create_container
+    $engine start "$name" >/dev/null
+    refresh_container
     say "'$engine cp $name:/src/build/test-logs .' gets the logs afterwards"
     $engine exec -w /src -e AVOCET_TEST_SEED "$name" tests/run.sh "$@"
 }
@@ -135,6 +180,4 @@ case ${1:-} in
 quickstart | tests) ;;
 *) die "usage: $0 quickstart | tests [ARGUMENT...]" ;;
 esac
-name=avocet-$1-$(printf %s "$root" | cksum | cut -d ' ' -f 1)
-find_engine
 "$@"

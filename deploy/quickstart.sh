@@ -149,6 +149,7 @@ prepare() {
                 echo "cluster_node $m 127.0.0.1:$(peer_port "$m")"
             done
             echo "admin_listener $address:$(http_port "$n")"
+            [ $address = 127.0.0.1 ] || echo "admin_host localhost" # against DNS rebinding
             echo "admin_password_file $home/admin-password"
         } >"$home/node$n/avocet.conf"
     done

@@ -16,6 +16,7 @@ jobs:
         include:
           - {name: Debian 13, runner: ubuntu-24.04, image: "debian:13"}
           - {name: Ubuntu 24.04, runner: ubuntu-24.04}
+          - {name: Debian 13 on arm64, runner: ubuntu-24.04-arm, image: "debian:13"}
           - {name: Docker, runner: ubuntu-22.04}
           - {name: Podman, runner: ubuntu-22.04}
     name: ${{ matrix.name }}

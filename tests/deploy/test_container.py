@@ -15,12 +15,15 @@ BUILD = pathlib.Path(os.environ.get("AVOCET_BUILD", ROOT / "build/dev")).resolve
 ENGINE = r"""#!/bin/bash
 echo "$*" >>"$BOX/calls"
 case $1 in
+--version) echo "${0##*/} version" ;;
 container) cat "$BOX/running" ;;
 create | stop) echo false >"$BOX/running" ;;
 start) echo true >"$BOX/running" ;;
 exec)
     while shift; [[ $1 != avocet-* ]]; do [[ $1 != *=* ]] || export "$1"; done
     shift
+    case $1 in dpkg | install) exit ;; esac
+    set -- "${@/#\/files/$BOX/files}"
     cd "$BOX/src" || exit
     PATH=$BOX_PATH AVOCET_QUICKSTART_BIN=$BOX/src/build/release/admin exec "${@/#\/src/$BOX/src}"
 esac
@@ -37,7 +40,7 @@ class ContainerTest(unittest.TestCase):
         (self.box / "src/build").mkdir(parents=True)
         (self.box / "src/build/release").symlink_to(BUILD)
         (self.box / "bin").mkdir()
-        for name in "bash cat chmod cksum cut dirname find mkdir sed tar".split():
+        for name in "bash cat chmod cksum cut dirname find grep mkdir rm sed sleep tar".split():
             (self.box / "bin" / name).symlink_to(shutil.which(name))
 
     def install(self, name, script):
@@ -62,8 +65,16 @@ class ContainerTest(unittest.TestCase):
     def test_the_tests_get_their_arguments_and_return_their_status(self):
         self.install("docker", "#!/bin/sh\nexit 1")
         self.install("podman", ENGINE)
-        self.assertIn("deep tier has no stage 'a b'", self.shell("tests/run.sh deep 'a b'", 2))
+        self.assertIn("first tier has no stage 'a b'", self.shell("tests/run.sh 'a b'", 2))
         self.assertEqual((self.box / "running").read_text(), "false\n")
+        self.assertNotIn("network", (self.box / "calls").read_text())
+        self.assertIn("run it on Debian", self.shell("tests/run.sh deep", 1))
+
+    def test_an_incomplete_copy_of_the_sources_is_an_error(self):
+        self.install("docker", ENGINE)
+        (self.box / "bin/tar").unlink()
+        self.install("tar", f'#!/bin/sh\n{shutil.which("tar")} "$@"; exit 2')
+        self.assertIn("cannot copy", self.shell("tests/run.sh", 1))
 
     @unittest.skipUnless(os.geteuid() == 0 and shutil.which("ip"), "needs root and iproute2")
     def test_the_quickstart_has_its_usual_ports_and_files(self):
@@ -82,15 +93,33 @@ class ContainerTest(unittest.TestCase):
         self.assertEqual([rest.split()[0] for rest in calls.split("--publish")[1:]],
                          [f"127.0.0.1:{p}-{p + 2}:{p}-{p + 2}" for p in (1883, 8883, 8083, 18083)])
         self.assertEqual(self.shell("deploy/quickstart.sh status"), "No node is running.\n")
-        self.check_that_only_a_foreground_client_gets_the_terminal()
 
-    def check_that_only_a_foreground_client_gets_the_terminal(self):
-        self.install("docker", '#!/bin/sh\necho "$2" >>"$BOX/options"')
-        (self.box / "bin/ps").symlink_to(shutil.which("ps"))
-        self.shell(f"""export SHELL=$BASH sub=build/quickstart/bin/mosquitto_sub
-            {shutil.which("script")} -qec 'set -m; $sub; $sub | cat; : | $sub; $sub & wait' \
-                /dev/null </dev/null""")
-        self.assertEqual((self.box / "options").read_text().split(), ["-it", "-i", "-i", "-w"])
+    @unittest.skipUnless(os.geteuid() == 0 and shutil.which("ip"), "needs root and iproute2")
+    def test_the_clients_and_the_data_behave_as_without_a_container(self):
+        self.install("docker", ENGINE)
+        output = self.shell(f"""{shutil.which("ip")} link set lo up
+            trap 'deploy/quickstart.sh stop' EXIT
+            AVOCET_QUICKSTART_OFFSET=100 deploy/quickstart.sh start
+            deploy/quickstart.sh start && exit 1
+            eval "$(deploy/quickstart.sh env)"
+            echo job | mosquitto_pub -p 1983 -q 1 -r -t kept -l
+            mosquitto_sub -p 1984 -t kept -W 60 >got &
+            while [ ! -s got ]; do kill -0 $!; sleep 0.1; done
+            read -r subscriber </tmp/avocet-client-$!.pid
+            kill $!
+            for _ in {{1..100}}; do [ ! -e /proc/$subscriber/exe ] || sleep 0.1; done
+            [ ! -e /proc/$subscriber/exe ]
+            deploy/quickstart.sh stop
+            cat build/quickstart/admin-password >old
+            rm -r build/quickstart
+            unset AVOCET_ADMIN_PASSWORD
+            deploy/quickstart.sh start""", prefix=(shutil.which("unshare"), "--net"))
+        self.assertRegex(output, "(?s)runs with AVOCET_QUICKSTART_OFFSET=100.*Node 3 stopped.*"
+                                 "cluster is ready")
+        self.assertEqual((self.checkout / "got").read_text(), "job\n")
+        self.assertNotEqual((self.checkout / "old").read_text(),
+                            (self.checkout / "build/quickstart/admin-password").read_text())
+        self.assertRegex((self.box / "calls").read_text(), r"exec -w .* mosquitto_sub ")
 
 
 if __name__ == "__main__":
