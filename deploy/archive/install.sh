@@ -2,7 +2,8 @@
 # Installs the portable archive that contains this script. 'avocetctl cluster install' runs it;
 # admin/avocetctl/deploy/archive.h describes the steps.
 #
-#   install.sh stage | activate QUORUM | install TIMEOUT_S QUORUM [downgrade]
+#   with a bundle:      install.sh stage | check QUORUM | activate QUORUM
+#   without a bundle:   install.sh prepare [downgrade] | install TIMEOUT_S QUORUM [downgrade]
 #
 # QUORUM is its state if the node restarts: unaffected, lost, unknown or ignored.
 #
@@ -125,6 +126,12 @@ remove_versions_but() {
     done
 }
 
+needs_restart() {
+    local running
+    running=$(running_program)
+    [[ $running == "$versions"/* && $running != "$target/bin/avocetd" ]]
+}
+
 check_quorum() {
     if [ "$1" = lost ]; then
         die "the node was not upgraded: another voter is down, so a restart would end the quorum. 'avocetctl cluster status' shows which. Repeat this command when it is back, or add --yes to accept the outage"
@@ -140,7 +147,7 @@ activate() {
     previous=${running%/bin/*}
     [ ! -e $config ] || "$target/bin/avocetd" --config $config --test-config >/dev/null ||
         die "Avocet $version does not accept the configuration, so the node was not restarted; correct the error above, and repeat this command"
-    if [[ $running == "$versions"/* && $running != "$target/bin/avocetd" ]]; then
+    if needs_restart; then
         check_quorum "$1"
         restarts=true
     fi
@@ -202,9 +209,12 @@ stage)
     stage
     printf %s "$target/bin/avocetd" >&3
     ;;
+check) if [ "${2:-}" = lost ] && needs_restart; then check_quorum lost; fi ;;
 activate) activate "${2:-unknown}" ;;
+# Staging an upgrade can pause for the operator, so the quorum is checked after it.
+prepare) [ -z "$installed" ] || stage "${2:-}" ;;
 install)
-    stage "${4:-}"
+    [ -n "$installed" ] || stage "${4:-}"
     activate "${3:-unknown}"
     serve $(($2 > 0 ? $2 : default_timeout_s))
     ;;

@@ -1,4 +1,5 @@
 """Other programs on a host, and what an operator changes after the installation."""
+import concurrent.futures
 import unittest
 
 import system_modules  # noqa: F401
@@ -52,12 +53,26 @@ class HostTest(PackageCase):
         c.run("systemctl stop avocet")
         a.run(install)  # restarts nothing
         a.run(rebuild)
-        state = f"{MAIN_PID}; readlink /opt/avocet/current"
+        a.run("sed -i '/^cluster_node/s/ /  /' /etc/avocet/conf.d/cluster.conf")  # unlike a bundle
+        state = f"{MAIN_PID}; readlink /opt/avocet/current; cat /etc/avocet/conf.d/cluster.conf"
         before = a.run(state)
         for bundle in ("", "/tmp/a.test.bundle"):
             self.assertIn("would end the quorum", a.run(f"{install} {bundle}", status=1))
         self.assertEqual(a.run(state), before)
         self.assertIn("restarting the node", a.run(f"{install} --yes"))
+
+        # A voter stops while preinst pauses for the operator.
+        c.run("systemctl start avocet")
+        self.assert_voters(a, "a.test", "b.test", "c.test")
+        a.run("cd /tmp/new; echo 'touch /tmp/paused; until [ -e /tmp/go ]; do sleep 0.1; done' "
+              ">libexec/avocet/preinst; sed -i /preinst/d SHA256SUMS; "
+              "sha256sum libexec/avocet/preinst >>SHA256SUMS")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            upgrade = pool.submit(a.run, install, status=1)
+            a.run("until [ -e /tmp/paused ]; do sleep 0.1; done")
+            c.run("systemctl stop avocet")
+            a.run("touch /tmp/go")
+            self.assertIn("would end the quorum", upgrade.result())
 
     def test_the_archive_takes_over_from_a_removed_package(self):
         a = self.boot("a")

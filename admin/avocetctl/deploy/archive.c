@@ -51,7 +51,7 @@ static const char *quorum_argument(const struct control *c)
     return is_needed ? "lost" : "unaffected";
 }
 
-/* `c` is NULL for a step that restarts nothing. */
+/* `c` is NULL for a step that does not need the quorum's state. */
 static int run_step(const char *step, const struct control *c,
                     struct buf *output)
 {
@@ -73,18 +73,20 @@ int archive_install(const struct control *c, uint64_t timeout_ms)
         return control_usage("BUNDLE is missing; only the avocetctl of the "
                              "portable archive installs without one");
     }
+    const char *downgrade = c->force ? "downgrade" : NULL;
+    const char *prepare[] = {script, "prepare", downgrade, NULL};
     int rc = node_begin_command(c);
+    if (rc == DONE && !system_run(prepare, NULL)) {
+        rc = FAILED;
+    }
     if (rc != DONE) {
         mem_free(script);
         return rc;
     }
     char *timeout_s = mem_printf("%" PRIu64, (timeout_ms + 999) / 1000);
-    const char *argv[] = {script,
-                          "install",
-                          timeout_s,
-                          quorum_argument(c),
-                          c->force ? "downgrade" : NULL,
-                          NULL};
+    const char *quorum = quorum_argument(c);
+    const char *argv[] = {script, "install", timeout_s,
+                          quorum, downgrade, NULL};
     bool succeeded = system_run(argv, NULL);
     mem_free(timeout_s);
     mem_free(script);
@@ -94,6 +96,11 @@ int archive_install(const struct control *c, uint64_t timeout_ms)
 int archive_stage(void)
 {
     return run_step("stage", NULL, &staged_daemon);
+}
+
+int archive_check_quorum(const struct control *c)
+{
+    return run_step("check", c, NULL);
 }
 
 int archive_activate(const struct control *c)

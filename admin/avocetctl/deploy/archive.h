@@ -29,6 +29,8 @@ int archive_install(const struct control *c, uint64_t timeout_ms);
  * refuses a restart that would end the quorum, as archive_install() does. */
 int archive_stage(void);
 int archive_activate(const struct control *c);
+/* Gives the refusal of archive_activate() before any file is changed. */
+int archive_check_quorum(const struct control *c);
 
 /* The copy of avocetd that archive_stage() has made, or NULL. The service's
  * user can read its plugins, unlike those in a home directory. The caller frees

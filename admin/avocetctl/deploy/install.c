@@ -293,6 +293,9 @@ static int install(const struct control *c, struct install *in,
         return FAILED;
     }
     int rc = layout_init(&in->layout, &in->bundle);
+    if (rc == DONE && in->layout.installed) {
+        rc = archive_check_quorum(c);
+    }
     if (rc == DONE) {
         rc = in->layout.installed ? update_node(in) : become_node(in);
     }
