@@ -15,7 +15,8 @@ if(NOT RAFT_FOUND OR RAFT_VERSION VERSION_LESS 0.22.1 OR
    NOT RAFT_VERSION VERSION_LESS 0.23)
   message(FATAL_ERROR
     "libraft 0.22.1 is required, found '${RAFT_VERSION}'. On Debian or Ubuntu 24.04, run "
-    "'deploy/dependencies.sh build'. On any other system, 'deploy/archive.sh' "
+    "'deploy/dependencies.sh build', and make sure that no directory in PKG_CONFIG_PATH has "
+    "another raft.pc. On any other system, 'deploy/archive.sh' "
     "builds a portable archive that includes all libraries.")
 endif()
 

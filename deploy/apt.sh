@@ -56,13 +56,15 @@ apt_download() {
         return
     fi
     for uri in "${@:3}"; do
-        output=$(as_root /usr/lib/apt/apt-helper -qq -o Acquire::Retries=3 \
-            download-file "$uri" "$2" "SHA256:$1" 2>&1) && has_sha256 "$2" "$1" && return
+        # sudo drops http_proxy, but only root can read apt's logins.
+        local get=(/usr/lib/apt/apt-helper -qq -o Acquire::Retries=3 download-file "$uri" "$2" "SHA256:$1")
+        output=$({ "${get[@]}" || { [ "$(id -u)" -ne 0 ] && as_root "${get[@]}"; }; } 2>&1) &&
+            has_sha256 "$2" "$1" && return
         errors+=$output$'\n'
         rm -f "$2"
     done
     printf %s "$errors" >&2
-    die "cannot download $name. Set AVOCET_DEBIAN_MIRROR, or get pool/${uri#*/pool/} from any Debian mirror and save it in the checkout as build/downloads/$name. Its SHA-256 is $1"
+    die "cannot download $name. Set http_proxy or AVOCET_DEBIAN_MIRROR, or get pool/${uri#*/pool/} from any Debian mirror and save it in the checkout as build/downloads/$name. Its SHA-256 is $1"
 }
 
 # debian_download PATH SHA256 DIRECTORY: gets a file of Debian's pool.

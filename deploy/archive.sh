@@ -64,8 +64,9 @@ update_keyring() {
     installed=$(dpkg-query --show --showformat="\${Version}" $package 2>/dev/null) || return 0
     dpkg --compare-versions "$installed" lt-nl 2023 || return 0
     say "getting Debian 12's keys, because this system has those of $installed"
-    debian_download "pool/main/d/$package/$file" \
-        f699e2f88dca05212f2a452b58475f2993cb6993dfbafb1d0205a3291eb8b4b8 "$home"
+    (debian_download "pool/main/d/$package/$file" \
+        f699e2f88dca05212f2a452b58475f2993cb6993dfbafb1d0205a3291eb8b4b8 "$home") ||
+        die "if Debian has replaced that file, install any newer $package with 'dpkg -i'"
     dpkg-deb --extract "$home/$file" "$home/keys"
     keyring=$home/keys$keyring
 }

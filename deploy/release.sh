@@ -9,7 +9,7 @@
 #   sources     the sources of the LGPL libraries in the package and the archives
 #   libraries   the libraries for Python, Node.js and Java
 #   chart       the Helm chart; needs helm
-#   image       the container image, as a file; needs Docker or Podman
+#   image       the container image, as a file, and the list of its packages; needs Docker or Podman
 #   manifest    the software bill of materials
 #   trial       runs the README's queue and shop from the package and from this machine's archive
 #
@@ -42,6 +42,7 @@ step_archives() {
 step_sources() {
     local root=$PWD/build/archive/root-amd64 folder=avocet-$version-library-sources
     local names list='' uri name hash missing=()
+    compgen -G "$files/*-linux-*.tar.gz" >/dev/null || die "the step 'sources' needs the step 'archives'"
     names=$(deploy/release/manifest.py lgpl "$files")
     rm -rf "build/$folder" "$files/$folder.tar"
     mkdir -p "build/$folder"
@@ -74,6 +75,10 @@ step_chart() { helm package deploy/kubernetes/chart --destination "$files"; }
 step_image() {
     $engine build --file deploy/docker/Dockerfile --tag "avocet:$version" .
     $engine run --rm "avocet:$version" --version | grep -F "$commit"
+    # shellcheck disable=SC2016
+    $engine run --rm --entrypoint dpkg-query "avocet:$version" --show \
+        --showformat='${Package} ${Version} ${source:Package}=${source:Version}\n' \
+        >"$files/avocet-$version-image-packages.txt"
     $engine save "avocet:$version" | gzip >"$files/avocet-$version-image.tar.gz"
 }
 
@@ -99,6 +104,7 @@ for step in "$@"; do
     [ "$step" != chart ] || command -v helm >/dev/null || die "the step 'chart' needs helm"
     [ "$step" != image ] || find_engine
 done
+git rev-parse --verify --quiet HEAD &>/dev/null || die "a release is made from a Git checkout"
 git diff --quiet HEAD || die "the checkout has changes that are not committed"
 commit=$(git rev-parse --short=12 HEAD)
 mapfile -t tags < <(git tag --points-at HEAD 'v[0-9]*')

@@ -4,7 +4,7 @@
     manifest.py sbom DIRECTORY    a software bill of materials in CycloneDX format
     manifest.py lgpl DIRECTORY    the Debian 12 source packages whose licences mention the LGPL
 
-Dependencies that a package manager installs, and the image's Debian base, are not listed.
+Dependencies that a package manager installs are not listed.
 """
 import hashlib
 import json
@@ -38,14 +38,23 @@ def libraries_of_archive(path: pathlib.Path) -> list[Library]:
             for name, version, _, source in rows]
 
 
+def packages_of_image(path: pathlib.Path) -> list[Library]:
+    """Their licences are not examined; the list names each package's source."""
+    listing = path.with_name(path.name.replace(".tar.gz", "-packages.txt"))
+    return [Library(name, version, source, False)
+            for name, version, source in map(str.split, listing.read_text().splitlines())
+            if name != "avocet"]
+
+
 def libraries_of(path: pathlib.Path) -> list[Library]:
+    script = (versions.ROOT / "deploy/libraft.sh").read_text()
+    libraft = [Library("libraft0", version, f"raft={version}", True)
+               for version in re.findall(r"^version=(\S+)", script, re.M)]
     if path.match("*-linux-*.tar.gz"):
         return libraries_of_archive(path)
-    if path.name.endswith((".deb", "-image.tar.gz")):
-        script = (versions.ROOT / "deploy/libraft.sh").read_text()
-        version, = re.findall(r"^version=(\S+)", script, re.M)
-        return [Library("libraft0", version, f"raft={version}", True)]
-    return []
+    if path.match("*-image.tar.gz"):
+        return libraft + packages_of_image(path)
+    return libraft if path.suffix == ".deb" else []
 
 
 def component(path: pathlib.Path) -> dict[str, object]:

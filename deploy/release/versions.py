@@ -9,9 +9,12 @@ MAVEN = r"<artifactId>avocet-client</artifactId>\s*<version>(.*?)<"
 NPM = r'"name": "avocet-client",\s*"version": "(.*?)"'
 IMAGE = r'image: "?avocet:([^"\s]+)'
 PLACES = {
+    "CHANGELOG.md": r"(?s)\A.*?^## (\S+)",
     "CMakeLists.txt": r"project\(avocet VERSION (\S+)",
+    "clients/java/README.md": MAVEN,
     "clients/java/example/pom.xml": MAVEN,
     "clients/java/pom.xml": MAVEN,
+    "clients/node/README.md": r"avocet-client-([\d.]+)\.tgz",
     "clients/node/package-lock.json": NPM,
     "clients/node/package.json": NPM,
     "clients/python/pyproject.toml": r'^version = "(.*?)"',

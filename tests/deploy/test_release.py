@@ -54,6 +54,14 @@ class ReleaseTest(unittest.TestCase):
         self.assertEqual(self.shell("deploy/release/manifest.py lgpl build/dist/*/files"),
                          "x=1:2\n")
 
+    def test_it_lists_the_packages_of_the_image(self):
+        self.shell(ARCHIVE + "cd $files; : >avocet-1-image.tar.gz;"
+                   "printf 'avocet 1 avocet=1\\nlibc6 2 glibc=2\\n' >avocet-1-image-packages.txt")
+        sbom = json.loads(self.shell("deploy/release/manifest.py sbom build/dist/*/files"))
+        image, = (file for file in sbom["components"] if file["name"] == "avocet-1-image.tar.gz")
+        self.assertEqual([library["name"] for library in image["components"]],
+                         ["libraft0", "libc6"])
+
     @unittest.skipUnless(os.geteuid() == 0, "apt downloads as root")
     def test_sources_that_are_missing_or_wrong_are_named_and_can_be_supplied(self):
         self.shell(MIRROR + COMMIT + ";" + ARCHIVE)
