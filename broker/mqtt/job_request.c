@@ -75,13 +75,14 @@ static enum step_refusal parse_property(struct job_request *out,
         }
         failure->action = JOB_RETRY_AFTER;
         failure->delay_ms = (uint32_t)value;
-    } else if (bytes_equal_str(p->value, "job-started") &&
-               bytes_equal_str(p->pair, "false")) {
-        if (failure->action != JOB_RETRY) {
+    } else if (bytes_equal_str(p->value, "job-started")) {
+        if (bytes_equal_str(p->pair, "false") && failure->action == JOB_RETRY) {
+            failure->action = JOB_RELEASE;
+        } else if (!bytes_equal_str(p->pair, "true")) {
             return STEP_BAD_DELAY;
         }
-        failure->action = JOB_RELEASE;
-    } else if (typo_matches(p->value, "job-delay-ms") ||
+    } else if (typo_matches(p->value, "job-started") ||
+               typo_matches(p->value, "job-delay-ms") ||
                bytes_equal_str(p->value, "job-delay") ||
                bytes_equal_str(p->value, "delay")) {
         return STEP_BAD_DELAY;

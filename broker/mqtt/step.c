@@ -89,7 +89,7 @@ static const struct {
     [STEP_BAD_DELAY] =
         {REASON_TOPIC_NAME_INVALID,
          "only $job/retry takes a delay: one job-delay-ms from 0 to 86400000, "
-         "or job-started=false"},
+         "or job-started=false, spelt exactly so"},
     [STEP_JOB_NOT_HELD] = {REASON_NOT_AUTHORIZED,
                            "this connection does not hold the job; retry or "
                            "fail a job before you acknowledge it"},

@@ -63,6 +63,25 @@ Test(job_request, delay_and_attempt_have_limits)
     cr_assert_eq(parse(retry, "job-attempt", "65536"), STEP_BAD_ATTEMPT);
 }
 
+Test(job_request, job_started_is_true_or_false_or_refused)
+{
+    const char *retry = "$job/retry/1";
+    cr_assert_eq(parse(retry, "job-started", "false"), STEP_OK);
+    cr_assert_eq(request.failure.action, JOB_RELEASE);
+    cr_assert_eq(parse(retry, "job-started", "true"), STEP_OK);
+    cr_assert_eq(request.failure.action, JOB_RETRY);
+    static const char *const bad[][2] = {{"job-started", "False"},
+                                         {"job-started", "0"},
+                                         {"job-started", ""},
+                                         {"job_started", "false"},
+                                         {"jobStarted", "false"}};
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        cr_assert_eq(parse(retry, bad[i][0], bad[i][1]), STEP_BAD_DELAY);
+    }
+    cr_assert_eq(parse("$job/fail/1", "job-started", "false"), STEP_BAD_DELAY);
+    cr_assert(strstr(step_refusal_text(STEP_BAD_DELAY), "job-started=false"));
+}
+
 Test(job_request, an_error_becomes_one_printable_line)
 {
     uint8_t out[JOB_ERROR_MAX];
