@@ -93,6 +93,34 @@ class Lifecycle:
         self.assertEqual(client.process.wait(60), 0)
         self.assertEqual(self.group()["unfinished"], 1)
 
+    @tier.deep_only
+    def test_the_deadline_ends_the_pending_calls_of_close(self):
+        for stops_first in False, True:
+            self.topic += "x"
+            client = self.running(proxy := self.proxy(), [], stop_timeout="200ms")
+            self.wait_for_group(unfinished=0)
+            if stops_first:
+                client.call("stop")
+            proxy.muted = True
+            call = client.send("schedule", self.topic, self.topic, [], delay="1h")
+            wait_until(lambda: self.node.api(
+                f"/api/v5/mqtt/delayed/messages?topic={self.topic}")[1]["data"], "it is stored")
+            client.call("close")
+            self.assert_error(client.expect(id=call), "UnknownOutcomeError", "deadline")
+            self.assertNotIn("silent", client.errors())
+            client.process.stdin.close()
+            self.assertEqual(client.process.wait(60), 0)
+
+    def test_the_deadline_ends_the_calls_that_wait_for_the_cluster(self):
+        proxy = self.proxy()
+        proxy.refusing = True
+        client = self.connect(proxy, background=True, timeout="60s")
+        call = client.send("enqueue", self.topic, [])
+        client.call("worker", self.topic, stop_timeout="200ms")
+        wait_until(lambda: proxy.refused > 6, "both connections are tried")
+        client.call("close")
+        self.assert_error(client.expect(id=call), "UnavailableError", "deadline")
+
     def test_jobs_that_return_as_later_attempts_run_once(self):
         self.group(ack_timeout_s=2, ordered=True, key="number", retry_min_s=0)
         client = self.running(proxy := self.proxy(), [WAIT, ABANDONED], [WAIT, ["fail", "late"]],

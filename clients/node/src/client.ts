@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { ConnectionOptions } from 'node:tls';
 import type { IClientOptions } from 'mqtt';
 import { type Answer, Code } from './connection';
-import { Consumer } from './consumer';
+import { Consumer, GRACE_MS } from './consumer';
 import { AvocetError, UnavailableError } from './errors';
 import type { Handler, Hook } from './job';
 import type { Credentials, Settings } from './link';
@@ -11,6 +11,7 @@ import {
   checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkTopic, type Codec,
   type Duration, integer, milliseconds, type Properties, text, toPayload,
 } from './values';
+import { endsWithin } from './waiting';
 import type { Worker, WorkOptions } from './worker';
 
 export interface ConnectOptions extends Codec {
@@ -135,6 +136,8 @@ export class Client {
   readonly #settings: Settings;
   readonly #publisher: Publisher;
   readonly #workers = new Set<Consumer>();
+  /** The longest of any worker, including those that have stopped. */
+  #stopTimeoutMs?: number;
   #closing?: Promise<void>;
 
   /** @internal */
@@ -246,15 +249,24 @@ export class Client {
     return this.#startWorker(filter, handler as Handler, options, true);
   }
 
-  /** Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait. */
+  /**
+   * Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait.
+   * Calls that are still pending after the workers' longest `stopTimeout` fail.
+   */
   async close(): Promise<void> {
     this.#closing ??= this.#close();
     if (![...this.#workers].some((worker) => worker.isCaller)) await this.#closing;
   }
 
   async #close(): Promise<void> {
+    const beganMs = performance.now();
     await Promise.all([...this.#workers].map((worker) => worker.close()));
-    await this.#publisher.close();
+    const closed = this.#publisher.close();
+    if (this.#stopTimeoutMs !== undefined) {
+      const leftMs = Math.max(beganMs + this.#stopTimeoutMs - performance.now(), 0);
+      if (!await endsWithin(closed, leftMs + GRACE_MS)) this.#publisher.abort();
+    }
+    await closed;
   }
 
   #startWorker(
@@ -264,6 +276,9 @@ export class Client {
     const worker: Consumer = new Consumer(
       this.#settings, filter, handler, options, background, () => this.#workers.delete(worker));
     this.#workers.add(worker);
+    if (worker.stopTimeoutMs !== undefined) {
+      this.#stopTimeoutMs = Math.max(worker.stopTimeoutMs, this.#stopTimeoutMs ?? 0);
+    }
     return worker;
   }
 

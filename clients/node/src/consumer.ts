@@ -15,7 +15,7 @@ import type { Worker, WorkerStatus, WorkOptions } from './worker';
 /** A handler that is overdue for this long no longer counts, or one job could stop all workers. */
 const HUNG_AFTER_MS = 300_000;
 /** For a handler to obey its signal, and after a stop's deadline also for the DISCONNECT. */
-const GRACE_MS = 500;
+export const GRACE_MS = 500;
 const TIMER_MAX_MS = 24 * 86_400_000;
 
 const callingJob = new AsyncLocalStorage<Delivery>();
@@ -44,12 +44,12 @@ function withHook(handler: Handler, around: Hook): Handler {
  * A handler whose job is lost keeps its slot, and the worker asks for that many jobs fewer.
  */
 export class Consumer implements Worker {
+  readonly stopTimeoutMs?: number;
   readonly #link: Link<RemoteConnection>;
   readonly #subscriptions: string[];
   readonly #handler: Handler;
   readonly #concurrency: number;
   readonly #limitMs: number;
-  readonly #stopTimeoutMs?: number;
   readonly #waiting = new Set<Delivery>();
   /** The jobs that have a slot, by identity. Another delivery of one of them waits for it. */
   readonly #active = new Map<string, Delivery>();
@@ -86,7 +86,7 @@ export class Consumer implements Worker {
     this.#concurrency = integer('concurrency', concurrency, 1, 1024);
     this.#limitMs = milliseconds('timeLimit', timeLimit, 1, TIMER_MAX_MS);
     if (stopTimeout !== undefined) {
-      this.#stopTimeoutMs = milliseconds('stopTimeout', stopTimeout, 0, TIMER_MAX_MS);
+      this.stopTimeoutMs = milliseconds('stopTimeout', stopTimeout, 0, TIMER_MAX_MS);
     }
     const blockedMaxMs = Math.max(this.#limitMs, 1500 * settings.mqtt.keepalive);
     this.#link = new Link(settings, {
@@ -131,7 +131,7 @@ export class Consumer implements Worker {
   }
 
   /** Of several calls, the earliest deadline counts. */
-  async close(timeoutMs = this.#stopTimeoutMs): Promise<void> {
+  async close(timeoutMs = this.stopTimeoutMs): Promise<void> {
     const closed = this.#closed ??= this.#close();
     if (timeoutMs !== undefined && !await endsWithin(closed, timeoutMs)) this.#deadline.wakeAll();
     await closed;

@@ -76,6 +76,14 @@ export class Publisher {
     await this.#link.close();
   }
 
+  /** Ends the wait of close(): disconnects at once, and fails the pending calls. */
+  abort(): void {
+    const why = 'close() has reached its deadline';
+    this.#link.stop();
+    this.#link.current?.drop(new UnavailableError(why));
+    for (const call of this.#calls) this.#giveUp(call, why);
+  }
+
   #receive(call: Call, answer: Answer): void {
     const { topic, properties } = call.message;
     if (lacksGroup(answer) && 'job-required' in properties) {
@@ -99,10 +107,13 @@ export class Publisher {
         this.#timer = setTimeout(() => this.#expire(), leftMs);
         return;
       }
-      this.#link.current?.withdraw(call);
-      const { topic } = call.message;
-      this.#fail(call, new UnavailableError(`cannot publish to ${topic}: ${why}`), why);
+      this.#giveUp(call, why);
     }
+  }
+
+  #giveUp(call: Call, why: string): void {
+    this.#link.current?.withdraw(call);
+    this.#fail(call, new UnavailableError(`cannot publish to ${call.message.topic}: ${why}`), why);
   }
 
   #fail(call: Call, ifNotStored: Error, why: string): void {

@@ -7,7 +7,7 @@ export interface WorkOptions {
   timeLimit?: Duration;
   /** Joins `$share/GROUP/FILTER` instead of `$queue/FILTER`. Each group gets every job. */
   group?: string;
-  /** How long close() and stop() wait for the running jobs. Up to 24 days. Default: none. */
+  /** The deadline of the client's close() and of stop(). Up to 24 days. Default: none. */
   stopTimeout?: Duration;
 }
 

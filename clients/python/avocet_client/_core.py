@@ -24,7 +24,7 @@ from ._publisher import Done, Publisher
 from ._threads import Mailbox, resolve, start_loop, uncancellable
 from ._values import (DAY_MS, Duration, Properties, check_dedup_id, check_name, check_properties,
                       check_topic, integer, milliseconds, text, to_payload)
-from ._worker import Consumer, WorkOptions
+from ._worker import GRACE_S, Consumer, WorkOptions
 from .errors import AvocetError, UnavailableError
 
 # "duplicate" is a success too: an earlier call, or an earlier try of this one, took effect.
@@ -100,6 +100,7 @@ class Core:
         self._replies = threading.local()  # has a Mailbox of each calling thread's event loop
         self._publisher = Publisher(settings, self._loop)
         self._workers: list[Consumer] = []
+        self._stop_timeout_s: float | None = None  # the longest, also of stopped workers
         self._id_prefix, self._id_numbers = secrets.token_hex(12), itertools.count()
         self._lock = threading.RLock()  # for the rest; reentrant for signal handlers
         self._calls: set[Future[Any]] = set()
@@ -238,7 +239,7 @@ class Core:
 
         That is `$queue/FILTER`, or `$share/GROUP/FILTER`. A job is retried after `time_limit`.
         Several filters share `concurrency`, and are served by the `priority` of their groups.
-        `stop_timeout` limits how long close() waits for the running jobs.
+        `stop_timeout` limits how long close() waits for the running jobs and the pending calls.
         """
         options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout)
         worker = self._add_worker(handler, options, background=False)
@@ -265,13 +266,19 @@ class Core:
             loop = self._handler_loop = self._handler_loop or start_loop("avocet-handlers")
         worker = Consumer(self._settings, options, handler, loop, background)
         self._workers.append(worker)
+        if options.stop_timeout_s is not None:
+            self._stop_timeout_s = max(options.stop_timeout_s, self._stop_timeout_s or 0)
         worker.stopped.add_done_callback(lambda _: self._workers.remove(worker))
         return worker
 
     async def _close(self) -> None:
+        began = self._loop.time()
         await asyncio.gather(*(asyncio.wrap_future(worker.stop()) for worker in self._workers))
         with self._lock:
             self._accepts_calls = False
+        if self._stop_timeout_s is not None:
+            deadline = max(began + self._stop_timeout_s, self._loop.time())
+            self._loop.call_at(deadline + GRACE_S, self._publisher.abort)
         await asyncio.gather(*map(asyncio.wrap_future, self._calls.copy()), return_exceptions=True)
         self._mailbox.drain()
         await self._publisher.close()

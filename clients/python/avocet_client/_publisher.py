@@ -70,6 +70,15 @@ class Publisher:
             await self._idle.wait()
         await self.link.close()
 
+    def abort(self) -> None:
+        """Ends the wait of close(): disconnects at once, and fails the pending calls."""
+        why = "close() has reached its deadline"
+        self.link.stop()
+        if connection := self.link.current:
+            connection.drop(UnavailableError(why))
+        for done in list(self._calls):
+            self._give_up(done, why)
+
     async def _connect(self, caller: asyncio.AbstractEventLoop | None) -> None:
         caller_loop.set(caller)
         try:
@@ -97,12 +106,16 @@ class Publisher:
         why = "the node did not answer in time" if self.link.current else self.link.problem
         self._timer = None
         while self._calls:
-            done, (request, deadline) = next(iter(self._calls.items()))
+            done, (_, deadline) = next(iter(self._calls.items()))
             if deadline > self._loop.time():
                 self._timer = self._loop.call_at(deadline, self._expire)
                 return
-            unavailable = UnavailableError(f"cannot publish to {request.message.topic}: {why}")
-            self._finish(done, _failure(request.message, unavailable, why))
+            self._give_up(done, why)
+
+    def _give_up(self, done: Done, why: str) -> None:
+        message = self._calls[done][0].message
+        unavailable = UnavailableError(f"cannot publish to {message.topic}: {why}")
+        self._finish(done, _failure(message, unavailable, why))
 
     def _finish(self, done: Done, outcome: Answer | AvocetError) -> None:
         if self.forget(done):

@@ -5,6 +5,8 @@ import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 
@@ -20,7 +22,10 @@ public final class AsyncClient {
   private final Network network = new Network();
   private final Publisher publisher;
   private final Set<Consumer> workers = ConcurrentHashMap.newKeySet();
-  private CompletableFuture<Void> closing; // guarded by this
+  // These are guarded by this.
+  private long stopTimeoutMs = WorkOptions.NO_TIMEOUT; // the longest, also of stopped workers
+  private Long stopBeganNs; // of the first stopWorkers()
+  private CompletableFuture<Void> closing;
 
   private AsyncClient(Settings settings) {
     this.settings = settings;
@@ -98,8 +103,9 @@ public final class AsyncClient {
     return IN_HANDLER_OF.get() == this ? Futures.done() : new ApplicationFuture<>(closed);
   }
 
-  /** Calls still work afterwards. In a handler, it does not wait. */
-  CompletableFuture<Void> stopWorkers() {
+  /** Starts the deadline of close(). Calls still work. In a handler, it does not wait. */
+  synchronized CompletableFuture<Void> stopWorkers() {
+    stopBeganNs = Objects.requireNonNullElseGet(stopBeganNs, System::nanoTime);
     CompletableFuture<Void> stopped = Futures.all(workers.stream().map(Consumer::stop).toList());
     return IN_HANDLER_OF.get() == this ? Futures.done() : stopped;
   }
@@ -125,6 +131,7 @@ public final class AsyncClient {
     var worker = new Consumer(settings, network, options, job -> handle(handler, job));
     worker.start(background);
     workers.add(worker);
+    stopTimeoutMs = Math.max(stopTimeoutMs, options.stopTimeoutMs);
     worker.stopped().thenRun(() -> workers.remove(worker));
     return worker;
   }
@@ -155,10 +162,20 @@ public final class AsyncClient {
   private synchronized CompletableFuture<Void> startClosing() {
     if (closing == null) {
       closing = network.call(() -> stopWorkers()
-          .thenCompose(ignored -> publisher.close())
+          .thenCompose(ignored -> closePublisher())
           .whenComplete((ignored, error) -> network.release()));
     }
     return closing;
+  }
+
+  private synchronized CompletableFuture<Void> closePublisher() {
+    CompletableFuture<Void> closed = publisher.close();
+    if (stopTimeoutMs == WorkOptions.NO_TIMEOUT) {
+      return closed;
+    }
+    long leftMs = stopTimeoutMs - TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - stopBeganNs);
+    Future<?> deadline = network.after(Math.max(leftMs, 0) + Consumer.GRACE_MS, publisher::abort);
+    return closed.whenComplete((ignored, error) -> deadline.cancel(false));
   }
 
   private static CompletableFuture<Void> failAfter(CompletableFuture<?> cleanUp, Throwable error) {

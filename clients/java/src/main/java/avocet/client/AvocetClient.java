@@ -85,7 +85,10 @@ public final class AvocetClient implements AutoCloseable {
     return async.worker(options, handler);
   }
 
-  /** Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait. */
+  /**
+   * Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait.
+   * Calls that are still pending after the workers' longest stop time-out fail.
+   */
   @Override
   public void close() {
     async.close().join();

@@ -30,7 +30,7 @@ final class Consumer {
   /** A handler that is overdue for so long no longer counts, or one job could stop all workers. */
   private static final long HUNG_AFTER_MS = 300_000;
   /** For an abandoned handler to end, and after a stop's deadline also for the DISCONNECT. */
-  private static final long GRACE_MS = 500;
+  static final long GRACE_MS = 500;
   private static final ThreadLocal<Consumer> IN_HANDLER_OF = new ThreadLocal<>();
 
   private final Network network;

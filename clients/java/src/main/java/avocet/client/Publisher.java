@@ -44,6 +44,16 @@ final class Publisher {
     return drained.thenComposeAsync(ignored -> link.close(), network);
   }
 
+  /** Ends the wait of close(): disconnects at once, and fails the pending calls. */
+  void abort() {
+    String why = "close() has reached its deadline";
+    link.stop();
+    if (link.current() != null) {
+      link.current().drop(new UnavailableException(why)); // its calls become unsent
+    }
+    List.copyOf(unsent).forEach(pending -> pending.giveUp(why));
+  }
+
   private synchronized void reserve(long bytes) {
     if (closed) {
       throw new UnavailableException(Link.CLOSED);
@@ -113,7 +123,10 @@ final class Publisher {
     }
 
     private void expire() {
-      String why = link.current() == null ? link.problem() : "the node did not answer in time";
+      giveUp(link.current() == null ? link.problem() : "the node did not answer in time");
+    }
+
+    void giveUp(String why) {
       fail(new UnavailableException("cannot publish to " + packet.topic() + ": " + why), why);
       unsent.remove(this);
       if (request != null) {
