@@ -149,6 +149,10 @@ final class Driver {
         Message message = message(args, 1, options);
         return futures ? client.async().settle(name, message) : client.settle(name, message);
       }
+      case "try_settle" -> {
+        Message message = message(args, 1, options);
+        return futures ? client.async().trySettle(name, message) : client.trySettle(name, message);
+      }
       case "cancel" -> {
         String topic = args.get(1).asText();
         return futures ? client.async().cancel(name, topic) : client.cancel(name, topic);

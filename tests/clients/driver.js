@@ -74,6 +74,7 @@ async function call(method, args, given) {
   else if (method === "worker") worker = client.worker(...args, handle, options);
   else if (["status", "ready", "stop"].includes(method)) return worker[method](...args);
   else if (method === "try_schedule") return client.trySchedule(...args, options);
+  else if (method === "try_settle") return client.trySettle(...args, options);
   else if (method === "enqueue_typed") return client.enqueue(...args, typed);
   else return client[method](...args, ...method === "work" ? [handle] : [], options);
 }

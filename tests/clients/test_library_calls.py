@@ -26,9 +26,11 @@ class Calls:
         self.assertEqual(call("cancel", "dropped", topic), "cancelled")
         self.assertEqual(call("settle", "paid", topic, 1, dedup_id="card"), "accepted")
         self.assertEqual(call("settle", "paid", topic, 1, dedup_id="card"), "duplicate")
+        self.assertEqual(call("try_settle", "paid", topic, 1, dedup_id="card"), "duplicate")
         ends = {"paid": "settled", "dropped": "cancelled", "late": "fired", "other": "unknown"}
         for name, state in ends.items():
             self.assertEqual(call("settle", name, topic, 1, dedup_id="cash"), state)
+            self.assertEqual(call("try_settle", name, topic, 1, dedup_id="cash"), state)
             self.assertEqual(call("cancel", name, topic), state)
         for name in "paid", "dropped", "late":
             self.assertEqual(call("try_schedule", name, topic, 1, delay="1h"), ends[name])
@@ -39,6 +41,8 @@ class Calls:
         self.assertRegex(client.errors(), r"time-out paid was not set.*\(settled\)")
         self.assertEqual((self.pending(), self.group()["depth"]), ([], 2))
         self.assertEqual(call("schedule", "paid", topic, 1, delay="1h", reuse=True), "accepted")
+        self.assertEqual(call("try_settle", "paid", topic, 1, dedup_id="card"), "pending")
+        self.assertNotIn("still pending", client.errors())
         self.assertEqual(call("settle", "paid", topic, 1, dedup_id="card"), "duplicate")
         self.assertIn("time-out paid is still pending", client.errors())
         call("schedule", "report", topic, 1, cron="30 6 29 2 *", timezone="Europe/Berlin")
@@ -49,6 +53,7 @@ class Calls:
         row, = (row for row in self.pending() if "dated" in row["delayed_id"])
         late = datetime.datetime.fromisoformat(row["expected_at"]) - tomorrow
         self.assertAlmostEqual(late.total_seconds(), 0.5, delta=0.6)
+        self.assertEqual(call("try_settle", "paid", topic, 1, dedup_id="voucher"), "accepted")
 
     def test_refusals_are_distinct_and_keep_the_connection(self):
         client, topic = self.connect(), self.topic

@@ -63,6 +63,8 @@ export interface ScheduleOptions extends MessageOptions {
 export type Outcome = 'accepted' | 'duplicate';
 export type TimeoutState = 'fired' | 'cancelled' | 'settled' | 'unknown';
 export type ScheduleState = 'pending' | TimeoutState;
+export type SettleState = Outcome | ScheduleState;
+type SettleOptions = MessageOptions & ({ dedupId: string } | { key: string });
 
 const MESSAGE_OPTIONS = ['properties', 'dedupId', 'key'] as const;
 const DELAY_MAX_MS = 3650 * 86_400_000;
@@ -72,6 +74,8 @@ const outcomeOf = (answer: Answer) => answer.properties.duplicate ? 'duplicate' 
 const stateOf = (answer: Answer) => answer.properties['timeout-state'] as TimeoutState | undefined;
 const scheduleStateOf = ({ properties }: Answer) =>
   (properties.duplicate ? properties['schedule-state'] ?? 'unknown' : 'pending') as ScheduleState;
+const settleStateOf = (answer: Answer): SettleState =>
+  answer.properties['timeout-pending'] ? 'pending' : stateOf(answer) ?? outcomeOf(answer);
 
 function propertiesOf({ properties, dedupId, key }: MessageOptions): Record<string, string> {
   if (dedupId !== undefined && key !== undefined) {
@@ -200,9 +204,24 @@ export class Client {
    * is recognised for seven days; a later one can settle a name that was set again with `reuse`.
    */
   async settle(
-    name: string, topic: string, data: unknown,
-    options: MessageOptions & ({ dedupId: string } | { key: string }),
+    name: string, topic: string, data: unknown, options: SettleOptions,
   ): Promise<Outcome | TimeoutState> {
+    const state = settleStateOf(await this.#settle(name, topic, data, options));
+    if (state !== 'pending') return state;
+    this.#settings.report(new AvocetError(`the time-out ${name} is still pending, because ` +
+      'settle() has repeated an earlier payment; give each payment its own dedupId, ' +
+      'or check with trySettle()'));
+    return 'duplicate';
+  }
+
+  /** Like settle(), but returns 'pending' if a repeat leaves a reused name's time-out pending. */
+  async trySettle(
+    name: string, topic: string, data: unknown, options: SettleOptions,
+  ): Promise<SettleState> {
+    return settleStateOf(await this.#settle(name, topic, data, options));
+  }
+
+  #settle(name: string, topic: string, data: unknown, options: SettleOptions): Promise<Answer> {
     if (!(options?.dedupId ?? options?.key)) {
       throw new TypeError("settle() needs dedupId, the payment's idempotency key");
     }
@@ -210,12 +229,7 @@ export class Client {
     const properties = propertiesOf(options);
     properties['delayed-cancel'] = checkName(name);
     const payload = toPayload(data, this.#settings.codec);
-    const answer = await this.#call(checkTopic(topic), payload, properties);
-    if (answer.properties['timeout-pending']) {
-      this.#settings.report(new AvocetError(`the time-out ${name} is still pending, because ` +
-        'settle() has repeated an earlier payment; give each payment its own dedupId'));
-    }
-    return stateOf(answer) ?? outcomeOf(answer);
+    return this.#call(checkTopic(topic), payload, properties);
   }
 
   /** Cancels a time-out, and returns how it has ended. `topic` is the time-out's. */

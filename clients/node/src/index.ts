@@ -1,7 +1,7 @@
 export { connect } from './client';
 export type {
   Client, ConnectOptions, EnqueueOptions, MessageOptions, Outcome, ScheduleOptions, ScheduleState,
-  TimeoutState,
+  SettleState, TimeoutState,
 } from './client';
 export * from './errors';
 export { createJob } from './job';

@@ -31,6 +31,7 @@ from .errors import AvocetError, UnavailableError
 Outcome = Literal["accepted", "duplicate"]
 TimeoutState = Literal["fired", "cancelled", "settled", "unknown"]
 ScheduleState = Literal["pending", TimeoutState]
+SettleState = Literal[Outcome, ScheduleState]
 T = TypeVar("T")
 
 UNIX_TIME_MIN = 42_949_670  # the broker reads a smaller number as a delay
@@ -71,11 +72,19 @@ def _schedule_outcome(name: str, answer: Answer) -> Outcome:
     return _outcome(answer)
 
 
-def _settle_outcome(name: str, answer: Answer) -> Outcome | TimeoutState:
+def _settle_state(answer: Answer) -> SettleState:
     if "timeout-pending" in answer.properties:
-        log.warning("the time-out %s is still pending, because settle() has repeated an earlier "
-                    "payment; give each payment its own dedup_id", name)
+        return "pending"
     return _state(answer) or _outcome(answer)
+
+
+def _settle_outcome(name: str, answer: Answer) -> Outcome | TimeoutState:
+    state = _settle_state(answer)
+    if state != "pending":
+        return state
+    log.warning("the time-out %s is still pending, because settle() has repeated an earlier "
+                "payment; give each payment its own dedup_id, or check with try_settle()", name)
+    return "duplicate"
 
 
 def _due_time(delay: Duration | None, at: datetime | None, cron: str | None) -> str:
@@ -224,6 +233,12 @@ class Core:
         message = self._message("", topic, data, properties, dedup_id)
         message.properties["delayed-cancel"] = check_name(name)
         return Call(message, partial(_settle_outcome, name))
+
+    def try_settle(self, name: str, topic: str, data: object = None, *,
+                   properties: Properties | None = None, dedup_id: str) -> Call[SettleState]:
+        """Like settle(), but returns "pending" if a repeat leaves a reused name pending."""
+        call = self.settle(name, topic, data, properties=properties, dedup_id=dedup_id)
+        return Call(call.message, _settle_state)
 
     def cancel(self, name: str, topic: str) -> Call[TimeoutState]:
         """Cancels a time-out, and returns how it has ended. `topic` is the time-out's."""

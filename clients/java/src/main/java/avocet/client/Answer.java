@@ -60,6 +60,15 @@ record Answer(int code, String reason, Map<String, String> properties) {
         properties.getOrDefault("schedule-state", "unknown").toUpperCase(Locale.ROOT));
   }
 
+  Settlement settlement() {
+    return Settlement.valueOf(state().orElse(outcome().name()));
+  }
+
+  SettleState settleState() {
+    return properties.containsKey("timeout-pending")
+        ? SettleState.PENDING : SettleState.valueOf(settlement().name());
+  }
+
   boolean lacksGroup() {
     return code == NO_MATCH || code == TOPIC_INVALID && reason.startsWith("job-required: no group");
   }

@@ -76,6 +76,11 @@ public final class AsyncClient {
     return start(Call.settle(name, message, codec()));
   }
 
+  /** See {@link AvocetClient#trySettle}. */
+  public CompletableFuture<SettleState> trySettle(String name, Message message) {
+    return start(Call.trySettle(name, message, codec()));
+  }
+
   /** See {@link AvocetClient#cancel}. */
   public CompletableFuture<TimeoutState> cancel(String name, String topic) {
     return start(Call.cancel(name, topic));

@@ -65,6 +65,11 @@ public final class AvocetClient implements AutoCloseable {
     return async.await(Call.settle(name, message, async.codec()));
   }
 
+  /** Like settle(), but returns PENDING if a repeat leaves a reused name's time-out pending. */
+  public SettleState trySettle(String name, Message message) {
+    return async.await(Call.trySettle(name, message, async.codec()));
+  }
+
   /** Cancels a time-out, and returns how it has ended. The topic is the time-out's. */
   public TimeoutState cancel(String name, String topic) {
     return async.await(Call.cancel(name, topic));

@@ -37,17 +37,21 @@ record Call<T>(Packet packet, Function<Answer, T> result) {
   }
 
   static Call<Settlement> settle(String name, Message message, Codec codec) {
+    return new Call<>(trySettle(name, message, codec).packet(), answer -> {
+      if (answer.settleState() == SettleState.PENDING) {
+        Log.warning("the time-out " + name + " is still pending, because settle() has repeated "
+            + "an earlier payment; give each payment its own dedupId, or check with trySettle()");
+      }
+      return answer.settlement();
+    });
+  }
+
+  static Call<SettleState> trySettle(String name, Message message, Codec codec) {
     Checks.require(message.dedupId() != null,
         "settle() needs a message with a dedupId, the payment's idempotency key");
     Packet packet = message.toPacket("", codec);
     packet.properties().put("delayed-cancel", Checks.name(name));
-    return new Call<>(packet, answer -> {
-      if (answer.properties().containsKey("timeout-pending")) {
-        Log.warning("the time-out " + name + " is still pending, because settle() has repeated "
-            + "an earlier payment; give each payment its own dedupId");
-      }
-      return Settlement.valueOf(answer.state().orElse(answer.outcome().name()));
-    });
+    return new Call<>(packet, Answer::settleState);
   }
 
   /** With a deduplication id, a repeat would be answered as a duplicate, without the state. */
