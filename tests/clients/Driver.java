@@ -39,6 +39,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.logging.Logger;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.TrustManagerFactory;
 
@@ -47,6 +48,7 @@ final class Driver {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final CompletableFuture<Object> RELEASED = new CompletableFuture<>();
   private static final ThreadLocal<String> CONTEXT = new ThreadLocal<>();
+  private static final Logger LOG = Logger.getLogger("avocet.client");
   private static volatile AvocetClient client;
   private static volatile Worker worker;
   private static boolean futures;
@@ -104,6 +106,10 @@ final class Driver {
     switch (method) {
       case "connect" -> client = connect(args.get(0), options);
       case "release" -> RELEASED.complete(null);
+      case "block_log" -> LOG.setFilter(entry -> {
+        print("logging", true);
+        return RELEASED.join() == null;
+      });
       case "close" -> client.close();
       case "exit" -> {
         Runtime.getRuntime().addShutdownHook(new Thread(client::close));

@@ -20,6 +20,17 @@ class LinterTest(unittest.TestCase):
 class CallsTest(Calls, LibraryCase):
     library = JAVA
 
+    def test_a_warning_that_blocks_in_the_log_does_not_stop_other_calls(self):
+        client, name = self.connect(), self.topic
+        client.call("schedule", name, self.topic, 1, delay="1h")
+        client.call("cancel", name, self.topic)
+        client.call("block_log")
+        warned = client.send("schedule", name, self.topic, 1, delay="1h")
+        client.expect(logging=True)
+        self.assertEqual(client.call("cancel", name, self.topic), "cancelled")
+        client.call("release")
+        client.expect(id=warned, value="duplicate")
+
 
 @tier.deep_only
 class FuturesTest(Calls, LibraryCase):

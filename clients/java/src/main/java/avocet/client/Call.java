@@ -3,11 +3,24 @@ package avocet.client;
 import java.time.Duration;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /** A publishing call: what it sends, and how it reads the answer. */
-record Call<T>(Packet packet, Function<Answer, T> result) {
+record Call<T>(Packet packet, Function<Answer, T> result,
+    Function<Answer, Optional<String>> warning) {
+  Call(Packet packet, Function<Answer, T> result) {
+    this(packet, result, answer -> Optional.empty());
+  }
+
+  /** Completes with the result, once the warning is logged, if there is one. */
+  CompletableFuture<T> finish(Answer answer) {
+    return warning.apply(answer).map(Log::warningInBackground).orElseGet(Futures::done)
+        .thenApply(ignored -> result.apply(answer));
+  }
+
   static Call<Outcome> enqueue(Message message, Duration delay, Codec codec) {
     long delayMs = Checks.milliseconds("delay", delay, 0, Schedule.DELAY_MAX_MS);
     Packet packet = message.toPacket(delayMs > 0 ? "$delayed/" + delayMs + "ms/" : "", codec);
@@ -19,16 +32,12 @@ record Call<T>(Packet packet, Function<Answer, T> result) {
   }
 
   static Call<Outcome> schedule(String name, Message message, Schedule schedule, Codec codec) {
-    return new Call<>(repeatable(schedule.toPacket(name, message, codec)), answer -> {
-      ScheduleState state = answer.scheduleState();
-      if (state != ScheduleState.PENDING && state != ScheduleState.UNKNOWN) {
-        Log.warning("the time-out " + name + " was not set, because it has already ended ("
-            + state.name().toLowerCase(Locale.ROOT)
-            + "); use a new name or withReuse(), and no earlier dedupId, "
-            + "or check with trySchedule()");
-      }
-      return answer.outcome();
-    });
+    return new Call<>(repeatable(schedule.toPacket(name, message, codec)), Answer::outcome,
+        answer -> Optional.of(answer.scheduleState())
+            .filter(state -> state != ScheduleState.PENDING && state != ScheduleState.UNKNOWN)
+            .map(state -> "the time-out " + name + " was not set, because it has already ended ("
+                + state.name().toLowerCase(Locale.ROOT) + "); use a new name or withReuse(), "
+                + "and no earlier dedupId, or check with trySchedule()"));
   }
 
   static Call<ScheduleState> trySchedule(
@@ -37,13 +46,11 @@ record Call<T>(Packet packet, Function<Answer, T> result) {
   }
 
   static Call<Settlement> settle(String name, Message message, Codec codec) {
-    return new Call<>(trySettle(name, message, codec).packet(), answer -> {
-      if (answer.settleState() == SettleState.PENDING) {
-        Log.warning("the time-out " + name + " is still pending, because settle() has repeated "
-            + "an earlier payment; give each payment its own dedupId, or check with trySettle()");
-      }
-      return answer.settlement();
-    });
+    return new Call<>(trySettle(name, message, codec).packet(), Answer::settlement,
+        answer -> Optional.of(answer.settleState()).filter(SettleState.PENDING::equals)
+            .map(state -> "the time-out " + name + " is still pending, because settle() has "
+                + "repeated an earlier payment; give each payment its own dedupId, "
+                + "or check with trySettle()"));
   }
 
   static Call<SettleState> trySettle(String name, Message message, Codec codec) {

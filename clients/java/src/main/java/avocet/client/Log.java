@@ -1,15 +1,29 @@
 package avocet.client;
 
+import io.netty.util.concurrent.DefaultThreadFactory;
 import java.lang.System.Logger.Level;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 
 /** The library's log. Any thread may use it. */
 final class Log {
   private static final System.Logger LOGGER = System.getLogger(Log.class.getPackageName());
+  private static final Executor BACKGROUND = new ThreadPoolExecutor(0, 1, 1, TimeUnit.MINUTES,
+      new LinkedBlockingQueue<>(), new DefaultThreadFactory("avocet-log", true));
 
   private Log() {}
 
   static void warning(String message) {
     write(Level.WARNING, message, null);
+  }
+
+  /** For the network thread, because an appender may block. The future never fails. */
+  static CompletableFuture<Void> warningInBackground(String message) {
+    return CompletableFuture.runAsync(() -> warning(message), BACKGROUND)
+        .exceptionally(appenderError -> null);
   }
 
   /** The cause can be null. */

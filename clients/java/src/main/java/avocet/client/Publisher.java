@@ -34,7 +34,7 @@ final class Publisher {
       reserve(bytes);
       return network.call(() -> new Pending(call.packet()).start()
           .whenComplete((answer, error) -> release(bytes)));
-    }).thenApply(call.result());
+    }).thenCompose(call::finish);
   }
 
   /** Refuses further calls, finishes the pending ones, and disconnects. */
