@@ -11,3 +11,5 @@ CREATE TABLE IF NOT EXISTS outbox (
   due TIMESTAMP WITH TIME ZONE, -- only for a time-out
   next_try TIMESTAMP WITH TIME ZONE DEFAULT CURRENT_TIMESTAMP NOT NULL
 );
+
+CREATE INDEX IF NOT EXISTS outbox_next_try ON outbox (next_try);

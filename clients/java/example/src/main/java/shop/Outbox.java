@@ -48,6 +48,7 @@ class Outbox {
     List<Row> rows = db.sql("""
         SELECT * FROM outbox WHERE next_try <= CURRENT_TIMESTAMP
         ORDER BY next_try LIMIT 500 FOR UPDATE SKIP LOCKED""").query(Row.class).list();
+    int refusals = 0;
     for (Row row : rows) {
       try {
         publish(row);
@@ -55,7 +56,9 @@ class Outbox {
         LOG.warn("the outbox waits: {}", e.getMessage());
         return;
       } catch (RuntimeException refused) { // a full queue, for example, must not stop the others
-        LOG.warn("{} waits: {}", row, refused.getMessage());
+        if (refusals++ == 0) { // one line for each batch
+          LOG.warn("{} waits: {}", row, refused.getMessage());
+        }
         db.sql("UPDATE outbox SET next_try = CURRENT_TIMESTAMP + INTERVAL '2' SECOND WHERE id = ?")
             .param(row.id()).update();
         continue;
