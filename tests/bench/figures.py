@@ -74,15 +74,24 @@ def output_of(*command, **keywords):
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, **keywords).stdout
 
 
+def processor():
+    model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())[1]
+    return "%d cores (%s)" % (os.cpu_count(), model)
+
+
+def on_other_machine():
+    """For the head of a table that is measured again, but not on the machine of the page."""
+    is_same = page.read(page.PAGE, "Performance")[1][0] == processor()
+    return "" if is_same else ", on " + processor()
+
+
 def machine(options):
     yield ["Machine", "Sync of 16 KiB", "Software", "Date"]
-    cpu = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())[1]
     versions = ["Linux " + re.match(r"\d+\.\d+", platform.release())[0],
                 " ".join(output_of("openssl", "version").split()[:2]),
                 "RabbitMQ " + rabbitmq.version(),
                 "Mosquitto " + re.search(r"version (\S+)", output_of("mosquitto", "-h"))[1]]
-    yield ["%d cores (%s)" % (os.cpu_count(), cpu),
-           duration(1000 * durable.disk(options.seconds)[1]), ", ".join(versions),
+    yield [processor(), duration(1000 * durable.disk(options.seconds)[1]), ", ".join(versions),
            time.strftime("%Y-%m-%d")]
 
 
@@ -336,8 +345,8 @@ def library_race(options):
                 *(f"{duration(one['orders_library'])}; {duration(one['orders_servers'])}"
                   for one in both)]
 
-    yield ["Library and calls", "Scheduled/s", "BullMQ: scheduled/s", "Orders/s",
-           "BullMQ: orders/s", "CPU: library; servers", "BullMQ: library; Redis"]
+    yield ["Library and calls" + on_other_machine(), "Scheduled/s", "BullMQ: scheduled/s",
+           "Orders/s", "BullMQ: orders/s", "CPU: library; servers", "BullMQ: library; Redis"]
     for language in race.DRIVERS:
         for calls in race.CALLS:
             yield row(language, calls, 2 * options.seconds, options.rounds)
@@ -346,7 +355,7 @@ def library_race(options):
 
 
 def worker_library(options):
-    yield ["Concurrency", "Avocet: jobs/s", "BullMQ: jobs/s"]
+    yield ["Concurrency" + on_other_machine(), "Avocet: jobs/s", "BullMQ: jobs/s"]
     load = types.SimpleNamespace(jobs=round(30000 * options.scale), nodes=3, rounds=options.rounds)
     for concurrency in (8, 100):
         yield [str(concurrency), *map(rounded, node_worker.measure(concurrency, load))]
