@@ -14,7 +14,7 @@ import system_modules  # noqa: F401
 import harness
 import tier
 from testlib import libraries
-from testlib.library_case import PATIENCE_S, LibraryCase
+from testlib.library_case import NODE, PATIENCE_S, LibraryCase
 
 CLIENTS = libraries.ROOT / "clients"
 
@@ -58,6 +58,27 @@ class ProgramCase(LibraryCase):
 
 
 class NodeTest(ProgramCase):
+    library = NODE
+
+    def test_packets_are_decoded_wherever_they_are_split(self):
+        libraries.build_for_node()
+        self.run_here("node", libraries.ROOT / "tests/clients/input_check.js")
+
+    @tier.deep_only
+    def test_jobs_over_websocket(self):
+        port, = harness.free_ports(1)
+        self.node, = self.enterContext(harness.Cluster(1, options=[
+            f"listener {port} 127.0.0.1", "protocol websockets"])).nodes
+        client = self.driver()
+        client.call("connect", f"ws://127.0.0.1:{port}/mqtt")
+        client.call("work", self.topic)
+        for size in 1, 300_000:
+            client.call("enqueue", self.topic, [[], "x" * size])
+        client.expect(2, ended=self.topic)
+        client.call("close")
+        self.wait_for_group(unfinished=0, member_count=0)
+        self.assertEqual(client.errors(), "")
+
     def test_a_dead_letter_names_the_causes_of_its_error(self):
         self.group(max_deliveries=1)
         program = self.folder / "program.js"

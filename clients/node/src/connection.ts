@@ -1,8 +1,10 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { Socket } from 'node:net';
 import { hostname } from 'node:os';
+import type { Duplex } from 'node:stream';
 import * as mqtt from 'mqtt';
 import { RefusedError } from './errors';
+import { Input } from './input';
 import { Output } from './output';
 import { BROKER_PROPERTIES } from './values';
 
@@ -61,7 +63,6 @@ const EXTRA_PINGS_MAX = 7;
 const TRY_ANOTHER_NODE = [0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f];
 /** As many requests are written at once, so that the cluster works while more are prepared. */
 const BATCH_REQUESTS = 32;
-const WITHHOLD_PUBACK = new Error('the job is acknowledged later');
 
 function answerOf(code = 0, properties?: AnswerProperties): Answer {
   return {
@@ -143,16 +144,9 @@ export class Connection {
       reconnectPeriod: 0,
       connectTimeout: CONNECT_TIMEOUT_MS,
     });
-    // mqtt.js reads nothing more until done(), and then acknowledges unless it is given an error.
-    client.handleMessage = (packet, done) => {
-      if (!this.error) this.onMessage?.(receivedOf(packet));
-      done(WITHHOLD_PUBACK);
-    };
-    // mqtt.js ignores the answers to packets that it has not sent itself.
     client.on('packetreceive', (packet) => this.#receive(packet));
     client.on('error', (error) => this.drop(error));
     client.on('close', () => this.drop(new Error('the connection was closed')));
-    client.stream.on('data', () => this.#unansweredPings = 0);
     if (client.stream instanceof Socket) client.stream.setNoDelay();
     this.ended = new Promise((resolve) => this.#resolveEnded = resolve);
     this.opened = new Promise((resolve, reject) => {
@@ -244,6 +238,8 @@ export class Connection {
     switch (packet.cmd) {
       case 'connack':
         return this.#receiveConnack(packet);
+      case 'publish':
+        return this.onMessage?.(receivedOf(packet));
       case 'puback':
         return this.#answer(packet.messageId, answerOf(packet.reasonCode, packet.properties));
       case 'suback':
@@ -268,12 +264,28 @@ export class Connection {
     this.#window = Math.min(properties?.receiveMaximum ?? Infinity, 1024);
     this.#maxPacketSize = properties?.maximumPacketSize ?? Infinity;
     this.#pinger = setInterval(() => this.#ping(), PING_INTERVAL_MS);
+    this.#takeOverInput();
+  }
+
+  /** Nothing but a DISCONNECT follows the CONNACK until the first request is sent. */
+  #takeOverInput(): void {
+    const input = new Input((packet) => this.#receive(packet));
+    const stream = this.#client.stream as Duplex;
+    stream.unpipe().on('data', (bytes: Buffer) => {
+      this.#unansweredPings = 0;
+      try {
+        input.add(bytes);
+      } catch (error) {
+        this.drop(error as Error);
+      }
+    }).resume();
   }
 
   /** Counts pings instead of time, so that a blocked event loop does not look like a hung node. */
   #ping(): void {
     const largest = Math.max(0, ...[...this.#sent.values()].map(({ bytes }) => bytes));
     const extra = Math.min(Math.floor(largest / BYTES_PER_EXTRA_PING), EXTRA_PINGS_MAX);
+    if (this.#unansweredPings === 0) this.#client.reschedulePing(true); // mqtt.js sees no input
     const isSilent = this.#unansweredPings++ >= UNANSWERED_PINGS_MAX + extra;
     if (isSilent) this.drop(new Error('the node is silent'));
     else if (!this.#client.disconnecting) this.#client.sendPing();
