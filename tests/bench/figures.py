@@ -349,7 +349,8 @@ def library_race(options):
            "Orders/s", "BullMQ: orders/s", "CPU: library; servers", "BullMQ: library; Redis"]
     for language in race.DRIVERS:
         for calls in race.CALLS:
-            yield row(language, calls, 2 * options.seconds, options.rounds)
+            # One call at a time builds up no backlog, so a shorter round is enough.
+            yield row(language, calls, min(calls, 2) * options.seconds, options.rounds)
     seconds = scaled(race.BEYOND_DUPLICATE_WINDOW_S, options)
     yield row("Node.js", max(race.CALLS), seconds, 1, f", orders for {seconds} s")
 

@@ -24,7 +24,7 @@ SYSTEMS = "avocet", "bullmq"
 CALLS = 1, 64, 1600
 WARM_UP_S = 2
 SCHEDULE_MAX_S = 10  # these time-outs stay pending
-BEYOND_DUPLICATE_WINDOW_S = 150
+BEYOND_DUPLICATE_WINDOW_S = 135
 
 
 def ask(driver, command, **arguments):
