@@ -3,6 +3,7 @@
 #include "broker/calendar/cron.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/step.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/timeout_names.h"
 #include "tests/broker/state/levels/both_sides.h"
@@ -190,4 +191,21 @@ TEST_BOTH_SIDES(timeout_levels, a_lone_login_gets_the_whole_bound,
         (void)publish_job(i, "t/a", 1, DELAY_MS);
     }
     cr_assert_eq(pending_timeouts(), has_level ? 10 : 5);
+}
+
+TEST_BOTH_SIDES(timeout_levels, the_limit_of_keys_follows_the_memory_for_names,
+                DEDUP_MEMORY_LEVEL)
+{
+    const unsigned small_limit = 100;
+    set_limit("queue_memory_auto", "12000");
+    set_limit(ENDED_MEMORY_SETTING, "800000000");
+    struct command c = timeout_of("shop");
+    c.publish.delayed = false;
+    c.publish.delayed_id = (struct bytes){0};
+    for (unsigned n = 0; n <= small_limit; n++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "key%u", n);
+        cr_assert_eq(apply_with_key(c, key).refusal,
+                     has_level || n < small_limit ? STEP_OK : STEP_KEYS_FULL);
+    }
 }
