@@ -72,12 +72,14 @@ static void describe(char *out, size_t size, const struct cluster_holdings *h)
         (void)snprintf(out, size, "unknown contents");
         return;
     }
-    (void)snprintf(out, size,
-                   "%u member%s, log index %llu, %llu KiB at its last "
-                   "checkpoint",
-                   h->members, h->members == 1 ? "" : "s",
-                   (unsigned long long)h->entries,
-                   (unsigned long long)(h->state_bytes >> 10));
+    char state[48] = "";
+    if (h->state_bytes != 0) { /* unknown until a checkpoint after the start */
+        (void)snprintf(state, sizeof state, ", %llu KiB at its last checkpoint",
+                       (unsigned long long)(h->state_bytes >> 10));
+    }
+    (void)snprintf(out, size, "%u member%s, log index %llu%s", h->members,
+                   h->members == 1 ? "" : "s", (unsigned long long)h->entries,
+                   state);
 }
 
 void cluster_describe_conflict(const struct cluster_status *s, char *out,
@@ -95,7 +97,8 @@ void cluster_describe_conflict(const struct cluster_status *s, char *out,
             "may have acknowledged messages that the other lacks%s. This node "
             "has %s. Node %llu has %s; decide which history to keep, and stop "
             "the nodes of the other. avocetd --rejoin there moves their data "
-            "aside",
+            "aside. If the remaining nodes are no majority, first run avocetd "
+            "--recover on one of them",
             (unsigned long long)s->foreign_node, (unsigned long long)s->id,
             s->halted ? ", so this node does not serve" : "", own,
             (unsigned long long)s->foreign_node, other);

@@ -75,7 +75,8 @@ static _Noreturn void fail(struct log_writer *w, int rc)
           "%s cannot be written (%s): its contents are uncertain, so "
           "this node stops; check the disk and start the node again. If the "
           "disk was damaged, first run avocetd --rejoin, which moves this "
-          "node's data aside to copy that of the other nodes",
+          "node's data aside to copy that of the other nodes; on a single "
+          "node, restore a backup instead",
           env_path(entry_log_env(w->log)), error_text(rc));
 }
 
