@@ -29,7 +29,8 @@ class SyncTest(unittest.TestCase):
             began = time.monotonic()
             client.publish(**message, wait=False)
             answer = client.expect(mqtt.PUBACK if message["qos"] == 1 else mqtt.PUBREC)
-            self.assertGreaterEqual((time.monotonic() - began) * 1000, SYNC_MS, name)
+            self.assertGreaterEqual((time.monotonic() - began) * 1000, SYNC_MS,
+                                    f"{name}: acknowledged before a majority could have synced it")
             self.assertLess(answer.reason, 0x80, name)
         client.disconnect()
 
