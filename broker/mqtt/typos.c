@@ -61,6 +61,7 @@ static bool contains(struct bytes text, const char *part)
 bool typo_splits_name(const struct topic_publish *parsed)
 {
     return parsed->kind == TOPIC_DELAYED && parsed->id.len > 0 &&
+           !parsed->once &&
            (contains(parsed->topic, ";once/") ||
             contains(parsed->topic, ";once;"));
 }

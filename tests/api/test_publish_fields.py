@@ -78,7 +78,7 @@ class PublishTest(ApiCase):
                          [(900, 1)] * 50)
         self.pay(200, "INV-0")
         self.call(204, "DELETE", NAMES + "INV-1")
-        self.call(200, "POST", "/publish", {**self.order, "name": "INV-2", "delay_s": 0})
+        self.call(200, "POST", "/publish", {**self.order, "name": "INV-2", "delay_s": "0s"})
         answers = self.call(200, "POST", "/publish/bulk", orders).body
         self.assertEqual(["duplicate" in a for a in answers], [True] * 3 + [False] * 47)
         self.assertEqual(len(self.pending()), 47)
@@ -94,6 +94,8 @@ class PublishTest(ApiCase):
                  for i in range(50)]
         self.refused("contains ;once/", "POST", "/publish/bulk", split)
         self.assertEqual(self.reader.publish(split[0]["topic"], "x", 1).reason, 0x90)
+        whole = "$delayed/0;id=whole;once/a;once/b"
+        self.assertLess(self.reader.publish(whole, "x", 1).reason, 0x80)
         for error, fields in (("invalid name", {"name": "INV/2026/001"}),
                               ("once requires name", {"once": True}),
                               ("give either", {"due_at": "+1h"}),
@@ -108,6 +110,21 @@ class PublishTest(ApiCase):
             self.call(200, "POST", "/publish/bulk", [{**self.order, **fields}])
             self.assertEqual(self.reader.message().qos, 0)
         self.refused("delayTime", "POST", "/publish", {**self.order, "delayTime": 2})
+
+    def test_a_name_beside_a_zero_delay_is_the_callers_own(self):
+        message = {**self.order, "name": "own", "delay_s": 0}
+        self.call(200, "PUT", NAMES + "own", {**self.order, "delay_s": 900})
+        for fields in {}, {"payload": ""}, {"once": False}, {"name": "a/b"}:
+            self.assertIn("name", self.call(200, "POST", "/publish", message | fields).warnings[0])
+            self.call(200, "POST", "/publish/bulk", [message | fields])
+            self.assertEqual([self.reader.message().qos for _ in range(2)], [0, 0])
+        self.assertEqual(self.get(NAMES + "own")["delayed_interval"], 900)
+        self.call(202, "POST", "/publish", {**message, "topic": "nobody"})
+
+    def test_once_makes_a_zero_delay_a_time_out(self):
+        message = {**self.order, "name": "due", "delay_s": 0, "once": True}
+        answers = self.call(200, "POST", "/publish/bulk", [message, message]).body
+        self.assertEqual(["duplicate" in a for a in answers], [False, True])
 
     def test_a_delayed_topic_ignores_all_timing_fields(self):
         own = {"payload": "close", "delayTime": 2, "delay_s": "soon", "due_at": 1, "name": "a/b",

@@ -4,7 +4,6 @@
 #include "admin/json/reply.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/mqtt/schedule.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 
@@ -243,8 +242,9 @@ static bool has_delayed_topic(const json_t *message)
            topic_starts_with(topic, "$delayed");
 }
 
-/* Serializers write zero for an unset field. So a delay of zero counts only for
- * a time-out, which it fires. */
+/* Serializers write zero for an unset field, and `name` may be the caller's
+ * own. So a delay of zero counts only if `once` asks for the name to be used.
+ */
 static enum timing timing_of(const json_t *message)
 {
     static const char *const fields[] = {"delay_s", "due_at", "every_s",
@@ -259,8 +259,8 @@ static enum timing timing_of(const json_t *message)
             return TIMING_FIELDS;
         }
     }
-    bool is_timeout = flag(message, "once") ||
-                      schedule_id_valid(json_get_bytes(message, "name"));
+    bool is_timeout =
+        flag(message, "once") && json_get_bytes(message, "name").len > 0;
     return is_timeout && json_is_integer(json_object_get(message, "delay_s"))
                ? TIMING_FIELDS
                : TIMING_NONE;
