@@ -10,14 +10,19 @@
 #define BRIDGE_WINDOW 18000U
 
 /* With a bridge's local client ID, it names the session that stores the refused
- * incoming messages. No client can connect with such an ID. */
-#define BRIDGE_INCOMING_PREFIX "$bridge-in/"
+ * incoming messages. No CONNECT can carry the NUL [MQTT-1.5.4-2]. */
+#define BRIDGE_INCOMING_PREFIX "$bridge-in/\0"
+
+static inline struct bytes bridge_incoming_prefix(void)
+{
+    return bytes_of(BRIDGE_INCOMING_PREFIX, sizeof BRIDGE_INCOMING_PREFIX - 1);
+}
 
 static inline bool bridge_is_incoming_id(struct bytes client_id)
 {
+    struct bytes prefix = bridge_incoming_prefix();
     struct reader r = reader_of(client_id);
-    return bytes_equal_str(reader_bytes(&r, sizeof BRIDGE_INCOMING_PREFIX - 1),
-                           BRIDGE_INCOMING_PREFIX);
+    return bytes_equal(reader_bytes(&r, prefix.len), prefix);
 }
 
 #define BRIDGE_STATE_PREFIX "$SYS/broker/connection/"

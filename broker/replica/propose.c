@@ -8,6 +8,7 @@
 #include "broker/replica/pressure.h"
 #include "broker/replica/tenants.h"
 #include "broker/state/commands/revoke.h"
+#include "broker/state/model/bridges.h"
 #include "broker/state/model/clock.h"
 
 #include <assert.h>
@@ -140,6 +141,13 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
     return kept;
 }
 
+static void note_stored_incoming(const struct replica *r,
+                                 struct exchange_batch *b)
+{
+    b->none_stored =
+        b->bridged && bridge_incoming_totals(r->machine).messages == 0;
+}
+
 static void take_batch_when_full(struct replica *r, struct exchange_batch *b)
 {
     struct buf rest = {0};
@@ -149,6 +157,7 @@ static void take_batch_when_full(struct replica *r, struct exchange_batch *b)
                              NULL);
     } else {
         b->status = 0;
+        note_stored_incoming(r, b);
         replica_post(r, b->worker, &b->item);
     }
     buf_close(&rest);
@@ -568,6 +577,7 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
         at++;
     }
     assert(at == n);
+    note_stored_incoming(r, b);
     replica_answer_batch(r, b);
 }
 

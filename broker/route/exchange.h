@@ -87,6 +87,10 @@ struct exchange_batch {
     } * waiters; /* count elements */
     size_t waiter_cap;
     bool stores;       /* see command_stores_message() */
+    bool bridged;      /* it has a bridge's incoming message */
+    /* With `bridged`: no bridge had a stored one when the batch was answered.
+     */
+    bool none_stored;
     struct buf causes; /* terminated reason strings that name a tenant */
 };
 

@@ -4,6 +4,7 @@ import time
 import unittest
 
 import system_modules  # noqa: F401
+import mqtt
 import tier
 from ctl import ctl
 from test_bridge import MOSQUITTO, Mosquitto
@@ -111,6 +112,41 @@ class IncomingTest(BridgeCase):
         self.expect(self.subscriber("site/jobs"), numbers(3 * ROOM)[ROOM:])
         self.expect(self.subscriber("$queue/site/jobs"), numbers(3 * ROOM))
 
+    def test_no_client_id_names_the_stored_messages(self):
+        def connect(clean):
+            client = self.client(self.node.mqtt, "$bridge-in/local.site", clean=clean)
+            self.assertEqual(client.connack.reason, 0)
+            client.disconnect()
+
+        self.connect()
+        connect(clean=False)
+        self.order(numbers(2 * ROOM))
+        self.await_status(self.node, incoming_backlog=ROOM)
+        clients = self.node.api("/api/v5/clients")[1]
+        self.assertCountEqual([row["clientid"] for row in clients["data"]],
+                              ["local.site", "$bridge-in/local.site"])
+        self.assertEqual(clients["meta"]["count"], 2)
+        connect(clean=True)
+        with self.assertRaises(mqtt.Closed):
+            mqtt.Client(self.node.mqtt, "$bridge-in/\0local.site")
+        self.assertEqual(status(self.node)["incoming_backlog"], ROOM)
+        ctl(self.node, "call", "DELETE", "/clients/$bridge-in%2F%00local.site/session")
+        self.await_status(self.node, incoming_backlog=0)
+
+    def test_the_end_of_their_queue_keeps_their_order_and_makes_dead_letters(self):
+        count = 3000
+        self.connect()
+        self.order(numbers(count))
+        reader = self.subscriber("site/orders")
+        ctl(self.node, "groups", "delete", QUEUE, "--undeclare")
+        self.order([b"new"])
+        self.expect(reader, numbers(count)[ROOM:] + [b"new"])
+        self.assertIn(QUEUE, self.await_alarm(self.node, "group_ended/" + QUEUE)["message"])
+        worker = self.subscriber(QUEUE)
+        ctl(self.node, "groups", "set", QUEUE, f"max_messages={count}")
+        ctl(self.node, "dead-letters", "replay", QUEUE, "--all")
+        self.assertCountEqual([worker.message().payload for _ in range(count)], numbers(count))
+
     @tier.deep_only
     def test_more_topics_than_lanes_stop_no_other(self):
         self.connect("max_queue_memory 4MiB", "shared_group $queue/site/temp")
@@ -144,8 +180,6 @@ class IncomingTest(BridgeCase):
     def test_a_removed_bridge_delivers_its_orders_until_they_are_discarded(self):
         self.connect()
         self.order(numbers(3 * ROOM))
-        thief = self.client(self.node.mqtt, "$bridge-in/local.site", version=5)
-        self.assertEqual(thief.connack.reason, 0x85)
         reload(self.node, [FULL])
         self.assertIn("100 messages", self.await_alarm(self.node, "bridge_removed/up")["message"])
         ctl(self.node, "groups", "set", QUEUE, f"max_messages={2 * ROOM}")

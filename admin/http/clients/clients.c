@@ -5,7 +5,9 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
 #include "base/mem.h"
+#include "broker/mqtt/bridge_names.h"
 #include "broker/net/worker.h"
+#include "broker/state/model/bridges.h"
 
 #define KICKS_MAX 1000u
 
@@ -53,7 +55,8 @@ static bool look_at(void *ctx, const struct machine_session *s)
     }
     c->budget--;
     c->after = s->id;
-    return !client_filter_fits(&c->filter, s) || !take(c, s);
+    return bridge_is_incoming_id(s->client_id) ||
+           !client_filter_fits(&c->filter, s) || !take(c, s);
 }
 
 static void list_run(void *owner, struct job *j)
@@ -62,7 +65,7 @@ static void list_run(void *owner, struct job *j)
     const struct machine *m = replica_machine(owner);
     struct machine_counts counts;
     machine_counts(m, &counts);
-    c->total = counts.sessions;
+    c->total = counts.sessions - bridge_incoming_totals(m).sessions;
     c->budget = HTTP_SLICE;
     c->more = false;
     machine_sessions_list(m, c->after, look_at, c);

@@ -489,6 +489,7 @@ void connect_taken_over(struct session *s)
 static int admit(struct session *s, struct packet_connect *p, struct bytes body)
 {
     take_found_username(s);
+    /* A user name from a plugin can have any bytes, and become the ID. */
     if ((session_policy(s)->username_as_client_id && s->username_len == 0) ||
         bridge_is_incoming_id(session_client_id(s))) {
         return connect_refuse(s, p->version, REASON_CLIENT_ID_NOT_VALID);

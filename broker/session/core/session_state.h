@@ -306,6 +306,7 @@ struct session {
     bool quiet;       /* it wants no reason strings */
     bool bridge : 1;  /* of Mosquitto, by its protocol level */
     bool own_bridge : 1; /* the local side of one of this node's bridges */
+    bool none_stored : 1;  /* with own_bridge: see struct exchange_batch */
     bool unregistered : 1; /* it connected during the current loss of quorum */
     bool unnamed_guest : 1; /* it connected without a client id or a quorum */
     bool expiry_none; /* CONNECT asked for no session beyond the connection */

@@ -44,6 +44,7 @@ void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
     struct exchange_batch *b = h->batch;
     command_encode(&b->commands, c);
     b->stores |= command_publishes(c) && command_stores_message(&c->publish);
+    b->bridged |= c->type == COMMAND_PUBLISH && c->publish.bridged;
     b->waiters =
         mem_grow(b->waiters, &b->waiter_cap, b->count + 1, sizeof(*b->waiters));
     b->waiters[b->count++] = (struct exchange_waiter){
@@ -188,6 +189,14 @@ static void count_accepted(const struct exchange_batch *b)
     counter_add(COUNTER_MESSAGES_ACCEPTED, count);
 }
 
+/* A batch that took the log can come back after a later one. */
+static void note_stored(struct session *s, const struct exchange_batch *b)
+{
+    if (b->index == 0 || b->index >= s->publisher->log_index) {
+        s->none_stored = b->none_stored;
+    }
+}
+
 void batch_back(struct session_host *h, struct exchange_batch *b)
 {
     assert(h->batch_bytes_in_flight >= b->commands.len);
@@ -201,6 +210,9 @@ void batch_back(struct session_host *h, struct exchange_batch *b)
         for (uint32_t i = 0; i < b->count; i++) {
             struct session *s = session_by_conn(h, b->waiters[i].conn);
             if (s != NULL && s->state == SESSION_CONNECTED) {
+                if (b->bridged && s->own_bridge && s->publisher != NULL) {
+                    note_stored(s, b);
+                }
                 if (b->results[i].cause != 0) {
                     name_tenant(s, b, i);
                 }

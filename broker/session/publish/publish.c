@@ -385,6 +385,15 @@ static const struct router_match *find_route(struct publishing *w)
     return match;
 }
 
+/* A topic can have stored incoming messages after its last queue has ended, and
+ * only the state machine knows which topics do. */
+static bool may_follow_stored(const struct publishing *w)
+{
+    const struct session *s = w->session;
+    return s->own_bridge && !s->none_stored && w->packet.qos == 1 &&
+           s->host->level >= BRIDGE_INCOMING_LEVEL;
+}
+
 /* A PUBLISH takes the log if and only if one of these holds; or to stay behind
  * one on the same topic that did. */
 static bool takes_log(struct publishing *w, const struct router_match *match)
@@ -392,7 +401,8 @@ static bool takes_log(struct publishing *w, const struct router_match *match)
     const struct packet_publish *p = &w->packet;
     return p->retain || w->is_step || w->topic.kind == TOPIC_DELAYED ||
            (match->durable && (p->qos >= 1 || match->sink)) ||
-           (p->qos == 2 && w->session->durable) || is_pending(w, PENDING_LOG);
+           (p->qos == 2 && w->session->durable) || is_pending(w, PENDING_LOG) ||
+           may_follow_stored(w);
 }
 
 /* MQTT 3.x acknowledges a rejected message, so only an alarm can show it. */

@@ -86,6 +86,11 @@ struct bridge_incoming {
 };
 struct bridge_incoming bridge_incoming_of(const struct machine *m,
                                           struct bytes local_id);
+/* Of all bridges, and linear in their number. */
+struct bridge_incoming_totals {
+    uint64_t sessions, messages;
+};
+struct bridge_incoming_totals bridge_incoming_totals(const struct machine *m);
 
 /* Adds the packet ids whose acknowledgement would complete a message. That
  * includes jobs that have timed out. */

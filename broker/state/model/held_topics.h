@@ -23,6 +23,8 @@ struct held_topic {
     struct lane *lane;     /* NULL only until held_topics_update() */
     uint64_t count, bytes; /* its part of the sums */
 
+    struct list shared_link; /* if held_key_is_shared() */
+
     /* Not replicated: see backlog/held_plan.h. */
     struct list link;
     uint64_t due_ms;
@@ -40,6 +42,7 @@ struct held_topic {
 struct held_topics {
     struct u64map by_key;
     uint64_t count, bytes; /* of all their messages */
+    struct list shared;    /* in no order */
     struct list turns;     /* not replicated, like the rest */
     uint64_t round;
     uint64_t
@@ -57,6 +60,11 @@ uint64_t held_key_of(const struct message *msg);
 static inline bool held_key_is_incoming(uint64_t key)
 {
     return key != 0 && key % 2 == 0;
+}
+/* Several incoming topics use its lane: see routing/incoming_lanes.h. */
+static inline bool held_key_is_shared(uint64_t key)
+{
+    return key != 0 && key % 4 == 0;
 }
 /* NULL unless a lane has this key. */
 struct held_topic *held_topic_at(const struct session *s, uint64_t key);

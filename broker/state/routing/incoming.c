@@ -1,71 +1,19 @@
 #include "broker/state/routing/incoming.h"
 
 #include "base/counter.h"
-#include "base/hash.h"
 #include "base/saturating.h"
 #include "broker/mqtt/bridge_names.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/held_topics.h"
+#include "broker/state/routing/incoming_lanes.h"
+#include "broker/state/routing/incoming_letters.h"
 
 #include <assert.h>
 
 #define BACK_OFF_MAX_MS 5000U
 
-/* ---- keys; they are stored, so they must never change */
-
-static uint64_t key_of(uint64_t hash)
-{
-    return hash << 2 | 2;
-}
-
-static uint64_t topic_key(const struct message *msg)
-{
-    return key_of(held_key_of(msg));
-}
-
-/* Each topic may be used only once, as orders/ID is. So when lanes get short,
- * the topics that have the same durable receivers share one. Those are refused
- * together anyway. A filter's oldest session stands for all of its sessions. */
-static uint64_t receivers_key(struct machine *m, const struct message *msg)
-{
-    size_t groups = machine_route_match(m, message_topic(msg));
-    uint64_t sum = 0;
-    for (size_t i = 0; i < groups; i++) {
-        const struct group *g = groups_get(m->groups, m->group_ids[i]);
-        sum += g != NULL && g->durable ? hash_u64(g->row.key) : 0;
-    }
-    for (size_t i = 0; i < m->matches.count; i++) {
-        const struct filter *f = filter_node_value(m->matches.nodes[i]);
-        if (f->durable > 0) {
-            const struct subscription *first = ordered_nth(&f->subs, 0);
-            sum += hash_u64(first->session->row.key);
-        }
-    }
-    return key_of(sum);
-}
-
 /* ---- storing */
-
-/* The lane that may have earlier messages of this topic, or NULL. */
-static struct held_topic *find_lane(struct machine *m, const struct session *s,
-                                    const struct message *msg)
-{
-    if (s == NULL || s->durable->queue.held == NULL) {
-        return NULL;
-    }
-    struct held_topic *own = held_topic_at(s, topic_key(msg));
-    return own != NULL ? own : held_topic_at(s, receivers_key(m, msg));
-}
-
-static struct held_topic *open_lane(struct machine *m, struct session *s,
-                                    const struct message *msg)
-{
-    const struct held_topics *held = s->durable->queue.held;
-    bool shares = held != NULL && held->by_key.count >= held_topics_max(m) / 2;
-    return held_topics_open(m, s,
-                            shares ? receivers_key(m, msg) : topic_key(msg));
-}
 
 /* NULL if the leader has not recorded the bridge, and so would not retry. */
 static struct session *open_session(struct machine *m, struct bytes local_id)
@@ -123,12 +71,27 @@ static void note_refusal(const struct machine *m, const struct session *s,
     }
 }
 
+static void append(struct machine *m, struct session *s,
+                   const struct held_topic *topic, const struct message *msg,
+                   uint64_t id)
+{
+    struct buf note = {0};
+    incoming_letters_note(m, message_topic(msg), &note);
+    const struct lane_record record = {.id = id,
+                                       .time_ms = msg->expires_ms,
+                                       .note = buf_bytes(&note),
+                                       .message = message_parts_of(msg)};
+    backlog_append(m, topic->lane, &record);
+    held_topics_update(s, topic->key);
+    buf_close(&note);
+}
+
 struct route_result incoming_route(struct machine *m, struct message *msg,
                                    uint64_t id, struct route_context context,
                                    bool is_wanted)
 {
     struct session *s = bridge_incoming_session(m, context.publisher);
-    struct held_topic *topic = find_lane(m, s, msg);
+    struct held_topic *topic = s != NULL ? incoming_lane_find(m, s, msg) : NULL;
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (topic == NULL) {
         context.can_wait = !is_wanted;
@@ -142,13 +105,10 @@ struct route_result incoming_route(struct machine *m, struct message *msg,
         return result;
     }
     if (topic == NULL) {
-        topic = open_lane(m, s, msg);
+        topic = incoming_lane_open(m, s, msg);
         note_refusal(m, s, topic, msg, result.refuser);
     }
-    const struct lane_record record = {
-        .id = id, .time_ms = msg->expires_ms, .message = message_parts_of(msg)};
-    backlog_append(m, topic->lane, &record);
-    held_topics_update(s, topic->key);
+    append(m, s, topic, msg, id);
     machine_route_retain(m, msg, machine_new_id(m), &context);
     return (struct route_result){.routed = true, .received = true};
 }
@@ -179,7 +139,10 @@ bool incoming_retry(struct machine *m, const struct lane *lane,
         machine_session_dropped(m, s, COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
         return true;
     }
+    bool has_letters = incoming_letters_are_due(m, record->note);
     const struct route_context context = {.publisher = bridge_of_incoming(s),
+                                          .keep_unmatched =
+                                              !is_wanted && !has_letters,
                                           .can_wait = true,
                                           .stored_ms = parts.published_ms,
                                           .needs_no_queue = is_wanted};
@@ -193,6 +156,7 @@ bool incoming_retry(struct machine *m, const struct lane *lane,
         machine_route_new(m, msg, machine_new_id(m), &context, false);
     if (result.routed) {
         topic->refused_ms = 0;
+        incoming_letters_keep(m, record->note, &parts);
     } else {
         note_refusal(m, s, topic, msg, result.refuser);
     }

@@ -33,7 +33,8 @@ struct route_result incoming_route(struct machine *m, struct message *msg,
                                    uint64_t id, struct route_context context,
                                    bool is_wanted);
 /* Routes the lane's first record, or drops it if it has expired. False if it is
- * refused again, and must stay. */
+ * refused again, and must stay. If its receivers have ended, it is kept as
+ * incoming_letters.h describes, or else under LETTERS_UNMATCHED. */
 bool incoming_retry(struct machine *m, const struct lane *lane,
                     const struct lane_record *record, bool is_wanted);
 

@@ -177,12 +177,15 @@ void letters_keep_unmatched(struct machine *m, uint64_t id,
     history_note_unmatched(m, id, msg, LETTERS_UNMATCHED);
     machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
                       COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
-    letters_keep(m, bytes_str(LETTERS_UNMATCHED),
-                 &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
-                                  .streamed = streamed,
-                                  .tenant = letter_tenant_of(m, login),
-                                  .body = id,
-                                  .message = message_parts_of(msg)});
+    struct letter letter = {.reason = LETTER_NO_SUBSCRIBER,
+                            .streamed = streamed,
+                            .tenant = letter_tenant_of(m, login),
+                            .body = id,
+                            .message = message_parts_of(msg)};
+    /* Only a bridge's message has the flag. Its replay must not replace a newer
+     * retained value. */
+    letter.message.retain &= machine_level(m) < BRIDGE_INCOMING_LEVEL;
+    letters_keep(m, bytes_str(LETTERS_UNMATCHED), &letter);
 }
 
 /* ---- bounds */

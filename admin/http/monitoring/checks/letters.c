@@ -210,8 +210,8 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
         struct finding *f = findings_add_for(
             out, owners_of_letters(m, name), ALARM_DEAD_LETTERS,
             SEVERITY_WARNING, name,
-            "time-outs, or messages that settled a time-out or "
-            "completed a job, reached no subscriber "
+            "time-outs, or messages that settled a time-out, completed a job "
+            "or were stored by a bridge, reached no subscriber "
             "(kept: %" PRIu32 ")",
             lane->count);
         letter_alarms_advise(f, name, "start their consumer");

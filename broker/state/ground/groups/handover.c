@@ -185,6 +185,9 @@ void handover_note_durable(struct group *g)
     bool is_new = g->created_index == g->groups->index && now_ms > 0;
     handover_cancel(g);
     advance(g, &g->life.gap_ms, is_new ? now_ms - 1 : now_ms);
+    if (g->groups->level >= BRIDGE_INCOMING_LEVEL) {
+        advance(g, &g->life.durable_ms, now_ms);
+    }
 }
 
 void handover_cancel(struct group *g)

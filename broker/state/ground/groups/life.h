@@ -23,6 +23,7 @@ struct group_life {
     uint64_t missed_ms;        /* it missed a job since it was last empty */
     uint64_t gap_ms;           /* its workers may lack jobs up to this time */
     uint64_t worker_login;     /* a hash of its latest worker's login */
+    uint64_t durable_ms;       /* it became durable; needs level 6 */
     struct group_handover handover;
     bool had_worker; /* a member at QoS 1 or 2 */
     bool expired;    /* its wait has ended, and its backlog is being buried */

@@ -129,8 +129,9 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     uint8_t kind = reader_u8(&r);
     struct bytes name = reader_blob(&r);
     if (r.failed || ls->enabled_ms == 0 || kind >= LANE_KINDS ||
-        (kind == LANE_NAMED) != (name.len > 0) ||
-        lanes_get(ls, (uint32_t)key) != NULL || lanes_find(ls, name) != NULL) {
+        (kind == LANE_NAMED &&
+         (name.len == 0 || lanes_find(ls, name) != NULL)) ||
+        lanes_get(ls, (uint32_t)key) != NULL) {
         return ERR_CORRUPT;
     }
     struct lane *lane =
@@ -146,6 +147,7 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
         lane->topic_key = reader_u64(&r);
         r.failed |= kind != LANE_SESSION;
     }
+    r.failed |= name.len > 0 && kind != LANE_NAMED && lane->topic_key == 0;
     if (lane->kind == LANE_SIDE) {
         lane_side_decode(lane->side, &r);
     }

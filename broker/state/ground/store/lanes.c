@@ -163,8 +163,8 @@ struct lane *lanes_insert(struct lanes *ls, uint32_t number,
     list_init(&lane->work);
     void *before = u64map_put(&ls->by_number, number, lane);
     assert(before == NULL);
+    buf_add(&lane->name, name.p, name.len);
     if (kind == LANE_NAMED) {
-        buf_add(&lane->name, name.p, name.len);
         ordered_insert(&ls->by_name,
                        ordered_seek(&ls->by_name, name_before, &name), lane);
     }
@@ -237,8 +237,8 @@ void lane_orphan(struct lane *lane)
         struct bytes name = buf_bytes(&lane->name);
         ordered_remove(&ls->by_name,
                        ordered_seek(&ls->by_name, name_before, &name));
-        buf_clear(&lane->name);
     }
+    buf_clear(&lane->name);
     ls->totals.queued -= lane_is_queue(lane) ? lane->count : 0;
     lane_meter_join(lane);
     lane_set_holder(lane, NULL);

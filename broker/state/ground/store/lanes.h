@@ -73,7 +73,7 @@ struct lane {
     enum lane_kind kind;
     uint64_t owner;         /* id of the session or group */
     struct lane **slot;     /* the owner's pointer to this lane; may be NULL */
-    struct buf name;        /* LANE_NAMED */
+    struct buf name;        /* LANE_NAMED, or see routing/incoming_lanes.h */
     struct lane_side *side; /* LANE_SIDE */
     uint64_t topic_key;     /* LANE_SESSION: 0, or see model/held_topics.h */
     /* Records are at positions [front, back). A session's lane has no holes. */

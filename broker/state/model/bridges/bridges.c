@@ -192,7 +192,8 @@ uint64_t bridge_position(const struct machine *m)
 
 void bridge_incoming_id(struct buf *out, struct bytes local_id)
 {
-    buf_add_str(out, BRIDGE_INCOMING_PREFIX);
+    struct bytes prefix = bridge_incoming_prefix();
+    buf_add(out, prefix.p, prefix.len);
     buf_add(out, local_id.p, local_id.len);
 }
 
@@ -209,7 +210,7 @@ struct session *bridge_incoming_session(const struct machine *m,
 struct bytes bridge_of_incoming(const struct session *s)
 {
     struct reader id = reader_of(session_text(s, SESSION_CLIENT_ID));
-    (void)reader_bytes(&id, sizeof BRIDGE_INCOMING_PREFIX - 1);
+    (void)reader_bytes(&id, bridge_incoming_prefix().len);
     return reader_bytes(&id, reader_left(&id));
 }
 
@@ -234,4 +235,25 @@ struct bridge_incoming bridge_incoming_of(const struct machine *m,
         in.payload_len = q->held->oldest.payload_len;
     }
     return in;
+}
+
+struct summing {
+    const struct machine *m;
+    struct bridge_incoming_totals totals;
+};
+
+static void add_incoming(void *ctx, const struct bridge_record *record)
+{
+    struct summing *sum = ctx;
+    const struct bridge_incoming in =
+        bridge_incoming_of(sum->m, record->local_id);
+    sum->totals.sessions += in.client_id.len > 0;
+    sum->totals.messages += in.messages;
+}
+
+struct bridge_incoming_totals bridge_incoming_totals(const struct machine *m)
+{
+    struct summing sum = {.m = m};
+    bridge_each(m, add_incoming, &sum);
+    return sum.totals;
 }

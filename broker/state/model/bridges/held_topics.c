@@ -45,12 +45,16 @@ static struct held_topic *open_topic(struct queue *q, uint64_t key)
     if (q->held == NULL) {
         q->held = mem_zalloc(1, sizeof *q->held);
         list_init(&q->held->turns);
+        list_init(&q->held->shared);
     }
     struct held_topic *topic = u64map_get(&q->held->by_key, key);
     if (topic == NULL) {
         topic = mem_zalloc(1, sizeof *topic);
         topic->key = key;
         list_push_back(&q->held->turns, &topic->link);
+        if (held_key_is_shared(key)) {
+            list_push_back(&q->held->shared, &topic->shared_link);
+        }
         (void)u64map_put(&q->held->by_key, key, topic);
     }
     return topic;
@@ -87,6 +91,9 @@ void held_topics_update(struct session *s, uint64_t key)
     topic->bytes = bytes;
     if (topic->lane == NULL) {
         list_remove(&topic->link);
+        if (held_key_is_shared(key)) {
+            list_remove(&topic->shared_link);
+        }
         mem_free(u64map_remove(&held->by_key, key));
     }
     if (held->by_key.count == 0) {

@@ -55,9 +55,9 @@ static inline void record_bridge(void)
 
 static inline struct command incoming_deletion(void)
 {
-    return (struct command){
-        .type = COMMAND_KICK,
-        .kick = {bytes_str(BRIDGE_INCOMING_PREFIX RANDOM_BRIDGE), true}};
+    static const char id[] = BRIDGE_INCOMING_PREFIX RANDOM_BRIDGE;
+    return (struct command){.type = COMMAND_KICK,
+                            .kick = {bytes_of(id, sizeof id - 1), true}};
 }
 
 static inline void end_incoming(struct fixture *f)
