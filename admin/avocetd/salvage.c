@@ -129,6 +129,25 @@ static void print_loss(const struct salvage_loss *loss)
     buf_close(&name);
 }
 
+static void print_substitute_advice(const struct salvage_report *state)
+{
+    bool to_session = false;
+    bool to_group = false;
+    for (size_t i = 0; i < state->loss_count; i++) {
+        to_session |= state->losses[i].place == SALVAGE_MOVED_TO_SESSION;
+        to_group |= state->losses[i].place == SALVAGE_MOVED_TO_GROUP;
+    }
+    if (to_session) {
+        puts("To consume the messages of a lost session, connect with the "
+             "client id above, without a clean start. Then remove that session "
+             "with avocetctl clients end.");
+    }
+    if (to_group) {
+        puts("To consume the messages of a lost queue or stream, subscribe to "
+             "the group above.");
+    }
+}
+
 /* Returns whether there are any. */
 static bool print_lost_rows(const struct salvage_report *state)
 {
@@ -219,8 +238,10 @@ static void print_report(const struct offline_options *opt,
     lossy = print_losses(state, log) || lossy;
     if (state->skipped_commands > 0) {
         puts("warning: recent acknowledgements could not be replayed, so "
-             "consumers and sinks may receive messages again, also at QoS 2");
+             "consumers and sinks may receive messages again, also at QoS 2, "
+             "and a job may get a second result");
     }
+    print_substitute_advice(state);
     printf("%s %s, up to log index %" PRIu64 "; %s is unchanged\n"
            "To use the copy, move the directories log and state out of %s, "
            "move those of %s there, and start the node.\n",

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/request.h"
 #include "base/units.h"
+#include "broker/state/ground/command.h"
 #include "broker/state/stalls/stalls.h"
 
 #include <inttypes.h>
@@ -14,6 +15,31 @@ struct sampling {
     const struct machine *machine;
     uint64_t now_ms;
 };
+
+/* What an operator can remove or move to end the stall. NULL if only a
+ * corrected version helps. */
+static const char *last_resort(struct stall_key key)
+{
+    switch (key.scope) {
+    case STALL_LANE:
+        return "purge these messages, if you can do without them";
+    case STALL_READER:
+        return "move the reader past its next message with avocetctl streams "
+               "seek";
+    case STALL_SINK:
+        return "pause the sink, because its destination gets repeats";
+    case STALL_COMMAND:
+    case STALL_SCOPES:
+        break;
+    }
+    if (key.id == COMMAND_FIRE) {
+        return "postpone or cancel the first message in avocetctl delayed list";
+    }
+    return key.id == COMMAND_EXPIRE
+               ? "end the session that is overdue, or "
+                 "purge the group whose retries are overdue"
+               : NULL;
+}
 
 static void report_stall(void *ctx, const struct stall *stall)
 {
@@ -38,6 +64,10 @@ static void report_stall(void *ctx, const struct stall *stall)
     finding_advise(f, "finish an upgrade that is in progress; otherwise report "
                       "this bug, and try another leader with");
     finding_command(f, "avocetctl cluster transfer");
+    const char *advice = last_resort(stall->key);
+    if (advice != NULL) {
+        finding_advise(f, "if that does not help, %s", advice);
+    }
     buf_close(&name);
 }
 
