@@ -122,7 +122,9 @@ static void put_timer(json_t *o, const struct delayed_view *timer)
     }
 }
 
-/* The message, its publisher, and the receiver that loses it. */
+/* The message, its publisher, and the receiver that loses it. A stream keeps
+ * the message, and only that reader skips it. A delayed message reaches no
+ * subscriber, but its time-out counts as fired. */
 static void put_stored(json_t *o, const struct machine *m,
                        const struct observed_message *message)
 {

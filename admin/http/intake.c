@@ -171,9 +171,10 @@ static const char *path_of(const struct http *h, struct evhttp_request *client)
     return path + proxies_prefix_len(&h->proxies, path);
 }
 
-/* The header Avocet-Path restores the encoding that a proxy has removed. It
- * cannot name another path than the one that the proxy has let through. Returns
- * false after answering 400. */
+/* The header Avocet-Path restores the encoding that a proxy has removed. A
+ * decoded path is ambiguous: .../$queue/jobs/dead_letters could name a group,
+ * or the dead letters of one. The header cannot name another path than the one
+ * that the proxy has let through. Returns false after answering 400. */
 static bool take_uri(struct request *q)
 {
     const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(q->client);

@@ -1,5 +1,8 @@
 /* TLS over a socket. Reads through OpenSSL's buffer, which is there only while
- * a record is incomplete; writes records as full as the output allows. */
+ * a record is incomplete; writes records as full as the output allows.
+ *
+ * With OpenSSL 3.0, a client that requests two TLS 1.3 key updates while a
+ * write is blocked loses its connection. */
 #include "broker/transport/tls_private.h"
 
 #include "base/counter.h"

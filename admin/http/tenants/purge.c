@@ -162,6 +162,9 @@ static void scan_groups(struct purge *p, struct machine *m)
     buf_close(&from);
 }
 
+/* A list has the letters of two tenants if its group ended, and another tenant
+ * created one of the same name. It is purged whole, and only for the holder of
+ * its first letters. */
 static void scan_letters(struct purge *p, struct machine *m)
 {
     const struct lanes *lanes = machine_quotas(m)->lanes;

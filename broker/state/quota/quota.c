@@ -1,3 +1,12 @@
+/* A session and a stream's reader count for their user, a backlog for its
+ * receiver, and a delayed message or a deduplication key for its publisher. A
+ * retained message counts for the publisher of the topic's current value, and
+ * an imported one for no tenant.
+ *
+ * Messages that cannot be refused, such as wills and fan-outs of delayed
+ * messages, can take a backlog beyond its share. There are no shares of the
+ * heads of backlogs, the side lanes of blocked keys, or one group's list of
+ * dead letters. Nothing is deleted to make room for a new tenant. */
 #include "broker/state/quota/quota.h"
 
 #include "broker/state/ground/dedup.h"

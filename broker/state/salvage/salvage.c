@@ -257,6 +257,7 @@ static void apply_command(struct salvage *s, const struct machine_at *at,
     int applied = machine_apply(s->machine, at, encoded, &result, 1);
     buf_close(&changed);
     assert(applied == 1);
+    /* For example, a step whose time-out is lost has nothing to cancel. */
     s->report.refused_messages +=
         command_publishes(c) &&
         (result.ignored || result.reason >= REASON_UNSPECIFIED);

@@ -10,7 +10,9 @@
 
 #include <inttypes.h>
 
-#define AT_RISK_PERCENT 50U /* of max_queue_disk */
+/* Of max_queue_disk. The alarm also needs dead letters of at least half of
+ * LETTERS_DISK_FLOOR, the part that is never deleted. */
+#define AT_RISK_PERCENT 50U
 
 static void advise_listing(struct finding *f, struct bytes list)
 {
