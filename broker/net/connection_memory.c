@@ -21,10 +21,13 @@
 /* The size of a read when even that is used up: what a paused session leaves
  * unconsumed has to be kept too. */
 #define SCARCE_READ_BYTES 4096u
-#define PACKET_COPIES     4u
-#define RECHECK_MS        20u
-#define STALL_MS          5000u  /* without progress */
-#define TURN_MS           30000u /* in first place */
+/* A larger packet waits until so many times its size is free below
+ * memory_limit. */
+#define PACKET_COPIES 4u
+#define RECHECK_MS    20u
+/* A client is disconnected after these times. */
+#define STALL_MS 5000u  /* without progress */
+#define TURN_MS  30000u /* in first place */
 
 static size_t outer_limit(const struct connections *cs)
 {

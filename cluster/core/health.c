@@ -309,6 +309,7 @@ static struct strain measure_strain(const struct health *h, uint64_t id,
     struct strain s = {
         .slow = r->behind || hangs || late_ms >= HEALTH_LATE_MS,
         .outpaced = r->disk_low ? m->fast_with_disk : m->fast,
+        /* The others need spare memory for a voter's clients. */
         .small = r->memory_low && (votes ? m->memory_ample : m->memory_enough),
         .overdue =
             n->late_ms >= HEALTH_LATE_MAX_MS ||

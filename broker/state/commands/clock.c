@@ -6,7 +6,9 @@
  *
  * A confirmed outage is such a step too, whose sweep also moves the deadlines
  * from before the outage. Advancing cluster time instead would expire all that
- * the cluster has accepted since it restarted. */
+ * the cluster has accepted since it restarted. The outage counts for delays,
+ * sessions, wills and retention, but not for message expiry or deduplication
+ * keys. */
 #include "broker/state/commands/clock.h"
 
 #include "base/planted.h"

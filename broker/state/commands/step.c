@@ -132,6 +132,9 @@ static enum step_refusal check(struct machine *m,
         step->job != 0 ? check_job(m, p, plan) : STEP_OK;
     if (refusal == STEP_OK && step->cancel.len > 0 && plan->delayed == 0 &&
         !PLANTED(fired_timeout_accepted)) {
+        /* A repeat on another topic is no duplicate, because that topic may
+         * mean something else. Nor is it reported as `settled`, on which the
+         * caller would refund a payment that was accepted. */
         refusal =
             timeout_settlement(m, p, m->at.stamp_ms) == SETTLEMENT_READDRESSED
                 ? STEP_READDRESSED

@@ -1,6 +1,6 @@
-/* Renders a record of the history as the flat JSON object that
- * docs/guides/history.md describes. Equal input gives equal bytes on every
- * node. Pure. */
+/* Renders a record of the history as the flat JSON object that the schema
+ * HistoryRecord in admin/api-docs/api.json describes. Equal input gives equal
+ * bytes on every node. Pure. */
 #ifndef BROKER_STATE_HISTORY_HISTORY_JSON_H
 #define BROKER_STATE_HISTORY_HISTORY_JSON_H
 

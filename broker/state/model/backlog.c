@@ -12,7 +12,9 @@
 #include "broker/state/model/streams_private.h"
 #include "broker/state/quota/disk.h"
 
-/* The sizes of one head, from an idle cluster to one under memory pressure. */
+/* The sizes of one head, from an idle cluster to one under memory pressure. The
+ * first two apply while all heads use up to half of queue_memory_max, the third
+ * up to all of it, and the last beyond. */
 static const struct head_size large_head = {UINT64_MAX, 16u << 20};
 static const struct head_size refill_head = {4096, 4u << 20};
 static const struct head_size small_head = {512, 512u << 10};
@@ -130,7 +132,8 @@ static struct head_size tight_size(const struct machine *m)
     return memory_used(m) <= backlog_memory_max(m) ? small_head : minimal_head;
 }
 
-/* The size up to which new messages go straight to a head. */
+/* The size up to which new messages go straight to a head. Backlogs that no
+ * client reads go to disk first, which leaves the memory to the others. */
 static struct head_size append_size(const struct machine *m, bool served)
 {
     if (!served && memory_used(m) > backlog_memory_max(m) / 4) {
