@@ -12,7 +12,13 @@
  * MQTT does not show where the remote broker's backlog ends. The bridge assumes
  * that it ends at the first pause, or after CATCH_UP_MAX_MS. A burst that fills
  * the remote broker's in-flight window also delays its values. The bridge then
- * expects them for LATE_MS, and repairs nothing until the burst has ended. */
+ * expects them for LATE_MS, and repairs nothing until the burst has ended.
+ *
+ * The values stay different until the topic's next change if a reload or a new
+ * leader loses this table, if the remote broker refuses the repair, or if they
+ * cross at QoS 0. They also do if the remote value arrives later than expected,
+ * because it then looks like a new change. A fetch cannot show a deletion, so a
+ * repair after an outage undoes one that the remote broker has not queued. */
 #include "base/mem.h"
 #include "broker/bridge/pair_private.h"
 

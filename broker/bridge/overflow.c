@@ -3,7 +3,10 @@
  * The bridge must keep reading while local topics are blocked, because the same
  * connection carries other topics and the acknowledgements of outgoing
  * messages. So it skips messages without acknowledging them. They stay in the
- * remote session, and a reconnect fetches them [MQTT-4.4.0-1]. */
+ * remote session, and a reconnect fetches them [MQTT-4.4.0-1].
+ *
+ * Without a remote session, that would lose them. Such a bridge stops reading
+ * at SENDER_BYTES_MAX instead, which holds up both directions. */
 #include "broker/bridge/pair_private.h"
 
 /* Thresholds for the messages of the topics that do not flow. */

@@ -85,7 +85,7 @@ static void note_topic(struct sink_window *w, const struct sink_slot *s,
 /* A failure counts if the destination has accepted another message since the
  * last one. When that has shown the message to be the cause, failures also
  * count while the sink has no other messages. The first failure always counts,
- * a later one only if `may_count`. */
+ * a later one only if `may_count`: not if the destination asked for a pause. */
 static void count_attempt(const struct sink_window *w, struct sink_slot *s,
                           enum sink_outcome outcome, uint64_t serial,
                           bool may_count)

@@ -32,7 +32,9 @@ enum sink_payload_status sink_payload_parse(struct sink_payload *out,
                                             struct bytes text, char *error);
 
 /* A path is a series of .NAME, [INDEX] and ["NAME"]. An index starts at 0. A
- * name of digits is an index too, if it is applied to an array. */
+ * name of digits is an index too, if it is applied to an array. There is no
+ * escape for '"' or '}' in a name. Of two fields with one name, the last
+ * counts. */
 bool sink_path_is_valid(struct bytes path);
 
 /* Follows a valid path. Returns NULL if there is no such field. */

@@ -212,7 +212,8 @@ static unsigned relate(struct sink_value value, struct sink_value constant)
                : UNRELATED;
 }
 
-/* Checks the conditions on payload fields, or the others. */
+/* Checks the conditions on payload fields, or the others. The others come
+ * first, so a message that they exclude need not be JSON. */
 static bool all_hold(const struct sink_where *where, struct sink_values *values,
                      bool on_fields)
 {

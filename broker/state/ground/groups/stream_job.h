@@ -1,4 +1,5 @@
-/* A reader's job is a copy of a stream's message, and can outlive it.
+/* A reader's job is a copy of a stream's message, and can outlive it. When
+ * a shared reader ends, such a last copy becomes a dead letter.
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_STREAM_JOB_H
 #define BROKER_STATE_GROUND_GROUPS_STREAM_JOB_H
