@@ -18,7 +18,7 @@ OPTIONS_HEAD = """# Options
 
 Each entry shows an option with its default, or with an example if it has no default.
 [Configuration](configuration.md) explains the syntax, reloads and cluster-wide values.
-`avocetctl config get NAME` shows the value that is in effect."""
+`avocetctl config get NAME` shows the configured value, which is 0 for an automatic limit."""
 
 POLICIES_HEAD = """# Policy keywords
 
