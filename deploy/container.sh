@@ -6,6 +6,7 @@
 #
 # Each has one container per checkout, which keeps its packages, build and data. The sources are
 # copied in, so that no file in the checkout comes to belong to root.
+# shellcheck disable=SC2086
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -14,20 +15,31 @@ case $home in /*) ;; *) home=$PWD/$home ;; esac
 record=$home/container # the engine, the name and the offset of the last start
 offset=${AVOCET_QUICKSTART_OFFSET:-0}
 image=docker.io/library/debian:13
+# The container cannot reach a proxy on this machine's loopback address.
+case ${http_proxy:-}${https_proxy:-} in
+'' | *localhost* | *127.0.0.1*) proxy= ;;
+*) proxy='-e http_proxy -e https_proxy -e no_proxy' ;;
+esac
 
 say() { printf 'avocet: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 quote() { printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g")"; }
 checksum() { printf %s "$1" | cksum | cut -d ' ' -f 1; }
 
+# Sets $advice if the engine does not answer.
+engine_answers() {
+    error=$($engine info 2>&1 >/dev/null) && return
+    advice="'$engine info' fails ($(printf %s "$error" | sed 1q)); start $engine or get access to it"
+    return 1
+}
+
+# find_engine ALTERNATIVE
 find_engine() {
     advice="Install Docker or Podman"
     for engine in docker podman; do
-        command -v $engine >/dev/null || continue
-        $engine info >/dev/null 2>&1 && return
-        advice="'$engine info' fails; start $engine or get access to it"
+        command -v $engine >/dev/null && engine_answers && return
     done
-    die "outside Debian 12 or 13 and Ubuntu 24.04, this command runs in a container. $advice, and repeat the command. On Linux, deploy/archive.sh can instead build a portable archive with the quickstart; see docs/guides/archive.md"
+    die "outside Debian 12 or 13 and Ubuntu 24.04, this command runs in a container. $advice, and repeat the command. On Linux, deploy/archive.sh can instead build a portable archive $1; see docs/guides/archive.md"
 }
 
 # Prints "true", "false", or nothing if there is no container.
@@ -72,7 +84,7 @@ start_with_ports() {
 }
 
 run_quickstart() {
-    $engine exec -w /src -e AVOCET_ADMIN_PASSWORD -e AVOCET_QUICKSTART_OFFSET="$offset" \
+    $engine exec -w /src $proxy -e AVOCET_ADMIN_PASSWORD -e AVOCET_QUICKSTART_OFFSET="$offset" \
         -e AVOCET_QUICKSTART_IN_CONTAINER=1 "$name" deploy/quickstart.sh "$@"
 }
 
@@ -103,7 +115,7 @@ print_env() {
 
 # A container's ports cannot change, so each offset has its own.
 choose_container() {
-    find_engine
+    find_engine "with the quickstart"
     name=avocet-quickstart-$(checksum "$root $home")-$offset
 }
 
@@ -112,8 +124,9 @@ find_container() {
     wanted_offset=$offset
     [ -s "$record" ] || { choose_container; return; }
     read -r engine name offset <"$record"
-    [ "$action" = all ] || [ "$action" = start ] || return 0
-    if [ "$(running)" != true ]; then
+    if [ "$action" != all ] && [ "$action" != start ]; then
+        engine_answers || die "$advice"
+    elif [ "$(running)" != true ]; then
         offset=$wanted_offset
         choose_container
     elif [ "$offset" != "$wanted_offset" ]; then
@@ -139,6 +152,10 @@ start_cluster() {
 
 quickstart() {
     action=${*:-all}
+    case ${1:-all} in
+    all | start | demo | env | status | kill | stop | cafile) ;;
+    *) die "usage: deploy/quickstart.sh [start [N] | demo | env | status | kill N | stop | cafile]" ;;
+    esac
     find_container
     case $action:$(running) in
     all:* | start:*)
@@ -165,7 +182,7 @@ tests() {
     case ${1:-} in
     second | deep) die "the $1 tier mounts file systems and creates namespaces, which this container forbids; run it on Debian" ;;
     esac
-    find_engine
+    find_engine "with the quickstart, but without the tests"
     name=avocet-tests-$(checksum "$root")
     trap '$engine stop "$name" >/dev/null' EXIT
     trap 'exit 130' INT TERM
@@ -173,7 +190,7 @@ tests() {
     $engine start "$name" >/dev/null
     refresh_container
     say "'$engine cp $name:/src/build/test-logs .' gets the logs afterwards"
-    $engine exec -w /src -e AVOCET_TEST_SEED "$name" tests/run.sh "$@"
+    $engine exec -w /src $proxy -e AVOCET_TEST_SEED "$name" tests/run.sh "$@"
 }
 
 case ${1:-} in

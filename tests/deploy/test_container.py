@@ -59,13 +59,18 @@ class ContainerTest(unittest.TestCase):
         for command in ("deploy/quickstart.sh", "tests/run.sh"):
             self.assertRegex(self.shell(command, 1),
                              r"\Aavocet: .*Install Docker or Podman.*deploy/archive.sh.*\n\Z")
-        self.install("docker", "#!/bin/sh\nexit 1")
-        self.assertIn("start docker", self.shell("tests/run.sh", 1))
+        self.assertIn("usage:", self.shell("deploy/quickstart.sh --help", 1))
+        self.install("docker", "#!/bin/sh\necho denied >&2; exit 1")
+        self.assertIn("(denied); start docker", self.shell("tests/run.sh", 1))
+        self.shell("mkdir -p build/quickstart; echo docker avocet-1 0 >build/quickstart/container")
+        self.assertIn("start docker", self.shell("deploy/quickstart.sh stop", 1))
 
     def test_the_tests_get_their_arguments_and_return_their_status(self):
         self.install("docker", "#!/bin/sh\nexit 1")
         self.install("podman", ENGINE)
-        self.assertIn("first tier has no stage 'a b'", self.shell("tests/run.sh 'a b'", 2))
+        self.assertIn("first tier has no stage 'a b'",
+                      self.shell("http_proxy=http://proxy.test tests/run.sh 'a b'", 2))
+        self.assertIn("-e http_proxy", (self.box / "calls").read_text())
         self.assertEqual((self.box / "running").read_text(), "false\n")
         self.assertNotIn("network", (self.box / "calls").read_text())
         self.assertIn("run it on Debian", self.shell("tests/run.sh deep", 1))
