@@ -150,7 +150,8 @@ export class Connection {
     if (client.stream instanceof Socket) client.stream.setNoDelay();
     this.ended = new Promise((resolve) => this.#resolveEnded = resolve);
     this.opened = new Promise((resolve, reject) => {
-      client.once('connect', () => resolve());
+      // mqtt.js also reports a connection that was dropped for its CONNACK.
+      client.once('connect', () => this.error ? reject(this.error) : resolve());
       void this.ended.then(reject);
     });
   }
