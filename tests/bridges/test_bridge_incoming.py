@@ -126,6 +126,9 @@ class IncomingTest(BridgeCase):
         self.assertCountEqual([row["clientid"] for row in clients["data"]],
                               ["local.site", "$bridge-in/local.site"])
         self.assertEqual(clients["meta"]["count"], 2)
+        self.assertEqual(self.node.api("/api/v5/slow_subscriptions")[1]["data"], [])
+        stats = self.node.api("/api/v5/stats")[1][0]
+        self.assertEqual([stats["cluster_sessions.count"], stats["durable_sessions.count"]], [2, 2])
         connect(clean=True)
         with self.assertRaises(mqtt.Closed):
             mqtt.Client(self.node.mqtt, "$bridge-in/\0local.site")

@@ -7,7 +7,6 @@
 #include "base/mem.h"
 #include "broker/mqtt/bridge_names.h"
 #include "broker/net/worker.h"
-#include "broker/state/model/bridges.h"
 
 #define KICKS_MAX 1000u
 
@@ -65,7 +64,7 @@ static void list_run(void *owner, struct job *j)
     const struct machine *m = replica_machine(owner);
     struct machine_counts counts;
     machine_counts(m, &counts);
-    c->total = counts.sessions - bridge_incoming_totals(m).sessions;
+    c->total = counts.sessions;
     c->budget = HTTP_SLICE;
     c->more = false;
     machine_sessions_list(m, c->after, look_at, c);

@@ -9,6 +9,7 @@
 #include "admin/http/core/peers.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/mqtt/bridge_names.h"
 #include "broker/net/worker.h"
 
 #include <stdlib.h>
@@ -62,7 +63,8 @@ static bool look_at(void *ctx, const struct machine_session *s)
                             .node = s->node,
                             .queued = s->queued,
                             .inflight = s->inflight};
-    if (s->durable && slow_behind(&c) > 0) {
+    if (s->durable && slow_behind(&c) > 0 &&
+        !bridge_is_incoming_id(s->client_id)) {
         machine_queue_list(w->machine, s->id, 0, take_first, &c);
         if (c.oldest_ms + BEHIND_MS <= w->now_ms) {
             slow_top_offer(&w->top, &c);

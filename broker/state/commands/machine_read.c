@@ -233,10 +233,11 @@ void machine_counts(const struct machine *m, struct machine_counts *out)
 {
     struct groups_totals totals = groups_totals(m->groups);
     uint64_t memberships = totals.members - totals.leaving;
+    uint64_t hidden = bridge_incoming_totals(m).sessions; /* no client's */
     *out = (struct machine_counts){
-        .sessions = m->sessions.count,
+        .sessions = m->sessions.count - hidden,
         .online = m->sessions.online,
-        .durable_sessions = m->sessions.durable,
+        .durable_sessions = m->sessions.durable - hidden,
         .subscriptions = m->subs.subscriptions + memberships,
         .routes = m->subs.routes,
         .members = totals.members,
