@@ -150,6 +150,18 @@ class IncomingTest(BridgeCase):
         ctl(self.node, "dead-letters", "replay", QUEUE, "--all")
         self.assertCountEqual([worker.message().payload for _ in range(count)], numbers(count))
 
+    def test_a_move_leaves_dead_letters_only_of_those_that_the_new_queue_lacks(self):
+        successor = "$queue/site/+"
+        self.connect()
+        self.order(numbers(3 * ROOM))
+        self.send([("site/orders/other", b"does not match")])
+        ctl(self.node, "groups", "set", successor, "declared=true", f"max_messages={ROOM}")
+        ctl(self.node, "groups", "move", QUEUE, successor, "--undeclare")
+        self.restart(self.node)
+        self.expect(self.subscriber(successor), numbers(3 * ROOM))
+        self.await_status(self.node, incoming_backlog=0)
+        self.assertEqual(self.node.api("/api/v5/backlogs")[1]["totals"]["dead_letters"], 1)
+
     @tier.deep_only
     def test_more_topics_than_lanes_stop_no_other(self):
         self.connect("max_queue_memory 4MiB", "shared_group $queue/site/temp")

@@ -7,6 +7,7 @@
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/side_lanes.h"
+#include "broker/state/routing/incoming_letters.h"
 
 struct arrivals {
     const struct fanouts *fanouts;
@@ -75,6 +76,7 @@ void machine_do_end_group(struct machine *m, const struct command_end_group *c,
         return;
     }
     handover_begin(g, successor, c->discards);
+    incoming_letters_note_end(m, g);
     (void)groups_retry_all(m->groups, g, MACHINE_SLICE_MAX);
     (void)side_lanes_release(g);
     if (g->policy.declared) {

@@ -156,7 +156,7 @@ bool incoming_retry(struct machine *m, const struct lane *lane,
         machine_route_new(m, msg, machine_new_id(m), &context, false);
     if (result.routed) {
         topic->refused_ms = 0;
-        incoming_letters_keep(m, record->note, &parts);
+        incoming_letters_keep(m, record, &parts);
     } else {
         note_refusal(m, s, topic, msg, result.refuser);
     }

@@ -1,11 +1,94 @@
 #include "broker/state/routing/incoming_letters.h"
 
 #include "base/counter.h"
+#include "broker/mqtt/levels.h"
+#include "broker/state/ground/groups/handover.h"
+#include "broker/state/model/bridges.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
 #define NOTE_BYTES_MAX (16U << 10)
+/* The latest moves, the newest first. A forgotten one leaves dead letters. */
+#define MOVES_SETTING   "bridge_moves"
+#define MOVES_BYTES_MAX (16U << 10)
+
+/* ---- groups that were moved while a bridge stored messages */
+
+struct move {
+    struct bytes group; /* its full name */
+    uint64_t successor; /* 0 if the group was deleted instead */
+    uint64_t last_id;   /* later messages are for a new group of that name */
+    bool keeps_copies;  /* see struct group_handover */
+};
+
+static void put_move(struct buf *out, const struct move *move)
+{
+    buf_add_blob(out, move->group);
+    buf_add_uvarint(out, move->successor);
+    buf_add_uvarint(out, move->last_id);
+    buf_add_u8(out, move->keeps_copies);
+}
+
+static bool next_move(struct reader *list, struct move *out)
+{
+    out->group = reader_blob(list);
+    out->successor = reader_uvarint(list);
+    out->last_id = reader_uvarint(list);
+    out->keeps_copies = reader_u8(list) != 0;
+    return !list->failed;
+}
+
+static struct reader read_moves(const struct machine *m)
+{
+    return reader_of(machine_setting(m, bytes_str(MOVES_SETTING)));
+}
+
+void incoming_letters_note_end(struct machine *m, const struct group *g)
+{
+    if (machine_level(m) < BRIDGE_INCOMING_LEVEL ||
+        bridge_incoming_totals(m).messages == 0) {
+        return;
+    }
+    struct buf name = {0};
+    struct buf moves = {0};
+    groups_full(&name, g);
+    struct move move = {.group = buf_bytes(&name),
+                        .successor = g->life.handover.successor,
+                        .last_id = bridge_position(m),
+                        .keeps_copies = g->life.handover.keeps_copies};
+    put_move(&moves, &move);
+    struct reader earlier = read_moves(m);
+    while (moves.len < MOVES_BYTES_MAX && next_move(&earlier, &move)) {
+        if (!bytes_equal(move.group, buf_bytes(&name))) {
+            put_move(&moves, &move);
+        }
+    }
+    settings_store(m, &(struct command_setting){bytes_str(MOVES_SETTING),
+                                                buf_bytes(&moves)});
+    buf_close(&moves);
+    buf_close(&name);
+}
+
+/* Has the message just reached the successor of this group? The rules are those
+ * of the group's other jobs, except that this one was routed after the move. */
+static bool has_moved(const struct machine *m, struct bytes name,
+                      uint64_t stored_id, const struct message_parts *message)
+{
+    struct move move;
+    for (struct reader list = read_moves(m); next_move(&list, &move);) {
+        if (bytes_equal(move.group, name) && stored_id <= move.last_id) {
+            const struct group *g = groups_get(m->groups, move.successor);
+            bool keeps_copy = move.keeps_copies && stored_id > move.successor;
+            return g != NULL && g->durable &&
+                   handover_fate_of(g, keeps_copy, bridge_position(m),
+                                    message) == HANDOVER_COPY;
+        }
+    }
+    return false;
+}
+
+/* ---- notes and dead letters */
 
 void incoming_letters_note(struct machine *m, struct bytes topic,
                            struct buf *note)
@@ -56,7 +139,7 @@ static bool wants_letters(const struct machine *m, struct bytes name)
     return policy.keep_dead_letters || policy.dead_letter.len > 0;
 }
 
-void incoming_letters_keep(struct machine *m, struct bytes note,
+void incoming_letters_keep(struct machine *m, const struct lane_record *record,
                            const struct message_parts *message)
 {
     const struct letter letter = {
@@ -65,9 +148,12 @@ void incoming_letters_keep(struct machine *m, struct bytes note,
                            "ended; the topic's other subscribers have got it"),
         .origin = {.node = m->at.node},
         .message = *message};
-    struct reader r = reader_of(note);
+    struct reader r = reader_of(record->note);
     struct bytes name;
     while (next_ended(m, &r, &name)) {
+        if (has_moved(m, name, record->id, message)) {
+            continue;
+        }
         if (wants_letters(m, name)) {
             letters_keep(m, name, &letter);
             machine_counted(m, COUNTER_SHARED_DEAD_LETTERS);
