@@ -7,6 +7,7 @@ import subprocess
 import sys
 import tempfile
 import textwrap
+import time
 import unittest
 import unittest.mock
 
@@ -63,6 +64,35 @@ class NodeTest(ProgramCase):
     def test_packets_are_decoded_wherever_they_are_split(self):
         libraries.build_for_node()
         self.run_here("node", libraries.ROOT / "tests/clients/input_check.js")
+
+    def test_messages_that_arrive_with_the_connack_are_neither_misread_nor_acknowledged(self):
+        self.node, = self.enterContext(harness.Cluster(1, options=[
+            "plugin auto-subscribe", f"plugin_opt_topic $queue/{self.topic} qos=1"])).nodes
+        self.group(max_deliveries=10)
+        libraries.build_for_node()
+        for count, size in enumerate((1, 200_000), 1):
+            self.node.api("/api/v5/publish", "POST",
+                          {"topic": self.topic, "qos": 1, "payload": "x" * size})
+            self.run_here("node", "-e", """
+                const [library, url] = process.argv.slice(1);
+                // While the event loop is blocked, the packets gather for one read.
+                const never = new Int32Array(new SharedArrayBuffer(4));
+                const blocker = setInterval(() => Atomics.wait(never, 0, 0, 200));
+                require(library).connect(url, { onError(e) { throw e; } }).then(async (client) => {
+                  clearInterval(blocker);
+                  await client.schedule('name', 'topic', 1, { delay: '1h' });
+                  await client.close();
+                });
+                """, CLIENTS / "node", *libraries.urls(self.node))
+            self.wait_for_group(member_count=0)
+            self.assertEqual(self.group()["unfinished"], count)
+
+    @tier.deep_only
+    def test_the_shortest_keep_alive_of_a_node_keeps_the_connection(self):
+        self.node, = self.enterContext(harness.Cluster(1, options=["max_keepalive 1"])).nodes
+        client = self.connect()
+        time.sleep(4)
+        self.assertEqual(client.errors(), "")
 
     @tier.deep_only
     def test_jobs_over_websocket(self):

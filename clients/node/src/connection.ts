@@ -63,6 +63,7 @@ const EXTRA_PINGS_MAX = 7;
 const TRY_ANOTHER_NODE = [0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f];
 /** As many requests are written at once, so that the cluster works while more are prepared. */
 const BATCH_REQUESTS = 32;
+const WITHHOLD_PUBACK = new Error('the job is acknowledged later');
 
 function answerOf(code = 0, properties?: AnswerProperties): Answer {
   return {
@@ -144,7 +145,12 @@ export class Connection {
       reconnectPeriod: 0,
       connectTimeout: CONNECT_TIMEOUT_MS,
     });
-    client.on('packetreceive', (packet) => this.#receive(packet));
+    // mqtt.js reads until the CONNACK, and would acknowledge a message that arrives with it.
+    client.handleMessage = (packet, done) => done(WITHHOLD_PUBACK);
+    client.on('packetreceive', (packet) => {
+      if (packet.cmd === 'connack' && !this.error) this.#receiveConnack(packet);
+    });
+    this.#read(client.stream);
     client.on('error', (error) => this.drop(error));
     client.on('close', () => this.drop(new Error('the connection was closed')));
     if (client.stream instanceof Socket) client.stream.setNoDelay();
@@ -237,8 +243,8 @@ export class Connection {
   #receive(packet: mqtt.Packet): void {
     if (this.error) return;
     switch (packet.cmd) {
-      case 'connack':
-        return this.#receiveConnack(packet);
+      case 'pingresp':
+        return this.#client.reschedulePing(true); // a node's keep alive can be as short as 1 s
       case 'publish':
         return this.onMessage?.(receivedOf(packet));
       case 'puback':
@@ -265,21 +271,20 @@ export class Connection {
     this.#window = Math.min(properties?.receiveMaximum ?? Infinity, 1024);
     this.#maxPacketSize = properties?.maximumPacketSize ?? Infinity;
     this.#pinger = setInterval(() => this.#ping(), PING_INTERVAL_MS);
-    this.#takeOverInput();
+    (this.#client.stream as Duplex).unpipe().resume(); // from here on, only #read() gets the input
   }
 
-  /** Nothing but a DISCONNECT follows the CONNACK until the first request is sent. */
-  #takeOverInput(): void {
+  /** Starts at the first byte, because the CONNACK can arrive with a part of the next packet. */
+  #read(stream: Duplex): void {
     const input = new Input((packet) => this.#receive(packet));
-    const stream = this.#client.stream as Duplex;
-    stream.unpipe().on('data', (bytes: Buffer) => {
+    stream.on('data', (bytes: Buffer) => {
       this.#unansweredPings = 0;
       try {
         input.add(bytes);
       } catch (error) {
         this.drop(error as Error);
       }
-    }).resume();
+    });
   }
 
   /** Counts pings instead of time, so that a blocked event loop does not look like a hung node. */
