@@ -121,6 +121,20 @@ class Lifecycle:
         client.call("close")
         self.assert_error(client.expect(id=call), "UnavailableError", "deadline")
 
+    @tier.deep_only
+    def test_close_has_no_deadline_if_a_worker_has_none(self):
+        proxy = self.proxy()
+        proxy.refusing = True
+        client = self.connect(proxy, background=True, timeout="60s")
+        call = client.send("schedule", self.topic, self.topic, [], delay="1h")
+        client.call("worker", self.topic)
+        client.call("worker", self.topic + "x", stop_timeout="200ms")
+        closing = client.send("close")
+        time.sleep(2)
+        proxy.refusing = False
+        self.assertEqual(client.expect(id=call).get("value"), "accepted")
+        self.assertNotIn("error", client.expect(id=closing))
+
     def test_jobs_that_return_as_later_attempts_run_once(self):
         self.group(ack_timeout_s=2, ordered=True, key="number", retry_min_s=0)
         client = self.running(proxy := self.proxy(), [WAIT, ABANDONED], [WAIT, ["fail", "late"]],

@@ -140,7 +140,7 @@ export class Client {
   readonly #settings: Settings;
   readonly #publisher: Publisher;
   readonly #workers = new Set<Consumer>();
-  /** The longest of any worker, including those that have stopped. */
+  /** The longest of any worker, including those that have stopped. Infinity if one has none. */
   #stopTimeoutMs?: number;
   #closing?: Promise<void>;
 
@@ -265,7 +265,7 @@ export class Client {
 
   /**
    * Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait.
-   * Calls that are still pending after the workers' longest `stopTimeout` fail.
+   * If every worker has a `stopTimeout`, calls that are still pending after the longest fail.
    */
   async close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -276,7 +276,7 @@ export class Client {
     const beganMs = performance.now();
     await Promise.all([...this.#workers].map((worker) => worker.close()));
     const closed = this.#publisher.close();
-    if (this.#stopTimeoutMs !== undefined) {
+    if (this.#stopTimeoutMs !== undefined && this.#stopTimeoutMs < Infinity) {
       const leftMs = Math.max(beganMs + this.#stopTimeoutMs - performance.now(), 0);
       if (!await endsWithin(closed, leftMs + GRACE_MS)) this.#publisher.abort();
     }
@@ -290,9 +290,7 @@ export class Client {
     const worker: Consumer = new Consumer(
       this.#settings, filter, handler, options, background, () => this.#workers.delete(worker));
     this.#workers.add(worker);
-    if (worker.stopTimeoutMs !== undefined) {
-      this.#stopTimeoutMs = Math.max(worker.stopTimeoutMs, this.#stopTimeoutMs ?? 0);
-    }
+    this.#stopTimeoutMs = Math.max(worker.stopTimeoutMs ?? Infinity, this.#stopTimeoutMs ?? 0);
     return worker;
   }
 

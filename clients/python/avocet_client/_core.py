@@ -254,7 +254,8 @@ class Core:
 
         That is `$queue/FILTER`, or `$share/GROUP/FILTER`. A job is retried after `time_limit`.
         Several filters share `concurrency`, and are served by the `priority` of their groups.
-        `stop_timeout` limits how long close() waits for the running jobs and the pending calls.
+        `stop_timeout` limits how long close() waits for the running jobs. If every worker has
+        one, the longest also limits the wait for the pending calls.
         """
         options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout)
         worker = self._add_worker(handler, options, background=False)
@@ -281,8 +282,8 @@ class Core:
             loop = self._handler_loop = self._handler_loop or start_loop("avocet-handlers")
         worker = Consumer(self._settings, options, handler, loop, background)
         self._workers.append(worker)
-        if options.stop_timeout_s is not None:
-            self._stop_timeout_s = max(options.stop_timeout_s, self._stop_timeout_s or 0)
+        limit_s = math.inf if options.stop_timeout_s is None else options.stop_timeout_s
+        self._stop_timeout_s = max(limit_s, self._stop_timeout_s or 0)
         worker.stopped.add_done_callback(lambda _: self._workers.remove(worker))
         return worker
 
@@ -291,7 +292,7 @@ class Core:
         await asyncio.gather(*(asyncio.wrap_future(worker.stop()) for worker in self._workers))
         with self._lock:
             self._accepts_calls = False
-        if self._stop_timeout_s is not None:
+        if self._stop_timeout_s is not None and self._stop_timeout_s < math.inf:
             deadline = max(began + self._stop_timeout_s, self._loop.time())
             self._loop.call_at(deadline + GRACE_S, self._publisher.abort)
         await asyncio.gather(*map(asyncio.wrap_future, self._calls.copy()), return_exceptions=True)

@@ -24,6 +24,7 @@ public final class AsyncClient {
   private final Set<Consumer> workers = ConcurrentHashMap.newKeySet();
   // These are guarded by this.
   private long stopTimeoutMs = WorkOptions.NO_TIMEOUT; // the longest, also of stopped workers
+  private boolean hadWorkerWithoutTimeout;
   private Long stopBeganNs; // of the first stopWorkers()
   private CompletableFuture<Void> closing;
 
@@ -137,6 +138,7 @@ public final class AsyncClient {
     worker.start(background);
     workers.add(worker);
     stopTimeoutMs = Math.max(stopTimeoutMs, options.stopTimeoutMs);
+    hadWorkerWithoutTimeout |= options.stopTimeoutMs == WorkOptions.NO_TIMEOUT;
     worker.stopped().thenRun(() -> workers.remove(worker));
     return worker;
   }
@@ -175,7 +177,7 @@ public final class AsyncClient {
 
   private synchronized CompletableFuture<Void> closePublisher() {
     CompletableFuture<Void> closed = publisher.close();
-    if (stopTimeoutMs == WorkOptions.NO_TIMEOUT) {
+    if (stopTimeoutMs == WorkOptions.NO_TIMEOUT || hadWorkerWithoutTimeout) {
       return closed;
     }
     long leftMs = stopTimeoutMs - TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - stopBeganNs);

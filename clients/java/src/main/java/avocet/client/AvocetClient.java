@@ -92,7 +92,7 @@ public final class AvocetClient implements AutoCloseable {
 
   /**
    * Finishes running jobs and pending calls, and disconnects. In a handler, it does not wait.
-   * Calls that are still pending after the workers' longest stop time-out fail.
+   * If every worker has a stop time-out, calls that are still pending after the longest fail.
    */
   @Override
   public void close() {
