@@ -25,6 +25,16 @@ class Library(NamedTuple):
     is_lgpl: bool
 
 
+def mentions_lgpl(notice: str) -> bool:
+    """In Debian's machine-readable format, fuzzers and the texts of licences do not count."""
+    paragraphs = re.split(r"\n\s*\n", notice)
+    if notice.startswith("Format:"):
+        paragraphs = [paragraph for paragraph in paragraphs
+                      if not re.match(r"License:|Files:(\s+fuzz/\S+)+\n\S", paragraph)]
+    return any(re.search(r"LGPL|(Lesser|Library)\s+General\s+Public", paragraph, re.I)
+               for paragraph in paragraphs)
+
+
 def libraries_of_archive(path: pathlib.Path) -> list[Library]:
     texts = {}
     with tarfile.open(path) as archive:
@@ -33,8 +43,7 @@ def libraries_of_archive(path: pathlib.Path) -> list[Library]:
             if name.startswith(("VERSIONS", "licenses/")) and (file := archive.extractfile(member)):
                 texts[name] = file.read().decode(errors="replace")
     rows = [row.split() for row in texts["VERSIONS"].split("SOURCE\n")[1].splitlines()]
-    lgpl = re.compile(r"LGPL|(Lesser|Library)\s+General\s+Public", re.I)
-    return [Library(name, version, source, bool(lgpl.search(texts[f"licenses/{name}.txt"])))
+    return [Library(name, version, source, mentions_lgpl(texts[f"licenses/{name}.txt"]))
             for name, version, _, source in rows]
 
 

@@ -12,7 +12,8 @@ PLACES = runpy.run_path(str(ROOT / "deploy/release/versions.py"))["PLACES"]
 COMMIT = "git add .; git -c user.name=test -c user.email=test@example.org commit -qm test"
 ARCHIVE = r"""files=build/dist/$(git rev-parse --short=12 HEAD)/files; mkdir -p $files a/licenses
 printf 'PACKAGE VERSION FORM SOURCE\nlibx1 1:2 binary x=1:2\nliby0 3 rebuilt y=3\n' >a/VERSIONS
-echo LGPL-2.1 >a/licenses/libx1.txt; echo MIT >a/licenses/liby0.txt
+notice='Format: 1\n\nFiles: fuzz/a.c%b\nLicense: LGPL-2.1\n\nLicense: LGPL-2.1\n text\n'
+printf "$notice" '\n src/b.c' >a/licenses/libx1.txt; printf "$notice" '' >a/licenses/liby0.txt
 tar -czf $files/avocet-1-linux-arm64.tar.gz a
 """
 # The archive's root lists three source files. The mirror lacks one, and has a wrong one.
