@@ -81,7 +81,8 @@ static enum step_refusal parse_property(struct job_request *out,
         } else if (!bytes_equal_str(p->pair, "true")) {
             return STEP_BAD_DELAY;
         }
-    } else if (typo_matches(p->value, "job-started") ||
+    } else if ((typo_matches(p->value, "job-started") &&
+                typo_matches(p->pair, "false")) ||
                typo_matches(p->value, "job-delay-ms") ||
                bytes_equal_str(p->value, "job-delay") ||
                bytes_equal_str(p->value, "delay")) {

@@ -78,6 +78,8 @@ Test(job_request, job_started_is_true_or_false_or_refused)
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         cr_assert_eq(parse(retry, bad[i][0], bad[i][1]), STEP_BAD_DELAY);
     }
+    /* An application's own property, which every release accepts. */
+    cr_assert_eq(parse(retry, "jobStarted", "1798706606"), STEP_OK);
     cr_assert_eq(parse("$job/fail/1", "job-started", "false"), STEP_BAD_DELAY);
     cr_assert(strstr(step_refusal_text(STEP_BAD_DELAY), "job-started=false"));
 }
