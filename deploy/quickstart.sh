@@ -59,13 +59,15 @@ peer_port() { echo $((17880 + offset + $1)); }
 
 # ---- what runs: only processes that this script started, of this binary
 pid_of() {
-    local file=$home/node$1/pid pid exe
+    local file=$home/node$1/pid pid exe config
     [ -r "$file" ] || return 1
     pid=$(cat "$file" 2>/dev/null) || return 1
     exe=$(readlink "/proc/$pid/exe" 2>/dev/null) || return 1
     [ "${exe% (deleted)}" = "$daemon" ] || return 1
-    tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null |
-        grep -qxF "$home/node$1/avocet.conf" || return 1
+    # The start may have reached the same directory through a symbolic link.
+    config=$(tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null | tail -n 1) || return 1
+    [ "$config" = "$home/node$1/avocet.conf" ] || [ "$config" -ef "$home/node$1/avocet.conf" ] ||
+        return 1
     echo "$pid"
 }
 
@@ -163,7 +165,7 @@ build() {
         return
     fi
     "$root/deploy/dependencies.sh" build
-    say "Building (build/release) ..."
+    say "Building, which takes a few minutes at first; the progress is in $home/build.log"
     (cd "$root" && cmake --preset release >/dev/null &&
         cmake --build --preset release -j "$(nproc)" -- -s) >"$home/build.log" 2>&1 ||
         { tail -n 30 "$home/build.log" >&2; die "the build failed; see $home/build.log"; }

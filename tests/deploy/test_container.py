@@ -75,6 +75,16 @@ class ContainerTest(unittest.TestCase):
         self.assertNotIn("network", (self.box / "calls").read_text())
         self.assertIn("run it on Debian", self.shell("tests/run.sh deep", 1))
 
+    @unittest.skipUnless(os.geteuid() == 0 and shutil.which("ip"), "needs root and iproute2")
+    def test_stop_finds_nodes_that_were_started_through_a_link(self):
+        (self.box / "link").symlink_to(self.checkout)
+        output = self.shell(f"""export PATH=$BOX_PATH AVOCET_QUICKSTART_BIN='{BUILD}/admin'
+            ip link set lo up
+            trap '../link/deploy/quickstart.sh stop >/dev/null' EXIT
+            ../link/deploy/quickstart.sh start
+            deploy/quickstart.sh stop""", prefix=(shutil.which("unshare"), "--net"))
+        self.assertIn("Node 3 stopped", output)
+
     def test_an_incomplete_copy_of_the_sources_is_an_error(self):
         self.install("docker", ENGINE)
         (self.box / "bin/tar").unlink()
