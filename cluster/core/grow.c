@@ -97,8 +97,8 @@ void cluster_describe_conflict(const struct cluster_status *s, char *out,
             "may have acknowledged messages that the other lacks%s. This node "
             "has %s. Node %llu has %s; decide which history to keep, and stop "
             "the nodes of the other. avocetd --rejoin there moves their data "
-            "aside. If the remaining nodes are no majority, first run avocetd "
-            "--recover on one of them",
+            "aside. To keep a minority, first run avocetd --recover, which "
+            "makes a node a one-node cluster",
             (unsigned long long)s->foreign_node, (unsigned long long)s->id,
             s->halted ? ", so this node does not serve" : "", own,
             (unsigned long long)s->foreign_node, other);
