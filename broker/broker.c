@@ -532,10 +532,16 @@ void broker_stop(struct broker *b, bool graceful)
         worker_stop(b->workers[w], graceful ? BROKER_STOP_GRACE_MS : 0);
     }
     for (unsigned w = 0; w < b->worker_count; w++) {
+        worker_await_drained(b->workers[w]);
+    }
+    sinks_stop(b->sinks, graceful);
+    for (unsigned w = 0; w < b->worker_count; w++) {
+        worker_release(b->workers[w]);
+    }
+    for (unsigned w = 0; w < b->worker_count; w++) {
         worker_join(b->workers[w]);
     }
     memory_groups_end_stop();
-    sinks_stop(b->sinks, graceful);
     replica_stop(b->replica, graceful);
     ticket_store_stop(b->ticket_store);
     b->ticket_store = NULL;

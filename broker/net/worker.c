@@ -363,6 +363,15 @@ static bool is_over(const struct worker *w)
     return w->stopping && (is_done || w->host.now_ms >= w->stop_at_ms);
 }
 
+static bool may_end(struct worker *w)
+{
+    if (!w->drained && is_over(w)) {
+        w->drained = true;
+        (void)sem_post(&w->on_drained);
+    }
+    return w->drained && atomic_load(&w->released);
+}
+
 static void run(void *arg)
 {
     struct worker *w = arg;
@@ -376,7 +385,7 @@ static void run(void *arg)
         fatal("net", "cannot add an event to the event base");
     }
     inbox_awake(w->inbox);
-    while (!is_over(w)) {
+    while (!may_end(w)) {
         wait(w);
         connections_wake(&w->connections);
         gather(w);
@@ -480,6 +489,7 @@ struct worker *worker_create(const struct worker_options *opt)
     assert(opt->number < opt->workers);
     struct worker *w = mem_zalloc(1, sizeof *w);
     w->opt = *opt;
+    (void)sem_init(&w->on_drained, 0, 0);
     worker_take_listeners(w, opt);
     if (opt->admission == NULL) {
         w->own_admission = admission_create();
@@ -595,8 +605,22 @@ void worker_stop(struct worker *w, unsigned grace_ms)
     inbox_post(w->inbox, &w->stop.item);
 }
 
+void worker_await_drained(struct worker *w)
+{
+    assert(w->thread != NULL);
+    while (sem_wait(&w->on_drained) != 0) {
+        assert(errno == EINTR);
+    }
+}
+
+void worker_release(struct worker *w)
+{
+    atomic_store(&w->released, true);
+}
+
 void worker_join(struct worker *w)
 {
+    worker_release(w);
     if (w->thread != NULL) {
         thread_join(w->thread);
         w->thread = NULL;
@@ -610,6 +634,7 @@ void worker_destroy(struct worker *w)
         return;
     }
     worker_join(w);
+    (void)sem_destroy(&w->on_drained);
     w->ended = true;
     (void)inbox_drain(w->inbox); /* streams come back from the opener */
     connections_close(&w->connections);

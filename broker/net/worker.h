@@ -96,10 +96,16 @@ bool worker_is_starting(const struct worker *w);
 int worker_wake_listener(struct worker *w, unsigned place, char *error);
 /* Any thread: stop accepting, wait up to grace_ms for the deliveries of shared
  * groups that are in flight, send DISCONNECT 0x8B to all, flush and pass on
- * the messages of transient groups, end. It takes at most twice grace_ms. */
+ * the messages of transient groups. It takes at most twice grace_ms. */
 void worker_stop(struct worker *w, unsigned grace_ms);
-/* After worker_stop: waits for the thread's end. Workers post to one another,
- * so join all of them before the first is destroyed. */
+/* Once, after worker_stop(): waits until that is done. The worker then still
+ * answers the other nodes, which would otherwise wait for a live node, and
+ * report it as unreachable. */
+void worker_await_drained(struct worker *w);
+/* Any thread: lets the worker end when it has drained. */
+void worker_release(struct worker *w);
+/* After worker_stop: releases it, and waits for the thread's end. Workers
+ * post to one another, so join all of them before the first is destroyed. */
 void worker_join(struct worker *w);
 /* Joins, if that was not done, and frees. */
 void worker_destroy(struct worker *w);

@@ -8,6 +8,7 @@
 #include "broker/net/opener.h"
 #include "broker/net/pacer.h"
 
+#include <semaphore.h>
 #include <stdatomic.h>
 
 enum listener_state {
@@ -48,6 +49,9 @@ struct worker {
     bool ended;    /* the loop is left */
     bool draining; /* a stop waits for the consumers of shared groups */
     bool stopping; /* DISCONNECT was sent to all */
+    bool drained;  /* it only waits for worker_release() */
+    sem_t on_drained;
+    atomic_bool released;
     uint64_t relays_until_ms; /* see review_relay(); 0: it need not */
     uint64_t stop_at_ms;
     atomic_flag stop_asked;

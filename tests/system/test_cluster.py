@@ -338,6 +338,21 @@ class FaultTest(unittest.TestCase):
             self.assertLess(time.monotonic() - began, 1.5)
             self.assertEqual(s.message().payload, b"x")
 
+    def test_a_leader_that_waits_for_a_busy_consumer_disconnects_no_other_node(self):
+        """The consumer keeps one of the leader's two workers for the whole grace period."""
+        with Cluster(3) as c:
+            leader, rest = c.leader(), c.followers()
+            bystanders = [mqtt.Client(n.mqtt, f"by{n.number}", clean=False) for n in rest]
+            busy = mqtt.Client(leader.mqtt, "busy", version=5)
+            busy.subscribe("$queue/slow", 1)
+            bystanders[0].publish("slow", "x", 1)
+            busy.message(ack=False)
+            self.assertEqual(leader.terminate(), 0)
+            with open(leader.log) as log:
+                self.assertNotIn("cannot reach each other", log.read())
+            for client in bystanders:
+                client.ping()
+
 
 if __name__ == "__main__":
     unittest.main(verbosity=2)
