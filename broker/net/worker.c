@@ -369,7 +369,7 @@ static bool may_end(struct worker *w)
         w->drained = true;
         (void)sem_post(&w->on_drained);
     }
-    return w->drained && atomic_load(&w->released);
+    return w->drained && atomic_load(&w->released) && is_over(w);
 }
 
 static void run(void *arg)
