@@ -22,6 +22,10 @@
 #define DBS_MAX        40u  /* format stamp, meta, tables */
 #define MAP_STEP_BYTES (1u << 20)
 
+/* LMDB's, with its default number of readers. */
+#define LOCK_FILE  "lock.mdb"
+#define LOCK_BYTES 8192
+
 /* Written ahead of the data at a time, and what may be left of it. */
 #define AHEAD_BYTES (1u << 20)
 #define AHEAD_LEAST (AHEAD_BYTES / 4)
@@ -308,6 +312,23 @@ static int open_mdb(struct env *e, const struct env_options *opt)
     return rc;
 }
 
+/* LMDB writes its lock file through a mapping, so a full disk would give SIGBUS
+ * where that file has no block. LMDB reports all other errors itself. */
+static int allocate_lock_file(int dir_fd)
+{
+    int fd = openat(dir_fd, LOCK_FILE,
+                    O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return 0;
+    }
+    struct stat st;
+    bool is_full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_BYTES) != 0 &&
+                   dir_error(errno) == ERR_NOSPACE && fstat(fd, &st) == 0 &&
+                   st.st_blocks == 0;
+    (void)close(fd); /* nothing was written to it */
+    return is_full ? ERR_NOSPACE : 0;
+}
+
 /* LMDB syncs its file, but not the entries that lead to it. */
 static int sync_entries(const struct env_options *opt)
 {
@@ -446,6 +467,11 @@ static int open_steps(struct env *e, const struct env_options *opt, char *error)
         return rc;
     }
     (void)unlinkat(e->lock_fd, ENV_COPY_FILE, 0);
+    rc = allocate_lock_file(e->lock_fd);
+    if (rc != 0) {
+        env_explain(error, opt, rc, "allocate the lock file");
+        return rc;
+    }
     rc = open_mdb(e, opt);
     if (rc == ENOMEM) {
         (void)snprintf(error, ERROR_SIZE,

@@ -77,6 +77,15 @@ def small_disk(path, megabytes):
         subprocess.run(["umount", "-l", path], check=True)
 
 
+def fill_disk(node):
+    """Returns the file that takes all free space."""
+    balloon = data(node, "balloon")
+    with open(balloon, "ab", buffering=0) as f, contextlib.suppress(OSError):
+        while True:
+            f.write(bytes(1 << 16))
+    return balloon
+
+
 class Storage(unittest.TestCase):
     def succeeds(self, done):
         self.assertEqual(done.returncode, 0, done)
@@ -295,11 +304,7 @@ class FullTest(Storage):
             again = mqtt.Client(node.mqtt, "again", False, 5, expiry=60)
             keyed = mqtt.Client(node.mqtt, "keyed", version=5)
             keyed.publish("$dedup/known/once", "x", 1)
-            balloon = data(node, "balloon")
-            with open(balloon, "wb", buffering=0) as f, \
-                    contextlib.suppress(OSError):
-                while True:
-                    f.write(bytes(1 << 16))
+            balloon = fill_disk(node)
             wait_until(lambda: "disk is full" in node.api("/status")[1], 5,
                        "/status tells")
             new.publish("kept/full", "x", 1, retain=True, wait=False)
@@ -324,6 +329,21 @@ class FullTest(Storage):
             node.start()
             node.wait_serving()
             self.assertEqual(kept(node), set(range(11)))
+
+    def test_no_space_for_a_lock_file_is_not_reported_as_damage(self):
+        c = Cluster(1)
+        node = c.nodes[0]
+        with small_disk(data(node), 64), c:
+            fill(node, 10)
+            node.kill()
+            os.unlink(data(node, "state/lock.mdb"))
+            balloon = fill_disk(node)
+            node.start()
+            self.stops(node, "free up disk space")
+            os.unlink(balloon)
+            node.start()
+            node.wait_serving()
+            self.assertEqual(kept(node), set(range(10)))
 
     def test_a_store_that_is_too_small_refuses(self):
         """Until it may be larger; what was acknowledged is there."""
