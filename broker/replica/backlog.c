@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/prefetch.h"
@@ -11,8 +12,10 @@
 #include "broker/state/ground/ended.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/model/settings.h"
 #include "cluster/space.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -236,11 +239,24 @@ static uint64_t names_bound(uint64_t memory_capacity, uint64_t disk_bound)
     return by_memory < by_disk ? by_memory : by_disk;
 }
 
+/* A lower bound deletes dead letters, and makes offline sessions miss messages.
+ * So it moves only as far as the voters' reports prove: one full disk is not a
+ * majority because another node is down. */
+static uint64_t proven_disk_bound(const struct replica *r, uint64_t capacity,
+                                  const struct cluster_stores *stores)
+{
+    uint64_t least = space_backlog_bound(capacity, stores->usable_min);
+    uint64_t most = space_backlog_bound(capacity, stores->usable_max);
+    assert(stores->usable_min != 0 && least <= most);
+    return min_u64(max_u64(settings_disk_auto(r->machine), least), most);
+}
+
 static void review_bounds(struct replica *r, uint64_t now_ms)
 {
     const struct cluster_stores *stores = cluster_stores(r->cluster);
     if (now_ms < r->bounds_due_ms &&
-        stores->usable == r->reviewed_stores.usable &&
+        stores->usable_min == r->reviewed_stores.usable_min &&
+        stores->usable_max == r->reviewed_stores.usable_max &&
         stores->page_percent == r->reviewed_stores.page_percent) {
         return;
     }
@@ -251,11 +267,12 @@ static void review_bounds(struct replica *r, uint64_t now_ms)
     /* Only from level 3 on do all voters report their stores. A new leader
      * keeps the settings until a majority has. */
     bool reported = machine_level(r->machine) >= DISK_REPORTS_LEVEL;
-    if (status.storage_capacity == 0 || (reported && stores->usable == 0)) {
+    if (status.storage_capacity == 0 || (reported && stores->usable_min == 0)) {
         return;
     }
-    uint64_t disk = space_backlog_bound(status.storage_capacity,
-                                        reported ? stores->usable : 0);
+    uint64_t disk = reported
+                        ? proven_disk_bound(r, status.storage_capacity, stores)
+                        : space_backlog_bound(status.storage_capacity, 0);
     propose_bound(r, "queue_disk_auto", disk);
     propose_bound(r, "queue_memory_auto",
                   memory_bound(status.memory_capacity, disk));

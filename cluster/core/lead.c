@@ -402,23 +402,9 @@ void core_lead_tell(struct core *c, uint64_t node, bool gap)
     answer_send(c, node, &a);
 }
 
-/* A new leader gives all voters one lease to report. If a full disk were among
- * the first reports, it would seem to be what a majority has. */
-static void summarize_stores(struct core *c)
-{
-    uint64_t voters = consensus_voters(c->raft);
-    bool patient = c->now - c->lead_since < c->opt.lease_ms;
-    c->stores = store_summarize(c->store_reports, voters);
-    CLUSTER_FOREACH_NODE (id, patient ? voters : 0) {
-        if (c->store_reports[id].usable == 0) {
-            c->stores.usable = 0;
-        }
-    }
-}
-
 void core_lead_summarize(struct core *c)
 {
-    summarize_stores(c);
+    c->stores = store_summarize(c->store_reports, consensus_voters(c->raft));
     struct resource_summary before = c->resources;
     const struct resource_summary *s = &c->resources;
     const struct cluster_health *health = &c->monitor.verdict.nodes;

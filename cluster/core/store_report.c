@@ -40,35 +40,43 @@ void store_summary_decode(struct cluster_stores *s, struct reader *in)
     }
 }
 
-static bool majority_can_use(const struct store_report *reports,
-                             uint64_t voters, uint64_t bytes)
+static uint64_t usable_or(const struct store_report *r, uint64_t unreported)
 {
-    int count = 0;
-    for (uint64_t rest = voters; rest != 0; rest &= rest - 1) {
-        count += reports[__builtin_ctzll(rest)].usable >= bytes;
+    return r->usable != 0 ? r->usable : unreported;
+}
+
+/* A voter that has not reported counts as having `unreported` bytes. */
+static uint64_t usable_by_majority(const struct store_report *reports,
+                                   uint64_t voters, uint64_t unreported)
+{
+    uint64_t most = 0;
+    CLUSTER_FOREACH_NODE (id, voters) {
+        uint64_t bytes = usable_or(&reports[id], unreported);
+        int count = 0;
+        CLUSTER_FOREACH_NODE (other, voters) {
+            count += usable_or(&reports[other], unreported) >= bytes;
+        }
+        if (bytes > most && count > __builtin_popcountll(voters) / 2) {
+            most = bytes;
+        }
     }
-    return count > __builtin_popcountll(voters) / 2;
+    return most;
 }
 
 struct cluster_stores
 store_summarize(const struct store_report reports[CLUSTER_NODES_MAX + 1],
                 uint64_t voters)
 {
-    struct cluster_stores s = {0};
+    struct cluster_stores s = {
+        .usable_min = usable_by_majority(reports, voters, 0),
+        .usable_max = usable_by_majority(reports, voters, UINT64_MAX)};
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct store_report *r = &reports[id];
         uint64_t bit = CLUSTER_NODE_BIT(id);
         s.snapshot_no_space |= r->snapshot_no_space ? bit : 0;
         s.snapshot_paused |= r->snapshot_paused ? bit : 0;
-        if ((voters & bit) == 0) {
-            continue;
-        }
-        if (r->page_percent > s.page_percent) {
+        if ((voters & bit) != 0 && r->page_percent > s.page_percent) {
             s.page_percent = r->page_percent;
-        }
-        if (r->usable > s.usable &&
-            majority_can_use(reports, voters, r->usable)) {
-            s.usable = r->usable;
         }
     }
     return s;

@@ -6,18 +6,21 @@ import os
 import re
 import socket
 import threading
+import time
 import unittest
 
 import mqtt
 from ctl import ctl
 from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
-from test_storage import control, data, small_disk
+from test_storage import control, data, fill_disk, small_disk
 from tier import deep_only
 
 MIB = 1 << 20
 LARGE = bytes(100000)
 WINDOW = 20
+# By then, a new leader has waited a lease for the dead node, and has reviewed the bounds.
+NEW_LEADER_S = 6
 
 
 @contextlib.contextmanager
@@ -53,6 +56,24 @@ def publish_each(client, topics, payload, retain=False):
         refused += sum(client.expect(mqtt.PUBACK).reason == QUOTA_EXCEEDED
                        for _ in batch)
     return refused
+
+
+def reject(consumer, count):
+    for _ in range(count):
+        packet_id = consumer.message(60, ack=False).id
+        consumer.send(mqtt.packet(mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
+
+
+@contextlib.contextmanager
+def filled_disk(node):
+    """Another program takes all free space, also what the node then releases."""
+    def is_low():
+        fill_disk(node)
+        return any(name.startswith("disk_") for name in alarms(node))
+
+    wait_until(is_low, 15, "the alarm for the disk")
+    yield
+    os.remove(data(node, "balloon"))
 
 
 def state_file(node):
@@ -99,6 +120,27 @@ class BacklogTest(unittest.TestCase):
             os.remove(data(node, "other"))
             wait_until(lambda: disk_bound(node) > 35 * MIB, 30, "it rises")
 
+    def test_one_full_disk_and_a_dead_leader_cost_no_dead_letter(self):
+        with cluster_on_disks(3, 128) as c:
+            leader = c.leader()
+            healthy, filled = c.followers()
+            bound = disk_bound(healthy)
+            ctl(leader, "groups", "set", "$queue/bad", "declared=true")
+            consumer = mqtt.Client(leader.mqtt, "rejects", version=5, timeout=60)
+            consumer.subscribe("$queue/bad", 1)
+            self.assertEqual(publish_each(publisher(leader), ["bad"] * 40, LARGE), 0)
+            reject(consumer, 40)
+            wait_until(lambda: gauge(healthy, "backlog_disk_bytes") > 40 * len(LARGE), 30,
+                       "the dead letters are stored")
+            with filled_disk(filled):
+                leader.kill()
+                c.leader()
+                time.sleep(NEW_LEADER_S)
+                self.assertGreater(disk_bound(healthy), 0.9 * bound)
+                leader.start()
+                leader.wait_serving(60)
+            self.assertEqual(metric(healthy, "shared.dead_letters.dropped"), 0)
+
     def test_dead_letters_give_way_to_other_queues(self):
         with Cluster(1, options=["max_queue_disk 16MiB"]) as c:
             node = c.nodes[0]
@@ -109,10 +151,7 @@ class BacklogTest(unittest.TestCase):
             p = publisher(node)
             for _ in range(50):
                 self.assertEqual(publish_each(p, ["bad"] * 10, LARGE), 0)
-                for _ in range(10):
-                    packet_id = consumer.message(60, ack=False).id
-                    consumer.send(mqtt.packet(
-                        mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
+                reject(consumer, 10)
 
             def await_deletion():
                 wait_until(lambda: 8 * MIB < gauge(node, "backlog_disk_bytes") <

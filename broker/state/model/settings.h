@@ -6,6 +6,8 @@
 
 /* Value of a setting; empty when there is none. */
 struct bytes machine_setting(const struct machine *m, struct bytes name);
+/* The default of queue_disk_max, as a leader has derived it; 0 if unknown. */
+uint64_t settings_disk_auto(const struct machine *m);
 /* Those whose names begin with `prefix`, in order of name; fn returns false to
  * stop. */
 void machine_settings_list(const struct machine *m, struct bytes prefix,

@@ -24,7 +24,4 @@ void settings_rows(const struct machine *m, rows_visit_fn *fn, void *ctx);
 /* Call when the feature level has risen. */
 void settings_review_quotas(struct machine *m);
 
-/* The default of queue_disk_max, from the smallest disk; 0 if unknown. */
-uint64_t settings_disk_auto(const struct machine *m);
-
 #endif
