@@ -178,7 +178,9 @@ class Disk:
             os.posix_fallocate(f.fileno(), 0, max(1, size))
 
     def empty(self):
+        """The sync keeps a later power cut from filling the disk again."""
         os.unlink(self.balloon)
+        command("sync", self.point)
 
     def photograph(self):
         command("cp", "--sparse=always", self.image, self.image + ".cut")
