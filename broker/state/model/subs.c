@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/ground/groups/claims.h"
 #include "broker/state/model/machine_internal.h"
 
@@ -95,6 +96,23 @@ static bool session_before(const void *element, const void *key)
     return sub->session->row.key < *(const uint64_t *)key;
 }
 
+uint64_t filter_oldest_id(struct filter *f)
+{
+    if (f->subs.count == 0) {
+        return UINT64_MAX;
+    }
+    if (f->oldest_id == 0) { /* ids rise, so a new subscription keeps it */
+        f->oldest_id = UINT64_MAX;
+        const struct subscription *sub = NULL;
+        for (struct ordered_pos at = ordered_first();
+             (sub = ordered_at(&f->subs, at)) != NULL;
+             at = ordered_next(&f->subs, at)) {
+            f->oldest_id = min_u64(f->oldest_id, sub->row.key);
+        }
+    }
+    return f->oldest_id;
+}
+
 struct ordered_pos subscription_seek(const struct filter *f, uint64_t session)
 {
     return ordered_seek(&f->subs, session_before, &session);
@@ -157,6 +175,9 @@ void subscription_update(struct machine *m, struct subscription *sub,
 void subscription_remove(struct machine *m, struct subscription *sub)
 {
     struct filter *f = sub->filter;
+    if (f->oldest_id == sub->row.key) {
+        f->oldest_id = 0;
+    }
     rows_remove(m->rows, &sub->row);
     if (sub->replay != NULL) {
         replay_free(sub->replay);

@@ -24,9 +24,10 @@ struct filter {
     struct list interests;            /* struct interest.filter_link */
     uint32_t group_count, group_cap;
     uint32_t durable;  /* subscriptions granted QoS >= 1 */
-    uint64_t nodes;    /* interested nodes, bits */
     bool told_durable; /* what route() said last */
     uint64_t told_nodes;
+    uint64_t nodes;     /* interested nodes, bits */
+    uint64_t oldest_id; /* caches filter_oldest_id(); 0: unknown */
 };
 
 /* Retained messages that are still to be queued for a new subscription. */
@@ -77,6 +78,10 @@ void filter_changed(struct machine *m, struct filter *f);
 void filter_group_add(struct filter *f, struct group *g);
 void filter_group_remove(const struct machine *m, struct filter *f,
                          struct group *g);
+
+/* The lowest id of its subscriptions; UINT64_MAX if it has none. It walks them
+ * only when that subscription has ended since the last call. */
+uint64_t filter_oldest_id(struct filter *f);
 
 /* The first subscription whose session has this id or a higher one. */
 struct ordered_pos subscription_seek(const struct filter *f, uint64_t session);

@@ -88,15 +88,9 @@ static void add_receiver(struct receiver_set *set, struct receiver r)
 }
 
 /* A subscription counts at any QoS, because it keeps its id if that changes. */
-static struct moment oldest_of(const struct machine *m, const struct filter *f)
+static struct moment oldest_of(const struct machine *m, struct filter *f)
 {
-    struct moment since = {UINT64_MAX, UINT64_MAX};
-    struct ordered_pos pos = ordered_first();
-    for (size_t i = 0; i < f->subs.count; i++) {
-        const struct subscription *sub = ordered_at(&f->subs, pos);
-        since.id = min_u64(since.id, sub->row.key);
-        pos = ordered_next(&f->subs, pos);
-    }
+    struct moment since = {filter_oldest_id(f), UINT64_MAX};
     for (uint32_t i = 0; i < f->group_count; i++) {
         const struct group *g = groups_get(m->groups, f->groups[i]);
         if (g != NULL && g->durable) {
@@ -120,7 +114,7 @@ static struct receiver_set receivers_of(struct machine *m,
     (void)machine_route_match(m, topic);
     set.v = mem_grow(NULL, &set.cap, m->matches.count + 1, sizeof *set.v);
     for (size_t i = 0; i < m->matches.count; i++) {
-        const struct filter *f = filter_node_value(m->matches.nodes[i]);
+        struct filter *f = filter_node_value(m->matches.nodes[i]);
         const struct receiver r = {filter_text(f), oldest_of(m, f)};
         if (r.since.id != UINT64_MAX || r.since.time_ms != UINT64_MAX) {
             set.v[set.count++] = r;

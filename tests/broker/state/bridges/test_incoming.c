@@ -4,6 +4,7 @@
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/held_topics.h"
+#include "broker/state/model/subs.h"
 #include "tests/broker/state/queue_world.h"
 
 #define CLIENT "local.up"
@@ -295,6 +296,28 @@ Test(incoming, a_shared_lane_keeps_the_order_while_receivers_change)
     join(0, 1, false);
     retry_all();
     expect_acknowledged(0, job - 1);
+}
+
+static uint64_t oldest_id(const char *filter)
+{
+    return filter_oldest_id(filter_find(f->m[0], bytes_str(filter)));
+}
+
+Test(incoming, a_filter_is_as_old_as_its_oldest_remaining_subscription)
+{
+    const struct command kick = {.type = COMMAND_KICK,
+                                 .kick = {bytes_str("gone"), true}};
+    uint64_t session =
+        OPEN(f, .node = 1, .conn = 8, .client = "stays", .expiry_s = NEVER);
+    abandon_session("u/#");
+    const uint64_t first = oldest_id("u/#");
+    (void)SUBSCRIBE(f, .node = 1, .conn = 8, .session = session,
+                    .filter = "u/#", .qos = 1);
+    cr_assert_eq(oldest_id("u/#"), first);
+    (void)fixture_apply(f, 1, &kick);
+    fixture_expire(f);
+    cr_assert_gt(oldest_id("u/#"), first);
+    cr_assert_neq(oldest_id("u/#"), UINT64_MAX);
 }
 
 Test(incoming, a_shared_lane_holds_up_no_topic_with_another_queue)
