@@ -312,7 +312,8 @@ static void wait(struct worker *w)
     if (connections_pending(&w->connections) || pace(w)) {
         return;
     }
-    bool spinning = w->opt.busy_poll_us > 0;
+    /* A spin would consume the timer with which a stop notices its end. */
+    bool spinning = w->opt.busy_poll_us > 0 && !w->stopping;
     if (spinning) {
         w->slept_at_us = clock_mono_us();
         if (w->spins && spin(w)) {
@@ -363,12 +364,16 @@ static bool is_over(const struct worker *w)
     return w->stopping && (is_done || w->host.now_ms >= w->stop_at_ms);
 }
 
-static bool may_end(struct worker *w)
+static void announce_drained(struct worker *w)
 {
     if (!w->drained && is_over(w)) {
         w->drained = true;
         (void)sem_post(&w->on_drained);
     }
+}
+
+static bool may_end(const struct worker *w)
+{
     return w->drained && atomic_load(&w->released) && is_over(w);
 }
 
@@ -395,6 +400,7 @@ static void run(void *arg)
         end_turn(w);
         if (w->draining || w->stopping) {
             review_relay(w);
+            announce_drained(w);
         }
     }
     w->ended = true;

@@ -49,7 +49,7 @@ struct worker {
     bool ended;    /* the loop is left */
     bool draining; /* a stop waits for the consumers of shared groups */
     bool stopping; /* DISCONNECT was sent to all */
-    bool drained;  /* it only waits for worker_release() */
+    bool drained;  /* it waits for worker_release(), and for a late relay */
     sem_t on_drained;
     atomic_bool released;
     uint64_t relays_until_ms; /* see review_relay(); 0: it need not */
