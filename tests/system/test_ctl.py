@@ -183,6 +183,7 @@ class NodeTest(unittest.TestCase):
         for line in ("payload +second", "due_at +2030-01-02 00:00:00Z", "delayed_every +1d",
                      "delayed_until +2031-01-01"):
             self.assertRegex(shown, line)
+        self.assertNotIn("base64", shown)
         self.out("timeouts", "cancel", "t1", "--username", "another", code=1)
         self.out("timeouts", "cancel", "t1")
         self.out("timeouts", "show", "t1", code=1)

@@ -270,7 +270,9 @@ const struct ctl_command commands_cluster[] = {
         .details =
             "Lists the single-valued options. SOURCE is cluster, file or "
             "default. CHANGED BY is cluster (use 'config set'), reload (edit "
-            "the file and send SIGHUP) or start (edit the file and restart).",
+            "the file and send SIGHUP) or start (edit the file and restart). "
+            "An automatic limit is shown as 0; 'avocetctl --json nodes' has "
+            "the disk limit that is in effect.",
         .examples = "avocetctl config get\n"
                     "avocetctl config get max_packet_size",
     },
