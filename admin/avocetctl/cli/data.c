@@ -98,7 +98,7 @@ const struct ctl_command commands_data[] = {
             "For a single node that stops because its data is damaged. Writes "
             "a new data directory without the damaged messages, and lists "
             "what each queue has lost. The original is not changed. DIRECTORY "
-            "must be new or empty, and needs as much space as the live data. "
+            "must be new or empty, and needs up to twice the size of the data. "
             "A member of a cluster should use 'avocetd --rejoin' instead.\n"
             "Runs 'avocetd --salvage'. It needs write access to the node's "
             "files, but no password, and does not accept --url.",
