@@ -67,6 +67,7 @@ static void on_remote_up(struct pair *p)
     mem_free(p->told_down);
     p->told_down = NULL;
     p->was_up = true;
+    p->prefers_first = p->address != 0 && !p->settings->round_robin;
     p->owes_state = remote->hello.has_will;
     resync_on_remote_up(p);
     conflicts_on_remote_up(p);
@@ -133,9 +134,8 @@ static void put_off(struct pair *p)
             (unsigned)rand_below(&p->rand, top - s->restart_min_ms + 1);
     }
     p->retry_at_ms[SIDE_REMOTE] = clock_mono_ms() + p->delay_ms;
-    p->address = s->round_robin || p->address + 1 < s->address_count
-                     ? (p->address + 1) % s->address_count
-                     : 0;
+    p->address = p->prefers_first ? 0 : (p->address + 1) % s->address_count;
+    p->prefers_first = false;
 }
 
 static void on_local_down(struct pair *p, const char *why)

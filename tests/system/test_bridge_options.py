@@ -1,5 +1,6 @@
 """Bridge options and defaults, against Debian's Mosquitto."""
 import os
+import select
 import socket
 import subprocess
 import tempfile
@@ -52,6 +53,34 @@ class BridgeCase(unittest.TestCase):
 
     def await_log(self, node, text):
         wait_until(lambda: text in text_of(node.log), 15, text)
+
+
+class AddressTest(BridgeCase):
+    def address_after_the_second(self, *lines):
+        """Of three addresses, the first is down until the bridge has connected to the second."""
+        servers = [self.enterContext(socket.socket()) for _ in range(3)]
+        for server in servers:
+            server.bind(("127.0.0.1", 0))
+            server.settimeout(20)
+        first, second, third = servers
+        second.listen()
+        third.listen()
+        addresses = " ".join("127.0.0.1:%d" % server.getsockname()[1] for server in servers)
+        node = self.start(self.bridge("topic a out", "bridge_protocol_version mqttv311", *lines,
+                                      address=addresses))
+        with second.accept()[0] as connection:
+            connection.recv(1024)
+            connection.sendall(mqtt.packet(mqtt.CONNACK, 0, bytes(2)))
+            self.await_state(node, b"1")
+            first.listen()
+        ready, _, _ = select.select([first, third], [], [], 20)
+        return [servers.index(server) for server in ready]
+
+    def test_the_first_address_is_preferred(self):
+        self.assertEqual(self.address_after_the_second(), [0])
+
+    def test_with_round_robin_the_next_address_follows(self):
+        self.assertEqual(self.address_after_the_second("round_robin true"), [2])
 
 
 class DeliveryTest(BridgeCase):
