@@ -301,6 +301,7 @@ static int create_mdb(struct env *e, const struct env_options *opt)
 /* Returns LMDB's error code. */
 static int open_mdb(struct env *e, const struct env_options *opt)
 {
+    bool is_new = access(e->file, F_OK) != 0 && errno == ENOENT;
     int rc = create_mdb(e, opt);
     if (rc == EMFILE) {
         mdb_env_close(e->mdb);
@@ -308,6 +309,10 @@ static int open_mdb(struct env *e, const struct env_options *opt)
         descriptors_borrow_begin();
         rc = create_mdb(e, opt);
         descriptors_borrow_end();
+    }
+    if (rc != 0 && is_new) {
+        /* A full disk can cut it short, and it would then seem corrupt. */
+        (void)unlink(e->file);
     }
     return rc;
 }

@@ -222,8 +222,9 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
 static void on_bus_error(int sig)
 {
     static const char text[] =
-        "avocetd: the data cannot be read: the disk is failing or the store is "
-        "corrupt. Check the disk, then " ERROR_DAMAGE_ADVICE "\n";
+        "avocetd: the data cannot be read: the disk is full or failing, or "
+        "the store is corrupt. If the disk is full, free up space. Otherwise "
+        "check the disk, then " ERROR_DAMAGE_ADVICE "\n";
     ssize_t ignored = write(STDERR_FILENO, text, sizeof text - 1);
     (void)ignored;
     (void)raise(sig);

@@ -12,6 +12,13 @@
 
 static int broken(char *error, const char *what, int rc)
 {
+    if (rc == ERR_NOSPACE || rc == ERR_FULL) {
+        (void)snprintf(error, 256, "the log cannot be written (%s: %s): %s",
+                       what, error_text(rc),
+                       rc == ERR_FULL ? "raise storage_map_size"
+                                      : "free up disk space");
+        return rc;
+    }
     (void)snprintf(error, 256,
                    "the log cannot be read (%s: %s): " ERROR_DAMAGE_ADVICE,
                    what, error_text(rc));

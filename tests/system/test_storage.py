@@ -345,6 +345,21 @@ class FullTest(Storage):
             node.wait_serving()
             self.assertEqual(kept(node), set(range(10)))
 
+    def test_a_first_start_asks_for_space_wherever_it_runs_out(self):
+        node = self.enterContext(Cluster(1)).nodes[0]
+        node.kill()
+        for free_kib in range(4, 72, 8):
+            with small_disk(data(node), 64):
+                balloon = fill_disk(node)
+                os.truncate(balloon, os.path.getsize(balloon) - (free_kib << 10))
+                os.truncate(node.log, 0)
+                node.start()
+                self.stops(node, "free up disk space")
+                os.unlink(balloon)
+                node.start()
+                node.wait_serving()
+                node.kill()
+
     def test_a_store_that_is_too_small_refuses(self):
         """Until it may be larger; what was acknowledged is there."""
         with Cluster(1, options=["storage_map_size 20000000"]) as c:
