@@ -239,7 +239,7 @@ static uint64_t names_bound(uint64_t memory_capacity, uint64_t disk_bound)
     return by_memory < by_disk ? by_memory : by_disk;
 }
 
-/* A lower bound deletes dead letters, and makes offline sessions miss messages.
+/* A lower bound trims the history, and makes offline sessions miss messages.
  * So it moves only as far as the voters' reports prove: one full disk is not a
  * majority because another node is down. */
 static uint64_t proven_disk_bound(const struct replica *r, uint64_t capacity,
@@ -248,7 +248,8 @@ static uint64_t proven_disk_bound(const struct replica *r, uint64_t capacity,
     uint64_t least = space_backlog_bound(capacity, stores->usable_min);
     uint64_t most = space_backlog_bound(capacity, stores->usable_max);
     assert(stores->usable_min != 0 && least <= most);
-    return min_u64(max_u64(settings_disk_auto(r->machine), least), most);
+    uint64_t bound = settings_disk_auto(r->machine);
+    return bound == 0 ? most : min_u64(max_u64(bound, least), most);
 }
 
 static void review_bounds(struct replica *r, uint64_t now_ms)

@@ -182,9 +182,9 @@ struct cluster_disk {
 /* The stores of all nodes. Sets of nodes have one bit per id. Only the leader
  * knows more than snapshot_no_space. */
 struct cluster_stores {
-    /* Bytes beyond the reserve that a majority of the voters can use. The two
-     * differ only while a voter has not reported to this leader. usable_min is
-     * 0 until a majority has. */
+    /* Bytes beyond the reserve. The current reports prove that a majority of
+     * the voters can use at least usable_min (0: unknown), and that a majority
+     * can use at most usable_max. */
     uint64_t usable_min, usable_max;
     /* The voters' highest ratio of backlog pages to their estimate; 0: unknown.
      */

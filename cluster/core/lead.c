@@ -402,9 +402,21 @@ void core_lead_tell(struct core *c, uint64_t node, bool gap)
     answer_send(c, node, &a);
 }
 
+static void summarize_stores(struct core *c)
+{
+    uint64_t voters = consensus_voters(c->raft);
+    uint64_t current = CLUSTER_NODE_BIT(c->opt.id);
+    CLUSTER_FOREACH_NODE (id, voters) {
+        if (c->now - c->lessor.nodes[id].asked < c->opt.lease_ms) {
+            current |= CLUSTER_NODE_BIT(id);
+        }
+    }
+    c->stores = store_summarize(c->store_reports, voters, current);
+}
+
 void core_lead_summarize(struct core *c)
 {
-    c->stores = store_summarize(c->store_reports, consensus_voters(c->raft));
+    summarize_stores(c);
     struct resource_summary before = c->resources;
     const struct resource_summary *s = &c->resources;
     const struct cluster_health *health = &c->monitor.verdict.nodes;

@@ -40,24 +40,25 @@ void store_summary_decode(struct cluster_stores *s, struct reader *in)
     }
 }
 
-static uint64_t usable_or(const struct store_report *r, uint64_t unreported)
+/* The most that `needed` voters can use. A voter without a current report
+ * counts as having `unknown` bytes. */
+static uint64_t usable_by(const struct store_report *reports, uint64_t voters,
+                          uint64_t current, int needed, uint64_t unknown)
 {
-    return r->usable != 0 ? r->usable : unreported;
-}
-
-/* A voter that has not reported counts as having `unreported` bytes. */
-static uint64_t usable_by_majority(const struct store_report *reports,
-                                   uint64_t voters, uint64_t unreported)
-{
+    uint64_t usable[CLUSTER_NODES_MAX + 1] = {0};
+    CLUSTER_FOREACH_NODE (id, voters) {
+        bool is_known =
+            (current & CLUSTER_NODE_BIT(id)) != 0 && reports[id].usable != 0;
+        usable[id] = is_known ? reports[id].usable : unknown;
+    }
     uint64_t most = 0;
     CLUSTER_FOREACH_NODE (id, voters) {
-        uint64_t bytes = usable_or(&reports[id], unreported);
         int count = 0;
         CLUSTER_FOREACH_NODE (other, voters) {
-            count += usable_or(&reports[other], unreported) >= bytes;
+            count += usable[other] >= usable[id];
         }
-        if (bytes > most && count > __builtin_popcountll(voters) / 2) {
-            most = bytes;
+        if (usable[id] > most && count >= needed) {
+            most = usable[id];
         }
     }
     return most;
@@ -65,11 +66,13 @@ static uint64_t usable_by_majority(const struct store_report *reports,
 
 struct cluster_stores
 store_summarize(const struct store_report reports[CLUSTER_NODES_MAX + 1],
-                uint64_t voters)
+                uint64_t voters, uint64_t current)
 {
+    int count = __builtin_popcountll(voters);
     struct cluster_stores s = {
-        .usable_min = usable_by_majority(reports, voters, 0),
-        .usable_max = usable_by_majority(reports, voters, UINT64_MAX)};
+        .usable_min = usable_by(reports, voters, current, count / 2 + 1, 0),
+        .usable_max =
+            usable_by(reports, voters, current, (count + 1) / 2, UINT64_MAX)};
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct store_report *r = &reports[id];
         uint64_t bit = CLUSTER_NODE_BIT(id);

@@ -23,9 +23,10 @@ void store_report_decode(struct store_report *r, struct reader *in);
 void store_summary_encode(const struct cluster_stores *s, struct buf *out);
 void store_summary_decode(struct cluster_stores *s, struct reader *in);
 
-/* `reports` is indexed by node id, and `voters` has one bit per id. */
+/* `reports` is indexed by node id. `voters` has one bit per id, and so has
+ * `current`, the nodes that have reported lately. */
 struct cluster_stores
 store_summarize(const struct store_report reports[CLUSTER_NODES_MAX + 1],
-                uint64_t voters);
+                uint64_t voters, uint64_t current);
 
 #endif

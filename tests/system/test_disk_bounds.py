@@ -13,14 +13,14 @@ import mqtt
 from ctl import ctl
 from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
-from test_storage import control, data, fill_disk, small_disk
+from test_storage import control, data, small_disk
 from tier import deep_only
 
 MIB = 1 << 20
 LARGE = bytes(100000)
 WINDOW = 20
-# By then, a new leader has waited a lease for the dead node, and has reviewed the bounds.
-NEW_LEADER_S = 6
+# By then, a node has reported its space, a dead node's lease has ended, and the bound has followed.
+REVIEW_S = 4
 
 
 @contextlib.contextmanager
@@ -58,22 +58,9 @@ def publish_each(client, topics, payload, retain=False):
     return refused
 
 
-def reject(consumer, count):
-    for _ in range(count):
-        packet_id = consumer.message(60, ack=False).id
-        consumer.send(mqtt.packet(mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
-
-
-@contextlib.contextmanager
-def filled_disk(node):
-    """Another program takes all free space, also what the node then releases."""
-    def is_low():
-        fill_disk(node)
-        return any(name.startswith("disk_") for name in alarms(node))
-
-    wait_until(is_low, 15, "the alarm for the disk")
-    yield
-    os.remove(data(node, "balloon"))
+def take_space(node, megabytes):
+    with open(data(node, "other"), "wb") as f:
+        os.posix_fallocate(f.fileno(), 0, megabytes * MIB)
 
 
 def state_file(node):
@@ -113,33 +100,11 @@ class BacklogTest(unittest.TestCase):
             node = c.nodes[0]
             self.assertAlmostEqual(disk_bound(node), 0.4 * 96 * MIB,
                                    delta=3 * MIB)
-            with open(data(node, "other"), "wb") as f:
-                os.posix_fallocate(f.fileno(), 0, 56 * MIB)
+            take_space(node, 56)
             wait_until(lambda: disk_bound(node) <= 0.4 * 40 * MIB, 30,
                        "the bound falls")
             os.remove(data(node, "other"))
             wait_until(lambda: disk_bound(node) > 35 * MIB, 30, "it rises")
-
-    def test_one_full_disk_and_a_dead_leader_cost_no_dead_letter(self):
-        with cluster_on_disks(3, 128) as c:
-            leader = c.leader()
-            healthy, filled = c.followers()
-            bound = disk_bound(healthy)
-            ctl(leader, "groups", "set", "$queue/bad", "declared=true")
-            consumer = mqtt.Client(leader.mqtt, "rejects", version=5, timeout=60)
-            consumer.subscribe("$queue/bad", 1)
-            self.assertEqual(publish_each(publisher(leader), ["bad"] * 40, LARGE), 0)
-            reject(consumer, 40)
-            wait_until(lambda: gauge(healthy, "backlog_disk_bytes") > 40 * len(LARGE), 30,
-                       "the dead letters are stored")
-            with filled_disk(filled):
-                leader.kill()
-                c.leader()
-                time.sleep(NEW_LEADER_S)
-                self.assertGreater(disk_bound(healthy), 0.9 * bound)
-                leader.start()
-                leader.wait_serving(60)
-            self.assertEqual(metric(healthy, "shared.dead_letters.dropped"), 0)
 
     def test_dead_letters_give_way_to_other_queues(self):
         with Cluster(1, options=["max_queue_disk 16MiB"]) as c:
@@ -151,7 +116,10 @@ class BacklogTest(unittest.TestCase):
             p = publisher(node)
             for _ in range(50):
                 self.assertEqual(publish_each(p, ["bad"] * 10, LARGE), 0)
-                reject(consumer, 10)
+                for _ in range(10):
+                    packet_id = consumer.message(60, ack=False).id
+                    consumer.send(mqtt.packet(
+                        mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
 
             def await_deletion():
                 wait_until(lambda: 8 * MIB < gauge(node, "backlog_disk_bytes") <
@@ -164,6 +132,40 @@ class BacklogTest(unittest.TestCase):
                 self.assertEqual(publish_each(p, ["good"] * WINDOW, LARGE), 0)
             await_deletion()
             self.assertGreater(metric(node, "shared.dead_letters.dropped"), 400)
+
+
+class MinorityTest(unittest.TestCase):
+    """One node is down, and another program uses half of one other node's disk."""
+
+    def setUp(self):
+        self.cluster = self.enterContext(cluster_on_disks(3, 256))
+        self.bound = disk_bound(self.cluster.leader())
+        session = mqtt.Client(self.cluster.leader().mqtt, "offline", clean=False)
+        session.subscribe("t", 1)
+        session.disconnect()
+
+    def assert_nothing_is_dropped(self):
+        leader = self.cluster.leader()
+        time.sleep(REVIEW_S)
+        self.assertEqual(publish_each(publisher(leader), ["t"] * 170, LARGE), 0)
+        self.assertGreater(disk_bound(leader), 0.9 * self.bound)
+        session = mqtt.Client(leader.mqtt, "offline", clean=False)
+        for _ in range(170):
+            self.assertEqual(session.message(20).payload, LARGE)
+
+    def test_a_voter_that_a_new_leader_has_not_heard_does_not_count_as_full(self):
+        take_space(self.cluster.followers()[0], 136)
+        self.cluster.leader().kill()
+        self.assert_nothing_is_dropped()
+
+    def test_the_last_report_of_a_dead_voter_does_not_count(self):
+        dead, other = self.cluster.followers()
+        take_space(dead, 160)
+        time.sleep(REVIEW_S)
+        dead.kill()
+        time.sleep(REVIEW_S)
+        take_space(other, 136)
+        self.assert_nothing_is_dropped()
 
 
 class SnapshotTest(unittest.TestCase):
