@@ -301,7 +301,8 @@ static int create_mdb(struct env *e, const struct env_options *opt)
 /* Returns LMDB's error code. */
 static int open_mdb(struct env *e, const struct env_options *opt)
 {
-    bool is_new = access(e->file, F_OK) != 0 && errno == ENOENT;
+    struct stat st;
+    bool is_new = lstat(e->file, &st) != 0 && errno == ENOENT;
     int rc = create_mdb(e, opt);
     if (rc == EMFILE) {
         mdb_env_close(e->mdb);

@@ -441,6 +441,21 @@ class FullTest(Storage):
 
 
 class FileTest(Storage):
+    def test_a_link_to_a_volume_that_is_not_mounted_survives_a_start(self):
+        with Cluster(1) as c:
+            node = c.nodes[0]
+            fill(node, 10)
+            node.kill()
+            file, volume = data(node, "state/data.mdb"), os.path.join(node.dir, "volume")
+            os.renames(file, volume + "-away/data.mdb")
+            os.symlink(volume + "/data.mdb", file)
+            node.start()
+            self.stops(node, "cannot open the data file")
+            os.rename(volume + "-away", volume)
+            node.start()
+            node.wait_serving()
+            self.assertEqual(kept(node), set(range(10)))
+
     def test_one_process_has_a_directory(self):
         """Another one touches nothing in it, not even what is being received."""
         with Cluster(1) as c:
