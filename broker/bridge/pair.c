@@ -67,7 +67,7 @@ static void on_remote_up(struct pair *p)
     mem_free(p->told_down);
     p->told_down = NULL;
     p->was_up = true;
-    p->prefers_first = p->address != 0 && !p->settings->round_robin;
+    p->used_address = p->settings->round_robin ? 0 : p->address;
     p->owes_state = remote->hello.has_will;
     resync_on_remote_up(p);
     conflicts_on_remote_up(p);
@@ -122,6 +122,20 @@ static void on_suback(struct peer *peer, uint16_t id, struct bytes reasons)
     }
 }
 
+/* Without round_robin, the first address gets one try when a later one is lost.
+ * The search then continues after that one, which may only fail again. */
+static void choose_address(struct pair *p)
+{
+    size_t count = p->settings->address_count;
+    size_t used = p->used_address;
+    if (used != 0 && used == p->address && used + 1 < count) {
+        p->address = 0;
+        return;
+    }
+    p->address = ((used != 0 ? used : p->address) + 1) % count;
+    p->used_address = 0;
+}
+
 /* Later and later, by chance, so that many bridges do not come at once. */
 static void put_off(struct pair *p)
 {
@@ -134,8 +148,7 @@ static void put_off(struct pair *p)
             (unsigned)rand_below(&p->rand, top - s->restart_min_ms + 1);
     }
     p->retry_at_ms[SIDE_REMOTE] = clock_mono_ms() + p->delay_ms;
-    p->address = p->prefers_first ? 0 : (p->address + 1) % s->address_count;
-    p->prefers_first = false;
+    choose_address(p);
 }
 
 static void on_local_down(struct pair *p, const char *why)

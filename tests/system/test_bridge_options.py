@@ -56,7 +56,7 @@ class BridgeCase(unittest.TestCase):
 
 
 class AddressTest(BridgeCase):
-    def address_after_the_second(self, *lines):
+    def address_after_the_second(self, *lines, first_returns=True):
         """Of three addresses, the first is down until the bridge has connected to the second."""
         servers = [self.enterContext(socket.socket()) for _ in range(3)]
         for server in servers:
@@ -72,12 +72,16 @@ class AddressTest(BridgeCase):
             connection.recv(1024)
             connection.sendall(mqtt.packet(mqtt.CONNACK, 0, bytes(2)))
             self.await_state(node, b"1")
-            first.listen()
-        ready, _, _ = select.select([first, third], [], [], 20)
+            if first_returns:
+                first.listen()
+        ready, _, _ = select.select(servers if first_returns else [second, third], [], [], 20)
         return [servers.index(server) for server in ready]
 
     def test_the_first_address_is_preferred(self):
         self.assertEqual(self.address_after_the_second(), [0])
+
+    def test_the_search_continues_if_the_first_address_is_still_down(self):
+        self.assertEqual(self.address_after_the_second(first_returns=False), [2])
 
     def test_with_round_robin_the_next_address_follows(self):
         self.assertEqual(self.address_after_the_second("round_robin true"), [2])
