@@ -208,7 +208,8 @@ static void share_budget(struct worker *w)
 
 static void on_wake(evutil_socket_t fd, short what, void *arg)
 {
-    /* The iteration that follows does the work. */
+    struct worker *w = arg;
+    w->timer_fired = true; /* the iteration that follows does the work */
 }
 
 static void schedule_wake(struct worker *w)
@@ -278,11 +279,12 @@ static void end_turn(struct worker *w)
 static bool spin(struct worker *w)
 {
     uint64_t until = w->slept_at_us + w->opt.busy_poll_us;
+    w->timer_fired = false;
     while (clock_mono_us() < until) {
         w->connections.busy = false;
         (void)inbox_drain_some(w->inbox, INBOX_US);
         poll_once(w, EVLOOP_ONCE | EVLOOP_NONBLOCK);
-        if (w->connections.busy) {
+        if (w->connections.busy || w->timer_fired) {
             return true;
         }
     }
@@ -312,8 +314,7 @@ static void wait(struct worker *w)
     if (connections_pending(&w->connections) || pace(w)) {
         return;
     }
-    /* A spin would consume the timer with which a stop notices its end. */
-    bool spinning = w->opt.busy_poll_us > 0 && !w->stopping;
+    bool spinning = w->opt.busy_poll_us > 0;
     if (spinning) {
         w->slept_at_us = clock_mono_us();
         if (w->spins && spin(w)) {

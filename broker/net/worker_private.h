@@ -51,6 +51,7 @@ struct worker {
     bool stopping; /* DISCONNECT was sent to all */
     bool drained;  /* it waits for worker_release(), and for a late relay */
     sem_t on_drained;
+    bool timer_fired; /* it ends a spin */
     atomic_bool released;
     uint64_t relays_until_ms; /* see review_relay(); 0: it need not */
     uint64_t stop_at_ms;
