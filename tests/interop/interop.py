@@ -1,5 +1,6 @@
 """The client programs of this folder as the tests see them: how each is built
 and started, what each library can do, and a program that runs."""
+import fcntl
 import os
 import queue
 import shutil
@@ -86,7 +87,8 @@ LIBRARIES = [
             {"tcp": ("tcp",), "tls": ("ssl", "tls", "tcps"), "ws": ("ws",),
              "wss": ("wss",), "unix": ("unix",)},
             ["{build}/client_paho_go"],
-            build=["go", "build", "-o", "{build}/client_paho_go", "{source}"],
+            build=["go", "build", "-gcflags=all=-N -l -dwarf=false", "-o",
+                   "{build}/client_paho_go", "{source}"],
             silent=("3.1", "3.1.1"), relative_sockets=True,
             environment={"GO111MODULE": "off", "GOFLAGS": "", "CGO_ENABLED": "0",
                          "GOPATH": "/usr/share/gocode"}),
@@ -110,10 +112,12 @@ class Programs:
         if library.build and library.name not in self.built:
             environment = dict(os.environ, **library.environment)
             # Only ctest limits the time: with an empty cache, Go first compiles
-            # its standard library, beside all the other tests.
-            done = subprocess.run(
-                self.fill(library, library.build), env=environment,
-                capture_output=True, text=True)
+            # its standard library. The lock makes one test do that for all.
+            with open(library.source) as source:
+                fcntl.flock(source, fcntl.LOCK_EX)
+                done = subprocess.run(
+                    self.fill(library, library.build), env=environment,
+                    capture_output=True, text=True)
             assert done.returncode == 0, "%s does not build:\n%s%s" % (
                 library.name, done.stdout, done.stderr)
             self.built.add(library.name)
