@@ -446,6 +446,7 @@ if(TARGET avocetd AND PYTHON3)
   # The most expensive files take turns, so that the second tier keeps to its time.
   deep_only(system_proxy_suites)
   rotate(proxies system_proxy dashboard_proxy)
+  rotate(pages dashboard_queues dashboard_trouble)
   rotate(artifacts dashboard deploy_chart deploy_files)
   rotate(operations system_admin_operate system_resources)
   rotate(disks system_storage system_disk_bounds system_damaged_disks)
@@ -479,13 +480,13 @@ if(sim_sources)
   add_executable(sim sim/sim_main.c sim/sim_mqtt_rights.c)
   target_link_libraries(sim PRIVATE sim_objects ${allocator})
   # Consecutive seeds from AVOCET_TEST_SEED on, in parts, so that all cores have
-  # some: 100, and 2,000 more in the deep tier. The time-outs allow for
+  # some: 50, and 2,050 more in the deep tier. The time-outs allow for
   # tests/run.sh, which runs these at idle priority.
   foreach(part RANGE 1 42)
     math(EXPR skip "(${part} - 1) * 50")
     add_test(NAME sim_part_${part} COMMAND sim --skip ${skip} --seeds 50)
     set_tests_properties(sim_part_${part} PROPERTIES TIMEOUT 1800 LABELS sim)
-    if(part GREATER 2)
+    if(part GREATER 1)
       deep_only(sim_part_${part})
     endif()
   endforeach()

@@ -239,13 +239,13 @@ static_checks() {
     fi
     step "source tree rules" tests/tidy.sh || true
     [ "$tier" = second ] || local -x ANALYZER_MODE=deep
-    step "linters" tests/lint/run || true
     step "linter of the Node.js library" npm --prefix clients/node run --silent lint || true
     step "line coverage of the codec" tests/coverage.sh codec || true
+    step "linters" tests/lint/run || true
 }
 
-# Sanitizers make a test several times slower, so the second tier samples: every eighth unit
-# test, every third process test, and every second fuzz target.
+# Sanitizers make a test several times slower, so the second tier samples: every twelfth unit
+# test, every third process test, and every third fuzz target.
 # asan_tests LABEL STRIDE: prints the names of the selected tests.
 asan_tests() {
     local stride=$2
@@ -261,9 +261,9 @@ asan_tests() {
 asan_targets() {
     [ "$tier" = second ] || return 0
     printf '%s\n' admin/all plugins/all
-    asan_tests unit 8 | sed 's/_current$//' |
+    asan_tests unit 12 | sed 's/_current$//' |
         grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
-    asan_tests fuzz 2
+    asan_tests fuzz 3
 }
 
 one_of() { echo "^($(paste -sd '|'))\$"; }
@@ -273,7 +273,7 @@ address_sanitizer() {
     suite "process tests with ASan and UBSan" asan -j $((2 * cores)) \
         -R "$(asan_tests asan 3 | one_of)"
     suite "unit tests and fuzzing with ASan and UBSan" asan -j $((2 * cores)) \
-        -R "$({ asan_tests unit 8 && asan_tests fuzz 2; } | one_of)"
+        -R "$({ asan_tests unit 12 && asan_tests fuzz 3; } | one_of)"
 }
 
 simulation() {
@@ -354,7 +354,7 @@ for preset in tsan planted; do
 done
 last_build=$previous
 if wanted static; then in_background static static_checks; fi
-# Some checks use only one core. The second tier ends with them, so the simulator gets the other.
+# The first checks use only one core. In the second tier, the simulator gets the other.
 [ "$tier" != second ] || previous=$last_build
 if wanted sim; then in_background sim simulation; fi
 
