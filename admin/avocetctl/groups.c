@@ -29,6 +29,18 @@ static void hide_unknown_counts(json_t *group)
     }
 }
 
+static void print_policy(FILE *out, const json_t *policy)
+{
+    json_t *shown = json_copy((json_t *)(uintptr_t)policy);
+    /* A $queue is durable without this keyword, and the summary says so. */
+    if (json_is_false(json_object_get(shown, "durable"))) {
+        (void)json_object_del(shown, "durable");
+    }
+    (void)fputs("\nEffective policy (0: no limit)\n", out);
+    table_print_object(out, shown);
+    json_decref(shown);
+}
+
 void groups_print(FILE *out, const json_t *group)
 {
     static const struct column columns[] = {
@@ -51,8 +63,7 @@ void groups_print(FILE *out, const json_t *group)
     table_print_object(out, numbers);
     json_decref(numbers);
     if (policy != NULL) {
-        (void)fputs("\nEffective policy (0: no limit)\n", out);
-        table_print_object(out, policy);
+        print_policy(out, policy);
     }
     if (members != NULL) {
         (void)fputc('\n', out);

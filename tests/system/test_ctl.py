@@ -197,6 +197,11 @@ class NodeTest(unittest.TestCase):
         self.assertRegex(self.out("groups", "inflight", "$queue/held"),
                          r"\d+ +held +holder +sent +\d+ ?s +1 .*slow\n")
 
+    def test_a_queue_is_shown_as_durable_without_that_keyword(self):
+        self.out("groups", "set", "$queue/shown", "ack_timeout_s=1m")
+        shown = self.out("groups", "show", "$queue/shown")
+        self.assertEqual(re.findall(r"^durable +(\w+)", shown, re.M), ["yes"])
+
     def test_dead_letters_are_listed_replayed_and_deleted(self):
         group = "$share/g/letters"
         self.out("groups", "set", group, "max_deliveries=1", "ack_timeout_s=1s")

@@ -191,6 +191,9 @@ const struct ctl_command commands_messages[] = {
         .arguments = "SUBSCRIPTION",
         .run = groups_show,
         .summary = "Show a group's counters, policy and members",
+        .details = "The line 'durable' says whether the group stores its jobs. "
+                   "The column DURABLE says whether a member has a persistent "
+                   "session, which a durable group does not need.",
         .examples = "avocetctl groups show '$share/workers/jobs'",
     },
     {
