@@ -44,19 +44,12 @@ def cell(heading, title, column):
     return next((row[head.index(column)] for row in rows if row[0].startswith(title)), MISSING)
 
 
-def orders_headline():
-    """The broker's capacity, and the race of the libraries if the page has its figures."""
-    title = "Orders per second, three nodes"
-    capacity = "%s paid and consumed with a load generator in C" % cell(
-        "Order time-outs", "MQTT, three", "Paid/s")
-    race = [cell("The libraries beside BullMQ", f"Node.js, {calls} in flight", column)
-            for calls in (64, 1)
-            for column in ("Scheduled/s", "Orders/s", "BullMQ: scheduled/s", "BullMQ: orders/s")]
-    if MISSING in race:
-        return [title, capacity]
-    return [title, "Node.js library, 64 calls in flight: %s scheduled, or %s also paid and consumed"
-            " (BullMQ on one Redis: %s or %s). One call at a time: %s or %s (BullMQ: %s or %s). "
-            "The broker's capacity: %s" % (*race, capacity)]
+def race_headline(title, calls):
+    return [f"Orders per second with the Node.js library, {title}",
+            "%s scheduled, or %s also paid and consumed (BullMQ on one Redis: %s or %s)" % tuple(
+                cell("The libraries beside BullMQ", f"Node.js, {calls} in flight", column)
+                for column in ("Scheduled/s", "Orders/s", "BullMQ: scheduled/s",
+                               "BullMQ: orders/s"))]
 
 
 def headlines():
@@ -66,8 +59,11 @@ def headlines():
     devices = ("Device traffic", "5,000 to one, QoS 1")
     return [
         ["Measurement", "Result"],
-        orders_headline(),
-        ["Durable QoS 1 messages of 128 bytes, three nodes",
+        race_headline("64 calls in flight", 64),
+        race_headline("one call at a time", 1),
+        ["Orders per second with a load generator in C",
+         "%s paid and consumed" % cell("Order time-outs", "MQTT, three", "Paid/s")],
+        ["Durable QoS 1 messages of 128 bytes",
          "%s per second (RabbitMQ over MQTT, with quorum queues: %s)"
          % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
         ["Their latency at 20,000 per second",
