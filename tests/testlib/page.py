@@ -64,10 +64,10 @@ def headlines():
         ["Orders per second with a load generator in C",
          "%s paid and consumed" % cell("Order time-outs", "MQTT, three", "Paid/s")],
         ["Durable QoS 1 messages of 128 bytes",
-         "%s per second (RabbitMQ over MQTT, with quorum queues: %s)"
-         % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
-        ["Their latency at 20,000 per second",
-         "median %s, p99 %s" % (cell(*paced, "Median"), cell(*paced, "p99"))],
+         "%s per second (RabbitMQ over MQTT, with quorum queues: %s). At 20,000 per second, the "
+         "median latency is %s, and the p99 %s"
+         % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"),
+            cell(*paced, "Median"), cell(*paced, "p99"))],
         ["A publisher's median wait when the leader is killed",
          "%s ms on another node (RabbitMQ over MQTT: %s ms); %s if its session was on the leader"
          % (*(cell("Failover", "PUBACK", name).split(";")[0] for name in ("Avocet", "RabbitMQ")),
