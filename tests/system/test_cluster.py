@@ -158,10 +158,11 @@ class ClusterTest(unittest.TestCase):
     def test_delayed_set_on_one_node_fires_for_another(self):
         s = self.client(2, "dls")
         s.subscribe("dl/#", 1)
-        self.client(0, "dlp").publish("$delayed/1/dl/x", "x", 1)
-        began = time.monotonic()
+        p = self.client(0, "dlp")
+        began = time.monotonic()  # the delay includes the wait for PUBACK
+        p.publish("$delayed/1/dl/x", "x", 1)
         self.assertEqual(s.message(5).payload, b"x")
-        self.assertGreater(time.monotonic() - began, 0.95)
+        self.assertGreater(time.monotonic() - began, 0.99)
 
     def test_stop_and_wait_through_a_follower_is_quick(self):
         s = self.client(0, "saws", clean=False)
