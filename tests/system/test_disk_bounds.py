@@ -13,7 +13,7 @@ import mqtt
 from ctl import ctl
 from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
-from test_storage import control, data, small_disk
+from test_storage import control, data, fill_disk, small_disk
 from tier import deep_only
 
 MIB = 1 << 20
@@ -264,14 +264,12 @@ class BackupTest(unittest.TestCase):
             self.assertEqual(publish_each(publisher(node), ["a", "b"], LARGE, True), 0)
             # A node that sees its disk filling up writes a checkpoint while one still fits.
             node.pause()
-            with open(data(node, "other"), "wb", buffering=0) as f, contextlib.suppress(OSError):
-                for _ in range(64):
-                    f.write(bytes(MIB))
+            balloon = fill_disk(node)
             node.resume()
             self.assertIn("disk space", ctl(node, "backup", file, code=1).stderr)
             self.assertIn("no space", node.tail())
             self.assertIn("disk is full", ctl(node, "backup", file, code=1).stderr)
-            os.remove(data(node, "other"))
+            os.remove(balloon)
             wait_until(lambda: control(node, "backup", file).returncode == 0, 30, "a backup")
 
 

@@ -1,13 +1,12 @@
 """A cluster that runs out of disk or memory refuses new messages, lets
 consumers drain, and recovers by itself."""
-import contextlib
 import os
 import subprocess
 import unittest
 
 import mqtt
 from harness import AVOCETD, Cluster, bulk_options, is_sanitized, wait_until
-from test_storage import data, small_disk
+from test_storage import data, fill_disk, small_disk
 
 QUOTA_EXCEEDED = 0x97
 SIZE = 100000
@@ -122,10 +121,7 @@ class DiskTest(Recovery):
                 self.assertEqual(publish(p, "jobs", b"%d:" % i + bytes(SIZE)), 0)
             wait_until(lambda: os.path.exists(data(node, "ballast")), 5,
                        "space is set aside")
-            with open(data(node, "other"), "wb", buffering=0) as f, \
-                    contextlib.suppress(OSError):
-                for _ in range(200):
-                    f.write(bytes(1 << 20))
+            fill_disk(node)
             consumer = mqtt.Client(node.mqtt, "consumer", clean=False, timeout=20)
             for i in range(450):
                 self.assertEqual(consumer.message(20).payload,
