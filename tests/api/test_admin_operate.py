@@ -502,7 +502,7 @@ class SecureTest(unittest.TestCase):
             for n in (1, 2):
                 keys.write_text("device:%02d\n" % n)
                 node.process.send_signal(signal.SIGHUP)
-                wait_until(lambda: pathlib.Path(node.log).read_text().count(
+                wait_until(lambda: node.log_count(
                     "configuration reloaded") == n, 10, "a reload")
                 self.assertTrue(shakes_hands(gone, *trust))
                 self.assertTrue(shakes_hands(off, *trust))

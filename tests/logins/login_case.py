@@ -76,11 +76,11 @@ class LoginCase(unittest.TestCase):
         return pathlib.Path(self.node.log).read_text(errors="replace")
 
     def reload(self, lines=None, **options):
-        before = self.log().count("configuration reloaded")
+        before = self.node.log_count("configuration reloaded")
         self.cluster.options = lines or self.plugin(**options)
         self.node.write_config(self.cluster.nodes)
         self.node.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: self.log().count("configuration reloaded") > before, PATIENCE_S,
+        wait_until(lambda: self.node.log_count("configuration reloaded") > before, PATIENCE_S,
                    "the reload")
 
     def metric(self, name):

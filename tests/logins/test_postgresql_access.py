@@ -302,7 +302,7 @@ class AccessTest(LoginCase):
             self.reload(**options)
             self.connect("root")
             self.connect("root")
-            self.assertEqual(self.log().count("set plugin_opt_superusers"), 1, options)
+            self.assertEqual(self.node.log_count("set plugin_opt_superusers"), 1, options)
 
     def test_certificates(self):
         files = Certificates(self.directory(), Certificates.EC)

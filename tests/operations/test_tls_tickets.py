@@ -55,9 +55,9 @@ class TicketTest(unittest.TestCase):
 
     def reload(self, node, *options):
         self.configure(node, *options)
-        before = logged(node).count("configuration reloaded")
+        before = node.log_count("configuration reloaded")
         node.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: logged(node).count("configuration reloaded") > before, 30, "a reload")
+        wait_until(lambda: node.log_count("configuration reloaded") > before, 30, "a reload")
 
     def devices(self, node):
         """One for each TLS version, with a ticket from this node."""

@@ -191,7 +191,7 @@ class ClientIdTest(BridgeCase):
             self.assertEqual(here.message().topic, site + "/a")
             node.terminate()
         nodes[1].start()
-        wait_until(lambda: text_of(nodes[1].log).count(
+        wait_until(lambda: nodes[1].log_count(
             "connected as client=" + topics[1].split("/")[3]) == 2, 20, "the same ID")
 
     def test_an_existing_session_keeps_its_id(self):
@@ -204,7 +204,7 @@ class ClientIdTest(BridgeCase):
         node.write_config([node])
         node.start()
         node.wait_serving()
-        wait_until(lambda: text_of(node.log).count("connected as client=bridge.old") == 2, 20,
+        wait_until(lambda: node.log_count("connected as client=bridge.old") == 2, 20,
                    "the same ID")
         self.assertEqual(self.await_state(node, b"1"), topic)
         self.assertEqual(node.api("/api/v5/clients/local.bridge.old")[0], 200)

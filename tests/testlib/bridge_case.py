@@ -1,5 +1,4 @@
 """Helpers for tests of one bridge, which is called "up"."""
-import pathlib
 import signal
 import unittest
 import urllib.parse
@@ -55,13 +54,11 @@ def alarms(node):
 
 
 def reload(node, options):
-    def reloads():
-        return pathlib.Path(node.log).read_text().count("configuration reloaded")
-    before = reloads()
+    before = node.log_count("configuration reloaded")
     node.cluster.options = options
     node.write_config(node.cluster.nodes)
     node.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: reloads() > before, 30, "the reload")
+    wait_until(lambda: node.log_count("configuration reloaded") > before, 30, "the reload")
 
 
 class BridgeCase(unittest.TestCase):
