@@ -203,13 +203,14 @@ class Node:
     def wait_serving(self, seconds=20):
         def ready():
             if not self.alive():
-                raise AssertionError("node %d ended:\n%s"
-                                     % (self.number, self.tail()))
+                raise AssertionError("node %d ended:" % self.number)
             return self.serving()
         if is_sanitized("t"):  # loading a large store takes several times as long
             seconds *= 6
-        wait_until(ready, seconds, "node %d serves\n%s"
-                   % (self.number, self.tail()))
+        try:
+            wait_until(ready, seconds, "node %d serves" % self.number)
+        except AssertionError as error:
+            raise AssertionError("%s\n%s" % (error, self.tail())) from None
 
     def tail(self):
         with open(self.log, errors="replace") as f:
