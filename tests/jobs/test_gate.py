@@ -17,6 +17,13 @@ PREFETCH = 2
 LARGE_BACKLOG = 100_000 if is_sanitized("t") else 1_000_000
 
 
+def wait_for_checkpoint(node):
+    """Waits until the node has stored what it has applied so far."""
+    applied = node.api("/api/v5/cluster")[1]["applied_index"]
+    wait_until(lambda: node.api("/api/v5/cluster")[1]["checkpoint_index"] >= applied, 60,
+               "a checkpoint")
+
+
 class TimedConsumer(Consumer):
     def __init__(self, times, *arguments):
         self.times = times
@@ -88,12 +95,18 @@ class GateTest(BacklogCase):
             return self.cluster.leader().api("/api/v5/metrics")[1][0]["backlog.refilled"]
 
         self.assertEqual(self.depth(group), count)
-        before = refilled(), [node.rss_kb("RssAnon") for node in self.nodes]
-        time.sleep(5 if tier.DEEP else 0.5)
-        self.assertEqual(refilled(), before[0], "no backlog is loaded for the idle members")
+        before = refilled()
+        if tier.DEEP:  # the checkpoint of the replayed log briefly takes about 20 MB
+            for node in self.nodes:
+                wait_for_checkpoint(node)
+        samples = []
+        for _ in range(50 if tier.DEEP else 5):
+            samples.append([node.rss_kb("RssAnon") for node in self.nodes])
+            time.sleep(0.1)
+        self.assertEqual(refilled(), before, "no backlog is loaded for the idle members")
         if not is_sanitized():  # most of that memory is the sanitizer's
-            for node, rss_kb in zip(self.nodes, before[1]):
-                self.assertLess(node.rss_kb("RssAnon"), rss_kb + 16000)
+            for node, rss_kb in zip(self.nodes, zip(*samples)):
+                self.assertLess(node.rss_kb("RssAnon"), min(rss_kb) + 16000)
         self.assertEqual(self.crowd.messages(), [])
 
         self.call(group, "/resume", "POST")
