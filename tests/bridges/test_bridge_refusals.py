@@ -302,10 +302,10 @@ class RefusalTest(BridgeCase):
         self.await_status(self.node, 90, backlog=0, dead_letters=0)
         self.assertEqual(set(self.remote.payloads("t")), set(numbers(2000)))
 
-    def check_bound(self):
+    def check_bound(self, count):
         panel = self.client(self.node.mqtt, "panel", clean=False)
         panel.subscribe("sensors", 1)
-        for payload in numbers(300, 100000):
+        for payload in numbers(count, 100000):
             self.assertEqual(self.here.publish("sensors", payload, 1).reason, 0)
             self.assertEqual(panel.message().payload, payload)
         wait_until(lambda: status(self.node)["missed"] > 0, 10, "it misses messages")
@@ -315,7 +315,7 @@ class RefusalTest(BridgeCase):
         self.connect(accept, "max_queue_disk 8MiB", "max_queue_memory 4MiB")
         self.remote.cut()
         self.await_status(self.node, state="disconnected")
-        self.check_bound()
+        self.check_bound(300)
         self.remote.heal()
         kept = 300 - status(self.node)["missed"]
         self.await_equal(lambda: len(self.remote.accepted), kept)
@@ -323,7 +323,7 @@ class RefusalTest(BridgeCase):
     @tier.deep_only
     def test_a_blocked_topic_at_its_bound_refuses_no_publisher(self):
         self.connect(refuse("sensors", 0x97), V5, "max_queue_disk 24MiB")
-        self.check_bound()
+        self.check_bound(600)  # more than the disk and the session's 16 MiB in memory
         self.check_bystander()
 
 
