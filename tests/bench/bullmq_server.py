@@ -1,6 +1,9 @@
 """Redis for BullMQ, which syncs each write as Avocet does. REDIS_SERVER can name Valkey."""
 import contextlib
+import json
 import os
+import pathlib
+import re
 import socket
 import subprocess
 import tempfile
@@ -9,6 +12,15 @@ import brokers
 import keyload
 
 NODE_PATH = brokers.ROOT + "/build/bullmq/node_modules"
+REDIS_SERVER = os.environ.get("REDIS_SERVER", "redis-server")
+
+
+def versions():
+    """The names and versions of the server, and of BullMQ for Node.js."""
+    banner = subprocess.check_output([REDIS_SERVER, "--version"], text=True)
+    package = json.loads(pathlib.Path(NODE_PATH, "bullmq/package.json").read_text())
+    return [banner.split()[0] + " " + re.search(r" v=(\S+)", banner)[1],
+            "BullMQ " + package["version"]]
 
 
 def listens(port):
@@ -21,7 +33,7 @@ def redis():
     """Yields its port and process id."""
     port, = brokers.free_ports(1)
     with tempfile.TemporaryDirectory(prefix="avocet-bench-") as folder, subprocess.Popen(
-            [os.environ.get("REDIS_SERVER", "redis-server"), "--bind", "127.0.0.1",
+            [REDIS_SERVER, "--bind", "127.0.0.1",
              "--port", str(port), "--dir", folder, "--save", "", "--appendonly", "yes",
              "--appendfsync", "always", "--requirepass", keyload.PASSWORD],
             stdout=subprocess.DEVNULL) as server:

@@ -20,6 +20,7 @@ import backlog
 import broadcast
 import brokers
 import bulk
+import bullmq_server
 import consumer_rate
 import durable
 import failover
@@ -93,7 +94,8 @@ def machine(options):
     versions = ["Linux " + re.match(r"\d+\.\d+", platform.release())[0],
                 " ".join(output_of("openssl", "version").split()[:2]),
                 "RabbitMQ " + rabbitmq.version(),
-                "Mosquitto " + re.search(r"version (\S+)", output_of("mosquitto", "-h"))[1]]
+                "Mosquitto " + re.search(r"version (\S+)", output_of("mosquitto", "-h"))[1],
+                *bullmq_server.versions()]
     yield [processor(), duration(1000 * durable.disk(options.seconds)[1]), ", ".join(versions),
            time.strftime("%Y-%m-%d")]
 

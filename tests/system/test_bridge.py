@@ -13,7 +13,7 @@ import mqtt
 from certificates import Certificates
 from harness import Cluster, free_ports, wait_until
 
-MOSQUITTO = shutil.which("mosquitto", path="/usr/sbin:/usr/bin")
+MOSQUITTO = shutil.which("mosquitto") or shutil.which("mosquitto", path="/usr/sbin")
 
 
 class FewCertificates(Certificates):
