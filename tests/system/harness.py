@@ -22,10 +22,10 @@ PASSWORD = "test-password-1"
 
 
 @functools.cache
-def is_sanitized(kinds="at"):
+def is_sanitized(kinds="at", program=None):
     """Then most of a node's memory is the sanitizer's. `kinds`: "a" for ASan, "t" for TSan."""
-    with open(AVOCETD, "rb") as program:
-        return re.search(b"__[%s]san_init" % kinds.encode(), program.read()) is not None
+    with open(program or AVOCETD, "rb") as file:
+        return re.search(b"__[%s]san_init" % kinds.encode(), file.read()) is not None
 
 
 def bulk_options():
@@ -212,7 +212,7 @@ class Node:
             if not self.alive():
                 raise AssertionError("node %d ended:" % self.number)
             return self.serving()
-        if is_sanitized("t"):  # loading a large store takes several times as long
+        if is_sanitized("t", self.program):  # loading a large store takes several times as long
             seconds *= 6
         try:
             wait_until(ready, seconds, "node %d serves" % self.number)
