@@ -12,7 +12,7 @@ import unittest
 
 import mqtt
 from ctl import ctl
-from harness import Cluster, wait_until
+from harness import Cluster, is_sanitized, wait_until
 from test_disk_bounds import (LARGE, MIB, REVIEW_S, cluster_on_disks, disk_bound, gauge,
                               publish_each, publisher, take_space)
 from test_resources import metric
@@ -306,6 +306,7 @@ class SmallNodeTest(ShortageCase):
 
 class SmallMemoryTest(ShortageCase):
     @deep_only
+    @unittest.skipIf(is_sanitized("t"), "ThreadSanitizer's memory alone reaches memory_limit")
     def test_messages_that_move_to_disk_displace_no_dead_letter(self):
         with Cluster(1, options=["memory_limit 400MiB", "max_queue_disk 40MiB"]) as c:
             node, devices = c.nodes[0], [f"device{n}" for n in range(300)]
