@@ -5,9 +5,11 @@
     tests/bench/reconnect_storm.py --devices 600     a quick trial
 
 All devices of the killed node connect to the other nodes at once, with a full handshake. A device
-that fails tries again after a second. A node needs a file descriptor for half of the devices."""
+that fails tries again after a second. A node needs a file descriptor for half of the devices.
+Run it as root, so that it can raise the devices' priority."""
 import argparse
 import contextlib
+import os
 import resource
 import signal
 import time
@@ -26,6 +28,7 @@ SPARE_DESCRIPTORS = 500
 # Of the other nodes' devices, this share exchanges messages, one each second for each pair.
 TALKING_SHARE = 1 / 18
 AT_ONCE_WHEN_CALM = 64
+HIGHEST_PRIORITY = -20
 
 
 class Cluster(backlog.Cluster):
@@ -43,6 +46,18 @@ class Cluster(backlog.Cluster):
 def cpu_s(nodes):
     """Of the nodes, and of this process."""
     return sum(usage.cpu_s(node.process.pid) for node in nodes), time.process_time()
+
+
+@contextlib.contextmanager
+def ahead_of_the_nodes():
+    """Real devices have processors of their own. If these competed with the nodes as one thread,
+    they would read the nodes' answers only after `connect_timeout`. Needs root."""
+    before = os.getpriority(os.PRIO_PROCESS, 0)
+    os.setpriority(os.PRIO_PROCESS, 0, HIGHEST_PRIORITY)
+    try:
+        yield
+    finally:
+        os.setpriority(os.PRIO_PROCESS, 0, before)
 
 
 def connections(node):
@@ -89,9 +104,10 @@ def measure(count, kills_leader=True):
 
         began, before = time.monotonic(), cpu_s(others)[0]
         victim.kill()
-        devices.close()
-        found["failed_attempts"] = devices.connect([node.tls.mqtt for node in others], each,
-                                                   TIME_LIMIT_S, persistent=True, resumes=True)
+        with ahead_of_the_nodes():
+            devices.close()
+            found["failed_attempts"] = devices.connect([node.tls.mqtt for node in others], each,
+                                                       TIME_LIMIT_S, persistent=True, resumes=True)
         found["back_s"] = time.monotonic() - began
         found["nodes_cpu_s"] = cpu_s(others)[0] - before
         assert sum(map(connections, others)) == 3 * each, "devices have lost their connections"
