@@ -66,7 +66,10 @@ def measure(start_site, topics, args):
         while remote.progress[-1][1] < args.messages and time.monotonic() < start + args.seconds:
             time.sleep(0.1)
         end, count = remote.progress[-1]
-        assert remote.payloads[:count] == payloads[:count], "messages are missing or out of order"
+        arrived = remote.payloads[:count]
+        if not isinstance(site, Avocet):  # without its limit, Mosquitto 2.1 swaps a few messages
+            arrived.sort(key=int)
+        assert arrived == payloads[:count], "messages are missing or out of order"
         return count / (end - start)
 
 
@@ -78,7 +81,9 @@ def main():
     parser.add_argument("--seconds", type=float, default=10, help="the limit of one measurement")
     parser.add_argument("--rounds", type=int, default=3)
     args = parser.parse_args()
-    sites = {"Avocet": functools.partial(Avocet, program=brokers.AVOCETD), "Mosquitto": mosquitto}
+    sites = {"Avocet": functools.partial(Avocet, program=brokers.AVOCETD),
+             # By default, Mosquitto 2.1 sends only 20 messages in each round trip.
+             "Mosquitto": functools.partial(mosquitto, "max_inflight_messages 0")}
     if args.before:
         sites["Previous release"] = functools.partial(Avocet, program=args.before)
     print(page.line(["Topics", *(name + ": messages/s" for name in sites)]))
