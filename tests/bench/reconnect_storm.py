@@ -53,7 +53,10 @@ def ahead_of_the_nodes():
     """Real devices have processors of their own. If these competed with the nodes as one thread,
     they would read the nodes' answers only after `connect_timeout`. Needs root."""
     before = os.getpriority(os.PRIO_PROCESS, 0)
-    os.setpriority(os.PRIO_PROCESS, 0, HIGHEST_PRIORITY)
+    try:
+        os.setpriority(os.PRIO_PROCESS, 0, HIGHEST_PRIORITY)
+    except PermissionError:
+        raise SystemExit("cannot raise the devices' priority; run this benchmark as root") from None
     try:
         yield
     finally:
@@ -81,6 +84,8 @@ def measure(count, kills_leader=True):
     if count // 2 + SPARE_DESCRIPTORS > limit:
         raise SystemExit(f"{count:,} devices need more open files than the limit of {limit:,}")
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    with ahead_of_the_nodes():  # fails now rather than after minutes of set-up
+        pass
     found = dict(zip(("handshakes_cpu_s", "devices_cpu_s"), handshakes_alone(each)))
 
     with Cluster(3) as cluster, contextlib.ExitStack() as stack:
