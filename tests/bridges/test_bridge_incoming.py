@@ -7,7 +7,8 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from ctl import ctl
-from test_bridge import MOSQUITTO, Mosquitto
+from harness import MOSQUITTO
+from test_bridge import Mosquitto
 from testlib.bridge_case import V5, BridgeCase, numbers, publish_all, reload, retained, status
 
 QUEUE = "$queue/site/orders/#"

@@ -6,8 +6,7 @@ import unittest
 import system_modules  # noqa: F401
 import tier
 from ctl import ctl
-from harness import wait_until
-from test_bridge import MOSQUITTO
+from harness import MOSQUITTO, wait_until
 from test_slow_nodes import faulty_cluster, set_disk
 from testlib.bridge_case import (LETTERS, LETTERS_ROUTE, V5, BridgeCase, bridge, numbers,
                                  publish_all, status, unique)

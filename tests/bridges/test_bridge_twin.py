@@ -6,7 +6,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from test_bridge import MOSQUITTO
+from harness import MOSQUITTO
 from testlib.bridge_case import V5, BridgeCase, bridge, retained
 from testlib.twins import Avocet, mosquitto
 from testlib.uplink import Link, spawn

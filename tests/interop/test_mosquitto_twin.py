@@ -14,7 +14,7 @@ import threading
 import unittest
 
 import twin_files
-from twin import Broker, Script
+from twin import MOSQUITTO, Broker, Script
 
 ROOT = {"user": "root", "password": "toor"}
 
@@ -97,8 +97,7 @@ DIFFERENCES = {
 
 
 def mosquitto_version():
-    program = shutil.which("mosquitto") or "/usr/sbin/mosquitto"
-    usage = subprocess.run([program, "-h"], capture_output=True, text=True, timeout=30).stdout
+    usage = subprocess.run([MOSQUITTO, "-h"], capture_output=True, text=True, timeout=30).stdout
     return tuple(map(int, re.search(r"version (\d+)\.(\d+)\.(\d+)", usage).groups()))
 
 

@@ -27,9 +27,8 @@ import subprocess
 import time
 
 from interop import free_ports, mqtt, wait_until
-from harness import AVOCETD
+from harness import AVOCETD, MOSQUITTO
 
-MOSQUITTO = "/usr/sbin/mosquitto"
 ACKS = {mqtt.PUBACK: "puback", mqtt.PUBREC: "pubrec", mqtt.PUBCOMP: "pubcomp"}
 U16 = ">H"
 # CONNACK properties that are shown: how many bytes, and under which name.

@@ -15,8 +15,8 @@ import mqtt
 import tier
 from api_case import send
 from ctl import AVOCETCTL, ctl
-from harness import Cluster, wait_until
-from test_bridge import MOSQUITTO, Mosquitto
+from harness import MOSQUITTO, Cluster, wait_until
+from test_bridge import Mosquitto
 from testlib.control_case import PATIENCE_S
 from testlib.step_case import (FINISHED, NOT_AUTHORIZED, RETRY_LATER, StepCase, pairs, step,
                                user_properties)

@@ -13,7 +13,7 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from foreign_programs import telegraf
-from harness import Cluster, free_ports, wait_until
+from harness import MOSQUITTO, Cluster, free_ports, wait_until
 
 PATIENCE_S = 60
 CONFIG = """
@@ -87,7 +87,7 @@ class KeepsUpTest(TelegrafCase):
         config = pathlib.Path(self.cluster.dir, "mosquitto.conf")
         config.write_text(f"listener {port} 127.0.0.1\nallow_anonymous true\n"
                           + ("user root\n" if os.geteuid() == 0 else ""))
-        self.spawn(["/usr/sbin/mosquitto", "-c", config], "mosquitto.log")
+        self.spawn([MOSQUITTO, "-c", config], "mosquitto.log")
 
         def listens():
             with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)):

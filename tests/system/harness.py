@@ -18,6 +18,8 @@ from network import Network
 from ports import free_ports
 
 AVOCETD = os.environ.get("AVOCETD", "build/dev/admin/avocetd")
+# None if it is not installed. On Debian, only root has its folder in PATH.
+MOSQUITTO = shutil.which("mosquitto") or shutil.which("mosquitto", path="/usr/sbin")
 PASSWORD = "test-password-1"
 
 

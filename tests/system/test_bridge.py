@@ -11,9 +11,7 @@ import unittest
 
 import mqtt
 from certificates import Certificates
-from harness import Cluster, free_ports, wait_until
-
-MOSQUITTO = shutil.which("mosquitto") or shutil.which("mosquitto", path="/usr/sbin")
+from harness import MOSQUITTO, Cluster, free_ports, wait_until
 
 
 class FewCertificates(Certificates):

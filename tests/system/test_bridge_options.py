@@ -7,8 +7,8 @@ import tempfile
 import unittest
 
 import mqtt
-from harness import AVOCETD, Cluster, free_ports, wait_until
-from test_bridge import MOSQUITTO, Mosquitto
+from harness import AVOCETD, MOSQUITTO, Cluster, free_ports, wait_until
+from test_bridge import Mosquitto
 
 HOST = socket.gethostname()
 
