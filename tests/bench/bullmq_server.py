@@ -12,15 +12,19 @@ import brokers
 import keyload
 
 NODE_PATH = brokers.ROOT + "/build/bullmq/node_modules"
+PYTHON = brokers.ROOT + "/build/bullmq/bin/python"
 REDIS_SERVER = os.environ.get("REDIS_SERVER", "redis-server")
 
 
 def versions():
-    """The names and versions of the server, and of BullMQ for Node.js."""
+    """The names and versions of the server, and of BullMQ for Node.js and Python."""
     banner = subprocess.check_output([REDIS_SERVER, "--version"], text=True)
     package = json.loads(pathlib.Path(NODE_PATH, "bullmq/package.json").read_text())
+    in_python = subprocess.check_output(
+        [PYTHON, "-c", "from importlib.metadata import version; print(version('bullmq'))"],
+        text=True).strip()
     return [banner.split()[0] + " " + re.search(r" v=(\S+)", banner)[1],
-            "BullMQ " + package["version"]]
+            f"BullMQ {package['version']} (Python: {in_python})"]
 
 
 def listens(port):

@@ -270,7 +270,7 @@ def failover_under_load(options):
 
 def reconnects(options):
     count = scaled(36000, options)
-    yield [f"Killed node, with {count:,} devices", "All are back",
+    yield [f"Killed node, with {count // 3:,} devices", "All are back",
            "Handshakes alone: nodes; devices", "Failed attempts", "Other devices: p99", "Memory"]
     for title in "Leader", "Follower":
         found = reconnect_storm.measure(count, title == "Leader")

@@ -19,7 +19,7 @@ import usage
 from testlib import page
 
 DRIVERS = {"Node.js": ["node", brokers.HERE + "/race_driver.js"],
-           "Python": [brokers.ROOT + "/build/bullmq/bin/python", brokers.HERE + "/race_driver.py"]}
+           "Python": [bullmq_server.PYTHON, brokers.HERE + "/race_driver.py"]}
 SYSTEMS = "avocet", "bullmq"
 CALLS = 1, 64, 1600
 WARM_UP_S = 2
