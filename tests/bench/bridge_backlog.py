@@ -66,13 +66,12 @@ def measure(start_site, topics, args):
         while remote.progress[-1][1] < args.messages and time.monotonic() < start + args.seconds:
             time.sleep(0.1)
         end, count = remote.progress[-1]
-        arrived = remote.payloads[:count]
         is_still_sending = end > start + args.seconds - 1
         assert count == args.messages or is_still_sending, f"{count:,} messages arrived in all"
-        if isinstance(site, Avocet):
-            assert arrived == payloads[:count], "messages are missing or out of order"
-        else:  # without its limit, Mosquitto 2.1 swaps a few messages
-            assert len(set(arrived) & set(payloads)) == count, "messages are repeated or damaged"
+        arrived = remote.payloads[:count]
+        if not isinstance(site, Avocet):  # without its limit, Mosquitto 2.1 swaps a few messages
+            arrived.sort(key=int)
+        assert arrived == payloads[:count], "messages are missing or out of order"
         return count / (end - start)
 
 
