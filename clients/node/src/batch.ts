@@ -6,8 +6,15 @@ import { type Publisher, WINDOW_BYTES } from './publisher';
 import { OVERHEAD_BYTES } from './relay';
 import { Waiters } from './waiting';
 
-/** Of the event loop, which items that fail at once would otherwise block. */
+/** Limits of one iteration of the event loop, which must also send the items and read answers. */
 const ITEMS_PER_ITERATION = 1024;
+const ITERATION_MS = 20;
+/** An iterable is slow if it takes this part of the time-out between two pauses. */
+const SLOW_PART_OF_TIMEOUT = 1 / 32;
+
+/** Such as an array or a Set. Unlike a generator, it is known to end. */
+const isCollection = (items: object) =>
+  !(Symbol.asyncIterator in items) && ('length' in items || 'size' in items);
 
 /** A publishing call: what it sends, and how it reads the answer. */
 export interface Call<R> {
@@ -21,6 +28,9 @@ export class Batch<Item, R> {
   readonly #progress = new Waiters();
   #openBytes = 0;
   #wakeAtBytes = 0;
+  #resumedMs = performance.now();
+  /** Whether close() waits for the items that have not been read. */
+  #delaysClose = false;
   /** The result of all further items. */
   #halt?: Error;
 
@@ -29,6 +39,7 @@ export class Batch<Item, R> {
   ) {}
 
   async run(items: Iterable<Item> | AsyncIterable<Item>): Promise<(R | Error)[]> {
+    this.#delaysClose = isCollection(items) && this.publisher.beginCollection();
     try {
       if (Symbol.asyncIterator in items) {
         for await (const item of items) if (this.#add(item)) await this.#pause();
@@ -36,6 +47,7 @@ export class Batch<Item, R> {
         for (const item of items) if (this.#add(item)) await this.#pause();
       }
     } finally {
+      if (this.#delaysClose) this.publisher.endCollection();
       await this.#untilOpenBytes(0);
     }
     return this.#results as (R | Error)[];
@@ -56,13 +68,14 @@ export class Batch<Item, R> {
           ? error : new TypeError('the item cannot be encoded', { cause: error });
       }
     }
-    return this.#openBytes >= WINDOW_BYTES || (index + 1) % ITEMS_PER_ITERATION === 0;
+    return this.#openBytes >= WINDOW_BYTES || (index + 1) % ITEMS_PER_ITERATION === 0 ||
+      performance.now() - this.#resumedMs > ITERATION_MS;
   }
 
   #start(index: number, call: Call<R>): void {
     const bytes = sizeOf(call.message);
     this.#openBytes += bytes + OVERHEAD_BYTES;
-    this.publisher.sendItem(call.message, bytes, (outcome, isOutage) => {
+    this.publisher.sendItem(call.message, bytes, this.#delaysClose, (outcome, isOutage) => {
       this.#results[index] = outcome instanceof Error ? outcome : call.interpret(outcome);
       if (isOutage && outcome instanceof Error) {
         this.#halt ??=
@@ -73,9 +86,16 @@ export class Batch<Item, R> {
     });
   }
 
-  #pause(): Promise<void> {
-    return this.#openBytes < WINDOW_BYTES
-      ? nextIteration() : this.#untilOpenBytes(WINDOW_BYTES - (WINDOW_BYTES >> 4));
+  async #pause(): Promise<void> {
+    const readingMs = performance.now() - this.#resumedMs;
+    if (this.#openBytes > 0 && readingMs > SLOW_PART_OF_TIMEOUT * this.publisher.timeoutMs) {
+      await this.#untilOpenBytes(0); // or each of their round trips would wait for another read
+    } else if (this.#openBytes >= WINDOW_BYTES) {
+      await this.#untilOpenBytes(WINDOW_BYTES - (WINDOW_BYTES >> 4));
+    } else {
+      await nextIteration();
+    }
+    this.#resumedMs = performance.now();
   }
 
   async #untilOpenBytes(most: number): Promise<void> {

@@ -40,6 +40,9 @@ export class Publisher {
   #isAdmissionDue = false;
   /** Why further calls are refused. */
   #closed?: string;
+  /** Why the items of open collections are refused too. */
+  #aborted?: string;
+  #openCollections = 0;
 
   constructor(
     private readonly settings: Settings,
@@ -55,6 +58,10 @@ export class Publisher {
 
   get started(): Promise<void> {
     return this.#link.started;
+  }
+
+  get timeoutMs(): number {
+    return this.settings.timeoutMs;
   }
 
   status(): ClientStatus {
@@ -74,9 +81,21 @@ export class Publisher {
     throw outcome;
   }
 
+  /** Makes close() wait for endCollection(). Returns false if it is too late for that. */
+  beginCollection(): boolean {
+    if (!this.#closed) this.#openCollections++;
+    return !this.#closed;
+  }
+
+  endCollection(): void {
+    this.#openCollections--;
+    this.#idle.wakeAll();
+  }
+
   /** Like send(), but waits for room, and leaves half of maxPendingBytes to other calls. */
-  sendItem(message: Message, bytes: number, done: Done): void {
-    if (this.#closed) return done(new UnavailableError(this.#closed), true);
+  sendItem(message: Message, bytes: number, isOfCollection: boolean, done: Done): void {
+    const refused = isOfCollection ? this.#aborted : this.#closed;
+    if (refused) return done(new UnavailableError(refused), true);
     if (this.#items.size === 0 && this.#hasRoom(bytes)) this.#start(message, bytes, done, true);
     else this.#items.add({ message, bytes, done });
   }
@@ -84,7 +103,7 @@ export class Publisher {
   /** Refuses further calls, finishes the pending ones, and disconnects. */
   async close(): Promise<void> {
     this.#closed ??= 'the client is closed';
-    while (this.#calls.size + this.#items.size > 0) await this.#idle.wait();
+    while (this.#calls.size + this.#items.size + this.#openCollections > 0) await this.#idle.wait();
     clearTimeout(this.#timer);
     await this.#link.close();
   }
@@ -92,6 +111,7 @@ export class Publisher {
   /** Fails the pending calls and all later ones, and disconnects at once. */
   abort(why: string): void {
     this.#closed ??= why;
+    this.#aborted ??= why;
     clearTimeout(this.#timer);
     this.#link.stop(new UnavailableError(why));
     this.#link.current?.drop(new UnavailableError(why));

@@ -2,6 +2,8 @@
 import asyncio
 import contextvars
 import logging
+import threading
+import time
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Mapping
 from concurrent.futures import Future
 from datetime import datetime
@@ -16,7 +18,9 @@ from ._threads import uncancellable
 from ._values import Duration, Properties
 from .errors import AvocetError, UnavailableError
 
-ITEMS_PER_ITERATION = 256  # of the caller's event loop
+# Limits of one iteration of the caller's event loop. The items are sent when it ends.
+ITEMS_PER_ITERATION = 256
+ITERATION_S = 0.02
 
 
 class _Topic(TypedDict):
@@ -62,9 +66,10 @@ class Batch:
 
     def run(self, items: Iterable[Mapping[str, Any]]) -> list[Outcome | Exception]:
         try:
-            for item in items:
-                if self._add(item, None):
-                    self._until_open_bytes(WINDOW_BYTES // 2).result()
+            with self._core.reading(self, items, threading.get_ident()):
+                for item in items:
+                    if self._add(item, None):
+                        self._until_open_bytes(WINDOW_BYTES // 2).result()
         except Exception:  # of the iterable
             self._until_open_bytes(0).result()
             raise
@@ -76,13 +81,9 @@ class Batch:
 
     async def arun(self, items: Iterable[Mapping[str, Any]] | AsyncIterable[Mapping[str, Any]]
                    ) -> list[Outcome | Exception]:
-        loop = asyncio.get_running_loop()
         try:
-            async for item in items if isinstance(items, AsyncIterable) else _as_async(items):
-                if self._add(item, loop):
-                    await asyncio.wrap_future(self._until_open_bytes(WINDOW_BYTES // 2))
-                elif len(self._results) % ITEMS_PER_ITERATION == 0:
-                    await asyncio.sleep(0)
+            with self._core.reading(self, items, None):
+                await self._add_all(items if isinstance(items, AsyncIterable) else _as_async(items))
         except Exception:  # of the iterable
             await asyncio.wrap_future(self._until_open_bytes(0))
             raise
@@ -91,6 +92,16 @@ class Batch:
             self._warn_of_failures()
             await self._core.log.aflush()
         return self._results
+
+    async def _add_all(self, items: AsyncIterable[Mapping[str, Any]]) -> None:
+        loop, resumed = asyncio.get_running_loop(), time.monotonic()
+        async for item in items:
+            if self._add(item, loop):
+                await asyncio.wrap_future(self._until_open_bytes(WINDOW_BYTES // 2))
+            elif (len(self._results) % ITEMS_PER_ITERATION == 0
+                  or time.monotonic() - resumed > ITERATION_S):
+                await asyncio.sleep(0)
+                resumed = time.monotonic()
 
     def _add(self, item: Mapping[str, Any], loop: asyncio.AbstractEventLoop | None) -> bool:
         """Returns whether the window is full."""
@@ -104,7 +115,7 @@ class Batch:
                                 f"{self._prepare.__name__}(), not {type(item).__name__}")
             call = self._prepare(**item)
             size = call.message.size + OVERHEAD_BYTES
-            self._core.publish(call.message, partial(self._finish, index, call, size), loop, True)
+            self._core.publish(call.message, partial(self._finish, index, call, size), loop, self)
         except Exception as error:
             self._fail(index, error)
             return False

@@ -12,7 +12,7 @@ import math
 import queue
 import secrets
 import threading
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sized
 from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -41,6 +41,7 @@ ClientState = Literal["connecting", "refused", "connected", "closing", "closed",
 T = TypeVar("T")
 
 UNIX_TIME_MIN = 42_949_670  # the broker reads a smaller number as a delay
+COLLECTIONS_CHECK_S = 0.02
 CLOSED = "the client is closed; connect() opens it again"
 
 
@@ -139,6 +140,9 @@ class Core:
         self._calls: set[Future[Any]] = set()
         self._closing = False
         self._accepts_calls = True
+        # The batches whose unread items close() waits for, with the thread that each one blocks.
+        self._collections: dict[object, int | None] = {}
+        self._has_published = False  # since close() last checked
         self.closed_from: asyncio.AbstractEventLoop | None = None  # the loop that called close()
 
     def run(self, call: Call[T] | Coroutine[Any, Any, T]) -> T:
@@ -177,13 +181,27 @@ class Core:
         return call.interpret(answer)
 
     def publish(self, message: Message, done: Done, loop: asyncio.AbstractEventLoop | None,
-                is_item: bool = False) -> None:
+                batch: object = None) -> None:
         """`loop` is the caller's. `done` runs on the network thread."""
-        send = self._publisher.send_item if is_item else self._publisher.send
+        send = self._publisher.send_item if batch else self._publisher.send
         with self._lock:
             if not self._accepts_calls:
-                raise self._unavailable()
+                if self.failure or batch not in self._collections:
+                    raise self._unavailable()
+                self._has_published = True
             self._mailbox.post(loop, send, message, done, loop)
+
+    @contextlib.contextmanager
+    def reading(self, batch: object, items: object, thread: int | None) -> Iterator[None]:
+        """Makes close() wait if the items are a collection. Another iterable may never end."""
+        try:
+            with self._lock:
+                if self._accepts_calls and isinstance(items, Sized):
+                    self._collections[batch] = thread
+            yield
+        finally:
+            with self._lock:
+                self._collections.pop(batch, None)
 
     def status(self, loop: asyncio.AbstractEventLoop | None) -> ClientStatus:
         link, pending = self._publisher.link, self._publisher.pending
@@ -199,6 +217,9 @@ class Core:
     def start_closing(self) -> bool:
         """For any thread. Returns False in a handler, which must not wait for `closed`."""
         with self._lock:
+            for batch, thread in self._collections.copy().items():
+                if thread == threading.get_ident():  # a signal handler has interrupted it
+                    self._collections.pop(batch, None)
             if not self._closing and not self.failure:
                 self._closing = True
                 self._loop.call_soon_threadsafe(self._begin_close)
@@ -383,12 +404,27 @@ class Core:
             self._accepts_calls = False
         if self._stop_timeout_s is not None and self._stop_timeout_s < math.inf:
             deadline = max(began + self._stop_timeout_s, self._loop.time())
-            self._loop.call_at(deadline + GRACE_S, self._publisher.abort,
-                               "close() has reached its deadline")
+            self._loop.call_at(deadline + GRACE_S, self._abort_calls)
         await asyncio.gather(*map(asyncio.wrap_future, self._calls.copy()), return_exceptions=True)
+        await self._finish_collections()
         self._mailbox.drain()
         await self._publisher.close()
         self._end()
+
+    async def _finish_collections(self) -> None:
+        """Gives up after a time-out without progress: a caller's event loop may have stopped."""
+        progressed = self._loop.time()
+        while self._collections and self._loop.time() - progressed < self._settings.timeout_s:
+            await asyncio.sleep(COLLECTIONS_CHECK_S)
+            if self._has_published or self._publisher.pending:
+                self._has_published, progressed = False, self._loop.time()
+        with self._lock:
+            self._collections.clear()
+
+    def _abort_calls(self) -> None:
+        with self._lock:
+            self._collections.clear()
+        self._publisher.abort("close() has reached its deadline")
 
     def _end(self) -> None:
         for thread in filter(None, (self._handlers, self._network)):
