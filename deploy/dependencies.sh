@@ -35,7 +35,7 @@ ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml 
     lintian)
 # Other builds of Node.js include npm, and conflict with Debian's.
 command -v npm >/dev/null || { test_packages+=(npm) && release_packages+=(npm); }
-ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb)
+ci_services=(mosquitto haproxy nginx prometheus postgresql pgbouncer influxdb memcached)
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null || true)
 

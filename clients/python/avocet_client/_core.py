@@ -348,7 +348,8 @@ class Core:
     async def work(self, topic_filter: str | Iterable[str], handler: Handler, *,
                    concurrency: int = 1, time_limit: Duration = "30m",
                    group: str | None = None, stop_timeout: Duration | None = None,
-                   attempts: int | None = None, backoff: Backoff | None = None) -> None:
+                   attempts: int | None = None, backoff: Backoff | None = None,
+                   share_connections: bool = False) -> None:
         """Runs the handler for each job until close(). Returns when it has joined the group.
 
         That is `$queue/FILTER`, or `$share/GROUP/FILTER`. A job is retried after `time_limit`.
@@ -358,10 +359,12 @@ class Core:
         A job becomes a dead letter after `attempts`, or after its group's limit if that is lower.
         `backoff` replaces the group's delay before a retry: a duration, a list whose last entry
         repeats, or a function of the attempt and its error. Up to 20 % is added at random.
-        Each job starts with a copy of the context variables of this call.
+        Each job starts with a copy of the context variables of this call, but without Django's
+        connections. Concurrent jobs get their own app context of Flask or Quart, with the plain
+        values of `g`. With `share_connections`, all jobs share those of this call instead.
         """
         options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout, attempts,
-                              backoff)
+                              backoff, share_connections)
         worker = self._add_worker(handler, options, background=False)
         try:
             await worker.link.start()
@@ -372,10 +375,11 @@ class Core:
     async def worker(self, topic_filter: str | Iterable[str], handler: Handler, *,
                      concurrency: int = 1, time_limit: Duration = "30m",
                      group: str | None = None, stop_timeout: Duration | None = None,
-                     attempts: int | None = None, backoff: Backoff | None = None) -> Consumer:
+                     attempts: int | None = None, backoff: Backoff | None = None,
+                     share_connections: bool = False) -> Consumer:
         """Like work(), but returns the worker at once. It tries to connect until it is stopped."""
         options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout, attempts,
-                              backoff)
+                              backoff, share_connections)
         return self._add_worker(handler, options, background=True)
 
     def _add_worker(self, handler: Handler, options: WorkOptions, background: bool) -> Consumer:

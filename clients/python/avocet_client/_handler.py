@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from . import _django
+from ._inheritance import Inheritance
 from ._job import Job
 from ._threads import Mailbox, Pool, resolve
 from .errors import AvocetError
@@ -23,13 +24,14 @@ class Invocation:
     """Its methods return the handler's error: a future cannot carry SystemExit or StopIteration."""
 
     def __init__(self, handler: Handler, around: Hook | None, job: Job, network: Mailbox,
-                 handlers: Mailbox, context: contextvars.Context) -> None:
+                 handlers: Mailbox, inheritance: Inheritance) -> None:
         # Done when the handler has really ended, even after cancel().
         self.ended: asyncio.Future[BaseException | None] = network.loop.create_future()
         self._handler = handler
         self._around = around
         self._job = job
-        self._context = context.copy()
+        self._inheritance = inheritance
+        self._context = inheritance.context.copy()
         self._network = network
         self._handlers = handlers
         self._loop = handlers.loop
@@ -52,8 +54,8 @@ class Invocation:
                 self._loop.call_soon_threadsafe(self._task.cancel)
 
     def _start_task(self) -> None:
-        self._task = self._context.run(
-            lambda: self._loop.create_task(self._await(self._handler, self._around)))
+        self._task = self._context.run(lambda: self._loop.create_task(
+            self._await(self._handler, self._around, self._inheritance.task_scope())))
         self._task.add_done_callback(self._end_task)
 
     def _end_task(self, task: asyncio.Task[BaseException | None]) -> None:
@@ -72,6 +74,11 @@ class Invocation:
             self._error = error
             raise
 
+    def _raise_suppressed(self) -> None:
+        """An app context's teardown must see the error, or it might commit."""
+        if self._error is not None:
+            raise self._error
+
     def _save_context(self) -> None:
         """The context refers to the job, so the worker clears it when the job has ended."""
         if self._job._running:
@@ -80,35 +87,37 @@ class Invocation:
     def _call(self) -> BaseException | None:
         calling_job.set(self._job)
         try:
-            with _django.connections():
+            with self._inheritance.thread_scope(self._loop):
                 hook = self._around(self._job) if self._around else contextlib.nullcontext()
                 if not isinstance(hook, AbstractContextManager):
                     raise TypeError("around must return a context manager; an async one needs "
                                     "a handler that is defined with async def")
                 with hook, self._recording():
                     self._resolve(self._handler(self._job))
+                self._raise_suppressed()
         except BaseException as error:
             return error
-        return self._error
+        return None
 
     def _resolve(self, result: object) -> None:
         """A plain function, such as a lambda, can return a coroutine that does the work."""
         if inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the handler must not be a generator")
         if inspect.isawaitable(result):
+            scope = _django.async_connections(self._inheritance.is_shared)
             error = asyncio.run_coroutine_threadsafe(
-                self._await(lambda job: result, None), self._loop).result()
+                self._await(lambda job: result, None, scope), self._loop).result()
             if error is not None:
                 raise error
 
-    async def _await(self, handler: Callable[[Job], Any],
-                     around: Hook | None) -> BaseException | None:
+    async def _await(self, handler: Callable[[Job], Any], around: Hook | None,
+                     scope: AbstractAsyncContextManager[None]) -> BaseException | None:
         calling_job.set(self._job)
         self._task = asyncio.current_task()
         if self._cancelled:
             return AvocetError("the job was cancelled before it began")
         try:
-            async with _django.async_connections():
+            async with scope:
                 hook = around(self._job) if around else contextlib.nullcontext()
                 if isinstance(hook, AbstractAsyncContextManager):
                     async with hook:
@@ -117,6 +126,7 @@ class Invocation:
                 else:
                     with hook, self._recording():
                         await handler(self._job)
+                self._raise_suppressed()
         except BaseException as error:
             return error
-        return self._error
+        return None

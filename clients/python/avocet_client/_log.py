@@ -16,6 +16,7 @@ from functools import partial
 from typing import NamedTuple
 
 from . import _django
+from ._inheritance import run_beside
 from ._job import Job
 from ._threads import uncancellable
 
@@ -161,7 +162,7 @@ class Log:
                 record = self._records[0]
             with contextlib.suppress(Exception):
                 _django.close_old_connections()
-            record.context.run(record.emit)
+            run_beside(record.context, record.emit)
             with self._lock:
                 self._records.popleft()
                 self._first_began_at = time.monotonic()

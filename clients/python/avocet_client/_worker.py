@@ -16,6 +16,7 @@ from ._connection import FAILURE, MAX_DELIVERIES, Connection, Message
 from ._delivery import Delivery, Identity
 from ._failure import Backoff, Failure, RetryPolicy
 from ._handler import Handler, Invocation, calling_job
+from ._inheritance import Inheritance, run_beside
 from ._link import Link, Settings
 from ._threads import Mailbox, Pool, resolve, spawn, uncancellable
 from ._typed import handler_data_type, unreadable_fields
@@ -49,7 +50,7 @@ def seconds_or_none(what: str, value: Duration | None) -> float | None:
 class WorkOptions:
     def __init__(self, filters: str | Iterable[str], group: str | None, concurrency: int,
                  time_limit: Duration, stop_timeout: Duration | None, attempts: int | None,
-                 backoff: Backoff | None) -> None:
+                 backoff: Backoff | None, share_connections: bool) -> None:
         prefix = "$queue/" if group is None else f"$share/{check_group(group)}/"
         self.filters = [check_filter(each)
                         for each in ([filters] if isinstance(filters, str) else filters)]
@@ -60,6 +61,9 @@ class WorkOptions:
         self.limit_ms = milliseconds("time_limit", time_limit, 1, 24 * DAY_MS)
         self.stop_timeout_s = seconds_or_none("stop_timeout", stop_timeout)
         self.retries = RetryPolicy(attempts, backoff)
+        if not isinstance(share_connections, bool):
+            raise TypeError(f"share_connections must be True or False, not {share_connections!r}")
+        self.share_connections = share_connections
 
 
 class Consumer:
@@ -82,8 +86,11 @@ class Consumer:
         self._options = options
         self._name = "the worker of " + ", ".join(options.subscriptions)
         self._handler = handler
-        self._context = context  # each job gets a copy
         self._log = settings.log
+        self._inheritance = Inheritance(
+            context, options.concurrency, options.share_connections,
+            functools.partial(self._log.write, logging.WARNING, "%s %s", self._name))
+        self._context = self._inheritance.context
         self._data_type: Any = Any
         try:
             self._data_type = handler_data_type(handler)
@@ -406,7 +413,7 @@ class Consumer:
         retries, attempt = self._options.retries, job.bound_attempt
         assessed: asyncio.Future[Failure | Exception] = self._loop.create_future()
         if self._assessing < 2 * self._options.concurrency:  # the others hang
-            assess = functools.partial((job._context or self._context).copy().run,
+            assess = functools.partial(run_beside, job._context or self._context,
                                        retries.assess, error, attempt, on_backoff_error)
             done = functools.partial(self._network.post, None, take)
             try:
@@ -436,7 +443,7 @@ class Consumer:
             await self._watch_claims()  # leave first, or each failure would bring the next job
             return AvocetError("too many handlers are running past their time limit")
         invocation = Invocation(self._handler, self._settings.around, job, self._network,
-                                self._handlers, self._context)
+                                self._handlers, self._inheritance)
         invocation.start(self._pool)
         self._in_time.add(invocation)
         await asyncio.wait([invocation.ended], timeout=limit_ms / 1000)

@@ -1,0 +1,149 @@
+"""Concurrent jobs in the app contexts of Flask and Quart."""
+import asyncio
+import contextlib
+import io
+import threading
+import time
+import unittest
+
+import flask
+import quart
+from flask import g
+from flask_sqlalchemy import SQLAlchemy
+
+from concurrent_jobs import FOLDER, PATIENCE_S, AsyncCase, BlockingCase
+
+db = SQLAlchemy()
+
+
+class Order(db.Model):
+    id = db.Column(db.Integer, primary_key=True)
+
+
+class FlaskTest(BlockingCase):
+    def setUp(self):
+        super().setUp()
+        self.app = flask.Flask(__name__)
+        self.app.config["SQLALCHEMY_DATABASE_URI"] = (
+            f"sqlite:///{FOLDER.name}/{self.topic}?timeout={PATIENCE_S}")
+        db.init_app(self.app)
+        self.app.teardown_appcontext(lambda error: g.pop("link", io.StringIO()).close())
+        self.enterContext(self.app.app_context())
+        db.create_all()
+
+    def rows(self):
+        with self.app.app_context():
+            return sorted(order.id for order in Order.query)
+
+    def test_each_commit_of_a_command_has_its_row(self):
+        def handle(n):
+            with contextlib.nullcontext() if flask.has_app_context() else self.app.app_context():
+                db.session.add(Order(id=n))
+                time.sleep(0.01)
+                (db.session.rollback if n % 2 else db.session.commit)()
+
+        self.app.cli.command("work")(lambda: self.work(handle, 82, concurrency=4))
+        self.app.test_cli_runner().invoke(args=["work"], catch_exceptions=False)
+        self.assertEqual(self.rows(), list(range(0, 82, 2)))
+        self.assertEqual(self.logged, [])
+
+    def test_async_handlers_in_a_request(self):
+        async def handle(n):
+            db.session.add(Order(id=n))
+            await asyncio.sleep(0.01)
+            (db.session.rollback if n % 2 else db.session.commit)()
+
+        with self.app.test_request_context():
+            self.work(handle, 20, concurrency=4)
+        self.assertEqual(self.rows(), list(range(0, 20, 2)))
+
+    def test_a_single_job_commits_an_object_of_the_command(self):
+        def handle(n):
+            g.order.id += 1
+            db.session.commit()
+
+        g.order, g.link = Order(id=1), io.StringIO()
+        db.session.add(g.order)
+        self.work(handle, 3)
+        self.assertEqual((self.rows(), g.link.closed, self.logged), ([4], False, []))
+
+    def test_two_workers_do_not_use_one_session_at_once(self):
+        def handle(n):
+            barrier.wait(PATIENCE_S)
+            return db.session()
+
+        barrier = threading.Barrier(2)
+        sessions = self.work(handle, 2, workers=2)
+        self.assertEqual((sessions.count(db.session()), len(self.logged)), (1, 1))
+
+    def test_only_plain_values_are_copied(self):
+        def handle(n):
+            g.tags["seen"].append(n)
+            return dict(vars(g))
+
+        g.tenant, g.tags, g.link, g.nested = "acme", {"seen": []}, io.StringIO(), [{1: object()}]
+        g.cycle = []
+        g.cycle.append(g.cycle)
+        self.assertEqual(self.work(handle, 8, concurrency=4),
+                         [{"tenant": "acme", "tags": {"seen": [n]}} for n in range(8)])
+        self.assertFalse(g.link.closed)
+        warning, = self.logged
+        self.assertRegex(warning, "without g.link, g.nested, g.cycle .* share_connections=True")
+
+    def test_sharing(self):
+        g.link = io.StringIO()
+        self.assertEqual(self.work(lambda n: (g.link, db.session()), 4, concurrency=4,
+                                   share_connections=True), [(g.link, db.session())] * 4)
+        self.assertEqual((g.link.closed, self.logged), (False, []))
+        with self.assertRaisesRegex(TypeError, "share_connections must be"):
+            self.work(print, 0, share_connections="no")
+
+    def test_the_teardown_gets_an_error_that_the_hook_suppresses(self):
+        errors = []
+        self.app.teardown_appcontext(errors.append)
+        error, = self.work(lambda n: 1 / 0, 1, concurrency=2,
+                           around=lambda job: contextlib.suppress(Exception))
+        self.assertIn(error, errors)
+
+    def test_the_log_and_the_backoff_see_g_and_leak_no_session(self):
+        def handle(n):
+            g.user = user
+            raise ValueError
+
+        def observe(*arguments):
+            seen.append((g.user, Order.query.count()))
+            return "1h"
+
+        user, seen = object(), []
+        self.on_log(observe)
+        self.work(handle, 2, concurrency=2, attempts=2, backoff=observe)
+        self.assertEqual((seen, db.engine.pool.checkedout()), ([(user, 0)] * 4, 0))
+
+
+class QuartTest(AsyncCase):
+    async def test_each_job_opens_and_closes_its_own_connection(self):
+        def plain(n):
+            return quart.g.setdefault("link", io.StringIO(quart.g.tenant))
+
+        async def coroutine(n):
+            return plain(n)
+
+        app = quart.Quart(__name__)
+
+        @app.teardown_appcontext
+        async def close(error):
+            quart.g.pop("link").close()
+
+        for handle in plain, coroutine:
+            async with app.app_context():
+                quart.g.tenant = "acme"
+                own = plain(0)
+                links = set(await self.work(handle, 8, concurrency=4))
+                self.assertEqual([link.closed for link in links], [True] * 8)
+                self.assertEqual(await self.work(handle, 2), [own] * 2)
+                self.assertFalse(own.closed)
+        self.assertEqual(len(self.logged), 2)
+
+
+if __name__ == "__main__":
+    unittest.main()
