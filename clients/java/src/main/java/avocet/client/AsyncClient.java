@@ -157,15 +157,13 @@ public final class AsyncClient {
   Supplier<List<ItemResult>> enqueueBatch(Iterable<Message> messages, Duration delay) {
     Objects.requireNonNull(messages, "messages");
     Checks.milliseconds("delay", delay, 0, Schedule.DELAY_MAX_MS);
-    boolean isOfAppender = Log.isInAppender();
-    return () -> new Batch(publisher, isOfAppender)
-        .run("enqueueMany", messages, message -> Call.enqueue(message, delay, codec()));
+    return new Batch(publisher, Log.isInAppender())
+        .begin("enqueueMany", messages, message -> Call.enqueue(message, delay, codec()));
   }
 
   Supplier<List<ItemResult>> scheduleBatch(Iterable<ScheduleItem> items) {
     Objects.requireNonNull(items, "items");
-    boolean isOfAppender = Log.isInAppender();
-    return () -> new Batch(publisher, isOfAppender).run("scheduleMany", items,
+    return new Batch(publisher, Log.isInAppender()).begin("scheduleMany", items,
         item -> Call.schedule(item.name(), item.message(), item.schedule(), codec()));
   }
 

@@ -1,9 +1,11 @@
 package avocet.client;
 
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.List;
 import java.util.function.Function;
+import java.util.function.Supplier;
 
 /** A call for many items. The calling thread reads and encodes them, a window at a time. */
 final class Batch {
@@ -25,12 +27,23 @@ final class Batch {
     this.isOfAppender = isOfAppender;
   }
 
-  <T> List<ItemResult> run(String name, Iterable<T> items, Function<T, Call<Outcome>> prepare) {
+  /** Returns the blocking part, which must be run. From now on, close() waits for a collection. */
+  <T> Supplier<List<ItemResult>> begin(
+      String name, Iterable<T> items, Function<T, Call<Outcome>> prepare) {
+    if (items instanceof Collection) { // another iterable may never end
+      publisher.beginCollection(this);
+    }
+    return () -> run(name, items, prepare);
+  }
+
+  private <T> List<ItemResult> run(
+      String name, Iterable<T> items, Function<T, Call<Outcome>> prepare) {
     try {
       for (T item : items) {
         add(item, prepare);
       }
     } finally {
+      publisher.endCollection(this);
       awaitOpenBytes(0);
       if (interrupted) {
         Thread.currentThread().interrupt();
@@ -67,7 +80,7 @@ final class Batch {
     synchronized (this) {
       openBytes += bytes;
     }
-    publisher.sendItem(call.packet(), bytes).thenApply(answer -> {
+    publisher.sendItem(call.packet(), bytes, this).thenApply(answer -> {
       call.warning().apply(answer).ifPresent(Log::warning);
       return call.result().apply(answer) == Outcome.ACCEPTED ? ACCEPTED : DUPLICATE;
     }).exceptionally(error -> new ItemResult(null, Futures.unchecked(error)))

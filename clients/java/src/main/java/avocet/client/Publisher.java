@@ -2,6 +2,7 @@ package avocet.client;
 
 import avocet.client.ClientStatus.State;
 import java.util.ArrayDeque;
+import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Queue;
@@ -34,6 +35,7 @@ final class Publisher {
   private long pendingBytes;
   private int pendingCalls; // with the items that wait
   private String closed; // why further calls are refused
+  private final Set<Batch> collections = new HashSet<>(); // close() waits for their unread items
 
   Publisher(Settings settings, Network network) {
     this.settings = settings;
@@ -56,16 +58,29 @@ final class Publisher {
   <T> CompletableFuture<T> send(Call<T> call) {
     long bytes = call.packet().footprint();
     return Futures.attempt(() -> {
-      begin(bytes);
+      begin(bytes, null);
       return network.call(() -> new Pending(call.packet()).start()
           .whenComplete((answer, error) -> end(bytes)));
     }).thenCompose(call::finish);
   }
 
+  /** Makes close() wait for endCollection(), unless calls are already refused. */
+  synchronized void beginCollection(Batch batch) {
+    if (closed == null) {
+      collections.add(batch);
+    }
+  }
+
+  synchronized void endCollection(Batch batch) {
+    if (collections.remove(batch)) {
+      checkDrained();
+    }
+  }
+
   /** Like send(), but waits for room, and leaves half of maxPendingBytes to other calls. */
-  CompletableFuture<Answer> sendItem(Packet packet, long bytes) {
+  CompletableFuture<Answer> sendItem(Packet packet, long bytes, Batch batch) {
     return Futures.attempt(() -> {
-      begin(0);
+      begin(0, batch);
       var item = new Item(packet, bytes, new CompletableFuture<>());
       network.execute(() -> {
         items.add(item);
@@ -78,9 +93,7 @@ final class Publisher {
   /** Refuses further calls, finishes the pending ones, and disconnects. */
   synchronized CompletableFuture<Void> close() {
     closed = closed == null ? Link.CLOSED : closed;
-    if (pendingCalls == 0) {
-      drained.complete(null);
-    }
+    checkDrained();
     return drained.thenComposeAsync(ignored -> link.close(), network);
   }
 
@@ -88,6 +101,7 @@ final class Publisher {
   void abort(String why) {
     synchronized (this) {
       closed = closed == null ? why : closed;
+      List.copyOf(collections).forEach(this::endCollection);
     }
     aborted = why;
     link.stop(new UnavailableException(why));
@@ -98,8 +112,15 @@ final class Publisher {
     giveUpItems(why);
   }
 
-  private synchronized void begin(long bytes) {
-    if (closed != null) {
+  private synchronized void checkDrained() {
+    if (closed != null && pendingCalls == 0 && collections.isEmpty()) {
+      drained.complete(null);
+    }
+  }
+
+  /** The batch is null for a single call. */
+  private synchronized void begin(long bytes, Batch batch) {
+    if (closed != null && !collections.contains(batch)) {
       throw outage(new UnavailableException(closed));
     }
     if (!reserve(bytes)) {
@@ -117,9 +138,8 @@ final class Publisher {
   private synchronized void end(long bytes) {
     pendingBytes -= bytes;
     assert pendingBytes >= 0;
-    if (--pendingCalls == 0 && closed != null) {
-      drained.complete(null);
-    }
+    pendingCalls--;
+    checkDrained();
     if (!items.isEmpty() && !admissionDue) {
       admissionDue = true;
       network.execute(() -> {
