@@ -5,6 +5,7 @@ import { Code, MAX_DELIVERIES, type Received, refusal } from './connection';
 import { Delivery } from './delivery';
 import { AvocetError, JobError, RetryError } from './errors';
 import { RetryPolicy } from './failure';
+import { Inheritance } from './inheritance';
 import type { Handler, Hook } from './job';
 import { Link, type Settings } from './link';
 import { OVERHEAD_BYTES, QOS0_BYTES_MAX } from './relay';
@@ -56,6 +57,7 @@ export class Consumer implements Worker {
   readonly #handler: (job: Delivery) => unknown;
   /** Of the call that has started the worker. Each job gets a copy. */
   readonly #context = new AsyncResource('AvocetWorker');
+  readonly #inheritance: Inheritance;
   readonly #retries: RetryPolicy;
   /** The subscriptions whose low max_deliveries was reported. */
   readonly #limited = new Set<string>();
@@ -93,7 +95,7 @@ export class Consumer implements Worker {
     private readonly onStopped: () => void,
   ) {
     checkOptions(options, 'concurrency', 'timeLimit', 'group', 'stopTimeout', 'attempts',
-      'backoff');
+      'backoff', 'shareConnections');
     if (typeof handler !== 'function') throw new TypeError('the handler must be a function');
     const { concurrency = 1, timeLimit = '30m', group, stopTimeout } = options;
     const prefix = group === undefined ? '$queue' : `$share/${text('group', group, 256, /[/+#]/)}`;
@@ -106,6 +108,10 @@ export class Consumer implements Worker {
     if (stopTimeout !== undefined) {
       this.stopTimeoutMs = milliseconds('stopTimeout', stopTimeout, 0, TIMER_MAX_MS);
     }
+    const { shareConnections: isShared = false } = options;
+    if (typeof isShared !== 'boolean') throw new TypeError('shareConnections must be a boolean');
+    this.#inheritance = new Inheritance(concurrency, isShared, (message) => settings.report(
+      new AvocetError(`the worker of ${this.#subscriptions.join(', ')} ${message}`)));
     this.#retries = new RetryPolicy(options);
     const blockedMaxMs = Math.max(this.#limitMs, 1500 * settings.mqtt.keepalive);
     this.#link = new Link(settings, {
@@ -411,8 +417,8 @@ export class Consumer implements Worker {
     }
     this.#inTime++;
     try {
-      const running = Promise.resolve(this.#context.runInAsyncScope(
-        () => callingJob.run(job, () => job.enter(() => this.#handler(job)))));
+      const running = Promise.resolve(this.#context.runInAsyncScope(() => this.#inheritance.run(
+        () => callingJob.run(job, () => job.enter(() => this.#handler(job))))));
       if (await endsWithin(running, this.#limitMs, false)) return;
       this.#watchOverdue(running).catch(this.settings.fail);
     } finally {

@@ -17,6 +17,11 @@ export interface WorkOptions {
   attempts?: number;
   /** Replaces the group's delay before a retry. Up to 20 % is added at random. At most a day. */
   backoff?: Backoff;
+  /**
+   * Concurrent jobs share the Sequelize transaction or the MikroORM entity manager in which the
+   * worker was started. Default: false.
+   */
+  shareConnections?: boolean;
 }
 
 /** Only a 'working' worker takes jobs. A 'refused' one keeps trying to connect. */
