@@ -367,8 +367,8 @@ def sink_rate(kind, per_s, options):
 
 
 def library_race(options):
-    def row(language, calls, seconds, rounds, note=""):
-        both = race.measure(language, calls, seconds, rounds)
+    def row(language, calls, seconds, rounds, note="", nodes=3):
+        both = race.measure(language, calls, seconds, rounds, nodes)
         return [f"{language}, {calls:,} in flight{note}",
                 *(rounded(one[key]) for key in ("schedule_per_s", "orders_per_s") for one in both),
                 *(f"{duration(one['orders_library'])}; {duration(one['orders_servers'])}"
@@ -380,6 +380,7 @@ def library_race(options):
         for calls in race.CALLS:
             # One call at a time builds up no backlog, so a shorter round is enough.
             yield row(language, calls, min(calls, 2) * options.seconds, options.rounds)
+        yield row(language, 1, options.seconds, options.rounds, ", one node", nodes=1)
     seconds = scaled(race.BEYOND_DUPLICATE_WINDOW_S, options)
     yield row("Node.js", max(race.CALLS), seconds, 1, f", orders for {seconds} s")
 

@@ -34,13 +34,13 @@ def ask(driver, command, **arguments):
     return int(answer)
 
 
-def start_servers(stack, system, options=()):
+def start_servers(stack, system, options=(), nodes=3):
     """Returns the port for the drivers, and the servers' process ids."""
     if system == "bullmq":
         port, pid = stack.enter_context(bullmq_server.redis())
         return port, [pid]
-    cluster = stack.enter_context(keyload.cluster(3, options=options))
-    return cluster.followers()[0].mqtt, cluster.pids()
+    cluster = stack.enter_context(keyload.cluster(nodes, options=options))
+    return (cluster.followers() or cluster.nodes)[0].mqtt, cluster.pids()
 
 
 def start_driver(stack, language, **server):
@@ -53,7 +53,7 @@ def start_driver(stack, language, **server):
     return driver
 
 
-def run(system, language, calls, seconds):
+def run(system, language, calls, seconds, nodes):
     def cpu_s():
         return [usage.totals(pids)["cpu_s"] for pids in ([shop.pid, worker.pid], servers)]
 
@@ -67,7 +67,7 @@ def run(system, language, calls, seconds):
         return {name + "_per_s": per_s, name + "_library": library, name + "_servers": server}
 
     with contextlib.ExitStack() as stack:
-        port, servers = start_servers(stack, system)
+        port, servers = start_servers(stack, system, nodes=nodes)
         shop, worker = (start_driver(stack, language, system=system, port=port) for _ in range(2))
         ask(worker, "work")
         phase("warm-up", WARM_UP_S, True)
@@ -75,10 +75,11 @@ def run(system, language, calls, seconds):
                 | phase("schedule", min(seconds, SCHEDULE_MAX_S), False))
 
 
-def measure(language, calls, seconds, rounds):
+def measure(language, calls, seconds, rounds, nodes=3):
     """Returns the medians of alternating rounds: Avocet's, and then BullMQ's."""
     subprocess.run([brokers.ROOT + "/tests/clients/build.sh"], check=True)
-    results = [[run(system, language, calls, seconds) for system in SYSTEMS] for _ in range(rounds)]
+    results = [[run(system, language, calls, seconds, nodes) for system in SYSTEMS]
+               for _ in range(rounds)]
     return list(map(brokers.medians, zip(*results)))
 
 
@@ -88,10 +89,12 @@ def main():
     parser.add_argument("calls", type=int, nargs="*", default=CALLS, help="in flight")
     parser.add_argument("--seconds", type=float, default=6)
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--nodes", type=int, default=3, help="of Avocet; Redis has one server")
     options = parser.parse_args()
     print(page.line(["In flight", "Figure", "Avocet", "BullMQ", "Ratio"]))
     for calls in options.calls:
-        ours, theirs = measure(options.language, calls, options.seconds, options.rounds)
+        ours, theirs = measure(options.language, calls, options.seconds, options.rounds,
+                               options.nodes)
         for key in ours:
             figures = ours[key], theirs[key], ours[key] / theirs[key]
             print(page.line([str(calls), key, *map(brokers.text, figures)]), flush=True)
