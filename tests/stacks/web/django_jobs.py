@@ -85,6 +85,11 @@ class AsyncTest(AsyncCase):
         with timezone.override("Asia/Tokyo"):
             self.assertEqual(await self.work(handle, 2, concurrency=2), ["Asia/Tokyo"] * 2)
 
+    async def test_an_empty_context(self):
+        tenant.set("acme")
+        work = self.work(lambda n: tenant.get(), 1)
+        self.assertEqual(await contextvars.Context().run(asyncio.create_task, work), [None])
+
     async def check_databases(self, count, **options):
         own = await adatabase()
         self.assertEqual(len({own, *await self.work(adatabase, 4, concurrency=4, **options)}),
