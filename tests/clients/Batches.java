@@ -14,6 +14,7 @@ import java.util.function.IntFunction;
 public final class Batches {
   private Batches() {}
 
+  /** Closes the client right after the call. */
   public static void main(String[] args) {
     String topic = args[1];
     String scenario = args[3];
