@@ -8,7 +8,8 @@ from concurrent.futures import Future
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
 
-from ._typed import convert, data_type_of
+from ._convert import read
+from ._typed import data_type_of
 from ._values import (Decoder, Encoder, Properties, check_properties, check_topic, encode_json,
                       to_payload)
 from .errors import AvocetError, PermanentError
@@ -92,9 +93,7 @@ class Job(Generic[T]):  # type: ignore[misc]
         kind = self._data_type or data_type_of(getattr(self, "__orig_class__", None))
         is_json = self._decode is json.loads
         try:
-            if is_json and hasattr(kind, "model_validate_json"):  # a strict model needs this
-                return kind.model_validate_json(self.payload)
-            return convert(self._decode(self.payload), kind)
+            return read(self.payload, kind, self._decode)
         except Exception as error:
             is_syntax = is_json and (kind is Any or isinstance(error, json.JSONDecodeError))
             failure = PermanentError("the payload is not valid JSON" if is_syntax

@@ -1,0 +1,136 @@
+"""Turns a payload into the type of `Job[T]`. It reverses the default encoders of all libraries."""
+import dataclasses
+import enum
+import json
+import re
+import typing
+from datetime import date, time
+from decimal import Decimal
+from types import NoneType
+from typing import Any
+from uuid import UUID
+
+from ._typed import field_types
+from ._unions import MAPPINGS, SEQUENCES, UNIONS, Ranking, matching_literals
+from ._values import Decoder
+
+_TIME = re.compile(r"(?P<start>(?:[\d-]{10}.)?\d\d:\d\d(?::\d\d)?)(?:[.,](?P<fraction>\d+))?"
+                   r"(?:(?P<hours>[+-]\d\d)(?::?(?P<minutes>\d\d))?(?:\[[^]]+])?)?")
+
+
+def read(payload: bytes, kind: Any, decode: Decoder) -> Any:
+    """Raises if the data does not fit. Types that JSON has, such as int, are not checked."""
+    if kind is Any:
+        return decode(payload)
+    if decode is not json.loads:
+        return _Converter(is_json=False).convert(decode(payload), kind)
+    if hasattr(kind, "model_validate_json"):  # Pydantic
+        return kind.model_validate_json(payload)
+    converter = _Converter(is_json=True)
+    return converter.convert(json.loads(payload, parse_float=converter.parse_float), kind)
+
+
+def _normalize_time(text: str) -> str:
+    """Python 3.10 reads only what it writes: 3 or 6 decimal places, and an offset as +HH:MM."""
+    text = text.replace("Z", "+00:00")
+    if not (parts := _TIME.fullmatch(text)):
+        return text
+    start, fraction, hours, minutes = parts.groups()
+    return "".join([start, f".{fraction[:6]:0<6}" if fraction else "",
+                    f"{hours}:{minutes or '00'}" if hours else ""])
+
+
+def _enum_member(value: Any, kind: type[enum.Enum]) -> enum.Enum:
+    try:
+        return kind(value)
+    except ValueError:
+        if isinstance(value, str) and value in kind.__members__:  # Java writes the name
+            return kind[value]
+        raise
+
+
+class _Converter:
+    """For one payload."""
+
+    def __init__(self, is_json: bool) -> None:
+        self._is_json = is_json
+        self._ranking = Ranking()
+        self._digits: dict[int, tuple[str, float]] = {}  # by the id of the float, which it keeps
+
+    def parse_float(self, text: str) -> float:
+        """Remembers the digits for a Decimal, because Java writes a BigDecimal as a number."""
+        number = float(text)
+        self._digits[id(number)] = text, number
+        return number
+
+    def convert(self, value: Any, kind: Any) -> Any:
+        if kind is Any:
+            return value
+        if origin := typing.get_origin(kind):
+            if origin in UNIONS:
+                return self._union(value, typing.get_args(kind))
+            return self._generic(value, origin, typing.get_args(kind))
+        if not isinstance(kind, type) or kind in type(value).__mro__:
+            return value
+        if hasattr(kind, "model_validate"):
+            return self._model(value, kind)
+        if dataclasses.is_dataclass(kind):
+            hints = field_types(kind)
+            return kind(**{field.name: self.convert(value[field.name], hints[field.name])
+                           for field in dataclasses.fields(kind)
+                           if field.init and field.name in value.keys()})
+        if issubclass(kind, (date, time)):
+            return kind.fromisoformat(_normalize_time(value))
+        if issubclass(kind, (Decimal, UUID)):
+            return kind(self._digits[id(value)][0] if id(value) in self._digits else str(value))
+        return _enum_member(value, kind) if issubclass(kind, enum.Enum) else value
+
+    def _model(self, value: Any, kind: Any) -> Any:
+        try:
+            return kind.model_validate(value)
+        except ValueError as error:
+            if not self._is_json:
+                raise
+            try:  # a strict Pydantic model reads a string as a time or a Decimal only from JSON
+                return kind.model_validate_json(json.dumps(value))
+            except (AttributeError, TypeError):
+                raise error from None
+
+    def _union(self, value: Any, arguments: tuple[Any, ...]) -> Any:
+        if type(value) in arguments:
+            return value
+        members = [each for each in arguments if each is not NoneType]
+        if len(members) == 1:
+            return self.convert(value, members[0])
+        errors = []
+        for kind in self._ranking.order(value, members):
+            if typing.get_origin(kind) is typing.Literal:
+                if found := matching_literals(value, typing.get_args(kind)):
+                    return found[0]
+            try:
+                converted = self.convert(value, kind)
+            except Exception as error:
+                errors.append(error)
+            else:  # a type that is not checked accepts anything, so it counts only as the last
+                if converted is not value or kind is members[-1]:
+                    return converted
+        if errors:
+            raise errors[0]
+        return value
+
+    def _generic(self, value: Any, origin: Any, arguments: tuple[Any, ...]) -> Any:
+        if not arguments:
+            return value
+        if origin is typing.Literal:
+            return next(iter(matching_literals(value, arguments)), value)
+        if origin in MAPPINGS:
+            return {int(key) if arguments[0] is int else key: self.convert(item, arguments[1])
+                    for key, item in value.items()}
+        if origin not in SEQUENCES:
+            return self.convert(value, origin)
+        if not isinstance(value, (list, tuple)):
+            raise TypeError(f"expected a list, not {type(value).__name__}")
+        if origin is tuple and arguments[-1] is not ...:
+            return tuple(self.convert(*pair) for pair in zip(value, arguments, strict=True))
+        items = [self.convert(item, arguments[0]) for item in value]
+        return tuple(items) if origin is tuple else items

@@ -1,0 +1,126 @@
+"""How the Python library reads a `Job[T]`. It needs no broker, and also runs on Python 3.10."""
+import dataclasses
+import enum
+import pathlib
+import sys
+import unittest
+from datetime import datetime, time, timezone
+from decimal import Decimal
+from typing import Any, Literal
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "clients/python"))
+from avocet_client import Job, PermanentError  # noqa: E402
+
+State = enum.Enum("State", {"OPEN": "open", "PAID": "paid"})
+
+
+def record(name, **fields):
+    return dataclasses.make_dataclass(name, fields.items())
+
+
+def read(kind, data):
+    """The new class evades the cache of `typing`, for which A | B and B | A are the same."""
+    return Job[record("Box", value=kind)]("orders", {"value": data}).data.value
+
+
+Closed = record("Closed", id=int)
+Paid = record("Paid", id=int, total=Decimal)
+Sum = record("Sum", term="Sum | Product | None", plus=int)
+Product = record("Product", term="Sum | Product | None", times=int)
+Sum.__module__ = Product.__module__ = __name__
+PAID = Paid(1, Decimal("0.10"))
+
+
+class UnionTest(unittest.TestCase):
+    def check(self, first, second, *values):
+        for kind in first | second, second | first, first | str | None | second:
+            for value in values:
+                self.assertEqual(read(kind, value), value)
+
+    def test_the_class_that_leaves_the_fewest_keys_unused(self):
+        self.assertEqual(Job[Closed | Paid]("orders", PAID).data, PAID)
+        self.check(Closed, Paid, Closed(1), PAID)
+        self.assertEqual(read(Closed | Paid, {"id": 1, "total": "0.10", "new": 1}), PAID)
+
+    def test_a_tie_keeps_the_order(self):
+        twin = record("Twin", id=int)
+        self.assertEqual(read(Closed | twin, PAID), Closed(1))
+        self.assertEqual(read(twin | Closed, PAID), twin(1))
+        self.assertEqual(read(Closed | dict[str, Any], PAID), Closed(1))
+        self.assertEqual(read(dict[str, Any] | Closed, Closed(1)), {"id": 1})
+
+    def test_a_class_that_rejects_the_data_is_skipped(self):
+        self.assertEqual(read(record("Sent", id=int, total=str, to=str) | Closed, PAID), Closed(1))
+
+    def test_nested_classes_break_a_tie(self):
+        self.check(list[Closed], list[Paid], [PAID], [Closed(1)], [])
+        self.check(dict[str, Closed], dict[str, Paid], {"a": PAID})
+        self.check(tuple[int, Closed], tuple[int, Paid], (1, PAID))
+        first, second = record("First", event=Closed | None), record("Second", event=Paid | None)
+        self.check(first, second, first(Closed(1)), second(PAID))
+
+    def test_extra_keys_inside_a_field_do_not_count_against_its_class(self):
+        linked = record("Linked", id=int, to=Closed)
+        self.assertEqual(read(Closed | linked, {"id": 1, "to": {"id": 2, "a": 0, "b": 0}}),
+                         linked(1, Closed(2)))
+
+    def test_a_literal_counts_before_unused_keys(self):
+        for a, b in ("open", "paid"), (1, True), tuple(State):
+            short, long = record("Short", kind=Literal[a]), record("Long", kind=Literal[b], id=int)
+            self.check(short, long, short(a), long(b, 1))
+            self.assertEqual(read(long | short, {"kind": a, "id": 1}), short(a))
+
+    def test_a_literal_that_is_optional_and_not_an_argument(self):
+        first, second = (dataclasses.make_dataclass(name, [
+            ("kind", Literal[name] | None, dataclasses.field(default=name, init=False))])
+            for name in ("First", "Second"))
+        self.check(first, second, first(), second())
+
+    def test_a_value_that_no_literal_has(self):
+        known, other = record("Known", kind=Literal["a"], id=int), record("Other", kind=str)
+        self.assertEqual(read(known | other, known("new", 1)), other("new"))
+        priced = record("Priced", id=int, currency=Literal["EUR"])
+        self.check(Closed, priced, priced(1, "USD"))
+
+    def test_incomplete_data_does_not_become_a_class_with_another_literal(self):
+        kind = record("A", kind=Literal["a"]) | record("B", kind=Literal["b"], total=int)
+        with self.assertRaisesRegex(PermanentError, "missing.*total"):
+            read(kind, {"kind": "b"})
+
+    def test_a_literal_as_a_member(self):
+        for value in "never", time(12):
+            self.assertEqual(read(Literal["never"] | time, value), value)
+
+    def test_a_recursive_union_does_not_take_exponential_time(self):
+        term = None
+        for _ in range(40):
+            term = Sum(Product(term, 2), 1)
+        self.check(Sum, Product, term)
+
+
+class ValueTest(unittest.TestCase):
+    def test_a_time_with_any_number_of_digits(self):
+        for fraction, micros in ("", 0), (".2", 200000), (".2609", 260900), (".260911902", 260911):
+            expected = datetime(2027, 1, 2, 18, 20, 12, micros, timezone.utc)
+            for zone in "Z", "+00:00", "-0000", "+00", "Z[Europe/London]":
+                self.assertEqual(read(datetime, f"2027-01-02T18:20:12{fraction}{zone}"), expected)
+            self.assertEqual(read(time, "18:20:12" + fraction), expected.time())
+        self.assertEqual(read(datetime, "2027-01-02"), datetime(2027, 1, 2))
+        for wrong in "soon", 5, "2027-01-02T18:20:12[Europe/Paris]":
+            self.assertRaises(PermanentError, read, datetime, wrong)
+
+    def test_a_number_keeps_its_digits_as_a_decimal(self):
+        total, rate, rest = Job[tuple[Decimal, float, Any]](
+            "orders", b"[12345678901234567.890, 0.10, 0.10]").data
+        self.assertEqual((str(total), type(rate), type(rest)),
+                         ("12345678901234567.890", float, float))
+
+    def test_an_enumeration_by_value_or_else_by_name(self):
+        self.assertEqual(read(list[State], ["paid", "PAID"]), [State.PAID] * 2)
+        other = enum.Enum("Other", {"DONE": "PAID", "PAID": "DONE"})
+        self.assertIs(read(State | other, "PAID"), other.DONE)
+        self.assertRaises(PermanentError, read, State, "lost")
+
+
+if __name__ == "__main__":
+    unittest.main()
