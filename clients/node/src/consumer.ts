@@ -2,7 +2,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { Claims } from './claims';
 import { Code, MAX_DELIVERIES, type Received, refusal } from './connection';
-import { Delivery } from './delivery';
+import { Delivery, jobsToReport } from './delivery';
 import { AvocetError, JobError, RetryError } from './errors';
 import { RetryPolicy } from './failure';
 import { Inheritance } from './inheritance';
@@ -199,8 +199,9 @@ export class Consumer implements Worker {
     const reason = new AvocetError('the worker has reached the deadline of its stop');
     const active = [...this.#active.values()].filter((job) => job.id && !job.lost);
     const waiting = [...this.#waiting].filter((job) => job.id && !this.#active.has(job.identity));
+    const interrupted = () => active.filter((job) => job.started);
     this.#returnJobs = () => Promise.allSettled([
-      ...active.filter((job) => job.started).map((job) => job.rejectAbandoned({
+      ...jobsToReport(interrupted(), this.#retries.attempts).map((job) => job.rejectAbandoned({
         text: String(reason),
         frames: '',
         isFinal: job.boundAttempt >= this.#retries.attempts,

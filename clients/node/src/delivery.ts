@@ -24,6 +24,7 @@ export class Delivery extends BaseJob {
   #changed?: Waiters;
   /** Of the latest delivery, which a failure report names. */
   #boundAttempt: number;
+  #maxDeliveries?: number;
   #hasFailed = false;
   #abandoned?: AbortController; // slow to create, and few handlers use it
   readonly #deadlines: NodeJS.Timeout[] = [];
@@ -42,6 +43,7 @@ export class Delivery extends BaseJob {
     this.#connection = connection;
     this.#packetId = message.packetId;
     this.#boundAttempt = attempt;
+    this.#maxDeliveries = maxDeliveries;
     this.#settings = settings;
   }
 
@@ -51,6 +53,12 @@ export class Delivery extends BaseJob {
 
   get boundAttempt(): number {
     return this.#boundAttempt;
+  }
+
+  /** Whether this may be the last of several attempts that its group allows. */
+  get mayBeSpared(): boolean {
+    const attempt = this.#boundAttempt;
+    return attempt > 1 && attempt === (this.#maxDeliveries ?? attempt);
   }
 
   get signal(): AbortSignal {
@@ -96,6 +104,7 @@ export class Delivery extends BaseJob {
     this.#connection = copy.#connection;
     this.#packetId = copy.#packetId;
     this.#boundAttempt = copy.attempt;
+    this.#maxDeliveries = copy.#maxDeliveries;
     this.isLastAttempt = copy.isLastAttempt;
     this.#notify();
     return true;
@@ -186,4 +195,18 @@ export class Delivery extends BaseJob {
     const why = `the job's connection has ended: ${this.#connection.error?.message ?? 'stopped'}`;
     throw mayBeStored ? new UnknownOutcomeError(why) : new UnavailableError(why);
   }
+}
+
+/**
+ * Which jobs fail with a stop's deadline as their error. The DISCONNECT returns the others.
+ *
+ * A report in the group's last attempt makes a dead letter. The broker grants that job one more
+ * attempt if its connection ends instead, but only if the connection holds a second job.
+ */
+export function jobsToReport(interrupted: Delivery[], attempts: number): Delivery[] {
+  const others = interrupted.filter((job) => !job.mayBeSpared || job.boundAttempt >= attempts);
+  if (interrupted.length - others.length !== 1) return others;
+  if (others.length === 0) return interrupted;
+  const second = others.find((job) => !job.isLastAttempt) ?? others[0];
+  return others.filter((job) => job !== second);
 }

@@ -5,7 +5,7 @@ from concurrent.futures import Future
 from datetime import datetime, timedelta, timezone
 
 from ._connection import FAILURE, OVERHEAD_BYTES, QUOTA, TOO_LARGE, Answer, Connection, Message
-from ._failure import Failure
+from ._failure import Failure, RetryPolicy
 from ._job import Job, Result
 from ._link import Settings
 from ._values import BROKER_PROPERTIES
@@ -64,6 +64,7 @@ class Delivery(Job):
             return False
         self.connection, self.packet_id = copy.connection, copy.packet_id
         self.bound_attempt, self.is_last_attempt = copy.attempt, copy.is_last_attempt
+        self.max_deliveries = copy.max_deliveries
         self._notify()
         return True
 
@@ -153,3 +154,20 @@ class Delivery(Job):
             properties["job-delay-ms"] = str(failure.delay_ms)
         return Message(f"$job/{'fail' if failure.is_final else 'retry'}/{self.id}",
                        (failure.text + failure.frames).encode(errors="replace"), properties)
+
+
+def jobs_to_report(interrupted: list[Delivery], retries: RetryPolicy) -> list[Delivery]:
+    """Which jobs fail with a stop's deadline as their error. The DISCONNECT returns the others.
+
+    A report in the group's last attempt makes a dead letter. The broker grants that job one more
+    attempt if its connection ends instead, but only if the connection holds a second job.
+    """
+    spared = {job for job in interrupted
+              if job.bound_attempt > 1 and job.max_deliveries in (None, job.bound_attempt)
+              and not retries.is_last(job.bound_attempt)}
+    others = [job for job in interrupted if job not in spared]
+    if len(spared) == 1:
+        if not others:
+            return interrupted
+        others.remove(min(others, key=lambda job: bool(job.is_last_attempt)))
+    return others

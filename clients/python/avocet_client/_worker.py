@@ -13,7 +13,7 @@ from typing import Any, Literal
 
 from ._claims import Claims
 from ._connection import FAILURE, MAX_DELIVERIES, Connection, Message
-from ._delivery import Delivery, Identity
+from ._delivery import Delivery, Identity, jobs_to_report
 from ._failure import Backoff, Failure, RetryPolicy
 from ._handler import Handler, Invocation, calling_job
 from ._inheritance import Inheritance, run_beside
@@ -229,7 +229,7 @@ class Consumer:
             await asyncio.gather(
                 *(job.reject_abandoned(
                     Failure(f"AvocetError: {DEADLINE}", "", is_last(job.bound_attempt), 0))
-                  for job in self._interrupted),
+                  for job in jobs_to_report(self._interrupted, self._options.retries)),
                 *(job.hand_back(DEADLINE) for job in self._unstarted))
             await self.link.close()
 

@@ -202,7 +202,7 @@ final class Consumer {
     if (disconnected == null) {
       active.values().forEach(delivery -> delivery.log(null));
       var returns = new ArrayList<CompletableFuture<?>>();
-      interrupted.forEach(delivery -> returns.add(delivery.rejectAbandoned()));
+      Delivery.toReport(interrupted).forEach(delivery -> returns.add(delivery.rejectAbandoned()));
       unstarted.forEach(delivery -> returns.add(delivery.handBack(Delivery.DEADLINE)));
       disconnected = Futures.all(returns).exceptionally(connectionHasEnded -> null)
           .thenCompose(ignored -> link.close())

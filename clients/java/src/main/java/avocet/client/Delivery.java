@@ -37,6 +37,7 @@ final class Delivery {
   private Connection connection;
   private int packetId;
   private int attempt; // of the latest delivery, which a failure report names
+  private Long maxDeliveries; // null unless the broker has stated it
   private boolean failed;
   private volatile boolean lost;
   private volatile Throwable interruption; // the time limit or the deadline of a stop
@@ -55,6 +56,7 @@ final class Delivery {
         Integer.parseInt(trusted.getOrDefault("job-attempt", "1")), codec,
         result -> network.call(() -> publishResult(result)));
     attempt = job.attempt();
+    maxDeliveries = packet.maxDeliveries();
     readCircumstances(trusted, packet.maxDeliveries());
     Object mark = packetId == 0 ? new Object() : trusted.get("dedup-id");
     identity = new Identity(job.id(),
@@ -130,6 +132,7 @@ final class Delivery {
     }
     connection = copy.connection;
     packetId = copy.packetId;
+    maxDeliveries = copy.maxDeliveries;
     attempt = copy.attempt;
     job.setCircumstances(job.due().orElse(null), copy.job.isLastAttempt().orElse(null));
     signalChange();
@@ -172,6 +175,31 @@ final class Delivery {
             connection.drop(error);
           }
         });
+  }
+
+  /**
+   * Returns the jobs that fail with a stop's deadline as their error. The DISCONNECT returns the
+   * others.
+   *
+   * <p>A report in the group's last attempt makes a dead letter. The broker grants that job one
+   * more attempt if its connection ends instead, but only if the connection holds a second job.
+   */
+  static List<Delivery> toReport(List<Delivery> interrupted) {
+    var others = new ArrayList<>(interrupted);
+    others.removeIf(Delivery::mayBeSpared);
+    if (interrupted.size() - others.size() == 1) {
+      if (others.isEmpty()) {
+        return interrupted;
+      }
+      others.remove(others.stream().filter(each -> !each.job.isLastAttempt().orElse(false))
+          .findFirst().orElse(others.get(0)));
+    }
+    return others;
+  }
+
+  private boolean mayBeSpared() {
+    return attempt > 1 && (maxDeliveries == null || maxDeliveries == attempt)
+        && !retries.isLast(attempt);
   }
 
   /** Tries once. Otherwise the end of the connection returns the job, without an error. */
