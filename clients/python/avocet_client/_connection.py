@@ -26,6 +26,7 @@ from .errors import RefusedError, UnavailableError, UnknownOutcomeError
 NO_MATCH, FAILURE, TOPIC_INVALID, TOO_LARGE, QUOTA, KICKED = 0x10, 0x80, 0x90, 0x95, 0x97, 0x98
 # CONNACK codes that describe the state of a node, and not a fault of the client.
 TRY_ANOTHER_NODE = {0x80, 0x83, 0x88, 0x89, 0x97, 0x9C, 0x9D, 0x9F}
+REDIRECTS = {0x89, 0x9C}  # the DISCONNECT codes of a node without a quorum
 PING_INTERVAL_S = 2
 UNANSWERED_PINGS_MAX = 4
 # A ping waits behind a large message on a slow link, so each 64 KiB allows one more.
@@ -175,6 +176,7 @@ class Connection:
     def __init__(self) -> None:
         self.error: Exception | None = None  # why it has ended
         self.was_kicked = False  # by an operator
+        self.was_redirected = False  # its node cannot serve it
         self.ended = asyncio.Event()
         self.on_message: Callable[[Message], None] = lambda message: None
         self.on_end: Callable[[], None] = lambda: None
@@ -379,6 +381,7 @@ class Connection:
             case PacketTypes.DISCONNECT:
                 answer = _answer(body[:1], _unpack(kind, body[1:])[0])
                 self.was_kicked = answer.code == KICKED
+                self.was_redirected = answer.code in REDIRECTS
                 raise ConnectionError(answer.reason)
 
     def _receive_connack(self, body: bytes) -> None:

@@ -14,7 +14,7 @@ import secrets
 import threading
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sized
 from concurrent.futures import CancelledError, Future
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from typing import Any, Generic, Literal, TypeVar, cast
@@ -25,6 +25,7 @@ from ._handler import Handler
 from ._link import Settings, caller_context, caller_loop
 from ._log import Log
 from ._publisher import Done, Publisher, outage
+from ._quorum import NO_QUORUM
 from ._threads import LoopThread, Mailbox, resolve, spawn, uncancellable
 from ._values import (DAY_MS, Duration, Properties, check_dedup_id, check_name, check_properties,
                       check_topic, integer, milliseconds, text, to_payload)
@@ -49,7 +50,9 @@ CLOSED = "the client is closed; connect() opens it again"
 class ClientStatus:
     state: ClientState
     pending: int  # calls that wait for an answer
-    problem: str | None = None  # why the client is "connecting", "refused" or "failed"
+    problem: str | None = None  # why `has_quorum` is false, unless the client was closed
+    # Whether it is connected to a node with a quorum. Otherwise nothing can be stored.
+    has_quorum: bool = field(default=False, compare=False)
 
 
 @dataclass
@@ -209,8 +212,12 @@ class Core:
             return ClientStatus("failed", pending, str(self.failure))
         if self._closing:
             return ClientStatus("closed" if self.closed.done() else "closing", pending)
-        if link.current:
-            return ClientStatus("connected", pending)
+        quorum = self._publisher.quorum
+        is_moving = quorum.is_moving()  # the next connection resets it, perhaps during this call
+        if (connection := link.current) and quorum.has_quorum(connection):
+            return ClientStatus("connected", pending, has_quorum=True)
+        if connection or (is_moving or quorum.is_moving()) and not pending and not link.is_refused:
+            return ClientStatus("connected", pending, NO_QUORUM)
         self._mailbox.post(None, self._publisher.connect, loop)
         return ClientStatus("refused" if link.is_refused else "connecting", pending, link.problem)
 

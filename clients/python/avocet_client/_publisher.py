@@ -7,6 +7,7 @@ from functools import partial
 from ._connection import (FAILURE, NO_MATCH, OVERHEAD_BYTES, TOPIC_INVALID, Answer, Connection,
                           Message, Request)
 from ._link import Link, Settings, caller_loop
+from ._quorum import QuorumWatch
 from ._threads import spawn
 from .errors import AvocetError, NoGroupError, UnavailableError, UnknownOutcomeError
 
@@ -39,6 +40,7 @@ def _failure(message: Message, if_not_stored: AvocetError, why: str) -> AvocetEr
 class Publisher:
     def __init__(self, settings: Settings, loop: asyncio.AbstractEventLoop) -> None:
         self.link = Link(settings, self._send_all)
+        self.quorum = QuorumWatch(loop)
         self._settings = settings
         self._loop = loop
         # With their deadlines, oldest first. All have the same time-out, so one timer serves them.
@@ -172,10 +174,12 @@ class Publisher:
             self._give_up_items(str(error))
 
     def _send_all(self, connection: Connection) -> None:
+        self.quorum.watch(connection)
         for request, _ in list(self._calls.values()):
             connection.send(request)
 
     def _receive(self, message: Message, done: Done, answer: Answer) -> None:
+        self.quorum.note(answer)
         if answer.code and "job-required" in message.properties and _lacks_group(answer):
             self._finish(done, NoGroupError(
                 f"no group stores {message.topic}; start a worker, or declare the group"))

@@ -1,0 +1,59 @@
+"""Finds out whether the publisher's node has a quorum. Owner: the network thread."""
+import asyncio
+from functools import partial
+
+from ._connection import FAILURE, Answer, Connection, Message, Request
+
+PROBE_INTERVAL_S = 5
+MOVE_MAX_S = 20  # from a probe to the next connection, past nodes that do not answer
+NO_QUORUM = "the node has not confirmed a quorum, without which nothing can be stored"
+
+
+class QuorumWatch:
+    """A node without a quorum accepts connections and answers pings, but acknowledges no message.
+
+    So the probe is a message: $job/extend needs no permission, and does nothing without jobs.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._latest: Connection | None = None
+        self._trusted: Connection | None = None  # the first, or the last with an acknowledgement
+        self._probed: Connection | None = None  # its probe is unanswered, or found no quorum
+        self._probed_at = 0.0
+
+    def has_quorum(self, connection: Connection) -> bool:
+        """For any thread."""
+        return self._trusted in (None, connection)
+
+    def is_moving(self) -> bool:
+        """Whether a probe has just cost the connection. For any thread."""
+        probed = self._probed
+        return (probed is not None and probed.was_redirected
+                and self._loop.time() < self._probed_at + MOVE_MAX_S)
+
+    def watch(self, connection: Connection) -> None:
+        """Probes at once only after a good connection. In an outage, each probe ends one."""
+        was_good = self._latest is not None and self._trusted is self._latest
+        self._latest, self._trusted, self._probed = connection, self._trusted or connection, None
+        self._loop.call_later(0 if was_good else PROBE_INTERVAL_S, self._probe, connection)
+
+    def note(self, answer: Answer) -> None:
+        if answer.code < FAILURE:
+            self._trusted = self._latest
+
+    def _probe(self, connection: Connection) -> None:
+        if connection.error:
+            return
+        if not self._probed:
+            self._probed_at, self._probed = self._loop.time(), connection
+            message = Message("$job/extend", b"", {})
+            connection.send(Request(message, message.size, partial(self._receive, connection)))
+        self._loop.call_later(PROBE_INTERVAL_S, self._probe, connection)
+
+    def _receive(self, connection: Connection, answer: Answer) -> None:
+        if answer.lacks_quorum():
+            connection.was_redirected = True
+            connection.drop(ConnectionError(answer.reason))
+        else:
+            self._trusted, self._probed = connection, None
