@@ -84,7 +84,9 @@ export interface ClientStatus {
   state: ClientState;
   /** The calls that wait for an answer. */
   pending: number;
-  /** Why the client is 'connecting', 'refused' or 'failed'. */
+  /** Whether it has a node with a quorum; if not, nothing can be stored. Always set. */
+  hasQuorum?: boolean;
+  /** Why `hasQuorum` is false, unless the client was closed. */
   problem?: string;
 }
 
@@ -207,9 +209,9 @@ export class Client {
   /** For a health probe. */
   status(): ClientStatus {
     const status = this.#publisher.status();
-    const { pending } = status;
-    if (this.#failure) return { state: 'failed', pending, problem: this.#failure.message };
-    return this.#closing ? { state: this.#isClosed ? 'closed' : 'closing', pending } : status;
+    const ended = { pending: status.pending, hasQuorum: false };
+    if (this.#failure) return { state: 'failed', ...ended, problem: this.#failure.message };
+    return this.#closing ? { state: this.#isClosed ? 'closed' : 'closing', ...ended } : status;
   }
 
   /** Stores a job in every group whose filter matches the topic, now or after `delay`. */

@@ -49,6 +49,8 @@ export interface Request {
   readonly bytes: number;
   /** How often it was sent without an answer. */
   openTries: number;
+  /** An unanswered probe does not prevent a DISCONNECT. */
+  readonly isProbe?: boolean;
   answered(answer: Answer): void;
 }
 
@@ -65,6 +67,8 @@ const BYTES_PER_EXTRA_PING = 64 << 10;
 const EXTRA_PINGS_MAX = 7;
 /** CONNACK codes that describe the state of a node, and not a fault of the client. */
 const TRY_ANOTHER_NODE = [0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f];
+/** The DISCONNECT codes of a node without a quorum. */
+const REDIRECTS = [0x89, 0x9c];
 /** As many requests are written at once, so that the cluster works while more are prepared. */
 const BATCH_REQUESTS = 32;
 const WITHHOLD_PUBACK = new Error('the job is acknowledged later');
@@ -120,6 +124,8 @@ export function sizeOf({ topic, payload, properties }: Message): number {
 export class Connection {
   /** Why the connection has ended, once it has. */
   error?: Error;
+  /** Whether it has ended because its node cannot serve it. */
+  wasRedirected = false;
   onMessage?: (message: Received) => void;
   readonly opened: Promise<void>;
   readonly ended: Promise<Error>;
@@ -186,7 +192,8 @@ export class Connection {
   /** Waits until the node has read everything, and has closed its side. */
   async close(): Promise<void> {
     this.#flush();
-    if (this.#client.connected && this.#sent.size === 0) this.#client.end();
+    const isIdle = [...this.#sent.values()].every(({ isProbe }) => isProbe);
+    if (this.#client.connected && isIdle) this.#client.end();
     else this.drop(new Error('the client was closed'));
     await this.ended;
   }
@@ -256,6 +263,7 @@ export class Connection {
       case 'disconnect': {
         const { code, reason } = answerOf(packet.reasonCode, packet.properties);
         const error = new Error(reason);
+        this.wasRedirected = REDIRECTS.includes(code);
         return this.drop(code === Code.Kicked ? Object.assign(error, { code: KICKED }) : error);
       }
     }

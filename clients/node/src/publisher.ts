@@ -4,6 +4,7 @@ import {
 import type { ClientStatus } from './client';
 import { NoGroupError, UnavailableError, UnknownOutcomeError } from './errors';
 import { Link, type Settings } from './link';
+import { NO_QUORUM, QuorumWatch } from './quorum';
 import { OVERHEAD_BYTES } from './relay';
 import { Waiters } from './waiting';
 
@@ -28,6 +29,7 @@ const lacksGroup = ({ code, reason }: Answer) => code === Code.NoMatch ||
 /** Repeats calls, in their order, until a node answers. */
 export class Publisher {
   readonly #link: Link<Connection>;
+  readonly #quorum = new QuorumWatch();
   /** Oldest first. All have the same time-out, so one timer serves them. */
   readonly #calls = new Set<Call>();
   readonly #idle = new Waiters();
@@ -52,7 +54,10 @@ export class Publisher {
     this.#link = new Link(settings, {
       background,
       open: (route) => new Connection(route),
-      onReady: (connection) => this.#calls.forEach((call) => connection.send(call)),
+      onReady: (connection) => {
+        this.#quorum.watch(connection);
+        this.#calls.forEach((call) => connection.send(call));
+      },
     });
   }
 
@@ -67,8 +72,12 @@ export class Publisher {
   status(): ClientStatus {
     const { current, isRefused, problem } = this.#link;
     const pending = this.#calls.size + this.#items.size;
-    if (current) return { state: 'connected', pending };
-    return { state: isRefused ? 'refused' : 'connecting', pending, problem };
+    const hasQuorum = current !== undefined && this.#quorum.hasQuorum(current);
+    if (hasQuorum) return { state: 'connected', pending, hasQuorum };
+    if (current || (this.#quorum.isMoving && pending === 0 && !isRefused)) {
+      return { state: 'connected', pending, hasQuorum, problem: NO_QUORUM };
+    }
+    return { state: isRefused ? 'refused' : 'connecting', pending, hasQuorum, problem };
   }
 
   /** The answer is a success, or has a `timeout-state`. */
@@ -180,6 +189,7 @@ export class Publisher {
 
   #receive(call: Call, answer: Answer): void {
     const { topic, properties } = call.packet;
+    this.#quorum.note(answer);
     if (lacksGroup(answer) && 'job-required' in properties) {
       this.#finish(call,
         new NoGroupError(`no group stores ${topic}; start a worker, or declare the group`));
