@@ -39,6 +39,8 @@ final class Connection {
   /** CONNACK codes that describe the state of a node, and not a fault of the client. */
   private static final Set<Integer> TRY_ANOTHER_NODE =
       Set.of(0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f);
+  /** The DISCONNECT codes of a node without a quorum. */
+  private static final Set<Integer> REDIRECTS = Set.of(0x89, 0x9c);
   private static final String ID_PREFIX =
       System.getenv().getOrDefault("HOSTNAME", "java") + "-" + ProcessHandle.current().pid();
 
@@ -54,6 +56,7 @@ final class Connection {
   private int window;
   private int maxPacketSize;
   private boolean kicked;
+  private volatile boolean redirected;
 
   Connection(Network network) {
     this.network = network;
@@ -95,6 +98,17 @@ final class Connection {
   /** Returns whether an operator has closed it. */
   boolean wasKicked() {
     return kicked;
+  }
+
+  /** Returns whether it has ended because its node cannot serve it. For any thread. */
+  boolean wasRedirected() {
+    return redirected;
+  }
+
+  /** Leaves a node that cannot serve it. */
+  void redirect(String reason) {
+    redirected = true;
+    drop(new AvocetException(reason));
   }
 
   void onMessage(ObjIntConsumer<Packet> receiver) {
@@ -169,6 +183,8 @@ final class Connection {
   private void detach(Throwable cause) {
     kicked = cause instanceof Mqtt5DisconnectException end
         && end.getMqttMessage().getReasonCode() == Mqtt5DisconnectReasonCode.ADMINISTRATIVE_ACTION;
+    redirected |= cause instanceof Mqtt5DisconnectException end
+        && REDIRECTS.contains(end.getMqttMessage().getReasonCode().getCode());
     network.execute(() -> drop(why(cause)));
   }
 

@@ -23,6 +23,7 @@ final class Publisher {
   private final Settings settings;
   private final Network network;
   private final Link link;
+  private final QuorumWatch quorum;
   private final Set<Pending> unsent = new LinkedHashSet<>(); // they wait for a connection
   private final CompletableFuture<Void> drained = new CompletableFuture<>();
   /** Items of calls for many wait here for room. Each such call has a bounded window. */
@@ -40,8 +41,15 @@ final class Publisher {
   Publisher(Settings settings, Network network) {
     this.settings = settings;
     this.network = network;
-    link = new Link(settings, network, connection -> Futures.done(),
-        () -> List.copyOf(unsent).forEach(Pending::send));
+    link = new Link(settings, network, connection -> Futures.done(), this::useConnection);
+    quorum = new QuorumWatch(network);
+  }
+
+  private void useConnection() {
+    if (link.current() != null) {
+      quorum.watch(link.current());
+    }
+    List.copyOf(unsent).forEach(Pending::send);
   }
 
   CompletableFuture<Void> start(boolean background) {
@@ -50,9 +58,16 @@ final class Publisher {
   }
 
   synchronized ClientStatus status() {
-    return link.current() != null ? new ClientStatus(State.CONNECTED, pendingCalls, null)
-        : new ClientStatus(
-            link.isRefused() ? State.REFUSED : State.CONNECTING, pendingCalls, link.problem());
+    boolean isMoving = quorum.isMoving(); // the next connection resets it, perhaps during this call
+    Connection connection = link.current();
+    if (connection != null && quorum.hasQuorum(connection)) {
+      return new ClientStatus(State.CONNECTED, pendingCalls, null);
+    } else if (connection != null
+        || (isMoving || quorum.isMoving()) && pendingCalls == 0 && !link.isRefused()) {
+      return new ClientStatus(State.CONNECTED, pendingCalls, QuorumWatch.NO_QUORUM);
+    }
+    return new ClientStatus(
+        link.isRefused() ? State.REFUSED : State.CONNECTING, pendingCalls, link.problem());
   }
 
   <T> CompletableFuture<T> send(Call<T> call) {
@@ -245,6 +260,7 @@ final class Publisher {
     }
 
     private void receive(Connection connection, Answer answer) {
+      quorum.note(connection, answer);
       if (packet.properties().containsKey("job-required") && answer.lacksGroup()) {
         result.completeExceptionally(new NoGroupException(packet.topic()));
       } else if (answer.code() < Answer.FAILURE || answer.state().isPresent()) {

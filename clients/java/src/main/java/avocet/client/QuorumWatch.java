@@ -1,0 +1,74 @@
+package avocet.client;
+
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A node without a quorum accepts connections and answers pings, but acknowledges no message. So
+ * the probe is a message: $job/extend needs no permission, and does nothing without jobs. Owner:
+ * the network thread; any may use the getters.
+ */
+final class QuorumWatch {
+  static final String NO_QUORUM =
+      "the node has not confirmed a quorum, without which nothing can be stored";
+  private static final Packet PROBE = new Packet("$job/extend", new byte[0], Map.of());
+  private static final int PROBE_INTERVAL_MS = 5000;
+  /** From a probe to the next connection, past nodes that do not answer. */
+  private static final long MOVE_MAX_NS = TimeUnit.SECONDS.toNanos(20);
+
+  private final Network network;
+  private Connection latest;
+  private volatile Connection trusted; // the first, or the last with an acknowledgement
+  private volatile Connection probed; // its probe is unanswered, or found no quorum
+  private volatile long probedAtNs;
+
+  QuorumWatch(Network network) {
+    this.network = network;
+  }
+
+  boolean hasQuorum(Connection connection) {
+    return trusted == null || trusted == connection;
+  }
+
+  /** Returns whether a probe has just cost the connection. */
+  boolean isMoving() {
+    Connection connection = probed;
+    return connection != null && connection.wasRedirected()
+        && System.nanoTime() - probedAtNs < MOVE_MAX_NS;
+  }
+
+  /** Probes at once only after a good connection. In an outage, each probe ends one. */
+  void watch(Connection connection) {
+    probed = null;
+    if (latest != null && trusted == latest) {
+      probe(connection);
+    }
+    latest = connection;
+    if (trusted == null) {
+      trusted = connection;
+    }
+    network.repeatUntil(connection.ended(), PROBE_INTERVAL_MS, () -> probe(connection));
+  }
+
+  void note(Connection connection, Answer answer) {
+    if (answer.code() < Answer.FAILURE) {
+      trusted = connection;
+    }
+  }
+
+  private void probe(Connection connection) {
+    if (probed != null) {
+      return;
+    }
+    probedAtNs = System.nanoTime();
+    probed = connection;
+    connection.publish(PROBE, () -> {}).thenAccept(answer -> {
+      if (answer.lacksQuorum()) {
+        connection.redirect(answer.reason());
+      } else {
+        trusted = connection;
+        probed = null;
+      }
+    });
+  }
+}
