@@ -131,7 +131,7 @@ final class Driver {
       case "client_status" -> {
         var status = client.status();
         return Map.of("state", plain(status.state()), "pending", status.pending(),
-            "problem", String.valueOf(status.problem()));
+            "hasQuorum", status.hasQuorum(), "problem", String.valueOf(status.problem()));
       }
       case "enqueue_many" -> {
         Iterable<Message> all = messages(name, args.get(1).asInt(), options)::iterator;

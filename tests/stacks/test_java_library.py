@@ -6,6 +6,7 @@ import tier
 from clients.test_library_application import Application
 from clients.test_library_calls import Calls
 from clients.test_library_features import Features
+from clients.test_library_interruptions import Interruptions
 from clients.test_library_lifecycle import Lifecycle
 from clients.test_library_many import Many
 from clients.test_library_workers import WAIT, Workers
@@ -46,6 +47,11 @@ class FuturesTest(Calls, LibraryCase):
 
 @tier.deep_only
 class LifecycleTest(Lifecycle, LibraryCase):
+    library = JAVA
+
+
+@tier.deep_only
+class InterruptionsTest(Interruptions, LibraryCase):
     library = JAVA
 
 
