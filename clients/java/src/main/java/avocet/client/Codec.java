@@ -12,7 +12,18 @@ public interface Codec {
   /** Returns the data of a payload. An exception makes the job a dead letter. */
   <T> T decode(byte[] payload, Class<T> type) throws IOException;
 
-  /** Returns the default: JSON with times in ISO 8601. Unknown fields are ignored. */
+  /**
+   * Returns a codec like {@link #json()} that rejects a missing or null value of a primitive type,
+   * and a number in place of an enum constant's name. Both codecs write the same payloads.
+   */
+  static Codec strictJson() {
+    return JsonCodec.STRICT;
+  }
+
+  /**
+   * Returns the default: JSON with times in ISO 8601. Unknown fields are ignored. A missing number
+   * is read as 0, so prefer {@link #strictJson()}.
+   */
   static Codec json() {
     return JsonCodec.DEFAULT;
   }
