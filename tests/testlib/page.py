@@ -44,35 +44,32 @@ def cell(heading, title, column):
     return next((row[head.index(column)] for row in rows if row[0].startswith(title)), MISSING)
 
 
-def race_headline(title, calls):
-    return [f"Orders per second with the Node.js library, {title}",
-            "%s scheduled, or %s also paid and consumed (BullMQ on one Redis: %s or %s)" % tuple(
-                cell("The libraries beside BullMQ", f"Node.js, {calls} in flight", column)
-                for column in ("Scheduled/s", "Orders/s", "BullMQ: scheduled/s",
-                               "BullMQ: orders/s"))]
+def race_headline(title, calls, column):
+    row = ("The libraries beside BullMQ", f"Node.js, {calls} in flight")
+    return [title, cell(*row, column),
+            "BullMQ on one Redis: " + cell(*row, "BullMQ: " + column.lower())]
 
 
 def headlines():
-    """The README's table."""
+    """The README's table. Each row has one figure and one comparison."""
     top = ("Durable messages", "Three nodes, full speed")
-    paced = ("Durable messages", "Three nodes, 20,000/s")
     devices = ("Device traffic", "5,000 to one, QoS 1")
+    wait, rabbitmq_wait = (cell("Failover", "PUBACK", name).split(";")[0] + " ms"
+                           for name in ("Avocet", "RabbitMQ"))
     return [
-        ["Measurement", "Result"],
-        race_headline("64 calls in flight", 64),
-        race_headline("one call at a time", 1),
-        ["Durable QoS 1 messages of 128 bytes",
-         "%s per second (RabbitMQ over MQTT, with quorum queues: %s). At 20,000 per second, the "
-         "median latency is %s, and the p99 %s"
-         % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"),
-            cell(*paced, "Median"), cell(*paced, "p99"))],
-        ["A publisher's median wait when the leader is killed",
-         "%s ms on another node (RabbitMQ over MQTT: %s ms); %s if its session was on the leader"
-         % (*(cell("Failover", "PUBACK", name).split(";")[0] for name in ("Avocet", "RabbitMQ")),
-            cell("Failover under load", "Publish acknowledged, client of the killed", "Median"))],
-        ["CPU time per message and median latency with 5,000 devices, QoS 1",
-         "%s and %s (Mosquitto: %s and %s)" % tuple(cell(*devices, column) for column in (
-             "CPU", "Median latency", "Mosquitto: CPU", "Mosquitto: median latency"))]]
+        ["Measurement", "Avocet", "Compared with"],
+        race_headline("Orders per second, 64 at a time", 64, "Orders/s"),
+        race_headline("Orders per second, one at a time", 1, "Orders/s"),
+        race_headline("Time-outs scheduled per second, one at a time", 1, "Scheduled/s"),
+        ["Messages of 128 bytes per second, each on two disks before it is acknowledged",
+         cell(*top, "Messages/s"), "RabbitMQ over MQTT: " + cell(*top, "RabbitMQ: messages/s")],
+        ["Median pause for a publisher on another node when the leader is killed",
+         wait, "RabbitMQ over MQTT: " + rabbitmq_wait],
+        ["CPU time per QoS 1 message from 5,000 devices",
+         cell(*devices, "CPU"), "Mosquitto: " + cell(*devices, "Mosquitto: CPU")],
+        ["Median time until such a message reaches its subscriber",
+         cell(*devices, "Median latency"),
+         "Mosquitto: " + cell(*devices, "Mosquitto: median latency")]]
 
 
 def save(heading, table):
