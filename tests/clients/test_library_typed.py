@@ -1,14 +1,16 @@
 """How the Python library reads a `Job[T]`. It needs no broker, and also runs on Python 3.10."""
 import dataclasses
 import enum
-import pathlib
 import sys
 import unittest
 from datetime import datetime, time, timezone
 from decimal import Decimal
 from typing import Any, Literal
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "clients/python"))
+import system_modules  # noqa: F401
+from testlib import libraries
+
+sys.path.insert(0, str(libraries.ROOT / "clients/python"))
 from avocet_client import Job, PermanentError  # noqa: E402
 
 State = enum.Enum("State", {"OPEN": "open", "PAID": "paid"})
