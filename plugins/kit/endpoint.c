@@ -88,6 +88,9 @@ int endpoint_check(const struct endpoint_options *o,
 
 void endpoint_apply(const struct endpoint_options *o, void *curl)
 {
+    curl_easy_reset(curl);
+    /* A User-Agent among the request's headers replaces this one. */
+    curl_easy_setopt(curl, CURLOPT_USERAGENT, "Avocet/" AVOCET_VERSION);
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)o->timeout_ms);

@@ -20,7 +20,12 @@ int endpoint_check(const struct endpoint_options *o,
                    const struct avocet_host *host, const char *plugin,
                    char *error, size_t error_size);
 
-/* Configures a libcurl easy handle. Each new connection reads the certificate
+/* Clears all options of a libcurl easy handle, and sets these. Its connections
+ * stay open. Call it before each request that may reuse a connection: before
+ * version 8.17, libcurl replaces a closed connection only five times between
+ * two resets.
+ *
+ * Each new connection reads the certificate
  * files again, and one with a client certificate is reused for a minute. */
 void endpoint_apply(const struct endpoint_options *o, void *curl);
 

@@ -101,10 +101,10 @@ static size_t truncate_body(char *data, size_t one, size_t size, void *request)
 static void set_up(struct web *w, CURL *call, struct web_request *r)
 {
     buf_add_u8(&r->url, 0);
+    endpoint_apply(&w->options.endpoint, call);
     curl_easy_setopt(call, CURLOPT_PRIVATE, r);
     curl_easy_setopt(call, CURLOPT_URL, (const char *)r->url.data);
     curl_easy_setopt(call, CURLOPT_PATH_AS_IS, 1L);
-    endpoint_apply(&w->options.endpoint, call);
     sockets_watch(&w->sockets, call);
     curl_easy_setopt(call, CURLOPT_HTTPHEADER, r->headers);
     curl_easy_setopt(call, CURLOPT_WRITEFUNCTION,

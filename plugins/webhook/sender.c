@@ -96,10 +96,23 @@ static int is_over(void *ctx, curl_off_t a, curl_off_t b, curl_off_t c,
     return s->stop_ms != 0 && clock_mono_ms() >= s->stop_ms ? 1 : 0;
 }
 
+static void reset_handle(struct sender *s)
+{
+    endpoint_apply(&s->options.endpoint, s->call);
+    curl_easy_setopt(s->call, CURLOPT_URL, s->options.url);
+    sockets_watch(&s->sockets, s->call);
+    curl_easy_setopt(s->call, CURLOPT_HTTPHEADER, s->headers);
+    curl_easy_setopt(s->call, CURLOPT_WRITEFUNCTION, ignore);
+    curl_easy_setopt(s->call, CURLOPT_NOPROGRESS, 0L);
+    curl_easy_setopt(s->call, CURLOPT_XFERINFOFUNCTION, is_over);
+    curl_easy_setopt(s->call, CURLOPT_XFERINFODATA, s);
+}
+
 /* The status, or 0 with a sentence. */
 static long post(struct sender *s, const struct buf *body, const char **why)
 {
     long status = 0;
+    reset_handle(s);
     curl_easy_setopt(s->call, CURLOPT_POSTFIELDSIZE_LARGE,
                      (curl_off_t)body->len);
     curl_easy_setopt(s->call, CURLOPT_POSTFIELDS, (const char *)body->data);
@@ -209,14 +222,6 @@ static void set_up(struct sender *s)
     s->headers =
         curl_slist_append(s->headers, "Content-Type: application/json");
     s->headers = curl_slist_append(s->headers, "Expect:");
-    curl_easy_setopt(s->call, CURLOPT_URL, o->url);
-    endpoint_apply(&o->endpoint, s->call);
-    sockets_watch(&s->sockets, s->call);
-    curl_easy_setopt(s->call, CURLOPT_HTTPHEADER, s->headers);
-    curl_easy_setopt(s->call, CURLOPT_WRITEFUNCTION, ignore);
-    curl_easy_setopt(s->call, CURLOPT_NOPROGRESS, 0L);
-    curl_easy_setopt(s->call, CURLOPT_XFERINFOFUNCTION, is_over);
-    curl_easy_setopt(s->call, CURLOPT_XFERINFODATA, s);
 }
 
 struct sender *sender_create(const struct avocet_host *host,

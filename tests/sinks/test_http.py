@@ -13,7 +13,7 @@ import unittest
 import system_modules  # noqa: F401
 from driver import DestinationCase, PATIENCE_S, message, numbered
 from harness import wait_until
-from webserver import Http2Server
+from webserver import Http2Server, WebServer, once_per_connection
 from testlib.http_service import Service
 
 
@@ -43,6 +43,15 @@ class HttpTest(DestinationCase):
             "user_properties": [{"name": "k", "value": "1"}, {"name": "k", "value": "2"}]})
         envelope = json.loads(second.body)
         self.assertEqual((envelope["payload_encoding"], envelope["payload"]), ("base64", "/wA="))
+
+    def test_no_message_fails_because_an_idle_connection_was_closed(self):
+        bodies = []
+        service = WebServer(once_per_connection(bodies))
+        self.addCleanup(service.stop)
+        sink = self.open(url=service.url("/in"), format="raw", concurrency=1)
+        for n in range(20):
+            self.expect(sink.deliver([message(n, str(n))]), "D")
+        self.assertEqual(bodies, [b"%d" % n for n in range(20)])
 
     def test_raw_payload_is_unchanged(self):
         service = self.serve()

@@ -14,7 +14,7 @@ import unittest
 import mqtt
 from certificates import Certificates
 from harness import AVOCETD, Cluster, wait_until
-from webserver import Http2Server, WebServer
+from webserver import Http2Server, WebServer, once_per_connection
 
 UNAVAILABLE = 0x88
 
@@ -62,6 +62,24 @@ class EndpointTest(unittest.TestCase):
         wait_until(lambda: {r.path for r in server.seen} == {"/auth", "/hook"},
                    10, "both plugins reach the server")
         self.assertEqual(proxy.seen, [])
+
+    def test_every_request_has_a_user_agent(self):
+        for more, agent in ([], r"Avocet/\d"), (["plugin_opt_header user-agent: shop"], "shop$"):
+            server = self.server()
+            self.assertEqual(self.login(self.start(self.plugins(server, *more))), 0)
+            wait_until(lambda: {r.path for r in server.seen} == {"/auth", "/hook"},
+                       10, "both plugins reach the server")
+            for request in server.seen:
+                self.assertRegex(",".join(request.headers.get_all("User-Agent", [])), "^" + agent)
+
+    def test_a_webhook_survives_any_number_of_closed_idle_connections(self):
+        answered = []
+        server = self.server(once_per_connection(answered))
+        node = self.start(["plugin webhook", "plugin_opt_url " + server.url("/hook")])
+        for name in (f"user-{n}" for n in range(8)):
+            self.addCleanup(mqtt.Client(node.mqtt, name).close)
+            wait_until(lambda: name.encode() in b"".join(answered), 10, "the event of " + name)
+        self.assertEqual(node.log_count("request failed"), 0)
 
     def test_a_configured_proxy_is_used(self):
         server, proxy = self.server(), self.server()

@@ -79,6 +79,18 @@ class WebServer:
                 pass  # closed by now
 
 
+def once_per_connection(bodies):
+    """An `answer` that closes a connection when it is reused, as if it had been idle for too
+    long. It appends the body of each request that it accepts to `bodies`."""
+    def answer(request):
+        if hasattr(request, "answered"):  # one handler serves a whole connection
+            raise ConnectionAbortedError
+        request.answered = True
+        bodies.append(request.body)
+        return 204, b""
+    return answer
+
+
 class Http2Server:
     """Speaks just enough HTTP/2 over TLS to respond 200 with `body` to every request, except
     those whose own body contains b"unanswered". `requests` has (connection number, body)."""

@@ -76,22 +76,11 @@ static bool create_handles(struct http_sink *sink)
     curl_multi_setopt(sink->multi, CURLMOPT_MAXCONNECTS,
                       (long)sink->settings.concurrency);
     for (size_t i = 0; i < sink->settings.concurrency; i++) {
-        struct transfer *transfer = &sink->transfers[i];
-        CURL *curl = transfer->curl = curl_easy_init();
-        if (curl == NULL) {
+        sink->transfers[i].curl = curl_easy_init();
+        if (sink->transfers[i].curl == NULL) {
             return false;
         }
         sink->deliveries[i].schedule = http_schedule_create(&sink->settings);
-        endpoint_apply(&sink->settings.endpoint, curl);
-        sockets_watch(&sink->sockets, curl);
-        curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, sink->settings.method);
-        curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
-        curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
-        curl_easy_setopt(curl, CURLOPT_USERAGENT, "Avocet/" AVOCET_VERSION);
-        curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, http_response_write);
-        curl_easy_setopt(curl, CURLOPT_WRITEDATA, &transfer->response);
-        curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, transfer->detail);
-        curl_easy_setopt(curl, CURLOPT_PRIVATE, transfer);
     }
     if (sink->settings.oauth2.token_url == NULL) {
         return true;
@@ -128,12 +117,27 @@ static void fail_batch(struct delivery *delivery, const char *cause)
     delivery->unavailable = true;
 }
 
+static void reset_handle(struct http_sink *sink, struct transfer *transfer)
+{
+    CURL *curl = transfer->curl;
+    endpoint_apply(&sink->settings.endpoint, curl);
+    sockets_watch(&sink->sockets, curl);
+    curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, sink->settings.method);
+    curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
+    curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, http_response_write);
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &transfer->response);
+    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, transfer->detail);
+    curl_easy_setopt(curl, CURLOPT_PRIVATE, transfer);
+}
+
 /* The transfer has its request already. */
 static void start_transfer(struct http_sink *sink, struct delivery *delivery,
                            struct transfer *transfer)
 {
     struct http_request *request = &transfer->request;
     CURL *curl = transfer->curl;
+    reset_handle(sink, transfer);
     curl_easy_setopt(curl, CURLOPT_URL, request->url.data);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, request->headers);
     if (sink->settings.has_body) {

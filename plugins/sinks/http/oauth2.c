@@ -77,7 +77,6 @@ struct oauth2 *oauth2_create(const struct oauth2_settings *settings,
     endpoint_apply(&own, o->curl);
     set_request(o->curl, settings);
     curl_easy_setopt(o->curl, CURLOPT_HTTPHEADER, o->headers);
-    curl_easy_setopt(o->curl, CURLOPT_USERAGENT, "Avocet/" AVOCET_VERSION);
     curl_easy_setopt(o->curl, CURLOPT_FOLLOWLOCATION, 0L);
     /* Requests are rare, and an idle connection may have gone silent. */
     curl_easy_setopt(o->curl, CURLOPT_FRESH_CONNECT, 1L);
