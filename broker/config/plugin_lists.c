@@ -66,6 +66,13 @@ static const char *check_claim(const char *value)
                : NULL;
 }
 
+static const char *check_scope(const char *value)
+{
+    return strchr(value, ',') != NULL ? "reads a comma as part of a scope's "
+                                        "name; separate scopes with spaces"
+                                      : NULL;
+}
+
 /* All other options of shipped plugins have one value. */
 static const struct {
     const char *plugin, *option;
@@ -75,6 +82,7 @@ static const struct {
     {"http", "header", check_header},
     {"jwt", "claim", check_claim},
     {"jwt", "key", NULL},
+    {"jwt", "scope", check_scope},
     {"rewrite", "rule", check_rule},
     {"webhook", "header", check_header},
     {"webhook", "topic", check_topic},

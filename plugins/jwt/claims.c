@@ -102,6 +102,42 @@ bool claims_equal(const json_t *value, struct bytes text)
            bytes_equal(bytes_of(shown, size), text);
 }
 
+/* Returns the next scope and advances `list`. Empty at the end. */
+static struct bytes next_scope(const char **list)
+{
+    const char *start = *list + strspn(*list, " ");
+    size_t size = strcspn(start, " ");
+    *list = start + size;
+    return bytes_of(start, size);
+}
+
+static bool has_scope(const json_t *claim, struct bytes scope)
+{
+    for (size_t i = 0; i < json_array_size(claim); i++) {
+        if (claims_equal(json_array_get(claim, i), scope)) {
+            return true;
+        }
+    }
+    const char *list = json_string_value(claim);
+    while (list != NULL && *list != '\0') {
+        if (bytes_equal(next_scope(&list), scope)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct bytes claims_missing_scope(const json_t *claims, const char *required)
+{
+    struct bytes scope = next_scope(&required);
+    while (scope.len > 0 &&
+           (has_scope(json_object_get(claims, "scope"), scope) ||
+            has_scope(json_object_get(claims, "scp"), scope))) {
+        scope = next_scope(&required);
+    }
+    return scope;
+}
+
 bool claims_read_time(const json_t *value, double *out_s)
 {
     bool overflow = false;

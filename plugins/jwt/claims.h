@@ -19,6 +19,11 @@ const json_t *claims_find(const json_t *claims, struct bytes name);
  * its JSON text: 42, 1.5 or true. Other types and NULL equal nothing. */
 bool claims_equal(const json_t *value, struct bytes text);
 
+/* `required` lists OAuth scopes, separated by spaces. Returns the first that is
+ * in neither of the claims "scope" and "scp", or an empty string. Such a claim
+ * is a list in the same form (RFC 8693 §4.2), or an array of scopes. */
+struct bytes claims_missing_scope(const json_t *claims, const char *required);
+
 /* Reads a NumericDate (RFC 7519 §2): seconds since 1970, with an optional
  * fraction. A string that contains such a number is accepted too. */
 bool claims_read_time(const json_t *value, double *out_s);

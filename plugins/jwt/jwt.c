@@ -25,6 +25,7 @@ struct jwt {
     struct keys keys;          /* from files */
     struct jwks *jwks;         /* NULL: no jwks_url */
     struct option_list claims; /* that a token must have */
+    struct option_list scopes; /* likewise */
     const char *acl_claim;     /* NULL: tokens carry no rules */
     const char *superuser_claim; /* NULL: no token makes a superuser */
     bool in_username;
@@ -93,6 +94,16 @@ static bool check_claims(const struct check *c, uint32_t *left_s, char *reason)
             (void)snprintf(reason, RIGHTS_ERROR_SIZE,
                            "claim %.*s is missing or has another value",
                            (int)strcspn(line, " "), line);
+            return false;
+        }
+    }
+    for (size_t i = 0; i < j->scopes.count; i++) {
+        struct bytes scope =
+            claims_missing_scope(c->token.claims, j->scopes.v[i]);
+        if (scope.len > 0) {
+            (void)snprintf(reason, RIGHTS_ERROR_SIZE,
+                           "it lacks the scope %.*s (claims scope and scp)",
+                           (int)scope.len, (const char *)scope.p);
             return false;
         }
     }
@@ -290,6 +301,16 @@ static int check(struct jwt *j, const struct option_list *keys,
             return -1;
         }
     }
+    for (size_t i = 0; i < j->scopes.count; i++) {
+        const char *list = j->scopes.v[i];
+        if (list[strspn(list, " ")] == '\0' ||
+            strpbrk(list, "\"\\\t") != NULL) {
+            (void)snprintf(error, error_size,
+                           "jwt: scope must be one or more names without "
+                           "quotes, separated by spaces");
+            return -1;
+        }
+    }
     for (size_t i = 0; i < keys->count; i++) {
         if (keys_add_file(&j->keys, keys->v[i], error, error_size) != 0) {
             return -1;
@@ -372,6 +393,7 @@ static int jwt_open(const struct avocet_host *host,
         {"proxy", .text = &jwks.endpoint.proxy},
         {"from", .text = &from},
         {"claim", .list = &j->claims},
+        {"scope", .list = &j->scopes},
         {"acl_claim", .text = &j->acl_claim},
         {"superuser_claim", .text = &j->superuser_claim},
         {"leeway", .number = &j->leeway_s, .max = 3600, .unit = UNIT_SECONDS}};

@@ -78,6 +78,27 @@ class ProviderTest(PluginTest):
         return self.reason("u", key.sign(header, **claims))
 
 
+class ScopeTest(ProviderTest):
+    MORE = ["plugin_opt_scope mqtt", "plugin_opt_scope read  write"]
+
+    def test_a_token_needs_every_scope(self):
+        for claim in "scope", "scp":
+            for value in "openid write mqtt read", ["read", "mqtt", "write"]:
+                self.assertEqual(self.login(self.ec, **{claim: value}), 0, value)
+            for value in ("mqtt read", "mqtt:admin read write", "MQTT read write", "", None, 1,
+                          ["mqtt read write"]):
+                self.assertEqual(self.login(self.ec, **{claim: value}), BAD_PASSWORD, value)
+        self.assertEqual(self.login(self.ec), BAD_PASSWORD)
+
+    def test_a_required_claim_is_still_compared_whole(self):
+        self.assertEqual(self.login(self.ec, scope="mqtt read write", aud="mail mqtt"),
+                         BAD_PASSWORD)
+
+    def test_the_request_for_keys_has_a_user_agent(self):
+        self.assertEqual(self.login(self.ec, scope="mqtt read write"), 0)
+        self.assertRegex(self.web.seen[0].headers["User-Agent"], r"^Avocet/\d")
+
+
 class TokenTest(ProviderTest):
     def test_tokens_of_the_provider_are_accepted_without_a_request(self):
         requests = len(self.web.seen)
