@@ -16,6 +16,7 @@
 #include "broker/replica/tenants.h"
 #include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
+#include "storage/dir.h"
 #include "storage/snapshot.h"
 #include "storage/verify.h"
 
@@ -561,10 +562,7 @@ static int open_state(struct replica *r, const struct replica_options *opt,
     r->staging = mem_printf("%s/staging", opt->data_dir);
     int rc = snapshot_recover(r->staging, path);
     if (rc != 0) {
-        snprintf(error, 256,
-                 "%.120s cannot be changed: %s; check the disk, and that the "
-                 "user that avocetd runs as owns the directory",
-                 opt->data_dir, error_text(rc));
+        dir_explain_unwritable(opt->data_dir, rc, error);
         mem_free(path);
         return rc;
     }

@@ -2,6 +2,7 @@
 import os
 import pathlib
 import shutil
+import subprocess
 import time
 import unittest
 
@@ -27,6 +28,20 @@ def pause(node):
     """A process runs on until each of its threads has taken the signal."""
     node.pause()
     os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+
+
+class ReadOnlyTest(unittest.TestCase):
+    def test_a_read_only_file_system_is_named(self):
+        if subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
+            self.skipTest("a mount namespace needs root")
+        with Cluster(1) as cluster:
+            node, = cluster.nodes
+            self.assertEqual(node.terminate(), 0)
+            done = subprocess.run(
+                ["unshare", "--mount", "sh", "-ec", 'mount -o bind,ro "$0" "$0"; exec "$@"',
+                 volume(node), *node.command()], capture_output=True, text=True, timeout=30)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn("is on a read-only file system", done.stderr)
 
 
 class IdentityTest(unittest.TestCase):
