@@ -188,6 +188,14 @@ class AccessTest(Case):
         ctl(node, "import", "dynamic-security", file, "--force")
         self.assertTrue(may(node.mqtt, "meter", "pub", "data/1"))
 
+    def test_only_a_file_with_hashes_gets_the_note_about_them(self):
+        node = self.node()
+        for column, noted in ("password", False), ("password_hash", True):
+            users = self.write("users.csv", f"user_id,{column}\n{column},{'a' * 64}\n")
+            for dry_run in ["--dry-run"], []:
+                report = ctl(node, "import", "emqx-users", users, *dry_run).stdout
+                self.assertEqual("hashes" in report, noted, report)
+
     def test_emqx_users_and_rules_as_windows_saves_them(self):
         digest = hashlib.sha256(b"secret" + b"abc123").hexdigest()
         users = self.write("users.csv", "user_id;password_hash;salt;is_superuser\r\n"

@@ -73,16 +73,17 @@ static bool next_entry(struct db_batch *b, struct bytes *name,
 
 /* ---- writing */
 
-/* The fields are those of EMQX's import_users. */
+/* The fields up to `failed` are those of EMQX's import_users. */
 static void reply(struct request *q)
 {
     const struct db_batch *b = q->state;
     request_reply(q, 200,
-                  json_pack("{s:I,s:I,s:I,s:i,s:i,s:b}", "total",
+                  json_pack("{s:I,s:I,s:I,s:i,s:i,s:b,s:I}", "total",
                             (json_int_t)b->count, "success",
                             (json_int_t)b->count, "override",
                             (json_int_t)b->replaced, "skipped", 0, "failed", 0,
-                            "dry_run", db_batch_is_dry_run(q)));
+                            "dry_run", db_batch_is_dry_run(q), "hashes",
+                            (json_int_t)b->hashes));
 }
 
 static void interrupted(struct request *q, const struct db_batch *b)

@@ -14,6 +14,7 @@
 struct db_batch {
     struct buf entries; /* blobs: setting name, value */
     size_t count;
+    size_t hashes;  /* users whose hash does not name its algorithm */
     unsigned level; /* cluster feature level that the values need */
 
     json_t *names[DATABASE_KINDS]; /* sets, to detect duplicates */

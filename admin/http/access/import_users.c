@@ -11,6 +11,7 @@
 #include "admin/http/core/records.h"
 #include "admin/http/validate/validate_common.h"
 #include "base/mem.h"
+#include "plugins/passwd/bcrypt.h"
 
 #include "admin/http/core/wipe.h"
 /* Each takes tens of milliseconds to hash. */
@@ -162,6 +163,7 @@ static const char *add_row(void *ctx, const struct user_row *row)
         bytes_equal_str(json_get_bytes(im->algorithm, "name"), "plain")) {
         return queue_plain(im, row);
     }
+    im->batch.hashes += !bcrypt_has_prefix(row->password_hash);
     struct buf record = {0};
     error = record_add_emqx(&record, &im->how, row->password_hash, row->salt);
     user.hash = buf_bytes(&record);
