@@ -89,7 +89,10 @@ class StaleNodeTest(unittest.TestCase):
         changes = [("DELETE", NAME + "kept"), ("PUT", NAME + "late", TIMEOUT),
                    ("POST", "/publish", {"topic": "late", "payload": "x", "retain": True})]
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
-            self.assertEqual(set(pool.map(lambda each: call(node, *each).status, changes)), {503})
+            responses = list(pool.map(lambda each: call(node, *each), changes))
+        self.assertEqual({response.status for response in responses}, {503})
+        self.assertEqual(responses[-1].body["message"], "failed_to_dispatch")
+        self.assertIn("this node has no quorum", responses[-1].body["reason"])
         end_outage()
         insist(node, "PUT", NAME + "next", TIMEOUT)
         paths = [NAME + "kept", NAME + "late", "/mqtt/retainer/message/late"]

@@ -41,8 +41,7 @@ void request_refuse(struct request *q, uint8_t reason, const char *fmt, ...)
 
 void request_refuse_change(struct request *q)
 {
-    request_refuse(q, REASON_SERVER_BUSY,
-                   "too many changes are waiting for a quorum; retry later");
+    request_refuse(q, REASON_SERVER_BUSY, REFUSAL_BUSY_TEXT);
 }
 
 json_t *refusal_stale_json(void)

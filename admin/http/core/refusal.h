@@ -21,6 +21,8 @@ void request_refuse(struct request *q, uint8_t reason, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 /* The same, after job_may_submit() has returned false. */
 void request_refuse_change(struct request *q);
+#define REFUSAL_BUSY_TEXT                                                      \
+    "too many changes are waiting for a quorum; retry later"
 
 /* A new error object for a request with FRESHNESS_STALE. */
 json_t *refusal_stale_json(void);

@@ -412,6 +412,7 @@ static void busy(struct request *q)
     /* For a payment, that code would mean that it is too late. */
     api_step_mark_undecided(answer, q->body);
     json_object_set_new(answer, "message", json_string("failed_to_dispatch"));
+    json_object_set_new(answer, "reason", json_string(REFUSAL_BUSY_TEXT));
     refusal_mark(answer);
     request_reply(q, 503, answer);
 }
@@ -471,6 +472,8 @@ static void published(struct request *q, struct job *j)
                                               s->reason, s->id, &http);
     if (s->ignored || s->status != 0) {
         api_step_mark_undecided(answer, message_of(q, s->number));
+        json_object_set_new(answer, "reason",
+                            json_string(job_undecided_cause(q->http)));
     } else if (http == 503) {
         refusal_mark(answer);
         if (s->routed) {
