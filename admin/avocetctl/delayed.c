@@ -229,7 +229,7 @@ int delayed_cancel(const struct control *c)
 /* Prints a usage error and returns false if the time is invalid. */
 static bool parse_new_time(struct due_time *out, const char *text, bool repeats)
 {
-    if (!values_due_time(out, "TIME", text, clock_wall_ms())) {
+    if (!values_fire_time(out, text, clock_wall_ms())) {
         return false;
     }
     if (schedule_is_too_old(out->unix_ms, repeats, clock_wall_ms())) {

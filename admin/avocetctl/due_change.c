@@ -53,7 +53,7 @@ int due_change_confirm(const struct control *c, const char *path,
         !deletion_may_ask(c)) {
         return DONE;
     }
-    if (!values_due_time(&due, "TIME", time, clock_wall_ms())) {
+    if (!values_fire_time(&due, time, clock_wall_ms())) {
         return USAGE;
     }
     struct api_reply r;

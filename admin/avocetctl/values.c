@@ -4,6 +4,7 @@
 #include "admin/avocetctl/passwd.h"
 #include "admin/json/reply.h"
 #include "base/clock.h"
+#include "base/mem.h"
 #include "base/units.h"
 
 #include <inttypes.h>
@@ -126,4 +127,16 @@ bool values_due_time(struct due_time *out, const char *label, const char *text,
         (void)clock_rfc3339(out->unix_ms, out->text);
     }
     return true;
+}
+
+bool values_fire_time(struct due_time *out, const char *text, uint64_t now_ms)
+{
+    char error[UNITS_ERROR_SIZE];
+    uint64_t n = 0;
+    bool is_delay = text[0] != '+' && !text_number(bytes_str(text), &n) &&
+                    units_parse_duration(bytes_str(text), 0, &n, error) == 0;
+    char *time = mem_printf("%s%s", is_delay ? "+" : "", text);
+    bool valid = values_due_time(out, "TIME", time, now_ms);
+    mem_free(time);
+    return valid;
 }

@@ -28,5 +28,8 @@ struct due_time {
 /* `label` names the argument in the error message. */
 bool values_due_time(struct due_time *out, const char *label, const char *text,
                      uint64_t now_ms);
+/* The same for the time at which a message shall fire. There, a duration with
+ * a unit and no sign, such as "15m", can only mean a delay. */
+bool values_fire_time(struct due_time *out, const char *text, uint64_t now_ms);
 
 #endif

@@ -67,21 +67,22 @@ _avocetctl()
         "delayed list "*) next="--page --limit --topic --client --username --name --from --to" ;;
         "delayed cancel "*) next="--topic --client --username --name --from --to --yes --dry-run" ;;
         "delayed move "*) next="--yes" ;;
+        "timeouts list "*) next="--page --limit --topic --client --username --name --from --to" ;;
         "timeouts set "*) next="--username --owner --qos --retain --base64 --dedup-id --once --yes --force" ;;
         "timeouts show "*) next="--username --owner" ;;
         "timeouts move "*) next="--username --owner --yes" ;;
         "timeouts fire "*) next="--username --owner" ;;
         "timeouts cancel "*) next="--username --owner" ;;
         "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
-        "groups list "*) next="--page --limit" ;;
-        "groups queue "*) next="--page --limit" ;;
-        "groups inflight "*) next="--page --limit" ;;
-        "groups keys "*) next="--limit" ;;
-        "groups retry "*) next="--all" ;;
-        "groups delete "*) next="--yes --dry-run --discard --undeclare" ;;
-        "groups move "*) next="--yes --dry-run --discard --undeclare" ;;
-        "groups purge "*) next="--yes --dry-run" ;;
-        "groups drain "*) next="--yes --dry-run" ;;
+        "queues list "*) next="--page --limit" ;;
+        "queues jobs "*) next="--page --limit" ;;
+        "queues inflight "*) next="--page --limit" ;;
+        "queues keys "*) next="--limit" ;;
+        "queues retry "*) next="--all" ;;
+        "queues delete "*) next="--yes --dry-run --discard --undeclare" ;;
+        "queues move "*) next="--yes --dry-run --discard --undeclare" ;;
+        "queues purge "*) next="--yes --dry-run" ;;
+        "queues drain "*) next="--yes --dry-run" ;;
         "dead-letters list "*) next="--page --limit --topic --name --reason --error --from --to" ;;
         "dead-letters replay "*) next="--topic --name --reason --error --from --to --all" ;;
         "dead-letters delete "*) next="--topic --name --reason --error --from --to --yes --all --dry-run" ;;
@@ -112,7 +113,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys tenants passwd certs definitions backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history queues dead-letters sinks bridges streams logins rules users keys tenants passwd certs definitions backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status init install export trust restore rejoin join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;
@@ -124,8 +125,8 @@ _avocetctl()
         ban) next="list add remove" ;;
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
-        timeouts) next="set show move fire cancel" ;;
-        groups) next="list show queue inflight keys set pause resume unset retry delete-message delete move purge drain" ;;
+        timeouts) next="list set show move fire cancel" ;;
+        queues) next="list show jobs inflight keys set pause resume unset retry delete-message delete move purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="list delete resume" ;;

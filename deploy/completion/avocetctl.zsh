@@ -15,8 +15,8 @@ _avocetctl_argument() {
     ban) _values 'subcommand' list add remove ;;
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
-    timeouts) _values 'subcommand' set show move fire cancel ;;
-    groups) _values 'subcommand' list show queue inflight keys set pause resume unset retry delete-message delete move purge drain ;;
+    timeouts) _values 'subcommand' list set show move fire cancel ;;
+    queues) _values 'subcommand' list show jobs inflight keys set pause resume unset retry delete-message delete move purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
     bridges) _values 'subcommand' list delete resume ;;
@@ -51,17 +51,17 @@ _avocetctl() {
         --client'[Only messages from this client]:CLIENTID:' \
         --username'[Select the messages of this MQTT user]:NAME:' \
         --owner'[Select a pending time-out of key\:API_KEY, user\:API_USER or mqtt\:MQTT_USER]:OWNER:' \
-        \*--name'[For delayed, dead-letters and history\: only this name]:NAME:' \
+        \*--name'[Only messages of the time-out with this name]:NAME:' \
         --reason'[Only dead letters with this reason, such as rejected or max_deliveries]:REASON:' \
         --error'[Only dead letters whose error contains this text]:TEXT:' \
-        --from'[Only delayed messages due, or dead letters and records made, at or after TIME]:TIME:' \
-        --to'[Only delayed messages due, or dead letters and records made, at or before TIME]:TIME:' \
+        --from'[Only messages that are due at or after TIME]:TIME:' \
+        --to'[Only messages that are due at or before TIME]:TIME:' \
         --qos'[QoS\: 0, 1 or 2]:N:' \
         --retain'[Publish a retained message]' \
         --base64'[Decode the payload from Base64 before publishing it]' \
         --dedup-id'[Publish nothing if this deduplication key was used on the topic within duplicate_window]:KEY:' \
         --delayed-cancel'[Cancel this time-out and publish, or exit with status 4 if it is no longer pending]:NAME:' \
-        --once'[Return immediately instead of waiting or refreshing]' \
+        --once'[Return at once, and do not wait for the end of the change]' \
         --timeout'[Stop waiting and fail after this time, such as 30s or 2h]:DURATION:' \
         {-c,--create}'[Create the file]' \
         {-D,--delete}'[Remove the user from the file]' \
@@ -73,8 +73,8 @@ _avocetctl() {
         --paused'[Pause the sinks of the backup and all bridges]' \
         --frozen'[Hold time-outs, expiry, retention and deliveries, and refuse messages that must be stored, until '\''cluster unfreeze'\'']' \
         --all'[Select every dead letter of the queue]' \
-        --force'[Replace what already exists\: a backup file, imported users and rules, or an API key'\''s newer secret]' \
-        --dry-run'[Report what would be imported or deleted]' \
+        --force'[Replace the file if it already exists]' \
+        --dry-run'[Report what the command would do, and change nothing]' \
         --discard'[Discard the messages that would otherwise be kept]' \
         --undeclare'[Also remove the declaration of the queue that ends]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
@@ -106,9 +106,9 @@ _avocetctl() {
             publish\:"Publish a message"
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
-            timeouts\:"set, show, move, fire, cancel"
+            timeouts\:"list, set, show, move, fire, cancel"
             history\:"Show what happened to time-outs and jobs, oldest first"
-            groups\:"list, show, queue, inflight, keys, set, pause, resume, unset, retry, delete-message, delete, move, purge, drain"
+            queues\:"list, show, jobs, inflight, keys, set, pause, resume, unset, retry, delete-message, delete, move, purge, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
             bridges\:"list, delete, resume"

@@ -30,7 +30,7 @@ avocetctl \- inspect and manage an Avocet node or cluster
 .RI [ ARGUMENT ]...
 .br
 .B avocetctl help
-.RI [ COMMAND ]
+.RI [ SUBJECT " | " COMMAND " | all]"
 .SH DESCRIPTION
 Most commands use the HTTP API of a node, which is enabled by
 .I admin_listener
@@ -88,7 +88,9 @@ The cluster differs from the definitions file.
 REFERENCE_HEAD = """# Commands of avocetctl
 
 `avocetctl help COMMAND` and `man avocetctl` add details and examples.
-[Manage over HTTP](../guides/http-api.md#avocetctl) shows how to connect."""
+[Manage over HTTP](../guides/http-api.md#avocetctl) shows how to connect.
+In every command, `groups` is another name for `queues`, and `groups queue` is `queues jobs`.
+Alarms use these names, because every version of `avocetctl` knows them."""
 
 BASH = r"""
 _avocetctl()

@@ -187,7 +187,8 @@ class ManualTest(Files):
         for program, section in (("avocetd", 8), ("avocetctl", 1)):
             manual = self.manual(DEPLOY / "man" / ("%s.%d"
                                                    % (program, section)))
-            summary = self.succeeds(BUILD / "admin" / program, "--help")
+            words = ["help", "all"] if program == "avocetctl" else ["--help"]
+            summary = self.succeeds(BUILD / "admin" / program, *words)
             for option in long_options(program):
                 with self.subTest(program + " " + option):
                     self.assertRegex(manual, option + r"\b")

@@ -21,8 +21,7 @@ class HelpTest(unittest.TestCase):
     commands = json.loads(ctl(None, "help", "--json").stdout)["commands"]
 
     def test_every_command_has_help_with_examples(self):
-        overview = ctl(None, "help").stdout
-        self.assertEqual(overview, ctl(None, "--help").stdout)
+        overview = ctl(None, "help", "all").stdout
         for name in (c["name"] for c in self.commands):
             with self.subTest(name):
                 self.assertRegex(overview, r"\n  %s\s" % name)
@@ -31,6 +30,37 @@ class HelpTest(unittest.TestCase):
         self.assertEqual(ctl(None, "ban", "add", "-h").stdout,
                          ctl(None, "help", "ban", "add").stdout)
         self.assertIn("delayed move MSGID TIME", ctl(None, "help", "delayed").stdout)
+
+    def test_the_overview_fits_a_screen_and_names_every_subject(self):
+        overview = ctl(None, "help").stdout
+        self.assertEqual(overview, ctl(None, "--help").stdout)
+        self.assertLessEqual(len(overview.splitlines()), 40)
+        self.assertLess(max(map(len, overview.splitlines())), 80)
+        listed = re.findall(r"(?:   ?|, )([a-z-]+)", overview.split("\n\n")[2])
+        self.assertCountEqual(listed, {c["name"].split()[0] for c in self.commands})
+
+    def test_the_examples_of_the_overview_work_in_order(self):
+        examples = re.findall(r"(?m)^  avocetctl (.*)", ctl(None, "--help").stdout)
+        with Cluster(1) as cluster:
+            node, = cluster.nodes
+            for example in examples:
+                ctl(node, *shlex.split(example))
+            timeout, = json.loads(ctl(node, "timeouts", "list", "--json").stdout)["data"]
+            self.assertAlmostEqual(timeout["delayed_remaining"], 3600, delta=60)
+
+    def test_an_option_is_described_for_its_command(self):
+        self.assertNotRegex(ctl(None, "help", "timeouts", "set").stdout,
+                            "backup|cluster|history|For ")
+        self.assertIn("another owner", ctl(None, "help", "timeouts", "set").stdout)
+        self.assertIn("users and rules", ctl(None, "help", "import", "emqx-acl").stdout)
+
+    def test_groups_is_another_name_for_queues(self):
+        verbs = ("list show queue inflight keys set pause resume unset retry delete-message "
+                 "delete move purge drain")
+        for verb in verbs.split():
+            for noun in "groups", "queues":
+                self.assertRegex(ctl(None, "help", noun, verb).stdout,
+                                 "^Usage: avocetctl queues %s " % verb.replace("queue", "jobs"))
 
     def test_examples_are_accepted(self):
         """Each gets as far as the request, which fails on the invalid URL."""
@@ -66,6 +96,8 @@ class HelpTest(unittest.TestCase):
                 ("delayed cancel 1 --to +1h", "either a MSGID or filters"),
                 ("delayed cancel --from 20300101", "20300101"),
                 ("delayed move 1 900", "900"),
+                ("timeouts set x a 1 0", "0"),
+                ("delayed cancel --from 15m", "15m"),
                 ("delayed move 1 1970-01-01", "1970"),
                 ("ban add clientid=x until=2030-02-31", "2030-02-31"),
                 ("keys add k expires=+1d", "unknown setting 'expires'"),

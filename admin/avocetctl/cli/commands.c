@@ -15,11 +15,24 @@ const struct ctl_section ctl_sections[] = {
     {NULL, NULL},
 };
 
+/* Scripts and the remedies in alarms use the older names. */
+static const char *current_noun(const char *noun)
+{
+    return strcmp(noun, "groups") == 0 ? "queues" : noun;
+}
+
+static const char *current_verb(const char *noun, const char *verb)
+{
+    bool lists_jobs =
+        strcmp(current_noun(noun), "queues") == 0 && strcmp(verb, "queue") == 0;
+    return lists_jobs ? "jobs" : verb;
+}
+
 bool commands_has_noun(const struct ctl_command *command, const char *noun)
 {
     size_t len = strcspn(command->name, " ");
     return command->name[len] == ' ' &&
-           bytes_equal_str(bytes_of(command->name, len), noun);
+           bytes_equal_str(bytes_of(command->name, len), current_noun(noun));
 }
 
 /* The number of words that name the command, or 0. */
@@ -31,7 +44,7 @@ static int match(const struct ctl_command *command, char *const *words,
         return strcmp(command->name, words[0]) == 0;
     }
     bool matches = count > 1 && commands_has_noun(command, words[0]) &&
-                   strcmp(space + 1, words[1]) == 0;
+                   strcmp(space + 1, current_verb(words[0], words[1])) == 0;
     return matches ? 2 : 0;
 }
 

@@ -1,12 +1,19 @@
 #include "admin/avocetctl/cli/help.h"
 
 #include "admin/avocetctl/cli/commands.h"
+#include "admin/avocetctl/cli/option_help.h"
+#include "base/mem.h"
 
 #include <stdio.h>
 
 #define WIDTH          80
 #define COMMAND_COLUMN 27
 #define OPTION_COLUMN  29
+#define SUBJECT_COLUMN 36
+
+#define SYNOPSIS                                                               \
+    "Usage: avocetctl [OPTION]... COMMAND [ARGUMENT]...\n\n"                   \
+    "Inspect and manage an Avocet node or cluster."
 
 /* Prints `text` wrapped at WIDTH, starting with the cursor at `column`. Further
  * lines are indented by `indent`. A newline separates paragraphs. */
@@ -33,7 +40,9 @@ static void print_wrapped(const char *text, int column, int indent)
     putchar('\n');
 }
 
-static void print_options(const char *title, uint64_t options)
+/* `command` may be NULL; see option_help(). */
+static void print_options(const char *title, uint64_t options,
+                          const struct ctl_command *command)
 {
     printf("\n%s:\n", title);
     for (int id = 0; id < OPTION_COUNT; id++) {
@@ -44,7 +53,9 @@ static void print_options(const char *title, uint64_t options)
         int column =
             o->letter != 0 ? printf("  -%c, ", o->letter) : printf("      ");
         column += printf("--%s %s", o->name, o->value != NULL ? o->value : "");
-        print_wrapped(o->help, column, OPTION_COLUMN);
+        char *help = option_help(id, command);
+        print_wrapped(help, column, OPTION_COLUMN);
+        mem_free(help);
     }
 }
 
@@ -53,18 +64,64 @@ static void print_summary(const struct ctl_command *c)
     print_wrapped(c->summary, printf("  %s", c->name), COMMAND_COLUMN);
 }
 
+static struct bytes subject_of(const struct ctl_command *c)
+{
+    return bytes_of(c->name, strcspn(c->name, " "));
+}
+
+static void print_subjects(const struct ctl_section *s)
+{
+    struct buf subjects = {0};
+    for (const struct ctl_command *c = s->commands; c->name != NULL; c++) {
+        struct bytes subject = subject_of(c);
+        if (c == s->commands || !bytes_equal(subject, subject_of(c - 1))) {
+            buf_add_str(&subjects, subjects.len > 0 ? ", " : "");
+            buf_add(&subjects, subject.p, subject.len);
+        }
+    }
+    buf_add_u8(&subjects, 0);
+    print_wrapped((const char *)subjects.data, printf("  %s", s->title),
+                  SUBJECT_COLUMN);
+    buf_close(&subjects);
+}
+
 static void print_overview(void)
 {
-    puts("Usage: avocetctl [OPTION]... COMMAND [ARGUMENT]...\n\n"
-         "Inspect and manage an Avocet node or cluster.");
+    puts(SYNOPSIS "\n\nSubjects:");
+    for (const struct ctl_section *s = ctl_sections; s->title != NULL; s++) {
+        print_subjects(s);
+    }
+    puts("\nCheck the nodes ('help cluster init' shows how to deploy them):\n"
+         "  avocetctl nodes\n"
+         "Declare a queue, see its consumers, and replay its dead letters:\n"
+         "  avocetctl queues set '$queue/orders/close' declared=true\n"
+         "  avocetctl queues show '$queue/orders/close'\n"
+         "  avocetctl dead-letters replay '$queue/orders/close' --all\n"
+         "Schedule a time-out, and postpone it to one hour from now:\n"
+         "  avocetctl timeouts set order-17 orders/close '{\"id\":17}' 15m\n"
+         "  avocetctl timeouts move order-17 1h\n"
+         "Call any route of the HTTP API:\n"
+         "  avocetctl call GET /stats\n\n"
+         "Select a node with --url (default: " OPTIONS_URL_DEFAULT
+         "). Give the\n"
+         "password with --password-file or AVOCET_ADMIN_PASSWORD. In scripts, "
+         "use --json.\n\n"
+         "Run 'avocetctl help SUBJECT' for its commands, and 'avocetctl help "
+         "all' for\n"
+         "every command, option and exit status.");
+}
+
+static void print_all(void)
+{
+    puts(SYNOPSIS);
     for (const struct ctl_section *s = ctl_sections; s->title != NULL; s++) {
         printf("\n%s:\n", s->title);
         for (const struct ctl_command *c = s->commands; c->name != NULL; c++) {
             print_summary(c);
         }
     }
-    print_options("Options for every command", OPTIONS_GLOBAL);
-    print_options("Options for some commands", ~OPTIONS_GLOBAL);
+    print_options("Options for every command", OPTIONS_GLOBAL, NULL);
+    print_options("Options for some commands", ~OPTIONS_GLOBAL, NULL);
     puts(
         "\nExit status: 0 success, 1 rejected or failed, 2 usage error, 3 node "
         "unreachable\n(for commands with --config: invalid "
@@ -89,7 +146,7 @@ static void print_command(const struct ctl_command *c)
             "\nNODE is a node's ID or its name; 'avocetctl nodes' shows both.");
     }
     if (c->options != 0) {
-        print_options("Options", c->options);
+        print_options("Options", c->options, c);
     }
     puts("\nExamples:");
     for (const char *line = c->examples; *line != '\0';) {
@@ -97,7 +154,8 @@ static void print_command(const struct ctl_command *c)
         printf("  %.*s\n", len, line);
         line += len + (line[len] != '\0');
     }
-    puts("\nRun 'avocetctl help' for the options that every command accepts.");
+    puts("\nRun 'avocetctl help all' for the options that every command "
+         "accepts.");
 }
 
 /* Calls `visit` for each command of the noun and returns their number. */
@@ -180,11 +238,13 @@ static void print_tables(void)
     }
     for (int id = 0; id < OPTION_COUNT; id++) {
         const struct option_spec *o = &option_specs[id];
+        char *help = option_help(id, NULL);
         json_array_append_new(
             options,
             json_pack("{s:s,s:s#,s:s?,s:b,s:s}", "name", o->name, "letter",
                       &o->letter, o->letter != 0, "value", o->value, "global",
-                      (OPTION_BIT(id) & OPTIONS_GLOBAL) != 0, "help", o->help));
+                      (OPTION_BIT(id) & OPTIONS_GLOBAL) != 0, "help", help));
+        mem_free(help);
     }
     json_t *tables =
         json_pack("{s:o,s:o}", "commands", commands, "options", options);
@@ -200,6 +260,8 @@ int help_show(char *const *words, int count, bool json)
         print_tables();
     } else if (count == 0 || strcmp(words[0], "help") == 0) {
         print_overview();
+    } else if (count == 1 && strcmp(words[0], "all") == 0) {
+        print_all();
     } else if (command != NULL) {
         print_command(command);
     } else if (count == 1 && each_verb(words[0], print_verb, NULL) > 0) {

@@ -5,7 +5,8 @@
 #include <stdbool.h>
 
 /* Prints help on the command or noun in `words`, or the overview if there are
- * no words. With `json`, prints the tables themselves. Returns an exit code. */
+ * no words. "all" lists every command and option. With `json`, prints the
+ * tables themselves. Returns an exit code. */
 int help_show(char *const *words, int count, bool json);
 
 /* Reports that `words` are not a command. Returns USAGE. */

@@ -10,10 +10,12 @@
 #define DELAYED_FILTERS                                                        \
     (OPTION(TOPIC) | OPTION(CLIENT) | OPTION(USERNAME) | OPTION(NAME) |        \
      OPTION(FROM) | OPTION(TO))
-#define HELP_JOB_ID "ID is a MSGID or JOB from 'groups queue'."
+#define HELP_JOB_ID "ID is a MSGID or JOB from 'queues jobs'."
 #define HELP_PAST                                                              \
     "A message whose new time has passed fires at once. If you type the "      \
     "command into a shell, it asks first; in a script it does not.\n"
+#define HELP_DELAY                                                             \
+    " An offset with a unit needs no '+': 15m is 15 minutes from now."
 
 #define LETTER_FILTERS                                                         \
     (OPTION(TOPIC) | OPTION(REASON) | OPTION(ERROR) | OPTION(NAME) |           \
@@ -99,10 +101,19 @@ const struct ctl_command commands_messages[] = {
         .options = OPTION(YES),
         .run = delayed_reschedule,
         .summary = "Reschedule a delayed message",
-        .details = HELP_PAST HELP_TIME,
+        .details = HELP_PAST HELP_TIME HELP_DELAY,
         .examples =
             "avocetctl delayed move 00000000002a0000 +1h30m\n"
             "avocetctl delayed move 00000000002a0000 '2030-01-02 08:00+01:00'",
+    },
+    {
+        .name = "timeouts list",
+        .options = OPTIONS_PAGING | DELAYED_FILTERS,
+        .run = delayed_list_messages,
+        .summary = "List pending time-outs, the next one due first",
+        .details =
+            "Delayed messages without a name are listed too.\n" HELP_TIME,
+        .examples = "avocetctl timeouts list --topic 'orders/#' --to +1h",
     },
     {
         .name = "timeouts set",
@@ -117,15 +128,16 @@ const struct ctl_command commands_messages[] = {
             "Setting the same NAME again replaces the message, which restarts "
             "the time-out. With every=DURATION, it repeats. If PAYLOAD is '-', "
             "it is read from standard input.\n"
-            "Each API user and API key has its own names; 'delayed list' shows "
+            "Each API user and API key has its own names; 'timeouts list' "
+            "shows "
             "them as user:USER/NAME or key:KEY/NAME. With --username, an "
             "administrator works on the names of an MQTT user.\n"
             "The command stops if another owner has this NAME and TOPIC, and "
             "you have not, or if this owner has already settled "
             "or cancelled it. Select a pending time-out with --owner, or add a "
-            "second one with --force.\n" HELP_PAST HELP_TIME,
+            "second one with --force.\n" HELP_PAST HELP_TIME HELP_DELAY,
         .examples =
-            "avocetctl timeouts set order-17 orders/timeout 17 +15m\n"
+            "avocetctl timeouts set order-17 orders/timeout 17 15m\n"
             "avocetctl timeouts set report reports/run daily 2030-01-02 "
             "every=1d",
     },
@@ -144,7 +156,7 @@ const struct ctl_command commands_messages[] = {
         .options = OPTION(OWNER) | OPTION(USERNAME) | OPTION(YES),
         .run = timeouts_move,
         .summary = "Change the due time of a time-out",
-        .details = HELP_PAST HELP_TIME,
+        .details = HELP_PAST HELP_TIME HELP_DELAY,
         .examples = "avocetctl timeouts move order-17 +1h --owner key:shop",
     },
     {
@@ -182,15 +194,17 @@ const struct ctl_command commands_messages[] = {
                     "avocetctl history outcome=dead_letter --from -1h",
     },
     {
-        .name = "groups list",
+        .name = "queues list",
         .arguments = "[FILTER=VALUE]...",
         .options = OPTIONS_PAGING,
         .run = groups_list,
         .summary = "List queues, and $share groups in memory",
-        .examples = "avocetctl groups list",
+        .details = "In every command, 'groups' is another name for 'queues'. "
+                   "'groups queue' is 'queues jobs'.",
+        .examples = "avocetctl queues list",
     },
     {
-        .name = "groups show",
+        .name = "queues show",
         .arguments = "SUBSCRIPTION",
         .run = groups_show,
         .summary = "Show a queue's counters, policy and consumers",
@@ -198,39 +212,39 @@ const struct ctl_command commands_messages[] = {
             "The line 'durable' says whether the jobs are stored, as in a "
             "queue, or only in memory. The column DURABLE says whether a "
             "consumer has a persistent session, which a queue does not need.",
-        .examples = "avocetctl groups show '$share/workers/jobs'",
+        .examples = "avocetctl queues show '$share/workers/jobs'",
     },
     {
-        .name = "groups queue",
+        .name = "queues jobs",
         .arguments = "SUBSCRIPTION",
         .options = OPTIONS_PAGING,
         .run = groups_queue,
         .summary = "List a queue's waiting jobs without consuming them",
         .details = "JOB is the id that consumers see, as job-id or job.id. A "
                    "job deep in a long backlog has none yet.",
-        .examples = "avocetctl groups queue '$share/workers/jobs' --limit 10",
+        .examples = "avocetctl queues jobs '$share/workers/jobs' --limit 10",
     },
     {
-        .name = "groups inflight",
+        .name = "queues inflight",
         .arguments = "SUBSCRIPTION",
         .options = OPTIONS_PAGING,
         .run = groups_inflight,
         .summary = "List the jobs that a queue's consumers hold",
-        .examples = "avocetctl groups inflight '$share/workers/jobs'",
+        .examples = "avocetctl queues inflight '$share/workers/jobs'",
     },
     {
-        .name = "groups keys",
+        .name = "queues keys",
         .arguments = "SUBSCRIPTION",
         .options = OPTION(LIMIT),
         .run = groups_keys,
         .summary = "List a queue's blocked job keys and its largest ones",
-        .examples = "avocetctl groups keys '$share/workers/jobs'",
+        .examples = "avocetctl queues keys '$share/workers/jobs'",
     },
     {
-        .name = "groups set",
+        .name = "queues set",
         .arguments = "SUBSCRIPTION NAME=VALUE...",
         .run = groups_set,
-        .summary = "Change the policy of a queue or $share group",
+        .summary = "Declare a queue, or change a group's policy",
         .details =
             "SUBSCRIPTION is $share/GROUP/FILTER or $queue/FILTER for one "
             "queue or group, $share/GROUP for all of that name, or $share for "
@@ -241,73 +255,73 @@ const struct ctl_command commands_messages[] = {
             "prefetch, priority, rate_messages, rate_period_s, max_inflight, "
             "max_inflight_per_key, fair, tenant, job_properties, history and "
             "durable. With durable=true, a $share group behaves as a $queue.",
-        .examples = "avocetctl groups set '$share/workers/jobs' "
+        .examples = "avocetctl queues set '$share/workers/jobs' "
                     "strategy=least_inflight\n"
-                    "avocetctl groups set '$queue/jobs' max_deliveries=5 "
+                    "avocetctl queues set '$queue/jobs' max_deliveries=5 "
                     "dead_letter=failed/jobs\n"
-                    "avocetctl groups set '$queue/mail' rate_messages=600 "
+                    "avocetctl queues set '$queue/mail' rate_messages=600 "
                     "rate_period_s=1m",
     },
     {
-        .name = "groups pause",
+        .name = "queues pause",
         .arguments = "SUBSCRIPTION",
         .run = groups_pause,
         .summary = "Stop a queue's deliveries and keep its jobs",
         .details = "Consumers stay connected, and can acknowledge what they "
                    "were sent. Waiting jobs still expire. $share/GROUP and "
                    "$share pause all their queues.",
-        .examples = "avocetctl groups pause '$share/workers/jobs'",
+        .examples = "avocetctl queues pause '$share/workers/jobs'",
     },
     {
-        .name = "groups resume",
+        .name = "queues resume",
         .arguments = "SUBSCRIPTION",
         .run = groups_resume,
         .summary = "Resume a paused queue",
-        .examples = "avocetctl groups resume '$share/workers/jobs'",
+        .examples = "avocetctl queues resume '$share/workers/jobs'",
     },
     {
-        .name = "groups unset",
+        .name = "queues unset",
         .arguments = "SUBSCRIPTION",
         .run = groups_unset,
-        .summary = "Remove the policy that 'groups set' stored",
+        .summary = "Remove the policy that 'queues set' stored",
         .details = "A declared $queue without consumers is deleted if it is "
                    "empty. With jobs, it waits like any undeclared one.",
-        .examples = "avocetctl groups unset '$share/workers/jobs'",
+        .examples = "avocetctl queues unset '$share/workers/jobs'",
     },
     {
-        .name = "groups retry",
+        .name = "queues retry",
         .arguments = "SUBSCRIPTION [ID]",
         .options = OPTION(ALL),
         .run = ctl_groups_retry,
         .summary = "Retry jobs now that wait in a back-off",
         .details = HELP_JOB_ID " The number of attempts is not reset.",
-        .examples = "avocetctl groups retry '$share/workers/jobs' --all\n"
-                    "avocetctl groups retry '$share/workers/jobs' "
+        .examples = "avocetctl queues retry '$share/workers/jobs' --all\n"
+                    "avocetctl queues retry '$share/workers/jobs' "
                     "00000000002A0000",
     },
     {
-        .name = "groups delete-message",
+        .name = "queues delete-message",
         .arguments = "SUBSCRIPTION ID",
         .run = groups_delete_job,
         .summary = "Delete one waiting job",
         .details =
             HELP_JOB_ID " A job that a consumer holds cannot be deleted.",
-        .examples = "avocetctl groups delete-message '$share/workers/jobs' "
+        .examples = "avocetctl queues delete-message '$share/workers/jobs' "
                     "00000000002A0000",
     },
     {
-        .name = "groups delete",
+        .name = "queues delete",
         .arguments = "SUBSCRIPTION",
         .options = OPTIONS_DELETION | OPTION(DISCARD) | OPTION(UNDECLARE),
         .run = group_end_run,
         .summary = "Delete a queue that has no consumers",
         .details = "Its backlog becomes dead letters. Its policy stays, and a "
                    "declared queue needs --undeclare.",
-        .examples = "avocetctl groups delete '$queue/jobs' --dry-run\n"
-                    "avocetctl groups delete '$queue/#' --discard",
+        .examples = "avocetctl queues delete '$queue/jobs' --dry-run\n"
+                    "avocetctl queues delete '$queue/#' --discard",
     },
     {
-        .name = "groups move",
+        .name = "queues move",
         .arguments = "OLD NEW",
         .options = OPTIONS_DELETION | OPTION(DISCARD) | OPTION(UNDECLARE),
         .run = group_end_run,
@@ -318,10 +332,10 @@ const struct ctl_command commands_messages[] = {
             "accepted before it began, as fast as it has room. Jobs that both "
             "queues received are dropped from OLD, unless both had consumers "
             "for over an hour. Any others become dead letters.",
-        .examples = "avocetctl groups move '$queue/jobs/+' '$queue/jobs/#'",
+        .examples = "avocetctl queues move '$queue/jobs/+' '$queue/jobs/#'",
     },
     {
-        .name = "groups purge",
+        .name = "queues purge",
         .arguments = "SUBSCRIPTION",
         .options = OPTIONS_DELETION,
         .run = groups_purge,
@@ -329,15 +343,15 @@ const struct ctl_command commands_messages[] = {
         .details = "Shows their number and asks for confirmation. Without a "
                    "terminal, --yes is required. The jobs are not delivered "
                    "and do not become dead letters.",
-        .examples = "avocetctl groups purge '$share/workers/jobs'",
+        .examples = "avocetctl queues purge '$share/workers/jobs'",
     },
     {
-        .name = "groups drain",
+        .name = "queues drain",
         .arguments = "SUBSCRIPTION",
         .options = OPTIONS_DELETION,
         .run = ctl_groups_drain,
-        .summary = "Older name of 'groups purge'; scripts need no --yes",
-        .examples = "avocetctl groups drain '$share/workers/jobs'",
+        .summary = "Older name of 'queues purge'; scripts need no --yes",
+        .examples = "avocetctl queues drain '$share/workers/jobs'",
     },
     {
         .name = "dead-letters list",
@@ -363,7 +377,7 @@ const struct ctl_command commands_messages[] = {
         .summary = "Return dead letters to their queue",
         .details =
             "Select them by ID, with filters, or with --all.\n"
-            "The queue must have a consumer, or be declared with 'groups set'. "
+            "The queue must have a consumer, or be declared with 'queues set'. "
             "Messages that do not fit into the queue stay dead letters. "
             "Messages under $delayed and $misaddressed are published again. A "
             "misaddressed message with $delayed or $dedup in its topic stays: "

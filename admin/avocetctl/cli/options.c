@@ -51,21 +51,16 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                       "Select a pending time-out of key:API_KEY, user:API_USER "
                       "or mqtt:MQTT_USER."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
-                     "For delayed, dead-letters and history: only this "
-                     "name. For certs and cluster init: a host name or IP "
-                     "address of the nodes; "
-                     "may be repeated."},
+                     "Only messages of the time-out with this name."},
     [OPTION_REASON] = {"reason", 0, "REASON", AT(reason),
                        "Only dead letters with this reason, such as rejected "
                        "or max_deliveries."},
     [OPTION_ERROR] = {"error", 0, "TEXT", AT(error),
                       "Only dead letters whose error contains this text."},
     [OPTION_FROM] = {"from", 0, "TIME", AT(from),
-                     "Only delayed messages due, or dead letters and records "
-                     "made, at or after TIME."},
+                     "Only messages that are due at or after TIME."},
     [OPTION_TO] = {"to", 0, "TIME", AT(to),
-                   "Only delayed messages due, or dead letters and records "
-                   "made, at or before TIME."},
+                   "Only messages that are due at or before TIME."},
     [OPTION_QOS] = {"qos", 0, "N", AT(qos),
                     "QoS: 0, 1 or 2. Default: 1 for a named delayed message "
                     "and with --dedup-id, otherwise 0."},
@@ -73,17 +68,16 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                        "Publish a retained message."},
     [OPTION_BASE64] = {"base64", 0, NULL, AT(base64),
                        "Decode the payload from Base64 before publishing it."},
-    [OPTION_DEDUP_ID] =
-        {"dedup-id", 0, "KEY", AT(dedup_id),
-         "Publish nothing if this deduplication key was used on the topic "
-         "within duplicate_window. For history: only messages with this key."},
+    [OPTION_DEDUP_ID] = {"dedup-id", 0, "KEY", AT(dedup_id),
+                         "Publish nothing if this deduplication key was used "
+                         "on the topic within duplicate_window."},
     [OPTION_DELAYED_CANCEL] =
         {"delayed-cancel", 0, "NAME", AT(delayed_cancel),
          "Cancel this time-out and publish, or exit with status 4 if it is no "
          "longer pending. Requires --dedup-id."},
-    [OPTION_ONCE] = {"once", 0, NULL, AT(once),
-                     "Return immediately instead of waiting or refreshing. "
-                     "For timeouts set: do nothing if the name has ended."},
+    [OPTION_ONCE] =
+        {"once", 0, NULL, AT(once),
+         "Return at once, and do not wait for the end of the change."},
     [OPTION_TIMEOUT] = {"timeout", 0, "DURATION", AT(timeout),
                         "Stop waiting and fail after this time, such as 30s or "
                         "2h. The change itself is not cancelled."},
@@ -109,18 +103,12 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                        "refuse messages that must be stored, until "
                        "'cluster unfreeze'."},
     [OPTION_ALL] = {"all", 0, NULL, AT(all),
-                    "Select every dead letter of the queue. For groups retry: "
-                    "every job that waits in a back-off."},
-    [OPTION_FORCE] =
-        {"force", 0, NULL, AT(force),
-         "Replace what already exists: a backup file, imported users and "
-         "rules, or an API key's newer secret. For timeouts set: add a "
-         "time-out beside another owner's. For cluster install: also move the "
-         "host's data aside, and restart the node empty. For cluster restore: "
-         "continue while other nodes run, and lose what they acknowledge."},
+                    "Select every dead letter of the queue."},
+    [OPTION_FORCE] = {"force", 0, NULL, AT(force),
+                      "Replace the file if it already exists."},
     [OPTION_DRY_RUN] =
         {"dry-run", 0, NULL, AT(dry_run),
-         "Report what would be imported or deleted. Change nothing."},
+         "Report what the command would do, and change nothing."},
     [OPTION_DISCARD] = {"discard", 0, NULL, AT(discard),
                         "Discard the messages that would otherwise be kept."},
     [OPTION_UNDECLARE] =
@@ -140,8 +128,7 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                            "Iteration count of PBKDF2."},
     [OPTION_PRUNE] =
         {"prune", 0, NULL, AT(prune),
-         "Also remove the definitions that the file's sections do not list. "
-         "For cluster trust: remove every CA but the bundle's."},
+         "Also remove the definitions that the file's sections do not list."},
     [OPTION_KEEP] =
         {"keep", 0, "N", AT(keep),
          "FILE is a directory: add a backup, and keep the newest N."},
