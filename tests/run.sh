@@ -361,10 +361,10 @@ fi
 if is_built dev; then left_out build/dev >"$out/left-out"; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
 if [ "$tier" != first ] && wanted process; then
-    step "build: release 0.6.0" tests/deploy/released.sh 0.6.0 || true
+    step "build: release 0.7.0" tests/deploy/released.sh 0.7.0 || true
 fi
 if [ "$tier" = deep ] && wanted process upgrade compatibility archive; then
-    for release in 0.5.0 0.4.0 0.3.0 0.2.0; do
+    for release in 0.6.0 0.5.0 0.4.0 0.3.0 0.2.0; do
         step "build: release $release" tests/deploy/released.sh $release || true
     done
 fi
@@ -409,13 +409,13 @@ if wanted upgrade; then
     suite "upgrade from older releases" dev -L '^upgrade$'
 fi
 if wanted compatibility && is_built dev; then
-    for release in 0.6.0 0.5.0 0.4.0 0.3.0; do
+    for release in 0.7.0 0.6.0 0.5.0 0.4.0 0.3.0; do
         [ -e "$out/began-$release" ] || rm -rf build/compatibility/$release/results
         touch "$out/began-$release"
         step "process tests of release $release" \
             tests/compatibility/run.py $release --resume || true
     done
-    for release in 0.6.0 0.5.0 0.4.0; do
+    for release in 0.7.0 0.6.0 0.5.0 0.4.0; do
         step "library tests of release $release" \
             tests/compatibility/run.py $release --libraries || true
     done

@@ -10,7 +10,7 @@
 /* The level of version 0.1.0, and of every new state. */
 #define FIRST_LEVEL 1U
 /* The highest level that this version offers. */
-#define MACHINE_LEVEL_MAX 7U
+#define MACHINE_LEVEL_MAX 8U
 
 /* ---- level 2: version 0.2.0 */
 
@@ -231,5 +231,12 @@
 #define FULL_DISKS_LEVEL 7U
 /* A worker with a token keeps its client id while its jobs wait for it. */
 #define ABSENT_CLIENT_ID_LEVEL 7U
+
+/* ---- level 8: version 0.8.0 */
+
+/* The state has format 9, whose rows may have the fields of this level. */
+#define STATE_FORMAT_9_LEVEL 8U
+/* A dead letter keeps the time at which its job was due. */
+#define LETTER_DUE_LEVEL 8U
 
 #endif

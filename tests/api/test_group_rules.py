@@ -10,6 +10,7 @@ import mqtt
 from api_case import RULES, USERS, ApiCase, send
 from ctl import ctl
 from harness import wait_until
+from testlib.releases import NEW_LEVEL
 
 DENIED = 0x87
 PATIENCE_S = 30
@@ -159,7 +160,8 @@ class UpgradeTest(RulesCase):
         self.node.write_config(self.nodes)
         self.node.start()
         self.node.wait_serving(PATIENCE_S)
-        wait_until(lambda: self.node.log_count("cluster feature level is 7"), PATIENCE_S, "level 7")
+        wait_until(lambda: self.node.log_count(f"cluster feature level is {NEW_LEVEL}"), PATIENCE_S,
+                   "the new level")
         self.assertIn("username=ann", wait_until(self.alarms, PATIENCE_S, "the alarm")[0])
         self.assertEqual(self.connect("ann").subscribe("$queue/jobs", 1), [1])
 

@@ -4,7 +4,7 @@
 #
 #   tests/deploy/released.sh [RELEASE [TYPE]]
 #
-#   RELEASE    0.6.0 (the default), 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0
+#   RELEASE    0.7.0 (the default), 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0
 #   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks
 #
 # Prints no path if the history lacks the commit (a source archive, a shallow clone).
@@ -12,7 +12,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-release=${1:-0.6.0}
+release=${1:-0.7.0}
 type=${2:-Debug}
 case $release in
 0.1.0)
@@ -39,8 +39,12 @@ case $release in
     commit=992fe886eaffd891afd64aab0fa5769f402c6c54
     targets=(admin/all plugins/all)
     ;;
+0.7.0)
+    commit=a619ac25db5e7299d3e0506fdc75a59a3c0d5155
+    targets=(admin/all plugins/all)
+    ;;
 *)
-    echo "unknown release '$release'; use 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0" >&2
+    echo "unknown release '$release'; use 0.7.0, 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0" >&2
     exit 2
     ;;
 esac

@@ -16,12 +16,12 @@ from testlib import bridge_case, nginx
 from testlib.step_case import pairs, user_properties
 from testlib.stored_state import (
     BLOCKED, CRON, CRON_ZONE, DELETED_QUEUE, DEPOT_QUEUE, DISK_GROUP, DOWNLINK_SUCCESSOR,
-    FAILED_GROUP, FAIR_GROUP, GROUP, KEY_GROUP, LETTER_GROUP, MOVED_QUEUE, ON_DISK, ON_DISK_FIRST,
-    PRICE, PRICED_QUEUE, PROPERTIES, QUEUE_HEAD, RELEASED_QUEUE, RETAINED, RETRIED_PACKET_ID,
-    RETRY_GROUP, SINK_MESSAGES, SINK_SECRET, STREAM, STREAM_READ, SUBSCRIPTION_ID, SUCCESSOR,
-    SWITCHED_GROUP, TEAM_QUEUE, TRACE, TRACED_QUEUE, WAITING_GROUP, WAITING_QUEUE, bridge_to, call,
-    cluster_counter, control, group_path, pay, pay_price, payloads, persistent, publish_all, renew,
-    retained_text, settle, team_member, worker_with_token)
+    FAILED_GROUP, FAIR_GROUP, GROUP, KEPT_QUEUE, KEY_GROUP, LETTER_GROUP, MOVED_QUEUE, ON_DISK,
+    ON_DISK_FIRST, PRICE, PRICED_QUEUE, PROPERTIES, QUEUE_HEAD, RELEASED_QUEUE, RETAINED,
+    RETRIED_PACKET_ID, RETRY_GROUP, SINK_MESSAGES, SINK_SECRET, STREAM, STREAM_READ,
+    SUBSCRIPTION_ID, SUCCESSOR, SWITCHED_GROUP, TEAM_QUEUE, TRACE, TRACED_QUEUE, WAITING_GROUP,
+    WAITING_QUEUE, bridge_to, call, cluster_counter, control, group_path, pay, pay_price, payloads,
+    persistent, publish_all, renew, retained_text, settle, team_member, worker_with_token)
 from testlib.uplink import ScriptedBroker
 
 
@@ -64,6 +64,10 @@ class Checks(unittest.TestCase):
             self.assert_switched_group(node)
             self.assert_released_job(node)
             self.assert_payment_with_decimal(node)
+        if feature_level >= 7:
+            self.assert_group_rule(node)
+            self.assert_group_has(node, KEPT_QUEUE, payloads(b"left"))
+            self.assert_limit_request(node)
 
     def get(self, node, path, **options):
         status, body = node.api("/api/v5/" + path, **options)
@@ -380,3 +384,14 @@ class Checks(unittest.TestCase):
         """The deduplication keys have expired in assert_ended_names()."""
         self.assertTrue(pay_price(node)["duplicate"])
         self.assert_group_has(node, PRICED_QUEUE, [b'{"amount":%.2f}' % PRICE])
+
+    def assert_group_rule(self, node):
+        watcher = team_member(node, "watcher")
+        self.assertEqual(watcher.subscribe([KEPT_QUEUE, "kept"], 1), [0x87, 1])
+        watcher.disconnect()
+
+    def assert_limit_request(self, node):
+        worker = self.resume(node, "limited")
+        job, = self.assert_receives(worker, [b"limited"])
+        self.assertEqual(user_properties(job)["job-max-deliveries"], "7")
+        worker.disconnect()

@@ -47,6 +47,7 @@ TEAM_QUEUE, TRACED_QUEUE = "$queue/market/renewed", "$queue/traced"
 SWITCHED_GROUP, RELEASED_QUEUE = "$share/switched/switch", "$queue/released"
 DEPOT_QUEUE, PRICED_QUEUE = "$queue/depot/picks", "$queue/priced"
 DOWNLINK_QUEUE, DOWNLINK_SUCCESSOR = "$queue/downlink/#", "$queue/downlink/+"
+KEPT_QUEUE, LIMITED_QUEUE = "$queue/kept", "$queue/limited"
 PRICE = 19.99
 TRACE = "\n".join("at frame %d" % i for i in range(100))
 # The history and deduplication keys expire. So from level 3 on, a fixture is written at this UNIX
@@ -498,6 +499,28 @@ def pay_with_decimal(node):
     pay_price(node)
 
 
+def populate_group_rule(node):
+    control(node, "logins", "add", "watcher", stdin="watcher-password\n")
+    control(node, "rules", "set", "username=watcher", "deny subscribe " + KEPT_QUEUE)
+
+
+def populate_kept_end(node):
+    """A queue whose jobs wait for longer than its new policy says."""
+    leave_queue(node, KEPT_QUEUE, "kept")
+    control(node, "groups", "set", KEPT_QUEUE, "declared=false", "linger_s=1")
+
+
+def populate_limit_request(node):
+    """A stored subscription that asks for max_deliveries in each job."""
+    control(node, "groups", "set", LIMITED_QUEUE, "max_deliveries=7")
+    worker = persistent(node, "limited")
+    worker.subscribe(LIMITED_QUEUE, 1,
+                     properties=pairs(job_properties="true", job_max_deliveries="true"))
+    worker.disconnect()
+    node.wait_offline("limited", 20)
+    publish_all(node, "limited", [b"limited"])
+
+
 # By the feature level that they need. The fixtures hold the last steps in the Raft log only.
 FIRST_STEPS = {
     1: [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups],
@@ -508,6 +531,7 @@ FIRST_STEPS = {
     5: [populate_move, populate_reused_name, populate_bridge, populate_login,
         populate_trace_and_claim],
     6: [populate_tenant_topics, populate_incoming],
+    7: [populate_group_rule, populate_kept_end, populate_limit_request],
 }
 LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk], 3: [pay_another_order],
               4: [settle_another_name], 5: [delete_queue],
