@@ -11,6 +11,7 @@ from consumers import publish_all
 from harness import Cluster, wait_until
 
 RULES = "/api/v5/authorization/sources/built_in_database/rules"
+UNMATCHED = "/api/v5/mqtt/delayed/unmatched"
 SESSIONS = {"clean": {"version": 4}, "persistent": {"version": 4, "clean": False}}
 
 
@@ -157,6 +158,24 @@ class AttemptTest(GroupCase):
         delayed = dict(user_properties(self.receive(worker, 1)[0]))
         self.assertEqual(delayed["job-due"], str(due * 1000))
         self.assertNotEqual(delayed["job-id"], job_id)
+
+    def test_a_replayed_job_keeps_its_due_time(self):
+        self.declare("$queue/due/rejected")
+        worker = self.join(0, "due", "$queue/due/rejected", version=5)
+        due = int(time.time()) + 2
+        for topic in ("rejected", "unmatched"):
+            worker.publish("$delayed/%d/due/%s" % (due, topic), topic, 1)
+        job, = self.receive(worker, 1, ack=False)
+        worker.send(mqtt.packet(mqtt.PUBACK, 0, job.id.to_bytes(2, "big") + b"\x80"))
+        lists = group_path("$queue/due/rejected") + "/dead_letters", UNMATCHED
+        wait_until(lambda: all(self.api(path)["data"] for path in lists), 20, "both dead letters")
+
+        self.declare("$queue/due/unmatched")
+        worker.subscribe("$queue/due/unmatched", 1)
+        for path in lists:
+            self.api(path + "/replay", "POST", {})
+            job, = self.receive(worker, 1)
+            self.assertEqual(dict(user_properties(job)).get("job-due"), str(due * 1000), path)
 
 
 class RestartTest(GroupCase):

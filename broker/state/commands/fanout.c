@@ -74,7 +74,7 @@ static void finish(struct machine *m, struct fanout *f)
     bool streamed = (f->flags & FANOUT_STREAMED) != 0;
     if (!matched && (f->flags & FANOUT_LETTER) != 0) {
         letters_keep_unmatched(m, f->body->row.key, f->body->message, streamed,
-                               (struct holder_id){0});
+                               (struct holder_id){0}, f->origin.due_ms);
     }
     if (m->opt.events->fanout_done != NULL) {
         m->opt.events->fanout_done(m->opt.ctx, f->row.key, matched || streamed,

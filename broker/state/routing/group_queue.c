@@ -400,7 +400,7 @@ static void keep_letter(struct machine *m, const struct group_entry *e,
         .deliveries = e->deliveries,
         .consumer = consumer_client_id(m, cause->session),
         .error = only_observed ? bytes_str(LETTER_ONLY_OBSERVED) : cause->error,
-        .origin = {.node = e->node, .publisher = e->publisher},
+        .origin = {e->node, e->publisher, e->due_ms},
         .body = e->body->row.key,
         .message = message_parts_of(e->body->message)};
     struct buf name = {0};

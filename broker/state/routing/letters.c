@@ -50,15 +50,19 @@ enum {
     NOTE_PUBLISHER = 1U << 1,
     NOTE_EXTERNAL_LOGIN = 1U << 2,
     NOTE_TENANT = 1U << 3,
+    NOTE_DUE = 1U << 4,
 };
 
-static void encode_details(struct buf *note, const struct letter *letter)
+static void encode_details(struct buf *note, const struct letter *letter,
+                           uint32_t level)
 {
     const struct letter_publisher *p = &letter->publisher;
+    bool has_due = level >= LETTER_DUE_LEVEL && letter->origin.due_ms != 0;
     unsigned flags = (letter->streamed ? NOTE_STREAMED : 0U) |
                      (letter->tenant != 0 ? NOTE_TENANT : 0U) |
                      (p->client_id.len > 0 ? NOTE_PUBLISHER : 0U) |
-                     (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U);
+                     (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U) |
+                     (has_due ? NOTE_DUE : 0U);
     if (letter->error.len > 0 || flags != 0) {
         buf_add_blob(note, letter->error);
     }
@@ -73,6 +77,9 @@ static void encode_details(struct buf *note, const struct letter *letter)
     }
     if ((flags & NOTE_TENANT) != 0) {
         buf_add_u32(note, letter->tenant);
+    }
+    if (has_due) {
+        buf_add_uvarint(note, letter->origin.due_ms);
     }
 }
 
@@ -91,6 +98,7 @@ static void decode_details(struct letter *out, struct reader *r)
         out->address = reader_blob(r);
     }
     out->tenant = (flags & NOTE_TENANT) != 0 ? reader_u32(r) : 0;
+    out->origin.due_ms = (flags & NOTE_DUE) != 0 ? reader_uvarint(r) : 0;
 }
 
 static bool decode(struct letter *out, const struct lane_record *record)
@@ -154,7 +162,7 @@ void letters_keep(struct machine *m, struct bytes name,
     buf_add_blob(&m->note, letter->consumer);
     buf_add_u8(&m->note, (uint8_t)letter->origin.node);
     buf_add_u32(&m->note, letter->origin.publisher);
-    encode_details(&m->note, letter);
+    encode_details(&m->note, letter, machine_level(m));
     struct lane_record record = {.id = machine_new_id(m),
                                  .time_ms = m->at.stamp_ms,
                                  .note = buf_bytes(&m->note),
@@ -175,12 +183,13 @@ void letters_keep(struct machine *m, struct bytes name,
 
 void letters_keep_unmatched(struct machine *m, uint64_t id,
                             const struct message *msg, bool streamed,
-                            struct holder_id login)
+                            struct holder_id login, uint64_t due_ms)
 {
     history_note_unmatched(m, id, msg, LETTERS_UNMATCHED);
     machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
                       COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
     struct letter letter = {.reason = LETTER_NO_SUBSCRIBER,
+                            .origin.due_ms = due_ms,
                             .streamed = streamed,
                             .tenant = letter_tenant_of(m, login),
                             .body = id,
@@ -452,6 +461,7 @@ static bool send_again(struct machine *m, struct bytes name,
         const struct route_context context = {
             .delayed = true,
             .replay = true,
+            .due_ms = letter->origin.due_ms,
             .streamed = letter->streamed,
             .keep_unmatched = !wanted,
             .adds_publisher = true,

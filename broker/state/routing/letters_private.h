@@ -8,10 +8,11 @@
 /* Stores a dead letter as of now; its id and dead_ms are ignored. */
 void letters_keep(struct machine *m, struct bytes name,
                   const struct letter *letter);
-/* Stores a delayed message or a step's result that no subscriber got. */
+/* Stores a delayed message or a step's result that no subscriber got. `due_ms`
+ * is the UNIX time at which a delayed message was due, and otherwise 0. */
 void letters_keep_unmatched(struct machine *m, uint64_t id,
                             const struct message *msg, bool streamed,
-                            struct holder_id login);
+                            struct holder_id login, uint64_t due_ms);
 /* False if the name is a group's that has no place for its letters. */
 bool letters_can_replay(const struct machine *m, struct bytes name);
 enum letter_fate {

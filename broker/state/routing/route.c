@@ -319,6 +319,8 @@ static struct route_result route(struct routing *r, const struct plan *plan)
         rest.origin.due_ms =
             machine_level(m) >= JOB_DUE_LEVEL ? plan->context->due_ms : 0;
         rest.group_count = route_groups(r, plan, &rest.origin);
+    } else if (machine_level(m) >= LETTER_DUE_LEVEL) {
+        rest.origin.due_ms = plan->context->due_ms; /* for its dead letter */
     }
     uint64_t now_on_disk = lanes_totals(m->lanes)->queued;
     charge(m, plan, now_on_disk > on_disk ? now_on_disk - on_disk : 0);
@@ -361,7 +363,8 @@ static bool keep_unmatched(const struct routing *r, const struct plan *plan,
         (plan->context->replay && !r->streamed)) {
         return false;
     }
-    letters_keep_unmatched(r->m, r->id, msg, r->streamed, plan->context->login);
+    letters_keep_unmatched(r->m, r->id, msg, r->streamed, plan->context->login,
+                           plan->context->due_ms);
     return true;
 }
 

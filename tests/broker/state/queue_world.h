@@ -23,7 +23,7 @@ struct consumer {
 
 struct job {
     uint64_t delivered_ms[8];
-    uint64_t letter_id;
+    uint64_t letter_id, letter_due_ms;
     unsigned deliveries, acknowledged, letters;
     enum letter_reason reason;
     char consumer[8];
@@ -201,6 +201,7 @@ static inline bool note_letter(void *ctx, const struct lane_item *item)
     struct job *job = &jobs[strtoul(payload, NULL, 10)];
     job->letters++;
     job->letter_id = letter.id;
+    job->letter_due_ms = letter.origin.due_ms;
     job->reason = letter.reason;
     (void)snprintf(job->consumer, sizeof job->consumer, "%.*s",
                    (int)letter.consumer.len, (const char *)letter.consumer.p);
