@@ -522,7 +522,8 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
     struct letter letter;
     bool takes_qos0 = letters_are_groupless(name) ||
                       machine_level(m) >= REFILL_ISOLATION_LEVEL;
-    if (!decode(&letter, record) || (letter.message.qos == 0 && !takes_qos0)) {
+    if (!decode(&letter, record) || (letter.message.qos == 0 && !takes_qos0) ||
+        (letter.origin.due_ms != 0 && machine_level(m) < LETTER_DUE_LEVEL)) {
         return LETTER_MALFORMED;
     }
     if (bridge_owns_letters(m, name)) {
