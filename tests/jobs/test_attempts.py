@@ -178,6 +178,26 @@ class AttemptTest(GroupCase):
             self.assertEqual(dict(user_properties(job)).get("job-due"), str(due * 1000), path)
 
 
+class QuorumProbeTest(GroupCase):
+    options = ("refuse_without_quorum true",)
+
+    def test_a_probe_counts_neither_as_traffic_nor_as_a_loss(self):
+        node, *others = self.nodes
+        idle = mqtt.Client(node.mqtt, version=5, timeout=30)
+        self.addCleanup(idle.close)
+        self.assertEqual(idle.publish("$job/extend", "", 1).reason, 0x10)
+        for other in others:
+            other.kill()
+        wait_until(lambda: idle.publish("$job/extend", "", 1).reason == 0x97, 30, "a refusal")
+        self.assertEqual(idle.publish("jobs", "refused", 1).reason, 0x97)
+        names = "messages.received", "messages.dropped", "messages.dropped.no_quorum"
+
+        def counts():
+            rows = node.api("/api/v5/metrics")[1]
+            return [sum(row.get(name, 0) for row in rows) for name in names]
+        wait_until(lambda: counts() == [1, 1, 1], 30, "only the message is counted")
+
+
 class RestartTest(GroupCase):
     def test_restarts_and_failures_of_nodes_use_no_attempt(self):
         """The worker is so slow that it finishes no job before its node goes away."""

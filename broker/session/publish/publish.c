@@ -245,8 +245,19 @@ static int decide_topic(struct publishing *w)
     return d == SESSION_ALLOW ? 0 : REASON_NOT_AUTHORIZED;
 }
 
+/* Idle clients send this to check for a quorum. Unless it extends a job, it
+ * must not look like traffic, or like a loss. */
+static bool is_probe(const struct publishing *w)
+{
+    return w->packet.payload.len == 0 &&
+           bytes_equal_str(w->packet.topic, JOB_EXTEND_TOPIC);
+}
+
 static void count_rejected(struct publishing *w)
 {
+    if (is_probe(w)) {
+        return;
+    }
     count_received(w);
     counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
     counter_add(COUNTER_MESSAGES_DROPPED, 1);
@@ -341,7 +352,7 @@ static int not_admitted(struct publishing *w, int taken)
         !apart_refuses(s->host)) {
         return taken;
     }
-    counter_add(COUNTER_DROPPED_NO_QUORUM, 1);
+    counter_add(COUNTER_DROPPED_NO_QUORUM, !is_probe(w));
     host_state(s->host)->refusal = "this node has no quorum; use another node";
     return reject(w, REASON_QUOTA_EXCEEDED);
 }
@@ -494,7 +505,9 @@ static __attribute__((noinline)) int extend_jobs(struct publishing *w)
     if (w->session->host->limits.client_messages_rate != 0) {
         rate_untake(&session_extra(w->session)->rate, 1);
     }
-    count_received(w);
+    if (reason == REASON_SUCCESS || !is_probe(w)) {
+        count_received(w);
+    }
     begin_qos2(w);
     if (p->qos > 0) {
         acks_ready(w->session, ack_type(p->qos), p->id, reason);
