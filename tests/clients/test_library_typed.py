@@ -51,6 +51,13 @@ class UnionTest(unittest.TestCase):
         self.assertEqual(read(Closed | dict[str, Any], PAID), Closed(1))
         self.assertEqual(read(dict[str, Any] | Closed, Closed(1)), {"id": 1})
 
+    def test_a_mapping_of_classes_keeps_its_place_beside_a_class(self):
+        envelope = record("Envelope", order=Closed)
+        data = {"order": {"id": 1}, "new": {"id": 2}}
+        self.assertEqual(read(envelope | dict[str, Closed], data), envelope(Closed(1)))
+        self.assertEqual(read(dict[str, Closed] | envelope, data),
+                         {"order": Closed(1), "new": Closed(2)})
+
     def test_a_class_that_rejects_the_data_is_skipped(self):
         self.assertEqual(read(record("Sent", id=int, total=str, to=str) | Closed, PAID), Closed(1))
 

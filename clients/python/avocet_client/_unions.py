@@ -89,8 +89,10 @@ class Ranking:
         before: list[Any] = []
         after: list[Any] = []
         fits: list[tuple[Any, _Fit]] = []
+        has_class = any(_key_types(typing.get_origin(kind) or kind) for kind in members)
         for kind in members:
-            if fit := self._fit(value, kind):
+            keeps_place = has_class and typing.get_origin(kind) in MAPPINGS
+            if not keeps_place and (fit := self._fit(value, kind)):
                 fits.append((kind, fit))
             else:
                 (after if fits else before).append(kind)
