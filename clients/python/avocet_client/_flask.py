@@ -74,13 +74,14 @@ def quart_on_thread(variable: ContextVar[Any], app_context: Any,
 @contextlib.contextmanager
 def observing(parent: Any) -> Iterator[None]:
     """A new Flask app context that shows all of the parent's `g`, except to its teardown."""
-    child, lent = derive(parent)
-    with child:
-        values = vars(child.g)
-        values.update({name: value for name, value in lent.items() if name not in values})
-        try:
-            yield
-        finally:
-            for name, value in lent.items():
-                if values.get(name) is value:
-                    del values[name]
+    child, lent = parent.app.app_context(), vars(parent.g).copy()
+    child.push()
+    values = vars(child.g)
+    values.update({name: value for name, value in lent.items() if name not in values})
+    try:
+        yield
+    finally:
+        for name, value in lent.items():
+            if values.get(name) is value:
+                values.pop(name, None)
+        child.pop(None)

@@ -105,6 +105,16 @@ class FlaskTest(BlockingCase):
                            around=lambda job: contextlib.suppress(Exception))
         self.assertIn(error, errors)
 
+    def test_no_teardown_takes_a_failed_job_for_a_success(self):
+        def handle(n):
+            g.outbox = "mail"
+            raise ValueError
+
+        ends = []
+        self.app.teardown_appcontext(lambda error: ends.append((g.get("outbox"), error)))
+        error, = self.work(handle, 1, concurrency=2, attempts=2, backoff=lambda *arguments: "1h")
+        self.assertEqual([end for end in ends if end[0]], [("mail", error)])
+
     def test_the_log_and_the_backoff_see_g_and_leak_no_session(self):
         def handle(n):
             g.user = user
