@@ -45,7 +45,7 @@ static void print_options(const char *title, uint64_t options,
                           const struct ctl_command *command)
 {
     printf("\n%s:\n", title);
-    for (int id = 0; id < OPTION_COUNT; id++) {
+    for (enum option_id id = 0; id < OPTION_COUNT; id++) {
         const struct option_spec *o = &option_specs[id];
         if ((options & OPTION_BIT(id)) == 0) {
             continue;
@@ -216,7 +216,7 @@ static json_t *command_json(const struct ctl_section *s,
                             const struct ctl_command *c)
 {
     json_t *options = json_array();
-    for (int id = 0; id < OPTION_COUNT; id++) {
+    for (enum option_id id = 0; id < OPTION_COUNT; id++) {
         if ((c->options & OPTION_BIT(id)) != 0) {
             json_array_append_new(options, json_string(option_specs[id].name));
         }
@@ -236,7 +236,7 @@ static void print_tables(void)
             json_array_append_new(commands, command_json(s, c));
         }
     }
-    for (int id = 0; id < OPTION_COUNT; id++) {
+    for (enum option_id id = 0; id < OPTION_COUNT; id++) {
         const struct option_spec *o = &option_specs[id];
         char *help = option_help(id, NULL);
         json_array_append_new(
