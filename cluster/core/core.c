@@ -722,7 +722,7 @@ static void status_members(const struct core *c, struct cluster_status *out)
             .linked = s->id == c->opt.id || core_linked(c, s->id),
             .empty = (c->blank & CLUSTER_NODE_BIT(s->id)) != 0,
             .match_index = s->id == c->opt.id
-                               ? consensus_last(c->raft)
+                               ? consensus_durable(c->raft)
                                : consensus_match(c->raft, s->id)};
         memcpy(m->address, s->address, sizeof(m->address));
     }

@@ -13,6 +13,7 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from harness import Cluster, wait_until
+from test_slow_nodes import faulty_cluster, set_disk
 
 USERS = "/api/v5/authentication/password_based:built_in_database/users"
 WILL = {"topic": "gone", "payload": ""}
@@ -34,6 +35,16 @@ def restart(node):
     pathlib.Path(node.log).write_text("")
     node.start()
     wait_until(lambda: listens(node), PATIENCE_S, "the node listens")
+
+
+def wait_stored(node):
+    """A node applies an entry when a majority has stored it, so its own disk can be behind."""
+    applied = node.api("/api/v5/cluster")[1]["applied_index"]
+
+    def stored():
+        members = node.cluster.leader(PATIENCE_S).api("/api/v5/cluster")[1]["members"]
+        return any(m["id"] == node.number and m.get("match_index", 0) >= applied for m in members)
+    wait_until(stored, PATIENCE_S, "the node has stored what it has applied")
 
 
 def add_user(node, username, password):
@@ -151,16 +162,19 @@ class StartingNodeTest(unittest.TestCase):
 class AllNodesRestartTest(unittest.TestCase):
     def stop_all(self, stop, options=(), **login):
         """Returns the cluster, whose first node runs again and has found no quorum."""
-        cluster = self.enterContext(Cluster(3, workers=2, options=options))
+        cluster = self.enterContext(faulty_cluster(workers=2, options=options))
         first, second, third = cluster.nodes
         if login:
             add_user(first, **login)
+        set_disk(first, sync_ms=200)  # the others commit without it
         connect(first, "finished", **login).disconnect()
         wait_until(lambda: first.api("/api/v5/clients/finished")[0] == 404, PATIENCE_S, "its end")
         for client_id, node in ("third", third), ("second", second), ("first", first):
             client = connect(node, client_id, **login)
             self.addCleanup(client.close)
             self.assertEqual(client.connack.reason, 0)
+        wait_stored(first)
+        set_disk(first)
         stop(cluster)
         restart(first)
         wait_without_quorum(first)
@@ -250,6 +264,7 @@ class AllNodesRestartTest(unittest.TestCase):
                 subprocess.Popen(["mosquitto_sub", *common, "-t", "$queue/jobs", *words]))
             self.addCleanup(subscriber.kill)
         wait_until(lambda: members() == len(variants), PATIENCE_S, "all have subscribed")
+        wait_stored(first)
         stop(cluster)
         restart(first)
         wait_without_quorum(first)
