@@ -295,6 +295,9 @@ final class Driver {
       case "fail" -> throw new PermanentException(text);
       case "retry" -> throw new RetryException("later", duration(argument));
       case "complete" -> job.complete(Message.of(text, List.of()).withProperties(job.properties()));
+      case "reply" -> job.reply(argument);
+      case "reply_large" -> job.reply("x".repeat(argument.asInt()));
+      case "replies" -> job.replies();
       case "careless" -> job.completeAsync(Message.of(text, List.of())).isDone();
       case "enqueue" -> client.enqueue(text, List.of());
       case "abandoned" -> job.isAbandoned();
@@ -401,6 +404,9 @@ final class Driver {
     }
     if (options.has("stop_timeout")) {
       work = work.withStopTimeout(duration(options.get("stop_timeout")));
+    }
+    if (options.has("reply_prefix")) {
+      work = work.withReplyPrefix(options.get("reply_prefix").asText());
     }
     if (options.has("attempts")) {
       work = work.withAttempts(options.get("attempts").asInt());

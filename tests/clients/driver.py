@@ -152,6 +152,12 @@ def step(job, name, argument=None):
             raise RetryError("later", delay=argument)
         case "complete":
             return complete(argument, [], properties=job.properties)
+        case "reply":
+            return (job.areply if ASYNC else job.reply)(argument)
+        case "reply_large":
+            return step(job, "reply", "x" * argument)
+        case "replies":
+            return job.replies
         case "careless":
             with contextlib.suppress(AvocetError):
                 complete(argument, [])

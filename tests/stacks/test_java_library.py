@@ -9,6 +9,7 @@ from clients.test_library_features import Features
 from clients.test_library_interruptions import Interruptions
 from clients.test_library_lifecycle import Lifecycle
 from clients.test_library_many import Many
+from clients.test_library_replies import Replies
 from clients.test_library_workers import WAIT, Workers
 from testlib import jvm
 from testlib.library_case import JAVA, JAVA_FUTURES, LibraryCase
@@ -52,6 +53,11 @@ class LifecycleTest(Lifecycle, LibraryCase):
 
 @tier.deep_only
 class InterruptionsTest(Interruptions, LibraryCase):
+    library = JAVA
+
+
+@tier.deep_only
+class RepliesTest(Replies, LibraryCase):
     library = JAVA
 
 

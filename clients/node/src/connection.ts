@@ -22,6 +22,8 @@ export interface Message {
   topic: string;
   payload: Buffer;
   properties: Record<string, string>;
+  /** The bytes of the Correlation Data in Latin-1, which is cheap to pass between threads. */
+  correlation?: string;
 }
 
 /** Its `properties` lack those of the broker. At QoS 0, it has neither of the ids. */
@@ -32,6 +34,7 @@ export interface Received extends Message {
   /** The group's limit, where 0 is none. An older broker does not state it. */
   maxDeliveries?: number;
   dueMs?: number;
+  responseTopic?: string;
   /** The job id and a mark of the message: a restored cluster uses job ids again. */
   identity: string;
 }
@@ -101,6 +104,8 @@ function receivedOf(
     attempt,
     maxDeliveries: limit && Number(limit[1]),
     dueMs: trusted['job-due'] ? Number(trusted['job-due']) : undefined,
+    responseTopic: properties?.responseTopic,
+    correlation: properties?.correlationData?.toString('latin1'),
     identity: jobId ? `${jobId}/${mark}` : randomUUID(),
   };
 }
@@ -112,8 +117,9 @@ export const refusal = (what: string, answer: Answer) =>
   new RefusedError(`${what} was refused: ${answer.reason}`, answer.code);
 
 /** An upper bound of the size of its PUBLISH packet. */
-export function sizeOf({ topic, payload, properties }: Message): number {
+export function sizeOf({ topic, payload, properties, correlation }: Message): number {
   let bytes = 16 + payload.length + Buffer.byteLength(topic);
+  if (correlation !== undefined) bytes += 3 + correlation.length;
   for (const name in properties) {
     bytes += 5 + Buffer.byteLength(name) + Buffer.byteLength(properties[name]);
   }

@@ -8,10 +8,10 @@ import { RetryPolicy } from './failure';
 import { Inheritance } from './inheritance';
 import type { Handler, Hook } from './job';
 import { Link, type Settings } from './link';
-import { OVERHEAD_BYTES, QOS0_BYTES_MAX } from './relay';
+import { QOS0_BYTES_MAX } from './relay';
 import { RemoteConnection } from './remote';
 import {
-  checkFilter, checkOptions, type Duration, integer, matches, milliseconds, text,
+  checkFilter, checkOptions, checkReplyPrefix, type Duration, integer, matches, milliseconds, text,
 } from './values';
 import { endsWithin, isLoopBusy, Waiters } from './waiting';
 import type { Worker, WorkerStatus, WorkOptions } from './worker';
@@ -24,7 +24,6 @@ const TIMER_MAX_MS = 24 * 86_400_000;
 
 const callingJob = new AsyncLocalStorage<Delivery>();
 
-const qos0BytesOf = (job: Delivery) => job.id ? 0 : job.payload.length + OVERHEAD_BYTES;
 const nameOf = ({ topic, attempt }: Delivery) => `attempt ${attempt} of a job on ${topic}`;
 const shellQuoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
 
@@ -63,6 +62,7 @@ export class Consumer implements Worker {
   readonly #limited = new Set<string>();
   readonly #concurrency: number;
   readonly #limitMs: number;
+  readonly #replyPrefix: string;
   readonly #waiting = new Set<Delivery>();
   /** The jobs that have a slot, by identity. Another delivery of one of them waits for it. */
   readonly #active = new Map<string, Delivery>();
@@ -95,7 +95,7 @@ export class Consumer implements Worker {
     private readonly onStopped: () => void,
   ) {
     checkOptions(options, 'concurrency', 'timeLimit', 'group', 'stopTimeout', 'attempts',
-      'backoff', 'shareConnections');
+      'backoff', 'shareConnections', 'replyPrefix');
     if (typeof handler !== 'function') throw new TypeError('the handler must be a function');
     const { concurrency = 1, timeLimit = '30m', group, stopTimeout } = options;
     const prefix = group === undefined ? '$queue' : `$share/${text('group', group, 256, /[/+#]/)}`;
@@ -112,6 +112,7 @@ export class Consumer implements Worker {
     if (typeof isShared !== 'boolean') throw new TypeError('shareConnections must be a boolean');
     this.#inheritance = new Inheritance(concurrency, isShared, (message) => settings.report(
       new AvocetError(`the worker of ${this.#subscriptions.join(', ')} ${message}`)));
+    this.#replyPrefix = checkReplyPrefix(options.replyPrefix ?? 'replies/');
     this.#retries = new RetryPolicy(options);
     const blockedMaxMs = Math.max(this.#limitMs, 1500 * settings.mqtt.keepalive);
     this.#link = new Link(settings, {
@@ -310,7 +311,7 @@ export class Consumer implements Worker {
   }
 
   #accept(connection: RemoteConnection, message: Received): void {
-    const job = new Delivery(connection, message, this.settings);
+    const job = new Delivery(connection, message, this.settings, this.#replyPrefix);
     if (message.packetId && !job.id) return connection.drop(new Error('a job has no id'));
     if (this.#retries.attempts < Infinity) this.#applyAttempts(job, message.maxDeliveries);
     if (this.#claims.recognize(job) || this.#phase === 'expired') return;
@@ -318,7 +319,7 @@ export class Consumer implements Worker {
       return this.settings.report(
         new AvocetError(`dropped a QoS 0 message to ${job.topic}: too many wait; use QoS 1`));
     }
-    this.#qos0Bytes += qos0BytesOf(job);
+    this.#qos0Bytes += job.qos0Bytes;
     this.#waiting.add(job);
     if (this.#active.get(job.identity)?.lost) void this.#updateMembership();
     this.#dispatch();
@@ -344,7 +345,7 @@ export class Consumer implements Worker {
 
   #forget(job: Delivery): void {
     this.#waiting.delete(job);
-    this.#qos0Bytes -= qos0BytesOf(job);
+    this.#qos0Bytes -= job.qos0Bytes;
   }
 
   #dispatch(): void {
@@ -386,6 +387,7 @@ export class Consumer implements Worker {
       // The handler may have ignored a failure of complete(). A PUBACK would then lose the result.
       const completion = job.end();
       if (completion) await completion;
+      if (job.replied) await job.replied;
       if (!job.id || job.lost) return;
       this.#succeed(job);
       if (!completion && job.connection.error) await job.isBound();

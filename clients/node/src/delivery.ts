@@ -4,7 +4,9 @@ import { AvocetError, UnavailableError, UnknownOutcomeError } from './errors';
 import type { Failure } from './failure';
 import { BaseJob, type Result } from './job';
 import type { Settings } from './link';
+import { footprintOf } from './relay';
 import type { RemoteConnection } from './remote';
+import { checkTopic } from './values';
 import { Waiters } from './waiting';
 
 const ROUNDING_WARNING_INTERVAL_MS = 60_000;
@@ -15,6 +17,9 @@ const roundingWarningsMs = new WeakMap<Settings, number>();
 /** A job that the broker has sent. When its connection ends, it is either rebound or lost. */
 export class Delivery extends BaseJob {
   readonly identity: string;
+  readonly qos0Bytes: number;
+  /** Resolves when all replies have an outcome. A handler need not await them. */
+  replied?: Promise<unknown>;
   started = false;
   lost = false;
   /** The async context of its handler, inside the hook. Its reports are made in it. */
@@ -29,8 +34,13 @@ export class Delivery extends BaseJob {
   #abandoned?: AbortController; // slow to create, and few handlers use it
   readonly #deadlines: NodeJS.Timeout[] = [];
   readonly #settings: Settings;
+  readonly #replyPrefix: string;
+  readonly #responseTopic?: string;
+  readonly #correlation?: string;
 
-  constructor(connection: RemoteConnection, message: Received, settings: Settings) {
+  constructor(
+    connection: RemoteConnection, message: Received, settings: Settings, replyPrefix: string,
+  ) {
     const { topic, payload, properties, jobId, attempt } = message;
     super(topic, payload, properties, jobId, attempt, settings.codec);
     const { identity, maxDeliveries, dueMs } = message;
@@ -45,6 +55,10 @@ export class Delivery extends BaseJob {
     this.#boundAttempt = attempt;
     this.#maxDeliveries = maxDeliveries;
     this.#settings = settings;
+    this.#replyPrefix = replyPrefix;
+    this.#responseTopic = message.responseTopic;
+    this.#correlation = message.correlation;
+    this.qos0Bytes = jobId ? 0 : footprintOf(message);
   }
 
   get connection(): RemoteConnection {
@@ -154,6 +168,30 @@ export class Delivery extends BaseJob {
       { topic, payload, properties: { ...properties, ...this.id && { 'job-ack': this.id } } });
     if (answer.code > Code.Failure) throw refusal(topic, answer);
     return answer.code !== Code.Failure;
+  }
+
+  protected publishReply(payload: Buffer): Promise<boolean> {
+    const sent = this.#sendReply(payload).catch(({ message }: Error) => {
+      this.#settings.report(new AvocetError(`cannot reply to a job on ${this.topic}: ${message}`));
+      return false;
+    });
+    this.replied = this.replied?.then(() => sent) ?? sent;
+    return sent;
+  }
+
+  /** Tries once: a publisher has chosen the topic, and must not cause a loop of reconnects. */
+  async #sendReply(payload: Buffer): Promise<boolean> {
+    const topic = this.#responseTopic;
+    if (!topic) return false;
+    if (!checkTopic(topic).startsWith(this.#replyPrefix)) {
+      throw new AvocetError(
+        `its Response Topic '${topic}' is not under the replyPrefix '${this.#replyPrefix}'`);
+    }
+    if (!await this.isBound()) return false;
+    const answer = await this.#connection.publish(
+      { topic, payload, properties: {}, correlation: this.#correlation });
+    if (answer.code >= Code.Failure) throw refusal(topic, answer);
+    return answer.code !== Code.NoMatch;
   }
 
   protected warnOfRounding(message: string): void {

@@ -25,6 +25,14 @@ export interface Job<T = unknown> {
   readonly result?: Result;
   /** Completes the job and publishes a result in one step. False if it was finished before. */
   complete(topic: string, data?: unknown, options?: { properties?: Properties }): Promise<boolean>;
+  /** The data of each reply(), if the job is from createJob(). */
+  readonly replies?: readonly unknown[];
+  /**
+   * Answers the job's Response Topic, if that is under the worker's `replyPrefix`. False if no
+   * receiver is known to get it, as when the caller has left or has asked for no reply. It does not
+   * complete the job, and throws only if the data cannot be encoded.
+   */
+  reply(data?: unknown): Promise<boolean>;
 }
 
 export interface Result {
@@ -93,6 +101,11 @@ export abstract class BaseJob implements Job {
     return this.#completion;
   };
 
+  readonly reply: Job['reply'] = (data) => {
+    const payload = toPayload(data, this.#codec);
+    return this.#running ? this.publishReply(payload, data) : Promise.resolve(false);
+  };
+
   /** Refuses later calls of complete(), and returns the outcome of an earlier one. */
   end(): Promise<boolean> | undefined {
     this.#running = false;
@@ -100,6 +113,9 @@ export abstract class BaseJob implements Job {
   }
 
   protected abstract publish(result: Result, payload: Buffer): Promise<boolean>;
+
+  /** Never rejects. */
+  protected abstract publishReply(payload: Buffer, data: unknown): Promise<boolean>;
 
   protected abstract warnOfRounding(message: string): void;
 
@@ -125,8 +141,14 @@ export abstract class BaseJob implements Job {
 
 class DetachedJob extends BaseJob {
   signal = new AbortController().signal;
+  readonly replies: unknown[] = [];
 
   protected publish(): Promise<boolean> {
+    return Promise.resolve(true);
+  }
+
+  protected publishReply(payload: Buffer, data: unknown): Promise<boolean> {
+    this.replies.push(data);
     return Promise.resolve(true);
   }
 

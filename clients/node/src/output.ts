@@ -4,6 +4,7 @@ import type { Message } from './connection';
 const CHUNK_BYTES = 64 << 10;
 const MQTT_5 = { protocolVersion: 5 };
 const PUBLISH_QOS_1 = 0x32;
+const CORRELATION_DATA = 0x09;
 const USER_PROPERTY = 0x26;
 
 const sizeOfLength = (length: number): number =>
@@ -23,8 +24,8 @@ export class Output {
   }
 
   /** Adds a PUBLISH at QoS 1, for which mqtt-packet needs several times as long. */
-  addPublish(packetId: number, { topic, payload, properties }: Message): void {
-    let propertyBytes = 0;
+  addPublish(packetId: number, { topic, payload, properties, correlation }: Message): void {
+    let propertyBytes = correlation === undefined ? 0 : 3 + correlation.length;
     for (const name in properties) {
       propertyBytes += 5 + Buffer.byteLength(name) + Buffer.byteLength(properties[name]);
     }
@@ -39,6 +40,10 @@ export class Output {
       this.#chunk[this.#end++] = USER_PROPERTY;
       this.#putString(name);
       this.#putString(properties[name]);
+    }
+    if (correlation !== undefined) {
+      this.#chunk[this.#end++] = CORRELATION_DATA;
+      this.#putString(correlation, 'latin1');
     }
     this.write(payload);
   }
@@ -84,8 +89,8 @@ export class Output {
     this.#chunk[this.#end++] = length;
   }
 
-  #putString(text: string): void {
-    const bytes = this.#chunk.write(text, this.#end + 2);
+  #putString(text: string, encoding?: BufferEncoding): void {
+    const bytes = this.#chunk.write(text, this.#end + 2, encoding);
     this.#end = this.#chunk.writeUInt16BE(bytes, this.#end) + bytes;
   }
 }

@@ -24,6 +24,7 @@ type Packed = [
   kind: 'message', topic: string, payload: string | Uint8Array, properties: Message['properties'],
   packetId: number | undefined, jobId: string | undefined, attempt: number, identity: string,
   maxDeliveries: number | undefined, dueMs: number | undefined,
+  responseTopic: string | undefined, correlation: string | undefined,
 ];
 
 export type Event =
@@ -39,22 +40,32 @@ export const OVERHEAD_BYTES = 1024;
 const STRING_PAYLOAD_BYTES_MAX = 1024;
 const EXTEND_INTERVAL_MS = 300; // ack_timeout_s can be set to 1 s at any time
 
+/** What a message counts towards QOS0_BYTES_MAX. */
+export const footprintOf = ({ payload, responseTopic = '', correlation = '' }: Received) =>
+  payload.length + responseTopic.length + correlation.length + OVERHEAD_BYTES;
+
 /** A Buffer arrives from another thread as a Uint8Array. */
 const asBuffer = (bytes: Uint8Array) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 
 function pack({
   topic, payload, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
+  responseTopic, correlation,
 }: Received): Packed {
   const bytes = payload.length <= STRING_PAYLOAD_BYTES_MAX ? payload.toString('latin1') : payload;
   return [
-    'message', topic, bytes, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs];
+    'message', topic, bytes, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
+    responseTopic, correlation];
 }
 
 export function unpack(
-  [, topic, bytes, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs]: Packed,
+  [, topic, bytes, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
+    responseTopic, correlation]: Packed,
 ): Received {
   const payload = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : asBuffer(bytes);
-  return { topic, payload, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs };
+  return {
+    topic, payload, properties, packetId, jobId, attempt, identity, maxDeliveries, dueMs,
+    responseTopic, correlation,
+  };
 }
 
 function contentOf(request: Request): Pick<Outgoing, 'packet' | 'bytes'> {
@@ -139,7 +150,7 @@ class Relay {
       this.#qos0Dropped++;
       return;
     } else if (this.#silentMs > 2 * HEARTBEAT_INTERVAL_MS) {
-      this.#qos0Bytes += message.payload.length + OVERHEAD_BYTES;
+      this.#qos0Bytes += footprintOf(message);
     }
     this.post(pack(message));
   }

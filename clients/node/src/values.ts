@@ -74,6 +74,8 @@ function levels(what: string, value: string, reserved: RegExp): string {
 
 export const checkName = (name: string) => text('name', name, 64, /[/;+#]/);
 export const checkTopic = (topic: string) => levels('topic', topic, /^\$|[+#]/);
+export const checkReplyPrefix = (prefix: string) =>
+  prefix === '' ? '' : levels('replyPrefix', prefix, /^\$|[+#]/);
 export const checkFilter = (filter: string) =>
   levels('filter', filter, /^\$(queue|share)\/|#.|[^/][+#]|\+[^/]/);
 

@@ -22,6 +22,8 @@ export interface WorkOptions {
    * worker was started. Default: false.
    */
   shareConnections?: boolean;
+  /** job.reply() answers only a Response Topic that starts with this. Default: 'replies/'. */
+  replyPrefix?: string;
 }
 
 /** Only a 'working' worker takes jobs. A 'refused' one keeps trying to connect. */

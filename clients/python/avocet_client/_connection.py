@@ -35,6 +35,8 @@ CHUNK_BYTES = 64 << 10  # for one read or write; more than a TLS record, so that
 WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 OVERHEAD_BYTES = 1024  # of a message, for the limits on memory
 PUBLISH_QOS_1, USER_PROPERTY = b"\x32", b"\x26"
+CONTENT_TYPE, RESPONSE_TOPIC, CORRELATION_DATA = 0x03, 0x08, 0x09
+FIXED_SIZES = {0x01: 1, 0x02: 4}  # of the payload format and the message expiry
 MAX_DELIVERIES = "job-max-deliveries"
 
 # With the id of the process that has opened each.
@@ -64,6 +66,8 @@ class Message:
     properties: dict[str, str]
     packet_id: int = 0  # of a message that was received at QoS 1
     max_deliveries: int | None = None  # of its group, where 0 is no limit; None if not stated
+    response_topic: bytes | None = None  # of a message that was received
+    correlation: bytes | None = None
     open_tries: int = 0  # how often it was sent without an answer
     packed_properties: bytes = b""  # set by `size`
     _size: int = 0
@@ -72,7 +76,7 @@ class Message:
     def size(self) -> int:
         """An upper bound of the size of its PUBLISH packet. From its first use on, it is fixed."""
         if not self._size:
-            self.packed_properties = _pack_properties(self.properties)
+            self.packed_properties = _pack_properties(self.properties, self.correlation)
             self._size = (16 + len(self.payload) + len(self.topic.encode())
                           + len(self.packed_properties))
         return self._size
@@ -128,8 +132,10 @@ def _pack_length(length: int) -> bytes:
     return bytes((length & 0x7F | 0x80,)) + _pack_length(length >> 7)
 
 
-def _pack_properties(pairs: dict[str, str]) -> bytes:
+def _pack_properties(pairs: dict[str, str], correlation: bytes | None = None) -> bytes:
     data = b"".join([_pack_name(name) + _pack_string(value) for name, value in pairs.items()])
+    if correlation is not None:
+        data += bytes((CORRELATION_DATA,)) + len(correlation).to_bytes(2, "big") + correlation
     return _pack_length(len(data)) + data
 
 
@@ -141,7 +147,7 @@ def _pack_publish(packet_id: int, message: Message) -> bytes:
                      message.payload))
 
 
-def _unpack_any(kind: int, data: bytes) -> dict[str, Any]:
+def _unpack_any(kind: int, data: bytes) -> dict[Any, Any]:
     try:
         return dict(vars(Properties(kind).unpack(data)[0]))
     except MalformedPacket:  # Paho refuses U+FEFF, which MQTT allows
@@ -149,20 +155,31 @@ def _unpack_any(kind: int, data: bytes) -> dict[str, Any]:
         return dict(vars(Properties(kind).unpack(data)[0]))
 
 
-def _unpack(kind: int, data: bytes) -> tuple[dict[str, Any], bytes]:
-    """Returns the properties at the start of `data`, and the rest. Most are user properties."""
+def _unpack(kind: int, data: bytes) -> tuple[dict[Any, Any], bytes]:
+    """Returns the properties at the start of `data`, and the rest.
+
+    They have Paho's names, except that the strings of a PUBLISH are bytes under their ids.
+    """
     if not data:
         return {}, data
     size, at = VariableByteIntegers.decode(data[:4])
     end, pairs = at + size, []
+    found: dict[Any, Any] = {}
     while at < end:
-        if data[at] != USER_PROPERTY[0]:
+        if data[at] == USER_PROPERTY[0]:
+            name_end = at + 3 + (data[at + 1] << 8 | data[at + 2])
+            value_end = name_end + 2 + (data[name_end] << 8 | data[name_end + 1])
+            pairs.append((data[at + 3:name_end].decode(), data[name_end + 2:value_end].decode()))
+        elif data[at] in (CONTENT_TYPE, RESPONSE_TOPIC, CORRELATION_DATA):
+            value_end = at + 3 + (data[at + 1] << 8 | data[at + 2])
+            found[data[at]] = data[at + 3:value_end]
+        elif data[at] in FIXED_SIZES:
+            value_end = at + 1 + FIXED_SIZES[data[at]]
+        else:
             return _unpack_any(kind, data[:end]), data[end:]
-        name_end = at + 3 + (data[at + 1] << 8 | data[at + 2])
-        value_end = name_end + 2 + (data[name_end] << 8 | data[name_end + 1])
-        pairs.append((data[at + 3:name_end].decode(), data[name_end + 2:value_end].decode()))
         at = value_end
-    return {"UserProperty": pairs}, data[end:]
+    found["UserProperty"] = pairs
+    return found, data[end:]
 
 
 def _answer(code: bytes, properties: dict[str, Any]) -> Answer:
@@ -405,7 +422,8 @@ class Connection:
         # Only the last property can be the broker's. Others of this name are the publisher's.
         limit = int(pairs.pop()[1]) if has_id and pairs and pairs[-1][0] == MAX_DELIVERIES else None
         self.on_message(Message(body[2:topic_end].decode(), payload, dict(pairs),
-                                int.from_bytes(body[topic_end:id_end], "big"), limit))
+                                int.from_bytes(body[topic_end:id_end], "big"), limit,
+                                properties.get(RESPONSE_TOPIC), properties.get(CORRELATION_DATA)))
 
     def _resolve(self, packet_id: bytes, answer: Answer) -> None:
         request = self._sent.pop(int.from_bytes(packet_id, "big"))

@@ -356,7 +356,7 @@ class Core:
                    concurrency: int = 1, time_limit: Duration = "30m",
                    group: str | None = None, stop_timeout: Duration | None = None,
                    attempts: int | None = None, backoff: Backoff | None = None,
-                   share_connections: bool = False) -> None:
+                   share_connections: bool = False, reply_prefix: str = "replies/") -> None:
         """Runs the handler for each job until close(). Returns when it has joined the group.
 
         That is `$queue/FILTER`, or `$share/GROUP/FILTER`. A job is retried after `time_limit`.
@@ -369,9 +369,10 @@ class Core:
         Each job starts with a copy of the context variables of this call, but without Django's
         connections. Concurrent jobs get their own app context of Flask or Quart, with the plain
         values of `g`. With `share_connections`, all jobs share those of this call instead.
+        job.reply() answers only a Response Topic that starts with `reply_prefix`.
         """
         options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout, attempts,
-                              backoff, share_connections)
+                              backoff, share_connections, reply_prefix)
         worker = self._add_worker(handler, options, background=False)
         try:
             await worker.link.start()
@@ -383,10 +384,10 @@ class Core:
                      concurrency: int = 1, time_limit: Duration = "30m",
                      group: str | None = None, stop_timeout: Duration | None = None,
                      attempts: int | None = None, backoff: Backoff | None = None,
-                     share_connections: bool = False) -> Consumer:
+                     share_connections: bool = False, reply_prefix: str = "replies/") -> Consumer:
         """Like work(), but returns the worker at once. It tries to connect until it is stopped."""
         options = WorkOptions(topic_filter, group, concurrency, time_limit, stop_timeout, attempts,
-                              backoff, share_connections)
+                              backoff, share_connections, reply_prefix)
         return self._add_worker(handler, options, background=True)
 
     def _add_worker(self, handler: Handler, options: WorkOptions, background: bool) -> Consumer:

@@ -1,15 +1,17 @@
 """A job that the broker has sent, and its way back. Owner: the network thread."""
 import asyncio
 import contextlib
+import logging
 from concurrent.futures import Future
 from datetime import datetime, timedelta, timezone
 
-from ._connection import FAILURE, OVERHEAD_BYTES, QUOTA, TOO_LARGE, Answer, Connection, Message
+from ._connection import (FAILURE, NO_MATCH, OVERHEAD_BYTES, QUOTA, TOO_LARGE, Answer, Connection,
+                          Message)
 from ._failure import Failure, RetryPolicy
-from ._job import Job, Result
+from ._job import Job, Result, resolved
 from ._link import Settings
-from ._values import BROKER_PROPERTIES
-from .errors import UnavailableError, UnknownOutcomeError
+from ._values import BROKER_PROPERTIES, check_topic
+from .errors import AvocetError, UnavailableError, UnknownOutcomeError
 
 EPOCH = datetime.fromtimestamp(0, timezone.utc)
 
@@ -20,7 +22,8 @@ Identity = tuple[str | int, str | int]
 class Delivery(Job):
     """When its connection ends, it is either rebound to the next one, or lost."""
 
-    def __init__(self, settings: Settings, connection: Connection, message: Message) -> None:
+    def __init__(self, settings: Settings, connection: Connection, message: Message,
+                 reply_prefix: str) -> None:
         trusted = message.properties if message.packet_id else {}
         super().__init__(message.topic, message.payload, id=trusted.get("job-id"),
                          attempt=int(trusted.get("job-attempt", 1)),
@@ -39,12 +42,16 @@ class Delivery(Job):
         self._loop = asyncio.get_running_loop()
         self.identity: Identity = (
             self.id or id(self), trusted.get("dedup-id") or hash((self.topic, self.payload)))
-        self.qos0_bytes = 0 if self.id else message.size + OVERHEAD_BYTES
+        self.qos0_bytes = 0 if self.id else (
+            message.size + len(message.response_topic or b"") + OVERHEAD_BYTES)
         self.lost = False
         self.bound_attempt = self.attempt  # of the latest delivery, which a failure report names
         self._has_failed = False
         self._deadlines: list[asyncio.TimerHandle] = []
         self._changed = asyncio.Event()
+        self._log = settings.log
+        self._reply_prefix = reply_prefix
+        self._response_topic, self._correlation = message.response_topic, message.correlation
 
     def lose_after(self, delay_s: float) -> None:
         self._deadlines.append(self._loop.call_later(delay_s, self.lose))
@@ -147,6 +154,27 @@ class Delivery(Job):
         if answer.code > FAILURE:
             raise answer.refusal(message.topic)
         return answer.code != FAILURE
+
+    def _reply(self, data: object, payload: bytes) -> Future[bool]:
+        if not self._response_topic or not self._running or self.lost:
+            return resolved(False)
+        reply = Message(self._response_topic.decode(), payload, {}, correlation=self._correlation)
+        return asyncio.run_coroutine_threadsafe(self._send_reply(reply), self._loop)
+
+    async def _send_reply(self, reply: Message) -> bool:
+        """Tries once: a publisher has chosen the topic, and must not cause a loop of reconnects."""
+        try:
+            if not check_topic(reply.topic).startswith(self._reply_prefix):
+                raise ValueError(f"its Response Topic {reply.topic!r} is not under the "
+                                 f"reply_prefix {self._reply_prefix!r}")
+            if not await self.is_bound():
+                return False
+            if (answer := await self.connection.publish(reply)).code >= FAILURE:
+                raise answer.refusal(reply.topic)
+            return answer.code != NO_MATCH
+        except (ValueError, AvocetError) as error:
+            self._log.write(logging.WARNING, "cannot reply to %r: %s", self, str(error), job=self)
+            return False
 
     def _report(self, failure: Failure) -> Message:
         properties = {"job-attempt": str(self.bound_attempt)}

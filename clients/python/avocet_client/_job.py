@@ -29,6 +29,12 @@ class Result(NamedTuple):
     properties: dict[str, str]
 
 
+def resolved(value: bool) -> Future[bool]:
+    future: Future[bool] = Future()
+    future.set_result(value)
+    return future
+
+
 class Flag(threading.Event):
     """An event that is true only while it is set, so that `if job.abandoned:` works."""
 
@@ -45,6 +51,7 @@ class Job(Generic[T]):  # type: ignore[misc]
     `is_last_attempt` is None if the broker is too old to tell.
     `abandoned` is set at the time limit, at a stop's deadline, or if a reconnect loses the job.
     `result` holds the arguments of complete(), once the handler has called it.
+    `replies` holds the data of each reply(), if a unit test has constructed the job.
     """
 
     def __init__(self, topic: str, data: object = None, *, properties: Properties | None = None,
@@ -60,6 +67,7 @@ class Job(Generic[T]):  # type: ignore[misc]
         self.is_last_attempt = is_last_attempt
         self.abandoned: threading.Event = Flag()
         self.result: Result | None = None
+        self.replies: list[object] = []
         self._encode = encode
         self._decode = decode
         self._completion: Future[bool] | None = None
@@ -111,6 +119,23 @@ class Job(Generic[T]):  # type: ignore[misc]
         """complete() for an async handler."""
         return asyncio.shield(asyncio.wrap_future(self._complete(topic, data, properties)))
 
+    def reply(self, data: object = None) -> bool:
+        """Answers the job's Response Topic, if that is under the worker's `reply_prefix`.
+
+        Returns False if no receiver is known to get it, as when the caller has left or has asked
+        for no reply. It does not complete the job, and raises only if the data cannot be encoded.
+        """
+        return self._reply(data, to_payload(data, self._encode)).result()
+
+    def areply(self, data: object = None) -> Awaitable[bool]:
+        """reply() for an async handler."""
+        sent = self._reply(data, to_payload(data, self._encode))
+        return asyncio.shield(asyncio.wrap_future(sent))
+
+    def _reply(self, data: object, payload: bytes) -> Future[bool]:
+        self.replies.append(data)
+        return resolved(True)
+
     def _complete(self, topic: str, data: object, properties: Properties | None) -> Future[bool]:
         if not self._running or self._completion:
             raise AvocetError("complete() works only once, while the job runs")
@@ -124,6 +149,4 @@ class Job(Generic[T]):  # type: ignore[misc]
 
     def _publish(self, result: Result, payload: bytes) -> Future[bool]:
         """A job that no broker has delivered only records its result."""
-        published: Future[bool] = Future()
-        published.set_result(True)
-        return published
+        return resolved(True)

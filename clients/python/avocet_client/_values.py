@@ -103,6 +103,10 @@ def check_topic(topic: str) -> str:
     return _levels("topic", topic, NOT_IN_TOPIC)
 
 
+def check_reply_prefix(prefix: str) -> str:
+    return "" if prefix == "" else _levels("reply_prefix", prefix, NOT_IN_TOPIC)
+
+
 def check_filter(topic_filter: str) -> str:
     return _levels("filter", topic_filter, NOT_IN_FILTER)
 

@@ -20,7 +20,8 @@ from ._inheritance import Inheritance, run_beside
 from ._link import Link, Settings
 from ._threads import Mailbox, Pool, resolve, spawn, uncancellable
 from ._typed import handler_data_type, unreadable_fields
-from ._values import DAY_MS, Duration, check_filter, check_group, integer, matches, milliseconds
+from ._values import (DAY_MS, Duration, check_filter, check_group, check_reply_prefix, integer,
+                      matches, milliseconds)
 from .errors import AvocetError, RetryError
 
 EXTEND_INTERVAL_S = 0.3  # ack_timeout_s can be set to 1 s at any time
@@ -50,7 +51,7 @@ def seconds_or_none(what: str, value: Duration | None) -> float | None:
 class WorkOptions:
     def __init__(self, filters: str | Iterable[str], group: str | None, concurrency: int,
                  time_limit: Duration, stop_timeout: Duration | None, attempts: int | None,
-                 backoff: Backoff | None, share_connections: bool) -> None:
+                 backoff: Backoff | None, share_connections: bool, reply_prefix: str) -> None:
         prefix = "$queue/" if group is None else f"$share/{check_group(group)}/"
         self.filters = [check_filter(each)
                         for each in ([filters] if isinstance(filters, str) else filters)]
@@ -64,6 +65,7 @@ class WorkOptions:
         if not isinstance(share_connections, bool):
             raise TypeError(f"share_connections must be True or False, not {share_connections!r}")
         self.share_connections = share_connections
+        self.reply_prefix = check_reply_prefix(reply_prefix)
 
 
 class Consumer:
@@ -319,7 +321,7 @@ class Consumer:
         self._dispatch()
 
     def _accept(self, connection: Connection, message: Message) -> None:
-        job = Delivery(self._settings, connection, message)
+        job = Delivery(self._settings, connection, message, self._options.reply_prefix)
         job._data_type, job._context = self._data_type, self._context
         if self._options.retries.attempts:
             self._apply_attempts(job, self._options.retries.attempts)

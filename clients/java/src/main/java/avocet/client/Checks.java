@@ -66,6 +66,11 @@ final class Checks {
     return without(NOT_IN_TOPIC, "topic", levels("topic", topic));
   }
 
+  static String replyPrefix(String prefix) {
+    return "".equals(prefix)
+        ? prefix : without(NOT_IN_TOPIC, "replyPrefix", levels("replyPrefix", prefix));
+  }
+
   static String filter(String filter) {
     return without(NOT_IN_FILTER, "filter", levels("filter", filter));
   }

@@ -125,6 +125,7 @@ final class Connection {
     return request(packet.payload().length, () -> {
       onSend.run();
       return client.publishWith().topic(packet.topic()).qos(MqttQos.AT_LEAST_ONCE)
+          .correlationData(packet.correlation())
           .payload(packet.payload()).userProperties(UserProperties.of(packet.properties())).send();
     });
   }

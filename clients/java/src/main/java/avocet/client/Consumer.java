@@ -313,7 +313,8 @@ final class Consumer {
   }
 
   private void accept(Connection connection, Packet packet, int packetId) {
-    var delivery = new Delivery(network, connection, packet, packetId, codec, retries);
+    var delivery =
+        new Delivery(network, connection, packet, packetId, codec, retries, options.replyPrefix);
     if (packetId != 0 && delivery.job.id() == null) {
       connection.drop(new AvocetException("a job has no id"));
     } else if (packetId == 0 && qos0Bytes > QOS0_BYTES_MAX) {

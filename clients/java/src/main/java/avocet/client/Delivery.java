@@ -45,7 +45,7 @@ final class Delivery {
   private int unansweredTries;
 
   Delivery(Network network, Connection connection, Packet packet, int packetId, Codec codec,
-      Retries retries) {
+      Retries retries, String replyPrefix) {
     this.network = network;
     this.retries = retries;
     this.connection = connection;
@@ -54,7 +54,8 @@ final class Delivery {
     Map<String, String> trusted = packetId == 0 ? Map.of() : packet.properties();
     job = new Job(packet, trusted.get("job-id"),
         Integer.parseInt(trusted.getOrDefault("job-attempt", "1")), codec,
-        result -> network.call(() -> publishResult(result)));
+        result -> network.call(() -> publishResult(result)),
+        payload -> network.call(() -> publishReply(packet, replyPrefix, payload)));
     attempt = job.attempt();
     maxDeliveries = packet.maxDeliveries();
     readCircumstances(trusted, packet.maxDeliveries());
@@ -265,6 +266,23 @@ final class Delivery {
         throw answer.refusal(result.topic());
       }
       return answer.code() != Answer.FAILURE;
+    });
+  }
+
+  /** Tries once: a publisher has chosen the topic, and must not cause a loop of reconnects. */
+  private CompletableFuture<Boolean> publishReply(Packet request, String prefix, byte[] payload) {
+    return boundOrLost().thenCompose(ignored -> {
+      String topic = Checks.topic(request.responseTopic());
+      Checks.require(topic.startsWith(prefix),
+          "its Response Topic '" + topic + "' is not under the replyPrefix '" + prefix + "'");
+      if (lost) {
+        return CompletableFuture.completedFuture(false);
+      }
+      var reply = new Packet(topic, payload, Map.of(), null, null, request.correlation());
+      return connection.publish(reply, () -> {}).thenApply(answer -> {
+        answer.requireSuccess(topic);
+        return answer.code() != Answer.NO_MATCH;
+      });
     });
   }
 

@@ -3,7 +3,9 @@ package avocet.client;
 import com.fasterxml.jackson.core.JsonParseException;
 import java.io.IOException;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -17,7 +19,9 @@ public final class Job {
   private final int attempt;
   private final Codec codec;
   private final Function<Packet, CompletableFuture<Boolean>> publisher;
-  private final Object lock = new Object(); // for `completion` and `ended`
+  private final Function<byte[], CompletableFuture<Boolean>> replier; // null in a unit test
+  private final List<Object> replies = new ArrayList<>();
+  private final Object lock = new Object(); // for `replies`, `completion` and `ended`
   private volatile boolean abandoned;
   private volatile Instant due;
   private volatile Boolean lastAttempt;
@@ -26,12 +30,14 @@ public final class Job {
   private boolean ended;
 
   Job(Packet packet, String id, int attempt, Codec codec,
-      Function<Packet, CompletableFuture<Boolean>> publisher) {
+      Function<Packet, CompletableFuture<Boolean>> publisher,
+      Function<byte[], CompletableFuture<Boolean>> replier) {
     this.packet = packet;
     this.id = id;
     this.attempt = attempt;
     this.codec = codec;
     this.publisher = publisher;
+    this.replier = replier;
   }
 
   /** Returns a job for a handler's unit test. Completing it only sets {@link #result()}. */
@@ -48,7 +54,7 @@ public final class Job {
   public static Job of(
       Message message, int attempt, Codec codec, Instant due, Boolean isLastAttempt) {
     var job = new Job(message.toPacket("", codec), "1", attempt, codec,
-        result -> CompletableFuture.completedFuture(true));
+        result -> CompletableFuture.completedFuture(true), null);
     job.setCircumstances(due, isLastAttempt);
     return job;
   }
@@ -124,6 +130,33 @@ public final class Job {
   /** Starts the completion. If it fails, so does the job, even after the handler has returned. */
   public CompletableFuture<Boolean> completeAsync(Message message) {
     return startCompletion(() -> message);
+  }
+
+  /**
+   * Answers the job's Response Topic, if that is under the worker's reply prefix. Returns false if
+   * no receiver is known to get it, as when the caller has left or has asked for no reply. It does
+   * not complete the job, and throws only if the data cannot be encoded, or on an interrupt.
+   */
+  public boolean reply(Object data) {
+    byte[] payload = Message.encode(data, codec);
+    synchronized (lock) {
+      if (replier == null) {
+        return replies.add(data);
+      } else if (ended || abandoned || packet.responseTopic() == null) {
+        return false;
+      }
+    }
+    return Futures.await(Futures.attempt(() -> replier.apply(payload)).exceptionally(error -> {
+      Log.warning("cannot reply to " + this + ": " + Futures.unwrap(error).getMessage());
+      return false;
+    }), null);
+  }
+
+  /** Returns the data of each reply, if a unit test has constructed the job. */
+  public List<Object> replies() {
+    synchronized (lock) {
+      return new ArrayList<>(replies);
+    }
   }
 
   @Override

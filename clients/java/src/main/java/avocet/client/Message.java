@@ -53,9 +53,13 @@ public record Message(String topic, Object data, Map<String, String> properties,
     if (dedupId != null) {
       all.put("dedup-id", dedupId);
     }
+    return new Packet(prefix + topic, encode(data, codec), all);
+  }
+
+  static byte[] encode(Object data, Codec codec) {
     try {
       byte[] payload = data instanceof byte[] bytes ? bytes.clone() : codec.encode(data);
-      return new Packet(prefix + topic, Objects.requireNonNull(payload, "the encoded data"), all);
+      return Objects.requireNonNull(payload, "the encoded data");
     } catch (IOException e) {
       throw new IllegalArgumentException("the data cannot be encoded: " + e.getMessage(), e);
     }

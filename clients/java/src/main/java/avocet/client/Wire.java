@@ -11,6 +11,7 @@ import io.netty.channel.Channel;
 import io.netty.channel.ChannelHandlerContext;
 import io.netty.channel.ChannelInboundHandlerAdapter;
 import java.io.ByteArrayOutputStream;
+import java.nio.ByteBuffer;
 import java.util.function.ObjIntConsumer;
 
 /**
@@ -85,6 +86,14 @@ final class Wire {
         && pairs.get(last).getName().toString().equals(UserProperties.MAX_DELIVERIES);
     return new Packet(publish.getTopic().toString(), publish.getPayloadAsBytes(),
         UserProperties.toMap(hasLimit ? pairs.subList(0, last) : pairs),
-        hasLimit ? Long.valueOf(pairs.get(last).getValue().toString()) : null);
+        hasLimit ? Long.valueOf(pairs.get(last).getValue().toString()) : null,
+        publish.getResponseTopic().map(Object::toString).orElse(null),
+        publish.getCorrelationData().map(Wire::bytesOf).orElse(null));
+  }
+
+  private static byte[] bytesOf(ByteBuffer buffer) {
+    var bytes = new byte[buffer.remaining()];
+    buffer.duplicate().get(bytes);
+    return bytes;
   }
 }

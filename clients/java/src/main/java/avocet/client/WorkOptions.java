@@ -18,11 +18,12 @@ public final class WorkOptions {
   final long stopTimeoutMs;
   final int attempts;
   final Backoff backoff; // null: the group's
+  final String replyPrefix;
   private final String prefix;
   private final List<String> filters;
 
   private WorkOptions(String prefix, List<String> filters, int concurrency, long limitMs,
-      long stopTimeoutMs, int attempts, Backoff backoff) {
+      long stopTimeoutMs, int attempts, Backoff backoff, String replyPrefix) {
     this.prefix = prefix;
     this.filters = filters;
     this.concurrency = concurrency;
@@ -30,43 +31,48 @@ public final class WorkOptions {
     this.stopTimeoutMs = stopTimeoutMs;
     this.attempts = attempts;
     this.backoff = backoff;
+    this.replyPrefix = replyPrefix;
   }
 
   /** Joins {@code $queue/FILTER}. Several groups share the concurrency, by their priority. */
   public static WorkOptions of(String... filters) {
     Checks.require(filters.length > 0, "a worker needs at least one filter");
     return new WorkOptions("$queue/", Arrays.stream(filters).map(Checks::filter).toList(), 1,
-        TimeUnit.MINUTES.toMillis(30), NO_TIMEOUT, NO_LIMIT, null);
+        TimeUnit.MINUTES.toMillis(30), NO_TIMEOUT, NO_LIMIT, null, "replies/");
   }
 
   /** Returns a copy that runs up to 1,024 jobs at a time. The default is 1. */
   public WorkOptions withConcurrency(int jobs) {
     Checks.range("concurrency", jobs, 1, 1024);
-    return new WorkOptions(prefix, filters, jobs, limitMs, stopTimeoutMs, attempts, backoff);
+    return new WorkOptions(prefix, filters, jobs, limitMs, stopTimeoutMs, attempts, backoff,
+        replyPrefix);
   }
 
   /** Returns a copy that interrupts and retries a job after this time instead of 30 minutes. */
   public WorkOptions withTimeLimit(Duration limit) {
     return new WorkOptions(prefix, filters, concurrency,
-        Checks.milliseconds("timeLimit", limit, 1, TIME_MAX_MS), stopTimeoutMs, attempts, backoff);
+        Checks.milliseconds("timeLimit", limit, 1, TIME_MAX_MS), stopTimeoutMs, attempts, backoff,
+        replyPrefix);
   }
 
   /** Returns a copy with a deadline for the client's close() and for {@link Worker#stop()}. */
   public WorkOptions withStopTimeout(Duration timeout) {
     return new WorkOptions(prefix, filters, concurrency, limitMs,
-        Checks.milliseconds("stopTimeout", timeout, 0, TIME_MAX_MS), attempts, backoff);
+        Checks.milliseconds("stopTimeout", timeout, 0, TIME_MAX_MS), attempts, backoff,
+        replyPrefix);
   }
 
   /** Returns a copy that joins {@code $share/GROUP/FILTER}. Each group gets every job. */
   public WorkOptions withGroup(String group) {
     return new WorkOptions("$share/" + Checks.group(group) + "/", filters, concurrency, limitMs,
-        stopTimeoutMs, attempts, backoff);
+        stopTimeoutMs, attempts, backoff, replyPrefix);
   }
 
   /** Returns a copy that gives a job up after so many attempts, or its group's lower limit. */
   public WorkOptions withAttempts(int count) {
     Checks.range("attempts", count, 1, ATTEMPTS_MAX);
-    return new WorkOptions(prefix, filters, concurrency, limitMs, stopTimeoutMs, count, backoff);
+    return new WorkOptions(prefix, filters, concurrency, limitMs, stopTimeoutMs, count, backoff,
+        replyPrefix);
   }
 
   /** Returns a copy with a delay for each retry. The last one repeats. */
@@ -80,7 +86,13 @@ public final class WorkOptions {
   /** Returns a copy that replaces the group's delay before a retry, and adds up to 20 % to it. */
   public WorkOptions withBackoff(Backoff function) {
     return new WorkOptions(prefix, filters, concurrency, limitMs, stopTimeoutMs, attempts,
-        Objects.requireNonNull(function, "backoff"));
+        Objects.requireNonNull(function, "backoff"), replyPrefix);
+  }
+
+  /** Returns a copy whose jobs reply to topics with this prefix instead of {@code replies/}. */
+  public WorkOptions withReplyPrefix(String topicPrefix) {
+    return new WorkOptions(prefix, filters, concurrency, limitMs, stopTimeoutMs, attempts, backoff,
+        Checks.replyPrefix(topicPrefix));
   }
 
   List<String> subscriptions() {
