@@ -17,6 +17,8 @@ A script is a line of steps with ";" between them:
 The id is NAME unless given. Each step answers with a few words; the script's
 answer is all of them. The marker is a message that is sent to the topic
 "marker/" and the id: what has come before it has come.
+
+order_programs.py extends the language with steps that do not await their answer.
 """
 import contextlib
 import os
@@ -55,6 +57,32 @@ def connack_words(properties):
     return words
 
 
+def connect_packet(client_id, version, options, will_payload="will"):
+    flags = 0 if "keep" in options else 2
+    payload = mqtt.text(client_id)
+    properties = b""
+    if "expiry" in options:
+        properties += b"\x11" + struct.pack(">I", int(options["expiry"]))
+    if "will" in options:
+        topic, qos, *retain = options["will"].split(":")
+        flags |= 4 | int(qos) << 3 | (32 if retain else 0)
+        if version == 5:
+            payload += b"\0"
+        payload += mqtt.text(topic) + mqtt.text(will_payload)
+    if "user" in options:
+        flags |= 128
+        payload += mqtt.text(options["user"])
+    if "password" in options:
+        flags |= 64
+        payload += mqtt.text(options["password"])
+    body = mqtt.text("MQIsdp" if version == 3 else "MQTT") + bytes(
+        [version, flags]) + struct.pack(
+            U16, int(options.get("keepalive", 60)))
+    if version == 5:
+        body += mqtt.varint(len(properties)) + properties
+    return mqtt.packet(mqtt.CONNECT, 0, body + payload)
+
+
 class Client(mqtt.Client):
     """One connection of a script. Messages that come while something else is
     awaited are acknowledged and kept."""
@@ -66,32 +94,7 @@ class Client(mqtt.Client):
         self.marker = "marker/" + self.id
         self.marked = 0
         self.messages = []
-        self.send(self.connect_packet(options))
-
-    def connect_packet(self, options):
-        flags = 0 if "keep" in options else 2
-        payload = mqtt.text(self.id)
-        properties = b""
-        if "expiry" in options:
-            properties += b"\x11" + struct.pack(">I", int(options["expiry"]))
-        if "will" in options:
-            topic, qos, *retain = options["will"].split(":")
-            flags |= 4 | int(qos) << 3 | (32 if retain else 0)
-            if self.version == 5:
-                payload += b"\0"
-            payload += mqtt.text(topic) + mqtt.text("will")
-        if "user" in options:
-            flags |= 128
-            payload += mqtt.text(options["user"])
-        if "password" in options:
-            flags |= 64
-            payload += mqtt.text(options["password"])
-        body = mqtt.text("MQIsdp" if self.version == 3 else "MQTT") + bytes(
-            [self.version, flags]) + struct.pack(
-                U16, int(options.get("keepalive", 60)))
-        if self.version == 5:
-            body += mqtt.varint(len(properties)) + properties
-        return mqtt.packet(mqtt.CONNECT, 0, body + payload)
+        self.send(connect_packet(self.id, self.version, options))
 
     def hang_up(self):
         """Returns when the broker has closed its end too."""
