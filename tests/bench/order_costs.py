@@ -1,0 +1,114 @@
+#!/usr/bin/python3
+"""The cost of keeping a connection's messages in order, beside the previous release.
+
+Three nodes have one worker each. The publisher and the subscriber are on different nodes."""
+import argparse
+import functools
+import select
+import statistics
+import time
+
+import brokers
+import compare
+from brokers import mqtt
+
+BLOCK = 1000  # messages
+OUTSTANDING = 20_000
+PAYLOAD = bytes(32)
+
+
+def publish_packet(topic, qos=0, packet_id=0, retain=False):
+    body = mqtt.text(topic) + (packet_id.to_bytes(2, "big") if qos else b"") + PAYLOAD
+    return mqtt.packet(mqtt.PUBLISH, qos << 1 | retain, body)
+
+
+def telemetry(nodes, seconds, qos, retain_every, topics):
+    """With several topics, the retained messages have their own."""
+    def packet(i):
+        retain = bool(retain_every) and i % retain_every == 0
+        number = topics if retain and topics > 1 else i % topics
+        return publish_packet(f"t/{number:03}", qos, i + 1, retain)
+
+    blocks = [b"".join(map(packet, range(first, first + BLOCK)))
+              for first in range(0, 3 * OUTSTANDING, BLOCK)]
+    sender, receiver = mqtt.Client(nodes[0].port), mqtt.Client(nodes[1].port)
+    receiver.subscribe("t/#")
+    delivery_bytes = len(publish_packet("t/000"))
+    sent = received = 0
+    began = time.monotonic()
+    while time.monotonic() < began + seconds:
+        writers = [sender.sock] if sent - received < OUTSTANDING else []
+        readable, writable, _ = select.select([sender.sock, receiver.sock], writers, [], 10)
+        assert readable or writable, "messages were lost"
+        for sock in readable:
+            size = len(sock.recv(1 << 20))
+            assert size, "the broker closed a connection"
+            received += size / delivery_bytes if sock is receiver.sock else 0
+        if writable:
+            sender.send(blocks[sent // BLOCK % len(blocks)])
+            sent += BLOCK
+    return {"messages/s": received / (time.monotonic() - began)}
+
+
+def pipelined_subscribes(nodes, _seconds, between):
+    client = mqtt.Client(nodes[0].port, timeout=60)
+    packets = [mqtt.packet(mqtt.SUBSCRIBE, 2, i.to_bytes(2, "big") + mqtt.text(f"s/{i}") + b"\0")
+               for i in range(1, 5001)]
+    began = time.monotonic()
+    client.send(between.join(packets))
+    for _ in packets:
+        client.expect(mqtt.SUBACK)
+    return {"ms": (time.monotonic() - began) * 1000}
+
+
+def delivery_after_subscribe(nodes, _seconds):
+    sender, receiver = mqtt.Client(nodes[0].port), mqtt.Client(nodes[1].port)
+    receiver.subscribe("t")
+    times = []
+    for i in range(50):
+        began = time.monotonic()
+        sender.subscribe(f"s/{i}", wait=False)
+        sender.publish("t")
+        receiver.expect(mqtt.PUBLISH)
+        times.append(time.monotonic() - began)
+        sender.suback()
+    return {"median, ms": statistics.median(times) * 1000}
+
+
+def rows():
+    for qos in 0, 1:
+        for title, every, topics in (("none retained", 0, 100),
+                                     ("1 in 1,000 retained", 1000, 100),
+                                     ("1 in 1,000 retained, one topic", 1000, 1),
+                                     ("state and event in pairs", 2, 100)):
+            yield f"telemetry, QoS {qos}, {title}", telemetry, (qos, every, topics)
+    yield "5,000 SUBSCRIBE packets", pipelined_subscribes, (b"",)
+    yield "5,000 SUBSCRIBE and PUBLISH packets", pipelined_subscribes, (publish_packet("t"),)
+    yield "a delivery just after a SUBSCRIBE", delivery_after_subscribe, ()
+
+
+def measure(load, arguments, name):
+    with brokers.cluster(3, name, workers=1) as nodes:
+        return load(nodes, *arguments)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--released", help="avocetd of the previous release; default: build it")
+    parser.add_argument("--only", default="", metavar="TEXT", help="rows with this in their title")
+    parser.add_argument("--rounds", type=int, default=3, help="default: %(default)s")
+    parser.add_argument("--seconds", type=float, default=0.7, help="default: %(default)s")
+    args = parser.parse_args()
+    brokers.released_program(args.released)
+    print("| Load | Figure | Previous release | This build | Rounds | Ratio |\n" + "|---" * 6 + "|")
+    for title, load, arguments in rows():
+        if args.only in title:
+            row = compare.Comparison(
+                title, functools.partial(measure, load, (args.seconds, *arguments)), args.rounds)
+            for _ in range(args.rounds):
+                row.add_round()
+            row.show()
+
+
+if __name__ == "__main__":
+    main()
