@@ -67,6 +67,7 @@ extern const struct sim_machine sim_progress;
 extern const struct sim_machine sim_jobs;
 extern const struct sim_machine sim_streams;
 extern const struct sim_machine sim_clocks;
+extern const struct sim_machine sim_order;
 
 void sim_mistakes_drive(struct sim *s);
 void sim_elections_drive(struct sim *s);
@@ -129,6 +130,7 @@ struct sim_totals {
     uint64_t steps, late_steps, duplicates;
     uint64_t stream_deliveries, stream_skips; /* of sim_streams */
     uint64_t stream_evictions, stop_reports;
+    uint64_t scenes; /* of sim_order */
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;

@@ -110,7 +110,8 @@ static bool is_cut(const struct sim *s, uint64_t from, uint64_t to)
 static void carry(uint64_t from, int to_fd, uint64_t bytes)
 {
     struct sim *s = sim_current;
-    sim_schedule(s, 50 + sim_below(s, s->delay_max),
+    uint64_t max_us = s->mesh_delay_max != 0 ? s->mesh_delay_max : s->delay_max;
+    sim_schedule(s, 50 + sim_below(s, max_us),
                  (struct sim_event){.kind = SIM_BYTES,
                                     .node = of_fd(to_fd)->node,
                                     .peer = from,
