@@ -314,7 +314,7 @@ if(TARGET avocetd AND PYTHON3)
   target_include_directories(faulty_disk PRIVATE ${PROJECT_SOURCE_DIR})
   target_compile_definitions(faulty_disk PRIVATE _GNU_SOURCE)
   set_tests_properties(system_storage system_slow_nodes system_damaged_disks system_redirects
-    system_syncs system_bridge_refusals system_starting_node PROPERTIES ENVIRONMENT
+    system_syncs system_bridge_refusals system_order_costs system_starting_node PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
 
   # The fault campaign: tests/chaos/README.md.
