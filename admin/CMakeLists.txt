@@ -16,11 +16,19 @@ add_library(admin_client STATIC ${client_sources}
 target_link_libraries(admin_client PUBLIC admin_json plugins state cluster storage base
   OpenSSL::SSL PkgConfig::CURL)
 
-add_library(admin_http STATIC ${http_sources})
+# These embed files with http/assets/embed.h. A compiler cache would not notice that one has changed.
+set(embedding_sources assets/api_docs.c assets/dashboard.c assets/openapi.c operations/config_text.c)
+list(TRANSFORM embedding_sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/http/)
+list(REMOVE_ITEM http_sources ${embedding_sources})
+add_library(admin_assets OBJECT ${embedding_sources})
+target_link_libraries(admin_assets PRIVATE admin_json broker PkgConfig::EVENT_SSL)
+set_target_properties(admin_assets PROPERTIES C_COMPILER_LAUNCHER "")
+
+add_library(admin_http STATIC ${http_sources} $<TARGET_OBJECTS:admin_assets>)
 target_link_libraries(admin_http PUBLIC admin_json broker PkgConfig::EVENT_SSL
   ${ARGON2_LIBRARY})
 # Link-time optimisation loses the symbols that http/assets/embed.h defines in assembly.
-set_target_properties(admin_http PROPERTIES INTERPROCEDURAL_OPTIMIZATION OFF)
+set_target_properties(admin_http admin_assets PROPERTIES INTERPROCEDURAL_OPTIMIZATION OFF)
 include(dashboard/embed.cmake)
 embed_dashboard()
 # Files that are part of the program.
