@@ -327,6 +327,29 @@ class AlertsTest(unittest.TestCase):
         promtool("test", "rules", "/dev/stdin", stdin=yaml.safe_dump({"tests": [test]}))
 
     @needs_promtool
+    def test_the_panels_of_nodes_and_alarms_show_the_view_of_the_majority(self):
+        board = json.loads((ROOT / "deploy/monitoring/grafana.json").read_text())
+        queries = {panel["title"]: panel["targets"][0]["expr"] for panel in board["panels"]}
+        series = {}
+        for job, node, lease, running, alarms in (("split", "a", 1, 2, ["node_down"]),
+                                                  ("split", "b", 0, 1, ["group_full", "no_quorum"]),
+                                                  ("down", "a", 0, 1, ["no_quorum"])):
+            labels = f'job="{job}",instance="{node}"'
+            series[f"avocet_cluster_lease{{{labels}}}"] = lease
+            series[f"avocet_cluster_nodes_running{{{labels}}}"] = running
+            series |= {f'avocet_alarm_active{{{labels},name="{name}"}}': 1 for name in alarms}
+        expected = (("Nodes running", "split", {"{}": 2}), ("Nodes running", "down", {"{}": 1}),
+                    ("Active alarms", "split", {'{name="node_down"}': 1, '{name="no_quorum"}': 1}),
+                    ("Active alarms", "down", {'{name="no_quorum"}': 1}))
+        test = {"interval": "1m",
+                "input_series": [{"series": s, "values": str(v)} for s, v in series.items()],
+                "promql_expr_test": [
+                    {"expr": queries[title].replace("$job", job),
+                     "exp_samples": [{"labels": k, "value": v} for k, v in samples.items()]}
+                    for title, job, samples in expected]}
+        promtool("test", "rules", "/dev/stdin", stdin=yaml.safe_dump({"tests": [test]}))
+
+    @needs_promtool
     def test_a_scrape_with_the_default_names_is_reported(self):
         series = {'avocet_cluster_term{instance="old"}': 1,
                   'avocet_cluster_term{instance="new"}': 1,
