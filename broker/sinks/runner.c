@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "base/report/mistake.h"
 #include "base/thread.h"
@@ -64,6 +65,7 @@ struct sink_runner {
     size_t reported_held;
     uint64_t blockers_ms; /* of the next look */
     bool had_blockers;
+    bool has_suggested_rate;
     bool has_delivered;              /* since the last write that hung */
     struct sink_batch_buffer buffer; /* for `where` */
     struct write writes[SINK_CONCURRENCY_MAX];
@@ -259,6 +261,22 @@ static void add_results(struct sink_runner *r, const struct write *w)
     keep_first_error(report->reject_error, result->reject_error);
 }
 
+/* Each topic backs off by itself, so a limit on the whole destination refuses a
+ * request for every new topic. */
+static void suggest_rate(struct sink_runner *r)
+{
+    if (r->has_suggested_rate ||
+        r->window.throttles.count < SINK_FAILURES_MAX) {
+        return;
+    }
+    r->has_suggested_rate = true;
+    log_warning("sink",
+                "the destination throttles several topics of sink=%s; if its "
+                "limit covers all requests, set rate_messages below it in the "
+                "policy of the sink's queue",
+                r->name);
+}
+
 static void write_finish(struct sink_runner *r, struct write *w)
 {
     if (r->result_count + w->flight.count > SINK_BATCH_MAX) {
@@ -268,6 +286,7 @@ static void write_finish(struct sink_runner *r, struct write *w)
         r->window.options.max_attempts = 0; /* it may have been interrupted */
     }
     sink_window_finish(&r->window, &w->flight, &w->result, clock_mono_ms());
+    suggest_rate(r);
     add_results(r, w);
     list_push_front(&r->idle, &w->link);
 }

@@ -1,5 +1,7 @@
 """An HTTP sink as a pool of workers: slow requests, throttled topics and gathered batches."""
 import json
+import pathlib
+import re
 import threading
 import time
 import unittest
@@ -67,6 +69,9 @@ class PoolTest(SinkCase):
 
     def test_many_throttled_topics_pause_no_other(self):
         self.expect_to_pass_throttled_topics()
+        advice = f"several topics of sink={self.name}; .* set rate_messages"
+        log = pathlib.Path(self.node.log)
+        wait_until(lambda: re.search(advice, log.read_text()), PATIENCE_S, "the advice")
 
     def test_429_for_a_request_with_several_topics_pauses_no_other(self):
         self.expect_to_pass_throttled_topics(batch_format="array")
