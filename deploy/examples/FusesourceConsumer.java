@@ -24,8 +24,9 @@ import org.fusesource.mqtt.client.Topic;
  * groups, so that they keep their messages when the last member has
  * unsubscribed:
  *
- * <pre>avocetctl groups set '$queue/jobs' prefetch=1
- * avocetctl groups set '$share/mail/orders/+' prefetch=1 retry_min_s=1 max_deliveries=10</pre>
+ * <pre>avocetctl queues set '$queue/jobs' prefetch=1
+ * avocetctl queues set '$share/mail/orders/+' declared=true prefetch=1 \
+ *     retry_min_s=1 max_deliveries=10</pre>
  *
  * <p>It uses FuseSource's client (Debian: libmqtt-client-java; Maven:
  * org.fusesource.mqtt-client:mqtt-client:1.16):

@@ -9,8 +9,8 @@ provider's id of the payment. Both can be repeated for a week. Run any number of
 copies under one MQTT user. The program exits when it loses its connection, so let
 a supervisor restart it. See guides/exactly-once.md.
 
-    avocetctl groups set '$queue/orders/new' job_properties=true
-    avocetctl groups set '$queue/payments/received' job_properties=true on_reject=retry
+    avocetctl queues set '$queue/orders/new' job_properties=true
+    avocetctl queues set '$queue/payments/received' job_properties=true on_reject=retry
     checkout.py 127.0.0.1:1883 900          (python3-paho-mqtt 1.6)"""
 import hashlib
 import os

@@ -8,8 +8,9 @@
  * jobs that it was sent, and exits. Declare the groups, so that they keep their
  * messages when the last member has unsubscribed:
  *
- *     avocetctl groups set '$queue/jobs' prefetch=1 ack_timeout_s=30
- *     avocetctl groups set '$share/mail/orders/+' prefetch=1 ack_timeout_s=30
+ *     avocetctl queues set '$queue/jobs' prefetch=1 ack_timeout_s=30
+ *     avocetctl queues set '$share/mail/orders/+' declared=true \
+ *         prefetch=1 ack_timeout_s=30
  *     cc -pthread -o consumer consumer.c -lpaho-mqtt3c  (libpaho-mqtt-dev 1.3)
  *     ./consumer tcp://127.0.0.1:1883 worker-1 */
 #include <MQTTClient.h>

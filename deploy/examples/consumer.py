@@ -6,8 +6,8 @@ While it works, it extends ack_timeout_s. On SIGTERM or SIGINT it unsubscribes,
 finishes the jobs that it was sent, and exits. Declare the groups, so that they
 keep their messages when the last member has unsubscribed:
 
-    avocetctl groups set '$queue/jobs' ack_timeout_s=30
-    avocetctl groups set '$share/mail/orders/+' ack_timeout_s=30
+    avocetctl queues set '$queue/jobs' ack_timeout_s=30
+    avocetctl queues set '$share/mail/orders/+' declared=true ack_timeout_s=30
     consumer.py 127.0.0.1 1883 worker-1          (python3-paho-mqtt 1.6)"""
 import concurrent.futures
 import os

@@ -2,7 +2,7 @@
 # It needs KEDA, and a Prometheus that scrapes the release with the chart's ServiceMonitor.
 # Declare the group first, so that it keeps its messages while no consumer runs:
 #
-#   avocetctl groups set '$queue/reports' declared=true
+#   avocetctl queues set '$queue/reports' declared=true
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
