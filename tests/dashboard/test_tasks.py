@@ -290,6 +290,21 @@ class GuardsTest(TaskCase):
         self.assertEqual(self.api(group("$queue/b"))["setting"],
                          {"declared": True, "max_messages": 5, "prefetch": 2})
 
+    def test_a_group_in_memory_shows_its_time_outs_and_warns_of_a_declaration(self):
+        member = self.connect("plain")
+        member.subscribe("$share/plain/due", 1)
+        member.publish("$delayed/1/due", "fired order", 1)
+        member.message(ack=False)
+        self.go("groups/" + quote("$share/plain/due", safe=""))
+        self.wait("dd", "stored, such as fired time-outs")
+        self.wait("td", "fired order")
+        self.click(".top button", "Edit policy")
+        self.click("dialog summary", "More fields")
+        self.click("dialog label", "Declared")
+        self.wait("dialog .notice", "Saving declares this group")
+        self.click("dialog label", "Declared")
+        self.submit()
+
     def test_a_declaration_of_all_queues_is_pointed_out_and_removed(self):
         self.api(group("$share"), "PUT", {"durable": True, "declared": True})
         self.addCleanup(self.api, group("$share"), "DELETE")

@@ -155,6 +155,10 @@ function policyForm(declares, changed) {
   };
 }
 
+/** A $queue, and a group with durable=true, are meant to store messages. */
+const declaresShare = ({name, effective}, draft) =>
+  name.startsWith("$share/") && !isWideScope(name) && draft.declared && !draft.durable && !effective.declared;
+
 async function store({name, stored, effective}, draft) {
   const before = {...!isWideScope(name) && {declared: effective.declared ?? false}, ...stored, paused: undefined};
   if (Object.keys({...before, ...draft}).every((key) => before[key] === draft[key])) return;
@@ -170,12 +174,14 @@ async function store({name, stored, effective}, draft) {
 export const policyDialog = (subscription, done) => attempt(async () => {
   const showDefaults = async () => {
     const [asked, draft] = [state, form.draft(state)];
+    setText(warning, declaresShare(state, draft) ? t("policy.declares") : "");
     const predicted = await predict(state.name, draft).catch(() => undefined);  // saving reports the error
     if (predicted && asked === state && JSON.stringify(draft) === JSON.stringify(form.draft(state)))
       form.showDefaults(predicted, draft);
   };
   const form = policyForm(subscription === undefined, settled(showDefaults));
   const note = h("p", {class: "notice", role: "status"});
+  const warning = h("p", {class: "notice", role: "status"});
   const showExisting = async () => {
     const found = await load(name.value).catch(() => undefined);
     if (found?.name !== name.value) return;
@@ -199,6 +205,7 @@ export const policyDialog = (subscription, done) => attempt(async () => {
     body: [
       subscription === undefined ? [field(t("subscription"), name, t("policy.name.hint")), note] :
                                    isWideScope(subscription) && h("p", {}, scopeText(subscription)),
+      warning,
       form.body,
       h("small", {}, t("policy.empty")),
     ],

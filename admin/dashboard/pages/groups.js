@@ -70,11 +70,11 @@ const groupFacts = (g) => facts([
   [t("groups.members"), members(g)],
   [
     t("queue.waiting"),
-    g.durable || g.ending ? t("traffic", {n: bounded(g, "depth"), bytes: bytes(g.bytes)}) : t("groups.transient")
+    t(g.durable || g.ending ? "traffic" : "groups.transient", {n: bounded(g, "depth"), bytes: bytes(g.bytes)})
   ],
   [t("groups.retrying"), g.retrying > 0 ? number(g.retrying) : undefined],
   [t("groups.oldest"), g.unfinished > 0 ? duration(g.oldest_age * 1000) : undefined],
-  [t("inflight"), g.durable ? number(g.inflight) : undefined],
+  [t("inflight"), g.durable || g.unfinished > 0 ? number(g.inflight) : undefined],
   [t("groups.delivered"), g.durable ? number(g.delivered) : undefined],
   [t("groups.redelivered"), g.durable ? number(g.redelivered) : undefined],
   [t("groups.dead"), lettersOf(g)],
@@ -213,7 +213,7 @@ function groupPage(page, subscription) {
     retryAll.hidden = !mayUse || !group.retrying;
     move.hidden = remove.hidden = group.member_count !== 0 || group.group.startsWith("$sink.");
     charts.element.hidden = !group.durable;
-    queuePanel.hidden = heldPanel.hidden = !mayUse || !group.durable;
+    queuePanel.hidden = heldPanel.hidden = !mayUse || !(group.durable || group.unfinished > 0);
     if (!queuePanel.hidden) await Promise.all([queue.refresh(), held.refresh(), keys.refresh()]);
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);

@@ -181,8 +181,8 @@ static void report_nodes(struct report *r, const struct machine *m)
 {
     stop_reports_each(m, report_stop, r);
     report_departures(r, DEPARTURE_NODE_FAILED, 0,
-                      "lost any messages that waited for its consumers on a "
-                      "node that failed");
+                      "may have lost ordinary messages on a node that failed; "
+                      "time-outs and other stored messages are not affected");
     report_departures(r, DEPARTURE_NODE_STOPPED, STOP_REPORT_MS,
                       "may have lost messages when a consumer's node stopped");
     u64map_close(&r->stopped);
