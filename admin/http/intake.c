@@ -90,7 +90,7 @@ void intake_on_deadline(evutil_socket_t fd, short what, void *arg)
 static void method_not_allowed(struct request *q, unsigned allowed)
 {
     struct buf text = {0};
-    for (unsigned m = 1; m <= HTTP_DELETE; m <<= 1) {
+    for (unsigned m = 1; m <= HTTP_PATCH; m <<= 1) {
         if ((allowed & m) != 0) {
             buf_printf(&text, "%s%s", text.len > 0 ? ", " : "",
                        http_method_name((enum http_method)m));
@@ -207,6 +207,8 @@ static enum http_method method_of(enum evhttp_cmd_type type)
         return HTTP_PUT;
     case EVHTTP_REQ_DELETE:
         return HTTP_DELETE;
+    case EVHTTP_REQ_PATCH:
+        return HTTP_PATCH;
     default:
         return HTTP_OTHER;
     }

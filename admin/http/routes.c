@@ -237,6 +237,8 @@ const struct route http_routes[] = {
     READ("/shared_groups/{subscription}", ROUTE_FRESH, api_groups_get),
     CHANGE(HTTP_PUT, "/shared_groups/{subscription}", ROUTE_FRESH,
            api_groups_configure),
+    CHANGE(HTTP_PATCH, "/shared_groups/{subscription}", ROUTE_LEADER,
+           api_groups_patch),
     CHANGE(HTTP_DELETE, "/shared_groups/{subscription}", ROUTE_FRESH,
            api_groups_unset),
     CHANGE(HTTP_POST, "/shared_groups/{subscription}/drain", ROUTE_FRESH,

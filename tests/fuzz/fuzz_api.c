@@ -32,7 +32,7 @@ static void check_again(struct bytes text)
 static void check_path(struct bytes path)
 {
     static const enum http_method methods[] = {HTTP_GET, HTTP_POST, HTTP_PUT,
-                                               HTTP_DELETE};
+                                               HTTP_DELETE, HTTP_PATCH};
     for (size_t i = 0; i < sizeof methods / sizeof *methods; i++) {
         struct route_parameters p = {0};
         unsigned allowed = 0;

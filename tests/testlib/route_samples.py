@@ -49,6 +49,7 @@ class Samples:
             "POST /users/{username}/change_pwd": {"old_pwd": "first password",
                                                   "new_pwd": "second password"},
             "POST /cluster/members": {"id": 1, "address": f"127.0.0.1:{member_port}"},
+            f"PATCH {GROUP}": {"max_deliveries": 10, "grace_s": None},
             "PUT /configs": {"max_queued_messages": 5000},
             "POST /clients/kickout/bulk": ["other"],
             "POST /clients/{clientid}/subscribe": {"topic": "a"},

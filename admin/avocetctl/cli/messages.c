@@ -249,6 +249,9 @@ const struct ctl_command commands_messages[] = {
             "SUBSCRIPTION is $share/GROUP/FILTER or $queue/FILTER for one "
             "queue or group, $share/GROUP for all of that name, or $share for "
             "all. Settings that you do not name keep their values.\n"
+            "A policy for one group declares it: the group stores its messages "
+            "and never ends. To keep a $share group in memory, add "
+            "declared=false.\n"
             "The settings are those of shared_group in avocet.conf(5), such as "
             "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
             "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
@@ -256,7 +259,7 @@ const struct ctl_command commands_messages[] = {
             "max_inflight_per_key, fair, tenant, job_properties, history and "
             "durable. With durable=true, a $share group behaves as a $queue.",
         .examples = "avocetctl queues set '$share/workers/jobs' "
-                    "strategy=least_inflight\n"
+                    "strategy=random declared=false\n"
                     "avocetctl queues set '$queue/jobs' max_deliveries=5 "
                     "dead_letter=failed/jobs\n"
                     "avocetctl queues set '$queue/mail' rate_messages=600 "

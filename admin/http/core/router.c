@@ -13,6 +13,8 @@ const char *http_method_name(enum http_method m)
         return "PUT";
     case HTTP_DELETE:
         return "DELETE";
+    case HTTP_PATCH:
+        return "PATCH";
     case HTTP_OTHER:
         break;
     }
@@ -22,7 +24,7 @@ const char *http_method_name(enum http_method m)
 enum http_method http_method_parse(struct bytes name)
 {
     static const enum http_method all[] = {HTTP_GET, HTTP_POST, HTTP_PUT,
-                                           HTTP_DELETE};
+                                           HTTP_DELETE, HTTP_PATCH};
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         if (bytes_equal_str(name, http_method_name(all[i]))) {
             return all[i];

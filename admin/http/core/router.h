@@ -14,6 +14,7 @@ enum http_method {
     HTTP_POST = 2,
     HTTP_PUT = 4,
     HTTP_DELETE = 8,
+    HTTP_PATCH = 16,
 };
 /* "GET" …; "?" for none of them. */
 const char *http_method_name(enum http_method m);

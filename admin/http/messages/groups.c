@@ -249,6 +249,11 @@ static void group_not_found(struct request *q)
                   PARAMETER_TEXT(q, 0));
 }
 
+static bool sets_policy(const struct request *q)
+{
+    return q->method == HTTP_PUT || q->method == HTTP_PATCH;
+}
+
 /* `row` is NULL if the policy is for several groups. */
 static void warn_of_policy(struct request *q, const struct group_row *row,
                            struct bytes words)
@@ -287,15 +292,15 @@ static void get_done(struct request *q, struct job *j)
     struct reader r = reader_of(buf_bytes(&g->rows));
     struct group_row row;
     bool there = group_row_next(&r, &row);
-    bool resumed = q->method == HTTP_POST; /* which may remove the setting */
-    if (!there && g->setting.len == 0 && g->letters == 0 && !resumed) {
+    bool may_unset = q->method == HTTP_POST || q->method == HTTP_PATCH;
+    if (!there && g->setting.len == 0 && g->letters == 0 && !may_unset) {
         group_not_found(q);
         return;
     }
-    if (q->method == HTTP_PUT) {
+    if (sets_policy(q)) {
         warn_of_policy(q, there ? &row : NULL, buf_bytes(&g->setting));
     }
-    if (q->method == HTTP_PUT && g->tenant_unknown) {
+    if (sets_policy(q) && g->tenant_unknown) {
         request_warn(q,
                      "tenant \"%s\" is not declared; check the name, or create "
                      "it with avocetctl tenants set",
@@ -393,7 +398,7 @@ static void changed(struct request *q, struct job *j)
                       "stream or of a private reader, or the cluster has the "
                       "maximum number of stream readers",
                       PARAMETER_TEXT(q, 0));
-    } else if (q->method == HTTP_PUT) {
+    } else if (sets_policy(q)) {
         /* It may have declared the group, whose first job can follow at once.
          */
         routes_barrier_wait(q, api_groups_get);
@@ -538,23 +543,14 @@ void api_groups_configure(struct request *q)
         return;
     }
     group_policy_strip_defaults(q->body, q->http->status.level);
-    char error[256];
-    struct buf words = {0};
     struct buf value = {0};
-    const char *wrong = group_words_of_json(&words, q->body);
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "policy field '%s' must be an integer, true, false, or a "
-                      "string without spaces",
-                      BYTES_TEXT(bytes_str(wrong)));
-    } else if (share_setting_value(&value, request_parameter(q, 0),
-                                   buf_bytes(&words), error) != 0) {
-        request_error(q, 400, "BAD_REQUEST", "%s", error);
-    } else if (value.len == 0) {
+    bool is_valid =
+        policies_encode(q, &value, request_parameter(q, 0), q->body);
+    if (is_valid && value.len == 0) {
         request_error(q, 400, "BAD_REQUEST",
                       "the policy is empty; set at least one field, or use "
                       "DELETE to remove it");
-    } else if (is_supported(q, buf_bytes(&value))) {
+    } else if (is_valid && is_supported(q, buf_bytes(&value))) {
         warn_of_ignored_fields(q);
         if (definition_is_dry_run(q)) {
             policies_preview(q, buf_bytes(&value));
@@ -562,8 +558,44 @@ void api_groups_configure(struct request *q)
             look_up_for(q, buf_bytes(&value), replace_found);
         }
     }
-    buf_close(&words);
     buf_close(&value);
+}
+
+static void patch_found(struct request *q, struct job *j)
+{
+    struct groups_job *g = (struct groups_job *)j;
+    if (g->id == 0 && g->setting.len == 0 && group_name_is_valid(q)) {
+        request_error(q, 404, "NOT_FOUND",
+                      "no shared group or policy named \"%s\"; use PUT to "
+                      "create one",
+                      PARAMETER_TEXT(q, 0));
+        return;
+    }
+    if (!policies_merge(q, &g->words, buf_bytes(&g->setting)) ||
+        !is_supported(q, buf_bytes(&g->words))) {
+        return;
+    }
+    warn_of_ignored_fields(q);
+    if (definition_is_dry_run(q)) {
+        policies_preview(q, buf_bytes(&g->words));
+    } else if (g->words.len == 0 && g->setting.len == 0) {
+        api_groups_get(q);
+    } else {
+        replace_found(q, j);
+    }
+}
+
+static void patch_in_turn(struct request *q)
+{
+    look_up(q, patch_found);
+}
+
+/* The leader handles one at a time, so that none undoes another. */
+void api_groups_patch(struct request *q)
+{
+    if (request_wants_object(q) && is_joinable(q)) {
+        turn_take(q, patch_in_turn);
+    }
 }
 
 static void unset_found(struct request *q, struct job *j)

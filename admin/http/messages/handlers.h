@@ -40,6 +40,7 @@ void api_jobs_delete(struct request *q);
 /* groups.c */
 void api_groups_get(struct request *q);
 void api_groups_configure(struct request *q);
+void api_groups_patch(struct request *q);
 void api_groups_unset(struct request *q);
 void api_groups_pause(struct request *q);
 void api_groups_resume(struct request *q);

@@ -5,9 +5,11 @@
 #include "admin/http/core/settings.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/mqtt/share_fields.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/model/policy_preview.h"
+#include "broker/state/model/sinks.h"
 #include "broker/state/model/streams.h"
 
 static bool starts_with(struct bytes text, const char *prefix)
@@ -150,6 +152,67 @@ void policies_preview(struct request *q, struct bytes words)
     buf_close(&name);
 }
 
+bool policies_encode(struct request *q, struct buf *out, struct bytes scope,
+                     const json_t *policy)
+{
+    char error[256];
+    struct buf words = {0};
+    bool is_valid = false;
+    const char *wrong = group_words_of_json(&words, policy);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "policy field '%s' must be an integer, true, false, or a "
+                      "string without spaces",
+                      BYTES_TEXT(bytes_str(wrong)));
+    } else if (share_setting_value(out, scope, buf_bytes(&words), error) != 0) {
+        request_error(q, 400, "BAD_REQUEST", "%s", error);
+    } else {
+        is_valid = true;
+    }
+    buf_close(&words);
+    return is_valid;
+}
+
+/* Answers 400 if false. */
+static bool is_removable(struct request *q, const char *name)
+{
+    if (strcmp(name, "paused") == 0) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "paused cannot be null; resume the queue instead");
+        return false;
+    }
+    const struct share_policy policy = share_policy_default();
+    struct share_field field;
+    for (size_t i = 0; share_field_at(&policy, i, &field); i++) {
+        if (strcmp(name, field.keyword) == 0) {
+            return true;
+        }
+    }
+    request_error(q, 400, "BAD_REQUEST", "unknown policy keyword '%s'",
+                  BYTES_TEXT(bytes_str(name)));
+    return false;
+}
+
+bool policies_merge(struct request *q, struct buf *out, struct bytes stored)
+{
+    json_t *policy = group_words_json(stored);
+    (void)json_object_del(policy, "paused");
+    (void)json_object_update(policy, q->body);
+    bool is_valid = true;
+    for (void *it = json_object_iter(q->body); is_valid && it != NULL;
+         it = json_object_iter_next(q->body, it)) {
+        if (json_is_null(json_object_iter_value(it))) {
+            (void)json_object_del(policy, json_object_iter_key(it));
+            is_valid = is_removable(q, json_object_iter_key(it));
+        }
+    }
+    group_policy_strip_defaults(policy, q->http->status.level);
+    /* This scope declares nothing. */
+    is_valid = is_valid && policies_encode(q, out, bytes_str("$share"), policy);
+    json_decref(policy);
+    return is_valid;
+}
+
 struct share_policy policies_parse(struct bytes words)
 {
     char error[256];
@@ -191,10 +254,31 @@ static bool changes_key(struct bytes stored, struct bytes words)
                (b.strategy == SHARE_HASH_CLIENTID);
 }
 
+/* A $queue, a sink, a stream's reader and a group with durable=true are meant
+ * to store messages. */
+static void warn_of_declaration(struct request *q, struct bytes stored,
+                                struct bytes words)
+{
+    struct bytes scope = request_parameter(q, 0);
+    const struct share_policy policy = policies_parse(words);
+    struct topic_filter f;
+    if (!policy.declared || policy.durable || policies_parse(stored).declared ||
+        json_object_get(q->body, "declared") != NULL ||
+        !starts_with(scope, "$share/") ||
+        starts_with(scope, "$share/" SINK_GROUP_PREFIX) ||
+        topic_filter_parse(&f, scope) != 0 || stream_is_named_by(f.filter)) {
+        return;
+    }
+    request_warn(q, "this also declares the group, so it stores its messages "
+                    "and never ends, even without consumers; to set only the "
+                    "given keywords, repeat this with declared=false");
+}
+
 void policies_warn_of_change(struct request *q, const struct group_row *group,
                              struct bytes stored, struct bytes words)
 {
     warn_of_removed(q, stored, words);
+    warn_of_declaration(q, stored, words);
     if (group != NULL && group->policy.ordered && group->waiting > 0 &&
         changes_key(stored, words)) {
         request_warn(q,

@@ -14,6 +14,15 @@ void api_policies_get(struct request *q);
 /* Answers a dry run of these valid words, for the scope in the path. */
 void policies_preview(struct request *q, struct bytes words);
 
+/* Appends the words that store `policy` for `scope`. They declare a single
+ * group, unless the policy has `declared`. False after answering 400. */
+bool policies_encode(struct request *q, struct buf *out, struct bytes scope,
+                     const json_t *policy);
+/* Likewise for the `stored` words with the changes in the request's body, where
+ * null removes a keyword. It adds no `declared`. A stored `paused` is left out,
+ * because SHARE_EDIT_SET keeps it. */
+bool policies_merge(struct request *q, struct buf *out, struct bytes stored);
+
 /* The default policy, changed by valid `words`, into which it points. */
 struct share_policy policies_parse(struct bytes words);
 /* Warns of side effects of replacing the `stored` words. `group` is NULL if the

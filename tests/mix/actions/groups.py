@@ -88,10 +88,12 @@ def change_policy(world):
         set_policy(world, group, None if world.chance(0.15) else draw_policy(world, group))
 
 
-@action(1)
+@action(1, "PATCH " + GROUP)
 def change_general_policy(world):
     keywords = world.random.sample(("fair", "history", "job_properties", "prefetch", "grace_s"), 2)
-    world.api.call("PUT " + GROUP, "$share", body={k: world.pick(KEYWORDS[k]) for k in keywords})
+    method = "PATCH" if keywords[0] < keywords[1] else "PUT"
+    world.api.call(f"{method} {GROUP}", "$share", allow=(409,) if method == "PATCH" else (),
+                   body={k: world.pick(KEYWORDS[k]) for k in keywords})
 
 
 @action(5, f"POST {GROUP}/pause")
