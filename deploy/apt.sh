@@ -17,9 +17,11 @@ as_root() {
 lock_wait_s=600
 
 # apt's own time-out does not apply to the lock of the package lists. Other errors are warnings,
-# because the installation may not need the source that has failed.
+# because the installation may not need the source that has failed. Only the first call acts.
 apt_update() {
     local output deadline=$((SECONDS + lock_wait_s))
+    [ -z "${has_updated:-}" ] || return 0
+    has_updated=true
     as_root true
     until output=$(as_root env LC_ALL=C apt-get -qq update 2>&1); do
         [[ $output == *"Could not get lock"* ]] || break

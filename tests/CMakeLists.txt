@@ -74,8 +74,11 @@ unit_libraries(broker/bridge plugins mqtt bridge_objects)
 foreach(name mqtt filter limits state route mesh session)
   unit_libraries(broker/${name} ${name})
 endforeach()
-# The tests read the system's zone files through broker/session.
-unit_libraries(broker/calendar session)
+# The tests read the system's zone files. The rest of broker/session would make the check of the
+# codec's coverage compile most of the broker.
+add_library(zone_files STATIC ${PROJECT_SOURCE_DIR}/broker/session/publish/delayed_zone.c)
+target_link_libraries(zone_files PUBLIC calendar mqtt)
+unit_libraries(broker/calendar zone_files)
 foreach(name net trace transport)
   unit_libraries(broker/${name} net)
 endforeach()
@@ -104,6 +107,10 @@ function(unit_test file)
     COMPILE_OPTIONS "${unit_options}")
   target_link_libraries(${target} PRIVATE test_support
     ${unit_libraries_${folder}} ${CRITERION_LIBRARY})
+  if(HAVE_LLD) # see support/no_certificates.c
+    target_link_options(${target} PRIVATE -Wl,--undefined=mbedtls_x509_crt_parse_file
+      -Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file)
+  endif()
   target_compile_definitions(${target} PRIVATE
     VECTORS_DIR="${PROJECT_SOURCE_DIR}/tests/vectors")
   add_test(NAME ${target} COMMAND ${target})
@@ -476,7 +483,8 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(system_admin system_admin_operate system_backlog
     system_clean_sessions system_cluster system_delayed system_groups
     system_resources system_storage deploy_chart deploy_files interop_failover
-    interop_libraries interop_mosquitto_twin PROPERTIES COST 50)
+    interop_libraries interop_mosquitto_twin system_self_service deploy_fixtures
+    deploy_rollback PROPERTIES COST 50)
   set_tests_properties(dashboard deploy_upgrade conformance_tcp conformance_tls
     conformance_ws conformance_wss conformance_unix PROPERTIES COST 200)
 
@@ -509,7 +517,9 @@ if(sim_sources)
   add_test(NAME sim_twice COMMAND sim --seeds 8 --twice)
   set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 1800 LABELS sim)
   add_label(asan sim_again)
-  deep_only(sim_again)
+  if(SANITIZE)
+    deep_only(sim_again)
+  endif()
   add_test(NAME sim_flood COMMAND sim --machine progress --nodes 3 --first 3
     --scenario flood,restart,all)
   set_tests_properties(sim_flood PROPERTIES TIMEOUT 1800 LABELS sim)

@@ -249,6 +249,9 @@ static_checks() {
         step "site of the manual in a browser" /usr/bin/python3 tests/dashboard/test_site.py || true
     fi
     step "line coverage of the codec" tests/coverage.sh codec || true
+    # A release has passed the deep tier, which checks every file.
+    local -x TIDY_SINCE=
+    [ "$tier" != second ] || TIDY_SINCE=$(tests/deploy/released.sh "" commit)
     step "linters" tests/lint/run || true
 }
 

@@ -5,7 +5,8 @@
 #   tests/deploy/released.sh [RELEASE [TYPE]]
 #
 #   RELEASE    0.7.0 (the default), 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0
-#   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks
+#   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks;
+#              "commit" builds nothing, and prints the release's commit
 #
 # Prints no path if the history lacks the commit (a source archive, a shallow clone).
 # With AVOCET_TEST_TIER=deep, that is an error.
@@ -50,6 +51,10 @@ case $release in
 esac
 case $type in
 Debug | Release) ;;
+commit)
+    echo "$commit"
+    exit
+    ;;
 *)
     echo "unknown build type '$type'; use Debug or Release" >&2
     exit 2
