@@ -443,6 +443,13 @@ void connections_resume(struct connections *cs)
         list_remove(&c->link);
         cs->busy = true;
         if (c->broken) {
+            on_session_drain(c, false);
+        }
+        if ((c->broken || c->hung_up) &&
+            (c->state != CONNECTION_OPEN || session_postpones_end(c->session))) {
+            continue;
+        }
+        if (c->broken) {
             session_hear_out(c->session);
             connection_kill(c);
             continue;

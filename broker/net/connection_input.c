@@ -236,7 +236,11 @@ static bool came(struct connection *c, ssize_t n)
         received(c, (size_t)n);
         return true;
     }
-    if (n == STREAM_ENDED && c->state == CONNECTION_OPEN) {
+    if (n != STREAM_AGAIN && c->state == CONNECTION_OPEN &&
+        session_postpones_end(c->session)) {
+        c->hung_up = true;
+        c->ended = n == STREAM_ENDED;
+    } else if (n == STREAM_ENDED && c->state == CONNECTION_OPEN) {
         c->ended = true;
         connection_close(c);
     } else if (n != STREAM_AGAIN) {

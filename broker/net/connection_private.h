@@ -62,7 +62,7 @@ struct connection {
     bool parting : 1;   /* that rate does not hold any more */
     bool finished : 1;  /* the stream's finish() was called */
     bool ended : 1;     /* the stream has said its last word */
-    bool hung_up : 1;   /* its input ended while its login was checked */
+    bool hung_up : 1;   /* its input ended while its session was waiting */
     bool again : 1;     /* STREAM_WANTS_TURN */
     bool deaf : 1;      /* STREAM_DEAF */
     bool mute : 1;      /* STREAM_MUTE */

@@ -253,6 +253,11 @@ static void on_opened(void *ctx, const struct machine_opened *o)
     x->present = o->present;
     x->durable = o->durable;
     x->expiry_s = o->expiry_s;
+    if (r->evicted != 0 && !o->present) {
+        x->predecessor = r->evicted;
+        worker = EXCHANGE_CONN_WORKER(r->evicted);
+    }
+    r->evicted = 0;
     replica_post(r, worker, &x->item);
     r->opening = x;
     replica_bans_opened(r, o->session);
@@ -298,6 +303,12 @@ static void on_close_connection(void *ctx, uint64_t node, uint64_t conn,
     x->conn = conn;
     x->session = session;
     x->reason = reason;
+    /* Only a session that is not in the log gives way without its CLOSED. */
+    struct machine_session found;
+    bool is_evicted = r->alone && reason == REASON_SESSION_TAKEN_OVER &&
+                      session != 0 &&
+                      !machine_session_by_id(r->machine, session, &found);
+    r->evicted = is_evicted ? conn : 0;
     if (session == 0 && reason == REASON_QUOTA_EXCEEDED) { /* a refused OPEN */
         const struct quota_refusal *refusal =
             machine_quotas(r->machine)->refusals->latest;

@@ -90,7 +90,8 @@ struct replica {
 
     unsigned workers;
     struct replica_outgoing out[EXCHANGE_WORKERS_MAX];
-    bool publishes; /* a message is among what is on its way … */
+    uint64_t evicted; /* the connection that the OPEN in hand replaces, or 0 */
+    bool publishes; /* a message or route is among what is on its way … */
     bool answers;   /* … or an answer */
 
     struct replica_proposals proposals;

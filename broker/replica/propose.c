@@ -98,6 +98,11 @@ static bool tenant_refuses(struct replica *r, struct exchange_batch *b,
     return refusal != NULL;
 }
 
+static bool is_detour(const struct exchange_batch *b, size_t i)
+{
+    return b->waiters != NULL && b->waiters[i].order == LOGGED_DETOUR;
+}
+
 /* Disk or memory is short: publishers are refused, and not kept waiting. `rest`
  * gets the other commands; returns how many. */
 static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
@@ -124,7 +129,7 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
                                       &b->results[i].timeout_state)) {
             b->results[i].duplicate = true;
             b->results[i].unlogged = true;
-        } else if (command_publishes(&c) &&
+        } else if (command_publishes(&c) && !is_detour(b, i) &&
                    (replica_refuses_publish(r, &c.publish) ||
                     tenant_refuses(r, b, i, &c.publish))) {
             b->results[i].unlogged = true;

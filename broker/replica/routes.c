@@ -198,6 +198,7 @@ void replica_routes_flush(struct replica *r)
     }
     if (waiting > 0) {
         r->routes.epoch++;
+        r->publishes = true; /* an answer can make a worker rely on them */
         for (unsigned w = 0; w < r->workers; w++) {
             if (r->out[w].routes != NULL) {
                 close_item(r, w);

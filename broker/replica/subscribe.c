@@ -161,8 +161,11 @@ static void propose(struct replica *r, struct subscribing *s, struct buf *out,
 {
     s->taken = cluster_applied(r->cluster);
     list_push_back(&r->subscriptions.waiting, &s->link);
-    bool needs_log = s->x->durable;
-    n += encode_logged(r, s, out, &needs_log);
+    bool needs_log = false;
+    if (!s->x->quiet) {
+        needs_log = s->x->durable;
+        n += encode_logged(r, s, out, &needs_log);
+    }
     if (r->alone && !needs_log) {
         struct machine_result results[2];
         int applied =
@@ -180,11 +183,12 @@ static void propose(struct replica *r, struct subscribing *s, struct buf *out,
 
 void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x)
 {
-    if (x->quiet) {
+    if (!x->quiet) {
+        replica_tenant_admit_filters(r, x);
+    } else if (!x->awaited) {
         take_quiet(r, x);
         return;
     }
-    replica_tenant_admit_filters(r, x);
     struct subscribing *s = mem_zalloc(1, sizeof(*s));
     s->x = x;
     list_init(&s->link);
@@ -259,9 +263,14 @@ void replica_subscribe_applied(struct replica *r, struct subscribing *s,
             }
         }
     }
+    if (s->x->awaited) {
+        s->x->awaited = false;
+        buf_add_u64(&r->subscriptions.applied, s->x->conn);
+        buf_add_u64(&r->subscriptions.applied, index);
+    }
     /* What changed for the routers goes out at the end of this turn. */
     s->epoch = r->routes.epoch + 1;
-    if (r->alone || PLANTED(suback_early)) {
+    if (r->alone || s->x->quiet || PLANTED(suback_early)) {
         subscribing_known(r, s);
         return;
     }
@@ -422,8 +431,23 @@ static bool is_routed(const struct replica *r, const struct subscribing *s)
            (s->epoch < r->routes.epoch ? s->epoch : r->routes.epoch);
 }
 
+/* As answers, these follow the routes of all workers. */
+static void announce_applied(struct replica *r)
+{
+    struct reader applied = reader_of(buf_bytes(&r->subscriptions.applied));
+    while (reader_left(&applied) > 0) {
+        struct exchange_subscribed *x = mem_zalloc(1, sizeof(*x));
+        x->item.type = EXCHANGE_SUBSCRIBED;
+        x->conn = reader_u64(&applied);
+        x->index = reader_u64(&applied);
+        replica_answer(r, EXCHANGE_CONN_WORKER(x->conn), &x->item);
+    }
+    buf_clear(&r->subscriptions.applied);
+}
+
 void replica_subscribe_step(struct replica *r)
 {
+    announce_applied(r);
     while (!list_empty(&r->subscriptions.routing)) {
         struct subscribing *s = container_of(r->subscriptions.routing.next,
                                              struct subscribing, link);
@@ -444,4 +468,5 @@ void replica_subscribe_close(struct replica *r)
         subscribing_free(s);
     }
     u64map_close(&r->subscriptions.barriers);
+    buf_close(&r->subscriptions.applied);
 }

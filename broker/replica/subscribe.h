@@ -24,6 +24,7 @@ struct replica_subscriptions {
     struct list routing;    /* struct subscribing, for the own workers */
     struct u64map barriers; /* cookie -> struct subscribing */
     uint64_t barrier_cookie;
+    struct buf applied; /* conn and log index for each exchange_subscribed */
 };
 
 void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x);

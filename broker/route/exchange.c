@@ -170,6 +170,7 @@ void exchange_free(struct inbox_item *item)
     case EXCHANGE_RIGHTS:
     case EXCHANGE_LOST:
     case EXCHANGE_FANOUT:
+    case EXCHANGE_SUBSCRIBED:
         mem_free(item);
         return;
     case EXCHANGE_CALL:

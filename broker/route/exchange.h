@@ -45,6 +45,7 @@ enum exchange_type {
     EXCHANGE_LOST,        /* exchange_lost, given */
     EXCHANGE_FANOUT,      /* exchange_fanout, given */
     EXCHANGE_INHERIT,     /* exchange_command, given: see `may_inherit` */
+    EXCHANGE_SUBSCRIBED,  /* exchange_subscribed, given */
     /* worker -> worker */
     EXCHANGE_FORWARD = 64, /* exchange_forward, given */
     EXCHANGE_SOCKET,       /* exchange_socket, given */
@@ -54,6 +55,17 @@ enum exchange_type {
 };
 
 /* ---- commands for the log */
+/* What a command means for the order of its connection's messages. */
+enum logged_as {
+    LOGGED_NONE, /* it is not a client's PUBLISH */
+    LOGGED_QOS0,
+    LOGGED_QOS1,
+    LOGGED_QOS2,
+    LOGGED_DELAYED,
+    LOGGED_DETOUR, /* it takes the log only for its order: never refused */
+    LOGGED_KINDS,
+};
+
 /* Commands PUBLISH, RELEASE, ACK encoded one behind the other; always through
  * the log. Comes back when this node has applied it (status 0), or the outcome
  * is unknown (ERR_UNKNOWN: the clients concerned must be closed). */
@@ -84,6 +96,7 @@ struct exchange_batch {
         uint64_t conn;
         uint32_t slot; /* what waits, see session */
         uint8_t kind;
+        uint8_t order; /* enum logged_as; the cluster thread reads it too */
     } * waiters; /* count elements */
     size_t waiter_cap;
     bool stores;       /* see command_stores_message() */
@@ -148,6 +161,7 @@ struct exchange_subscribe {
     bool remove;        /* UNSUBSCRIBE */
     bool quiet;         /* no SUBACK: interest of a resumed or ended session */
     bool silent;        /* no SUBACK: the client did not ask */
+    bool awaited;       /* an exchange_subscribed is wanted, and not yet sent */
     bool send_retained; /* false for quiet ones */
     uint8_t version;
     uint16_t packet_id;
@@ -156,6 +170,14 @@ struct exchange_subscribe {
     struct buf text;
     struct exchange_filter *filters;
     uint32_t count;
+};
+
+/* This node has applied a subscription, and all its workers have been sent the
+ * routes. Other nodes may not have applied it yet. */
+struct exchange_subscribed {
+    struct inbox_item item;
+    uint64_t conn;
+    uint64_t index; /* of the log */
 };
 
 /* The position of an unfinished replay of retained messages. The cluster thread
@@ -191,6 +213,10 @@ struct exchange_opened {
     uint64_t conn, session;
     bool present, durable;
     bool guest; /* the registry does not know it yet */
+    /* Not 0: it replaces this connection, which has not ended yet, and goes by
+     * way of that connection's worker. */
+    uint64_t predecessor;
+    struct list link; /* that worker's */
     uint32_t expiry_s;
     struct buf text; /* filters of a present durable session */
     struct exchange_filter *filters;

@@ -279,7 +279,7 @@ struct session_host {
     struct exchange_forward *forwards[EXCHANGE_WORKERS_MAX];
     uint64_t batch_bytes_in_flight; /* admission: see batch_full() */
 
-    /* A publisher is paused for a subscriber: call session_host_flush() at
+    /* A publisher or a will waits with a deadline: call session_host_flush() at
      * least every SESSION_PAUSE_CHECK_MS. */
     bool pausing;
 
@@ -370,6 +370,9 @@ uint64_t session_idle_limit_ms(const struct session *s);
 /* The keep alive or connect timeout passed: DISCONNECT 0x8D goes to the outbox;
  * the connection closes after the flush. */
 void session_idle_expired(struct session *s);
+/* The client has gone, but messages of it wait for their turn. If this returns
+ * true, hold() was called: keep the connection, and ask again after resume(). */
+bool session_postpones_end(struct session *s);
 /* The connection is ended right after this: what the client has sent counts,
  * above all a DISCONNECT, which takes its will back [MQTT-3.14.4-3]. From a
  * packet on that would have to wait, only that is looked for, and nothing is

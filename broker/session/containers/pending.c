@@ -27,6 +27,7 @@ static struct pending_topic *find(const struct pending *p, uint32_t hash)
 void pending_add(struct pending *p, uint32_t hash, enum pending_path path)
 {
     struct pending_topic *t = find(p, hash);
+    p->total[path]++;
     if (t != NULL) {
         t->count[path]++;
         return;
@@ -50,6 +51,7 @@ void pending_done(struct pending *p, uint32_t hash, enum pending_path path)
      * the entry goes first and `beyond` last, so that nothing is let through
      * too early. */
     struct pending_topic *t = find(p, hash);
+    p->total[path]--;
     if (t != NULL && t->count[path] > 0) {
         t->count[path]--;
         p->used -= is_free(t) ? 1 : 0;
@@ -66,14 +68,4 @@ bool pending_has(const struct pending *p, uint32_t hash, enum pending_path path)
     }
     const struct pending_topic *t = find(p, hash);
     return t != NULL && t->count[path] > 0;
-}
-
-bool pending_any(const struct pending *p, enum pending_path path)
-{
-    for (uint32_t i = 0; p->used > 0 && i < PENDING_TOPICS; i++) {
-        if (p->topics[i].count[path] > 0) {
-            return true;
-        }
-    }
-    return p->beyond[path] > 0;
 }

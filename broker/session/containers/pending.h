@@ -7,6 +7,9 @@
 #ifndef BROKER_SESSION_CONTAINERS_PENDING_H
 #define BROKER_SESSION_CONTAINERS_PENDING_H
 
+#include "base/bytes.h"
+#include "base/hash.h"
+
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -26,7 +29,15 @@ struct pending {
     } topics[PENDING_TOPICS];
     uint32_t used;
     uint32_t beyond[PENDING_PATHS];
+    uint32_t total[PENDING_PATHS];
 };
+
+/* Never 0. */
+static inline uint32_t pending_hash(struct bytes topic)
+{
+    uint32_t hash = (uint32_t)hash_bytes(topic.p, topic.len);
+    return hash != 0 ? hash : 1;
+}
 
 void pending_add(struct pending *p, uint32_t hash, enum pending_path path);
 /* One that was added is done. */
@@ -34,6 +45,9 @@ void pending_done(struct pending *p, uint32_t hash, enum pending_path path);
 bool pending_has(const struct pending *p, uint32_t hash,
                  enum pending_path path);
 /* Whether any topic has a message in flight on that path. */
-bool pending_any(const struct pending *p, enum pending_path path);
+static inline bool pending_any(const struct pending *p, enum pending_path path)
+{
+    return p->total[path] > 0;
+}
 
 #endif

@@ -15,6 +15,7 @@
 #include "broker/session/control/apart.h"
 #include "broker/session/control/authenticate.h"
 #include "broker/session/control/owner.h"
+#include "broker/session/control/succession.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
@@ -773,6 +774,6 @@ void connect_close(struct session *s)
     };
     struct buf sent = {0};
     job_report_closed(s, &c, &sent);
-    connect_post_closed(s->host, &c);
+    succession_post_closed(s, &c);
     buf_close(&sent);
 }

@@ -12,6 +12,7 @@
 #include "broker/session/control/stream.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
+#include "broker/session/core/deferred.h"
 #include "broker/session/core/group_rights.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/hooks.h"
@@ -184,6 +185,7 @@ static uint32_t cost(const struct exchange_subscribe *x)
 static void post(struct session *s, struct exchange_subscribe *x)
 {
     host_state(s->host)->requested += cost(x);
+    s->subscribing += x->awaited;
     returns_post_now(s); /* or leaving a group would redeliver those */
     inbox_post(s->host->cluster, &x->item);
 }
@@ -197,7 +199,7 @@ static bool busy(const struct session *s)
 
 /* A change of subscriptions must not overtake the client's own messages that
  * are still on their way through the log. */
-static enum session_hold reason_to_wait(const struct session *s)
+enum session_hold subscribe_reason_to_wait(const struct session *s)
 {
     if (s->publisher != NULL &&
         pending_any(&s->publisher->pending, PENDING_LOG)) {
@@ -213,6 +215,9 @@ static void answered(struct session_host *h, struct session *s,
     bool was_full = st->requested >= HOST_REQUESTS_BYTES_MAX;
     assert(st->requested >= cost(x));
     st->requested -= cost(x);
+    if (s != NULL && x->awaited) {
+        deferred_subscribed(s, 0);
+    }
     if (s != NULL && !x->quiet) {
         assert(s->requested >= cost(x));
         s->requested -= cost(x);
@@ -459,6 +464,7 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
     s->bound |= shared;
     group_rights_forget(s);
     f->qos = f->reason;
+    x->awaited |= !f->existed || present(s, number)->qos != f->qos;
     f->subscription_id = terms.subscription_id;
     f->jobs = terms.jobs.options;
     take_options(s, f, p, parsed.group.len > 0);
@@ -515,7 +521,7 @@ void subscribe_own(struct session *s, struct bytes filters)
 int subscribe_take(struct session *s, const struct packet_header *h,
                    struct bytes body)
 {
-    enum session_hold hold = reason_to_wait(s);
+    enum session_hold hold = subscribe_reason_to_wait(s);
     if (hold != HOLD_NONE) {
         return hold_session(s, hold, TAKEN_NOT);
     }
@@ -569,7 +575,7 @@ static void unsubscribe_one(struct session *s, struct exchange_subscribe *x,
 int unsubscribe_take(struct session *s, const struct packet_header *h,
                      struct bytes body)
 {
-    enum session_hold hold = reason_to_wait(s);
+    enum session_hold hold = subscribe_reason_to_wait(s);
     if (hold != HOLD_NONE) {
         return hold_session(s, hold, TAKEN_NOT);
     }
@@ -642,7 +648,7 @@ static struct exchange_subscribe *quiet_create(const struct session *s,
 
 static void quiet_post(struct session *s, struct exchange_subscribe *x)
 {
-    if (x->count > 0) {
+    if (x->count > 0 || x->awaited) {
         post(s, x);
     } else {
         exchange_free(&x->item);
@@ -721,6 +727,7 @@ void subscribe_resume(struct session *s, const struct exchange_opened *o)
 {
     struct exchange_subscribe *x =
         quiet_create(s, false, o->text.len, o->count);
+    x->awaited = true;
     for (uint32_t i = 0; i < o->count; i++) {
         struct exchange_filter f = o->filters[i];
         struct topic_filter parsed;
@@ -759,24 +766,6 @@ void subscribe_close(struct session *s)
         }
     }
     quiet_post(s, x);
-}
-
-void session_subscriptions(const struct session *s,
-                           void (*fn)(void *ctx,
-                                      const struct exchange_filter *f),
-                           void *ctx)
-{
-    for (uint32_t i = 0; i < s->subscriptions.count; i++) {
-        struct exchange_filter f = {.existed = true};
-        const struct router_receiver *o =
-            router_subscription(s->host->router, &s->subscriptions, i, &f.full);
-        f.qos = o->qos;
-        f.no_local = o->no_local;
-        f.retain_as_published = o->retain_as_published;
-        f.retain_handling = o->retain_handling;
-        f.subscription_id = o->subscription_id;
-        fn(ctx, &f);
-    }
 }
 
 void hooks_welcome(struct session *s)

@@ -11,6 +11,8 @@
 #define REQUESTS_BYTES_MAX      (256u << 10)
 #define HOST_REQUESTS_BYTES_MAX (16u << 20)
 
+/* The hold that a SUBSCRIBE or UNSUBSCRIBE would get now, or HOLD_NONE. */
+enum session_hold subscribe_reason_to_wait(const struct session *s);
 int subscribe_take(struct session *s, const struct packet_header *h,
                    struct bytes body);
 int unsubscribe_take(struct session *s, const struct packet_header *h,

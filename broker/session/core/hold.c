@@ -1,6 +1,7 @@
 #include "broker/session/core/hold.h"
 
 #include "base/list.h"
+#include "broker/session/core/deferred.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/session.h"
@@ -25,6 +26,9 @@ void hold_release(struct session *s)
 {
     if (s->hold == HOLD_NONE) {
         return;
+    }
+    if (s->hold != HOLD_DEFERRED) {
+        deferred_wake(s);
     }
     hold_forget(s);
     s->host->resume(s->connection);

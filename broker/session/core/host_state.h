@@ -85,7 +85,13 @@ struct host_state {
     struct list refusers;         /* those that have refused a job */
     uint32_t refusers_generation; /* access_generation as those know it */
 
-    uint64_t opened;    /* log index of the last OPEN */
+    struct list deferred_waiting, deferred_ready; /* see deferred.h */
+    size_t deferred_bytes;
+    uint64_t deferred_check_ms;
+    struct list late_wills, successors; /* see control/succession.c */
+    struct u64map late_wills_by_conn;
+
+    uint64_t opened;    /* log index of the last OPEN or subscription */
     uint64_t requested; /* bytes, of all sessions */
 
     uint32_t rights_generation; /* access_generation as the sessions know it */
@@ -128,5 +134,10 @@ static inline uint64_t host_date_ms(const struct session_host *h)
 }
 
 bool host_has_lease(const struct session_host *h);
+
+static inline bool host_may_commit(const struct session_host *h)
+{
+    return h->alone || host_has_lease(h);
+}
 
 #endif

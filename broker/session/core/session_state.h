@@ -41,6 +41,7 @@ enum session_hold {
     HOLD_ACCESS,   /* a question about its rights is not answered */
     HOLD_RATE,     /* it sends more than it may */
     HOLD_STARTUP,  /* the node cannot check its login yet */
+    HOLD_DEFERRED, /* its next packet cannot join or pass the deferred ones */
     HOLD_COUNT,
 };
 
@@ -50,6 +51,7 @@ enum session_taken {
     TAKEN_HOLD,  /* consumed; then the session is held */
     TAKEN_NOT,   /* held: the packet comes again */
     TAKEN_CLOSE, /* consumed; close without another word */
+    TAKEN_LATER, /* a PUBLISH that waits; see deferred.h */
 };
 
 /* ---- a session */
@@ -126,8 +128,11 @@ struct publisher {
     struct inflight incoming; /* QoS 2 ids */
     struct alias_table *aliases;
     struct pending pending;
+    uint32_t in_log[LOGGED_KINDS]; /* messages that are not applied yet */
+    uint32_t last_stored;          /* `messages` at the last stored one */
+    struct deferred *deferred;     /* see deferred.h; usually NULL */
     uint64_t denied_until_ms; /* the denials in `decided` expire then */
-    /* Of the last log-path publish applied, or of the last OPEN on this worker
+    /* Of its last message or subscription that was applied, or host_state.opened
      * when the first PUBLISH came: other nodes hold what goes past the log
      * until they are as far. */
     uint64_t log_index;
@@ -181,6 +186,8 @@ struct connecting {
      * authorized, and the bytes of that list that are done; see owner.h. */
     struct exchange_command *inheriting;
     size_t inherited;
+    /* Not 0: an exchange_close with this reason overtook the exchange_opened. */
+    uint8_t close_reason;
 };
 
 /* An enhanced authentication (§4.12): made by a CONNECT with a method, there
@@ -273,6 +280,7 @@ struct session {
     bool window_adapts : 1; /* max_inflight_messages was not set at CONNECT */
     bool user_counted : 1;  /* in host->users */
     bool joining : 1;       /* a group awaits a SUBACK; see flow/joining.h */
+    bool deferring : 1;     /* see deferred.h */
     uint16_t window; /* QoS >= 1 messages under way at most */
     uint16_t next_id;
     uint32_t unacked; /* under way */
@@ -293,6 +301,7 @@ struct session {
     uint16_t port;
     uint32_t expiry_s;   /* of the session, as CONNECT left it */
     uint32_t requested;  /* bytes of SUBSCRIBE and UNSUBSCRIBE under way */
+    uint32_t subscribing; /* of those, how many this node has yet to apply */
     uint16_t room_count; /* of groups it is a member of: extra->rooms */
     uint8_t hold;        /* enum session_hold */
     uint8_t reason;      /* why it ends, for the registry */
@@ -315,6 +324,8 @@ struct session {
     bool none_stored : 1;  /* with own_bridge: see struct exchange_batch */
     bool unregistered : 1; /* it connected during the current loss of quorum */
     bool unnamed_guest : 1; /* it connected without a client id or a quorum */
+    bool has_successor : 1; /* another connection waits for its CLOSED */
+    bool ending : 1;        /* its packets are not deferred any more */
     bool expiry_none; /* CONNECT asked for no session beyond the connection */
     uint8_t decides;  /* bits by enum session_action: access decides; from
                          SESSION_HOOKS on by enum session_hook: plugins look */

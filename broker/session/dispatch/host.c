@@ -6,6 +6,7 @@
 #include "broker/session/containers/disconnect_log.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/startup.h"
+#include "broker/session/control/succession.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
@@ -13,6 +14,7 @@
 #include "broker/session/core/recheck.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
+#include "broker/session/dispatch/input.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/flow/forward.h"
@@ -38,6 +40,10 @@ void session_host_init(struct session_host *h)
     list_init(&st->resenders);
     list_init(&st->consumers);
     list_init(&st->refusers);
+    list_init(&st->deferred_waiting);
+    list_init(&st->deferred_ready);
+    list_init(&st->late_wills);
+    list_init(&st->successors);
     st->applied_wanted = UINT64_MAX;
     st->ticket_first = 1; /* 0: nobody waits (mesh.h) */
     st->ticket_next = 1;
@@ -59,6 +65,7 @@ void session_host_close(struct session_host *h)
         exchange_free(&h->batch->item);
     }
     forward_close(h);
+    succession_close(h);
     system_close(h);
     buf_close(&st->scratch);
     buf_close(&st->properties);
@@ -170,9 +177,11 @@ void session_host_flush(struct session_host *h)
     job_report_rights(h);
     startup_release(h);
     recheck_run(h);
+    input_run_deferred(h);
     /* First what needs no log: another worker should not see a later message
      * of the same publisher sooner, though no topic's order asks for it. */
     forward_post(h);
+    succession_flush(h);
     if (!batch_gathers(h)) {
         batch_post(h);
     }
@@ -185,6 +194,9 @@ void session_host_flush(struct session_host *h)
         hold_release_all(h, HOLD_LEASE);
     }
     backpressure_check(h);
+    h->pausing |= !list_empty(&st->deferred_waiting) ||
+                  !list_empty(&st->deferred_ready) ||
+                  !list_empty(&st->late_wills);
     if (!list_empty(&st->held[HOLD_RATE])) {
         release_rate(h);
     }

@@ -9,8 +9,10 @@
 #include "broker/session/control/connect.h"
 #include "broker/session/control/owner.h"
 #include "broker/session/control/subscribe.h"
+#include "broker/session/control/succession.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
+#include "broker/session/core/deferred.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
@@ -38,8 +40,14 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
 {
     struct session *s = session_by_conn(h, c->conn);
     if (s == NULL) {
+        succession_hurry(h, c->conn);
         return;
     }
+    if (h->alone && s->state == SESSION_OPENING && c->session != 0) {
+        s->connecting->close_reason = c->reason; /* see take_opened() */
+        return;
+    }
+    s->has_successor |= c->reason == REASON_SESSION_TAKEN_OVER;
     if (c->reason == REASON_NOT_AUTHORIZED) {
         owner_refuse(s);
         return;
@@ -62,6 +70,35 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
         audit_connect(s, AUDIT_REFUSED, apart_reason(s));
     }
     session_end(s, apart ? apart_reason(s) : c->reason);
+}
+
+/* An item that comes by way of its predecessor's worker can be overtaken by the
+ * end of its own connection. */
+static void take_opened(struct session_host *h, struct exchange_opened *o)
+{
+    if (o->predecessor != 0) {
+        succession_take_opened(h, o);
+        return;
+    }
+    const struct session *s = session_by_conn(h, o->conn);
+    struct exchange_close close = {.conn = o->conn, .session = o->session};
+    if (s != NULL && s->connecting != NULL) {
+        close.reason = s->connecting->close_reason;
+    }
+    connect_opened(h, o);
+    if (close.reason != 0) {
+        take_close(h, &close);
+    }
+    exchange_free(&o->item);
+}
+
+static void take_subscribed(struct session_host *h,
+                            const struct exchange_subscribed *x)
+{
+    struct session *s = session_by_conn(h, x->conn);
+    if (s != NULL) {
+        deferred_subscribed(s, x->index);
+    }
 }
 
 static void take_delivery(struct session_host *h, struct exchange_delivery *x)
@@ -230,7 +267,11 @@ void session_host_receive(struct session_host *h, struct inbox_item *item)
                            container_of(item, struct exchange_command, item));
         return;
     case EXCHANGE_OPENED:
-        connect_opened(h, container_of(item, struct exchange_opened, item));
+        take_opened(h, container_of(item, struct exchange_opened, item));
+        return;
+    case EXCHANGE_SUBSCRIBED:
+        take_subscribed(h,
+                        container_of(item, struct exchange_subscribed, item));
         break;
     case EXCHANGE_CLOSE:
         take_close(h, container_of(item, struct exchange_close, item));

@@ -9,6 +9,7 @@
 #include "broker/session/control/authenticate.h"
 #include "broker/session/control/connect.h"
 #include "broker/session/control/subscribe.h"
+#include "broker/session/core/deferred.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
@@ -16,17 +17,17 @@
 #include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
+#include "broker/session/dispatch/input.h"
+#include "broker/session/dispatch/overtake.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/handback.h"
-#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/flow/replay.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/flow/run.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/window.h"
-#include "broker/session/pacing/job_clock.h"
 #include "broker/session/publish/publish.h"
 
 #include <assert.h>
@@ -43,13 +44,26 @@ static int take_again(struct session *s, const struct packet_header *h,
     return -REASON_PROTOCOL_ERROR; /* [MQTT-3.1.0-2] */
 }
 
-static int take_pingreq(struct session *s, const struct packet_header *h,
-                        struct bytes body)
+static void answer_ping(struct session *s)
 {
     static const uint8_t pingresp[] = {PACKET_PINGRESP << 4, 0};
     counter_add(COUNTER_PACKETS_PINGREQ_RECEIVED, 1);
     bool sent = session_send(s, bytes_of(pingresp, sizeof(pingresp)));
     counter_add(COUNTER_PACKETS_PINGRESP_SENT, sent ? 1 : 0);
+}
+
+static int take_pingreq(struct session *s, const struct packet_header *h,
+                        struct bytes body)
+{
+    struct deferred *d = deferred_of(s);
+    if (d != NULL && d->draining) {
+        if (d->pings_answered > 0) {
+            d->pings_answered--;
+            return TAKEN;
+        }
+        d->pings--;
+    }
+    answer_ping(s);
     return TAKEN;
 }
 
@@ -236,19 +250,52 @@ static enum input_step input_step_of(struct session *s, int taken)
                                  : STEP_CLOSE;
 }
 
+static enum input_step pause_for_deferred(struct session *s, size_t *size)
+{
+    (void)hold_session(s, HOLD_DEFERRED, TAKEN_NOT);
+    *size = 0;
+    return STEP_HOLD;
+}
+
+/* The packet at the front of `in` has to wait; it has *size bytes. */
+static enum input_step defer(struct session *s, struct bytes in, size_t *size)
+{
+    if (s->publisher->deferred->draining) {
+        *size = 0;
+        return STEP_HOLD;
+    }
+    return deferred_append(s, bytes_of(in.p, *size))
+               ? STEP_NEXT
+               : pause_for_deferred(s, size);
+}
+
+/* Does the packet in hand come after deferred ones? */
+static inline bool follows_deferred(const struct session *s)
+{
+    return s->deferring && !s->publisher->deferred->draining &&
+           s->publisher->deferred->packets.len > 0;
+}
+
+static inline bool takes_runs(const struct session *s)
+{
+    return !s->deferring || (s->publisher->deferred->draining &&
+                             s->publisher->deferred->wait == DEFERRED_NONE);
+}
+
 /* The packet, or the run of packets, at the front of `in`; *size: of what was
  * consumed, or, with STEP_MORE, of the packet when it is known. */
-static enum input_step input_step(struct session *s, struct bytes in,
-                                  size_t *size)
+INLINED enum input_step input_step(struct session *s, struct bytes in,
+                                   size_t *size)
 {
     *size = 0;
-    if (in.len > 0 && in.p[0] == PACKET_PUBLISH << 4) {
+    bool runs = in.len > 0 && takes_runs(s);
+    if (runs && in.p[0] == PACKET_PUBLISH << 4) {
         int taken = TAKEN;
         *size = run_take(s, in, &taken);
         if (*size > 0) {
             return input_step_of(s, taken);
         }
-    } else if (in.len > 0 && in.p[0] == PACKET_PUBACK << 4 &&
+    } else if (runs && in.p[0] == PACKET_PUBACK << 4 &&
                size_limit(s) >= RETURNS_PUBACK_SIZE) {
         *size = returns_take_pubacks(s, in);
         if (*size > 0) {
@@ -270,13 +317,130 @@ static enum input_step input_step(struct session *s, struct bytes in,
         return STEP_MORE;
     }
     body.len = h.remaining;
+    if (follows_deferred(s)) {
+        enum overtake way = overtake_decide(s, h.type, body);
+        if (way != OVERTAKE_PASS) {
+            return way == OVERTAKE_QUEUE ? defer(s, in, size)
+                                         : pause_for_deferred(s, size);
+        }
+    }
     int taken = take_packet(s, &h, body);
+    if (s->deferring && h.type == PACKET_PUBLISH) {
+        if (taken == TAKEN_LATER) {
+            return defer(s, in, size);
+        }
+        deferred_end_wait(s);
+    }
     if (taken == TAKEN_NOT) {
         *size = 0;
         return STEP_HOLD;
     }
     count_packet(s, h.type, *size);
     return input_step_of(s, taken);
+}
+
+/* ---- deferred packets */
+
+/* Handles them until one has to wait. False if one has ended the session. */
+static bool drain(struct session *s)
+{
+    struct deferred *d = s->publisher->deferred;
+    struct bytes in = buf_bytes(&d->packets);
+    uint64_t packets = s->received_packets;
+    enum input_step step = STEP_NEXT;
+    d->draining = true;
+    while (in.len > 0 && step == STEP_NEXT && s->state == SESSION_CONNECTED) {
+        size_t size = 0;
+        step = input_step(s, in, &size);
+        assert(step != STEP_MORE);
+        in = bytes_of(in.p + size, step == STEP_CLOSE ? 0 : in.len - size);
+    }
+    d->draining = false;
+    while (d->pings > 0 && s->host->now_ms >= d->ping_due_ms &&
+           s->state == SESSION_CONNECTED) {
+        d->pings--;
+        d->pings_answered++;
+        answer_ping(s);
+    }
+    deferred_consume(s, d->packets.len - in.len,
+                     (uint32_t)(s->received_packets - packets));
+    return step != STEP_CLOSE;
+}
+
+void input_run_deferred(struct session_host *h)
+{
+    struct list *ready = &host_state(h)->deferred_ready;
+    deferred_check(h);
+    while (!list_empty(ready)) {
+        struct session *s =
+            container_of(ready->next, struct deferred, link)->session;
+        rights_refresh(h);
+        if (s->hold != HOLD_NONE && s->hold != HOLD_DEFERRED) {
+            deferred_consume(s, 0, 0); /* hold_release() wakes it again */
+        } else if (!drain(s)) {
+            h->close(s->connection, s->reason);
+        } else if (s->hold == HOLD_DEFERRED) {
+            hold_release(s);
+        }
+    }
+}
+
+/* A client repeats what was not acknowledged, so only QoS 0 would be lost. */
+static bool flush_qos0(struct session *s)
+{
+    struct deferred *d = s->publisher->deferred;
+    struct reader r = reader_of(buf_bytes(&d->packets));
+    bool has_all_retained = true;
+    while (reader_left(&r) > 0) {
+        struct packet_header h;
+        ssize_t head = packet_header_decode(&h, r.p, reader_left(&r), NULL);
+        assert(head > 0);
+        (void)reader_bytes(&r, (size_t)head);
+        struct bytes body = reader_bytes(&r, h.remaining);
+        if (h.type != PACKET_PUBLISH) {
+            continue;
+        }
+        int taken = (h.flags & 6U) == 0 ? publish_take(s, &h, body) : TAKEN_NOT;
+        if (taken < 0 || taken == TAKEN_NOT) {
+            /* It may have changed an alias that a later packet uses. */
+            alias_close(s->publisher->aliases);
+            s->publisher->aliases = NULL;
+            counter_add(COUNTER_MESSAGES_DROPPED, 1);
+            has_all_retained = has_all_retained && (h.flags & 1U) == 0;
+        }
+    }
+    return has_all_retained;
+}
+
+/* The connection ends: handles what is deferred without waiting any longer, and
+ * drops what cannot be handled now. False if a retained message was dropped. */
+static bool flush_deferred(struct session *s)
+{
+    s->ending = true;
+    if (!s->deferring) {
+        return true;
+    }
+    rights_refresh(s->host);
+    if (s->hold == HOLD_DEFERRED) {
+        hold_release(s);
+    }
+    if (s->hold == HOLD_NONE && !drain(s)) {
+        s->host->close(s->connection, s->reason);
+    }
+    bool has_all_retained = flush_qos0(s);
+    deferred_close(s);
+    return has_all_retained;
+}
+
+bool session_postpones_end(struct session *s)
+{
+    if (!s->deferring || s->state != SESSION_CONNECTED) {
+        return false;
+    }
+    if (s->hold == HOLD_NONE) {
+        (void)hold_session(s, HOLD_DEFERRED, TAKEN_NOT);
+    }
+    return true;
 }
 
 enum session_verdict session_input(struct session *s, const uint8_t *p,
@@ -288,6 +452,10 @@ enum session_verdict session_input(struct session *s, const uint8_t *p,
         return SESSION_HOLD;
     }
     rights_refresh(s->host);
+    if (s->deferring && s->publisher->deferred->ready && drain(s) &&
+        s->hold != HOLD_NONE) {
+        return SESSION_HOLD;
+    }
     struct bytes in = bytes_of(p, len);
     bool prefetches = len >= PREFETCH_BYTES_MIN &&
                       s->state == SESSION_CONNECTED &&
@@ -350,6 +518,9 @@ struct session *session_create(struct session_host *h,
 
 void session_hear_out(struct session *s)
 {
+    if (!flush_deferred(s)) {
+        return; /* as in take_parting() */
+    }
     if (s->state == SESSION_CONNECTED && s->hold == HOLD_NONE) {
         s->host->drain(s->connection, false);
     }
@@ -437,6 +608,7 @@ void session_destroy(struct session *s)
 {
     struct session_host *h = s->host;
     rights_refresh(h); /* a will, messages for other members */
+    (void)flush_deferred(s);
     if (s->state != SESSION_CLOSING) {
         s->lost = true;
         s->reason = REASON_UNSPECIFIED;
@@ -451,116 +623,11 @@ void session_destroy(struct session *s)
     window_close(s);
     backpressure_close(s);
     memory_close(s);
+    deferred_close(s);
     publish_close(s);
     shared_rooms_close(s);
     extra_close(s);
     connect_free(s);
     mem_free(s->identity);
     mem_free(s);
-}
-
-/* ---- reading */
-
-static bool owes_ack(const struct consumer *c)
-{
-    return consumer_in_flight(c) > 0 || consumer_awaits_retry(c);
-}
-
-static uint64_t silent_ms(const struct consumer *c)
-{
-    uint64_t idle_ms =
-        owes_ack(c) ? c->session->host->now_ms - c->progress_ms : 0;
-    uint64_t skipped_ms = job_clock_skipped_ms(c);
-    return idle_ms > skipped_ms ? idle_ms : skipped_ms;
-}
-
-static void add_job_info(const struct consumer *c, struct session_info *out)
-{
-    out->jobs_held = consumer_in_flight(c);
-    out->jobs_reserved = c->reserved_count;
-    out->jobs_window = jobs_window(c);
-    out->jobs_silent_ms = silent_ms(c);
-    out->inflight += out->jobs_held;
-    out->queued += c->transient_count;
-}
-
-struct bytes session_alias_topic(const struct session *s, bool from_client,
-                                 uint16_t alias)
-{
-    if (from_client) {
-        return alias_get(s->publisher != NULL ? s->publisher->aliases : NULL,
-                         alias);
-    }
-    return alias_out_topic(s->extra != NULL ? s->extra->aliases : NULL, alias);
-}
-
-void session_info(const struct session *s, struct session_info *out)
-{
-    const struct publisher *p = s->publisher;
-    static const struct session_extra none;
-    const struct session_extra *x = s->extra != NULL ? s->extra : &none;
-    *out = (struct session_info){
-        .session = s->id,
-        .conn = s->conn,
-        .client_id = session_client_id(s),
-        .address = s->address,
-        .version = s->version,
-        .connected = s->state == SESSION_CONNECTED,
-        .durable = s->durable,
-        .asking = s->requested > 0,
-        .inflight = s->unacked,
-        .inflight_max = s->window,
-        .queued = s->waiting != NULL ? s->waiting->count : 0,
-        .queued_max = s->host->limits.queued_max,
-        .awaiting_release = p != NULL ? p->incoming.count : 0,
-        .subscriptions = s->subscriptions.count,
-        .received_bytes = s->received_bytes,
-        .received_packets = s->received_packets,
-        .received_messages = p != NULL ? p->messages : 0,
-        .sent_bytes = s->sent_bytes,
-        .sent_packets = s->sent_packets + s->sent_messages,
-        .sent_messages = s->sent_messages,
-        .dropped_queue_full = x->dropped_queue_full,
-        .dropped_expired = x->dropped_expired,
-        .dropped_too_large = x->dropped_too_large,
-    };
-    if (consumer_of(s) != NULL) {
-        add_job_info(consumer_of(s), out);
-    }
-}
-
-uint64_t session_watch_window(struct session *s)
-{
-    if (s->unacked == 0 || s->state != SESSION_CONNECTED ||
-        (s->unacked < s->window && window_has_common_room(s))) {
-        return 0;
-    }
-    if (s->receiver->full_ms == 0) {
-        s->receiver->full_ms = s->host->now_ms;
-    }
-    return s->host->now_ms - s->receiver->full_ms;
-}
-
-uint64_t session_skipped_ms(const struct session *s)
-{
-    const struct receiver *r = s->receiver;
-    if (r == NULL || s->state != SESSION_CONNECTED) {
-        return 0;
-    }
-    return send_order_skipped_ms(&r->order, &r->outgoing, s->host->now_ms);
-}
-
-void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
-                              void (*fn)(void *ctx,
-                                         const struct session_info *info),
-                              void *ctx)
-{
-    LIST_FOREACH_LINK (it, &host_state(h)->consumers) {
-        const struct consumer *c = container_of(it, struct consumer, tick_link);
-        if (owes_ack(c) && silent_ms(c) >= min_ms) {
-            struct session_info info;
-            session_info(c->session, &info);
-            fn(ctx, &info);
-        }
-    }
 }

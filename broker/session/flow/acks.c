@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/containers/pending.h"
+#include "broker/session/core/deferred.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/reply.h"
@@ -237,6 +238,8 @@ static void look_again(struct session *s)
 {
     if (s->hold == HOLD_ORDER) {
         hold_release(s);
+    } else if (s->deferring) {
+        deferred_wake(s);
     }
 }
 

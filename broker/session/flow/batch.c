@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/audit.h"
+#include "broker/session/core/deferred.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/memory.h"
 #include "broker/session/core/session_state.h"
@@ -37,6 +38,14 @@ bool batch_full(const struct session_host *h)
 void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
                enum batch_waiter kind, uint32_t slot)
 {
+    const struct exchange_waiter waiter = {
+        .conn = conn, .slot = slot, .kind = (uint8_t)kind};
+    batch_add_for(h, c, waiter);
+}
+
+void batch_add_for(struct session_host *h, const struct command *c,
+                   struct exchange_waiter waiter)
+{
     if (h->batch == NULL) {
         h->batch = batch_create(h);
         h->batch->incarnation = h->incarnation;
@@ -47,8 +56,7 @@ void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
     b->bridged |= c->type == COMMAND_PUBLISH && c->publish.bridged;
     b->waiters =
         mem_grow(b->waiters, &b->waiter_cap, b->count + 1, sizeof(*b->waiters));
-    b->waiters[b->count++] = (struct exchange_waiter){
-        .conn = conn, .slot = slot, .kind = (uint8_t)kind};
+    b->waiters[b->count++] = waiter;
     if (b->commands.len >= BATCH_BYTES_POST ||
         b->count == BATCH_COMMANDS_POST) {
         batch_post(h);
@@ -215,6 +223,11 @@ void batch_back(struct session_host *h, struct exchange_batch *b)
                 }
                 if (b->results[i].cause != 0) {
                     name_tenant(s, b, i);
+                }
+                if (b->waiters[i].order != LOGGED_NONE) {
+                    deferred_message_done(s,
+                                          (enum logged_as)b->waiters[i].order,
+                                          !b->results[i].unlogged);
                 }
                 answer(s, b->index, &b->waiters[i], &b->results[i]);
             }

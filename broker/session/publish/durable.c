@@ -14,6 +14,7 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/publish/misaddressed.h"
+#include "broker/session/publish/order.h"
 #include "broker/session/publish/publishing.h"
 #include "broker/session/publish/step_request.h"
 #include "broker/state/ground/command.h"
@@ -94,7 +95,8 @@ static bool is_answered_early(const struct publishing *w)
     return true;
 }
 
-int publish_log(struct publishing *w, const struct router_match *match)
+int publish_log(struct publishing *w, const struct router_match *match,
+                bool is_detour)
 {
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
@@ -134,18 +136,22 @@ int publish_log(struct publishing *w, const struct router_match *match)
                        s->host->level >= UNDELIVERED_LEVEL &&
                        has_subscriber(s->host, match);
     if (s->own_bridge && s->host->level >= BRIDGE_INCOMING_LEVEL &&
-        !c.publish.delayed && !w->is_step) {
+        !c.publish.delayed && !w->is_step && !is_detour) {
         c.publish.bridged = true;
         c.publish.client_id = session_client_id(s);
         c.publish.wanted = has_subscriber(s->host, match);
     }
+    struct exchange_waiter waiter = {
+        .conn = s->conn, .order = (uint8_t)order_note_logged(w, is_detour)};
     if (p->qos == 0 || is_answered_early(w)) {
         pending_add(&w->publisher->pending, topic_hash(w), PENDING_LOG);
-        batch_add(s->host, s->conn, &c, BATCH_UNANSWERED, topic_hash(w));
-        return TAKEN;
+        waiter.kind = BATCH_UNANSWERED;
+        waiter.slot = topic_hash(w);
+    } else {
+        waiter.kind = BATCH_PUBLISH;
+        waiter.slot = acks_reserve(s, ack_type(p->qos), p->id, topic_hash(w),
+                                   PENDING_LOG, 1);
     }
-    uint32_t slot =
-        acks_reserve(s, ack_type(p->qos), p->id, topic_hash(w), PENDING_LOG, 1);
-    batch_add(s->host, s->conn, &c, BATCH_PUBLISH, slot);
+    batch_add_for(s->host, &c, waiter);
     return TAKEN;
 }

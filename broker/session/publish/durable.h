@@ -6,7 +6,9 @@
 
 #include "broker/session/publish/publishing.h"
 
-/* Returns an enum session_taken, or a negated reason code. */
-int publish_log(struct publishing *w, const struct router_match *match);
+/* Returns an enum session_taken, or a negated reason code. A detour
+ * (order.h) is neither refused in a shortage nor stored. */
+int publish_log(struct publishing *w, const struct router_match *match,
+                bool is_detour);
 
 #endif

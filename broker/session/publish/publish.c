@@ -31,6 +31,7 @@
 #include "broker/session/publish/durable.h"
 #include "broker/session/publish/job_failure.h"
 #include "broker/session/publish/misaddressed.h"
+#include "broker/session/publish/order.h"
 #include "broker/session/publish/publishing.h"
 #include "broker/session/publish/step_request.h"
 #include "broker/session/publish/transient.h"
@@ -405,15 +406,13 @@ static bool may_follow_stored(const struct publishing *w)
            s->host->level >= BRIDGE_INCOMING_LEVEL;
 }
 
-/* A PUBLISH takes the log if and only if one of these holds; or to stay behind
- * one on the same topic that did. */
+/* Other messages take the log only for their order; see order.h. */
 static bool takes_log(struct publishing *w, const struct router_match *match)
 {
     const struct packet_publish *p = &w->packet;
     return p->retain || w->is_step || w->topic.kind == TOPIC_DELAYED ||
            (match->durable && (p->qos >= 1 || match->sink)) ||
-           (p->qos == 2 && w->session->durable) || is_pending(w, PENDING_LOG) ||
-           may_follow_stored(w);
+           (p->qos == 2 && w->session->durable) || may_follow_stored(w);
 }
 
 /* MQTT 3.x acknowledges a rejected message, so only an alarm can show it. */
@@ -473,6 +472,25 @@ static __attribute__((noinline)) uint8_t apply_hooks(struct publishing *w)
     return reason;
 }
 
+/* Plugins must see a message only once, so it waits before they do. They can
+ * change its topic, so it is taken to have subscribers. */
+static __attribute__((noinline)) bool waits_before_hooks(struct publishing *w)
+{
+    w->topic.kind = TOPIC_PLAIN;
+    w->topic.topic = w->packet.topic;
+    if (w->packet.topic.p[0] == '$' ||
+        (mount_of(w->session).len > 0 && !mount_topic(w->session, &w->topic))) {
+        return false;
+    }
+    struct router_match match =
+        *router_match(w->session->host->router, w->topic.topic);
+    match.receivers |= match.count == 0;
+    bool waits =
+        !takes_log(w, &match) && order_choose(w, &match, true) == ORDER_WAIT;
+    w->hash = 0;
+    return waits;
+}
+
 static int route(struct publishing *w)
 {
     bool routed = false;
@@ -481,8 +499,17 @@ static int route(struct publishing *w)
         return rc;
     }
     const struct router_match *match = find_route(w);
-    rc = takes_log(w, match) ? publish_log(w, match)
-                             : publish_transient(w, match);
+    w->is_stored = takes_log(w, match);
+    enum order_path path = w->is_stored ? ORDER_LOG : ORDER_DIRECT;
+    if (!w->is_stored && order_is_at_stake(w)) {
+        path = order_choose(w, match,
+                            !hooked(w->session, SESSION_HOOK_PUBLISH));
+        if (path == ORDER_WAIT) {
+            return TAKEN_LATER;
+        }
+    }
+    rc = path == ORDER_DIRECT ? publish_transient(w, match)
+                              : publish_log(w, match, path == ORDER_DETOUR);
     if (rc >= 0 && rc != TAKEN_NOT && w->address_error == NULL &&
         hooked(w->session, SESSION_HOOK_PUBLISHED)) {
         hooks_published(w->session, &w->packet);
@@ -556,6 +583,9 @@ static int take(struct session *s, const struct packet_header *h,
         }
     }
     if (hooked(s, SESSION_HOOK_PUBLISH)) {
+        if (order_is_at_stake(&w) && waits_before_hooks(&w)) {
+            return TAKEN_LATER;
+        }
         uint8_t reason = apply_hooks(&w);
         if (reason != 0) {
             /* To a step's publisher, 0x83 means that its time-out is over. */
@@ -592,7 +622,7 @@ static __attribute__((noinline)) int take_in_time(struct session *s,
         return hold_session(s, HOLD_RATE, TAKEN_NOT);
     }
     int taken = take(s, h, body);
-    if (taken == TAKEN_NOT) {
+    if (taken == TAKEN_NOT || taken == TAKEN_LATER) {
         rate_untake(rate, 1);
     }
     return taken;
@@ -601,6 +631,9 @@ static __attribute__((noinline)) int take_in_time(struct session *s,
 int publish_take(struct session *s, const struct packet_header *h,
                  struct bytes body)
 {
+    if (s->subscribing > 0 && order_awaits_subscription(s)) {
+        return TAKEN_LATER;
+    }
     return s->host->limits.client_messages_rate == 0 ? take(s, h, body)
                                                      : take_in_time(s, h, body);
 }

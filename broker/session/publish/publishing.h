@@ -20,6 +20,7 @@ struct publishing {
     struct topic_publish topic;
     bool same_topic; /* as the one before */
     bool is_step;
+    bool is_stored;       /* it takes the log whatever came before it */
     uint32_t hash;        /* of the real topic */
     struct step step;     /* only if is_step */
     struct bytes address; /* of a step or a misaddressed message, as sent */
@@ -44,15 +45,14 @@ static inline int admit_promise(struct session *s)
 {
     /* A fresh clock, after the packet was read: what a stopped process finds
      * in its socket must not be judged by the time before the stop. */
-    bool may = !s->stayed && (s->host->alone || host_has_lease(s->host));
+    bool may = !s->stayed && host_may_commit(s->host);
     return may ? TAKEN : apart_publish(s);
 }
 
 static inline uint32_t topic_hash(struct publishing *w)
 {
     if (w->hash == 0) {
-        w->hash = (uint32_t)hash_bytes(w->topic.topic.p, w->topic.topic.len);
-        w->hash += w->hash == 0 ? 1 : 0;
+        w->hash = pending_hash(w->topic.topic);
     }
     return w->hash;
 }

@@ -113,6 +113,11 @@ enum session_verdict session_input(struct session *s, const uint8_t *p,
     return SESSION_MORE;
 }
 
+bool session_postpones_end(struct session *s)
+{
+    return false;
+}
+
 void session_hear_out(struct session *s)
 {
     s->host->drain(s->peer.connection, false);

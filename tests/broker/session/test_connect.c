@@ -56,11 +56,11 @@ Test(connect, packets_pipelined_behind_connect_are_taken_after_it)
     client_send(c, &b);
     buf_close(&b);
     expect_connack(c, 0, NULL);
+    uint8_t granted = 1;
+    expect_reasons(c, PACKET_SUBACK, 1, &granted, 1);
     expect_publish(c, "a", "x", 1);
     expect_ack(c, PACKET_PUBACK, 2, 0);
     cr_assert_eq(client_next(c).h.type, PACKET_PINGRESP);
-    uint8_t granted = 1;
-    expect_reasons(c, PACKET_SUBACK, 1, &granted, 1);
 }
 
 Test(connect, nothing_behind_a_refused_connect_is_processed)

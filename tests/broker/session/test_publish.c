@@ -106,15 +106,18 @@ Test(publish, acknowledgements_keep_the_order_of_the_messages)
 Test(publish, what_is_said_of_a_topic_in_the_log_stays_behind_it)
 {
     struct client *c = connected(MQTT_5_0, "c");
+    struct client *s = connected(MQTT_5_0, "s");
+    subscribe(s, "t", 0);
     rig.manual = true;
     publish_with(c, "t", "1", 0, 0, true, NULL);
     publish(c, "t", "2", 0, 0); /* would be faster past the log */
     publish(c, "u", "3", 0, 0);
+    expect_nothing(s);
     rig.manual = false;
     rig_turn();
-    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
+    expect_publish(s, "t", "2", 0);
     publish(c, "t", "4", 0, 0);
-    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
+    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 1);
 }
 
 Test(publish, a_refusal_of_the_log_is_told_to_5_0_and_closes_3_1_1)

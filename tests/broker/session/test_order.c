@@ -1,0 +1,167 @@
+#include "harness.h"
+
+#include "broker/session/publish/order.h"
+
+static struct client *device, *watcher;
+
+/* The log answers only at commit(). */
+static void setup(void)
+{
+    rig_setup();
+    device = connected(MQTT_3_1_1, "device");
+    watcher = connected(MQTT_3_1_1, "watcher");
+    subscribe(watcher, "event", 0);
+    rig.manual = true;
+}
+
+TestSuite(order, .init = setup, .fini = rig_teardown);
+
+static void commit(void)
+{
+    rig_answer(rig_take_type(EXCHANGE_BATCH));
+    rig_turn();
+}
+
+static void pass_time(uint64_t ms)
+{
+    rig.host.now_ms += ms;
+    rig_turn();
+}
+
+static void send_pair(uint8_t qos, uint16_t id)
+{
+    publish_with(device, "state", "on", qos, id, true, NULL);
+    publish(device, "event", "x", qos, (uint16_t)(id + 1));
+}
+
+static void send_ping(void)
+{
+    struct buf ping = {0};
+    packet_ping_encode(&ping, PACKET_PINGREQ);
+    client_send(device, &ping);
+    buf_close(&ping);
+}
+
+static unsigned count_packets(struct client *c)
+{
+    unsigned count = 0;
+    while (client_next(c).h.type != 0) {
+        count++;
+    }
+    return count;
+}
+
+static void give_subscribed(uint64_t index)
+{
+    struct exchange_subscribed *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_SUBSCRIBED;
+    x->conn = device->s->conn;
+    x->index = index;
+    session_host_receive(&rig.host, &x->item);
+    rig_turn();
+}
+
+Test(order, a_message_waits_for_its_own_node_but_not_for_the_suback)
+{
+    send_subscribe(device, 1, &(struct packet_filter){.filter = bytes_str("r")},
+                   1, 0);
+    publish(device, "event", "x", 0, 0);
+    expect_nothing(watcher);
+    struct inbox_item *item = rig_take_type(EXCHANGE_SUBSCRIBE);
+    container_of(item, struct exchange_subscribe, item)->awaited = false;
+    give_subscribed(4711);
+    expect_publish(watcher, "event", "x", 0);
+    expect_nothing(device);
+    cr_assert_eq(device->s->publisher->log_index, 4711);
+    rig_answer(item);
+}
+
+Test(order, a_stalled_commit_costs_one_wait)
+{
+    send_pair(0, 0);
+    send_pair(0, 0);
+    pass_time(ORDER_STALL_MS - 1);
+    expect_nothing(watcher);
+    pass_time(SESSION_PAUSE_CHECK_MS);
+    send_pair(0, 0);
+    cr_assert_eq(count_packets(watcher), 3);
+    commit();
+    send_pair(0, 0);
+    expect_nothing(watcher);
+}
+
+Test(order, a_message_at_another_qos_does_not_wait)
+{
+    publish_with(device, "state", "on", 1, 1, true, NULL);
+    publish(device, "event", "x", 0, 0);
+    expect_publish(watcher, "event", "x", 0);
+}
+
+Test(order, each_ping_is_answered_once_however_long_the_wait_is)
+{
+    send_pair(0, 0);
+    send_ping();
+    send_ping();
+    expect_nothing(device);
+    pass_time(DEFERRED_PING_MS);
+    cr_assert_eq(count_packets(device), 2);
+    send_ping();
+    commit();
+    cr_assert_eq(count_packets(device), 1);
+}
+
+Test(order, a_dense_mix_does_not_cost_a_commit_for_each_pair)
+{
+    for (int i = 0; i < 50; i++) {
+        send_pair(0, 0);
+    }
+    for (int i = 0; i < 4; i++) {
+        commit();
+    }
+    cr_assert_eq(count_packets(watcher) + count_proposed(COMMAND_PUBLISH), 100);
+    pass_time(100);
+    publish(device, "event", "direct again", 0, 0);
+    expect_publish(watcher, "event", "direct again", 0);
+}
+
+Test(order, the_input_pauses_at_the_limit_and_nothing_is_lost)
+{
+    char payload[1024] = {0};
+    memset(payload, 'x', sizeof(payload) - 1);
+    send_pair(0, 0);
+    for (int i = 0; i < 200; i++) {
+        publish(device, "event", payload, 0, 0);
+    }
+    cr_assert(device->held);
+    cr_assert_leq(host_state(&rig.host)->deferred_bytes, DEFERRED_BYTES_MAX);
+    commit();
+    cr_assert_eq(count_packets(watcher), 201);
+    cr_assert_eq(host_state(&rig.host)->deferred_bytes, 0);
+}
+
+Test(order, a_client_that_is_disconnected_loses_no_message_at_qos_0)
+{
+    send_pair(0, 0);
+    session_disconnect(device->s, REASON_SERVER_SHUTTING_DOWN);
+    client_gone(device);
+    expect_publish(watcher, "event", "x", 0);
+}
+
+Test(order, a_stored_message_is_not_acknowledged_before_an_earlier_result)
+{
+    rig.manual = false;
+    device = connected_durable(MQTT_3_1_1, "consumer");
+    give_delivery(
+        &(struct exchange_delivery){.kind = EXCHANGE_DELIVER,
+                                    .conn = device->s->conn,
+                                    .seq = 1,
+                                    .qos = 1,
+                                    .message = message_made("job", "j", 1)});
+    uint16_t id = expect_publish(device, "job", "j", 1).id;
+    rig.manual = true;
+    send_pair(1, 1);
+    send_ack(device, PACKET_PUBACK, id, 0);
+    cr_assert_eq(device->s->unacked, 1);
+    commit();
+    cr_assert_eq(device->s->unacked, 0);
+}
