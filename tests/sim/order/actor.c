@@ -55,7 +55,8 @@ struct actor *actor_connect(struct order_run *run, struct actor_options options)
     struct sim_node *n = &s->nodes[1 + sim_below(s, s->opt.nodes)];
     unsigned worker = (unsigned)sim_below(s, MQ_WORKERS);
     struct actor *a = &run->actors[run->actor_count++];
-    *a = (struct actor){.run = run, .conn = mem_zalloc(1, sizeof *a->conn), .unanswered = 1};
+    *a = (struct actor){
+        .run = run, .conn = mem_zalloc(1, sizeof *a->conn), .unanswered = 1};
     /* A resumed session may still hold its predecessor's packet ids. */
     a->packet_id = (uint16_t)(run->actor_count * ORDER_MESSAGES);
     run->conns[run->conn_count++] = a->conn;

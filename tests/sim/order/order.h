@@ -42,7 +42,8 @@ struct order_run {
 
 /* ---- actor.c */
 /* Connects to a random node and worker, and awaits the CONNACK. */
-struct actor *actor_connect(struct order_run *run, struct actor_options options);
+struct actor *actor_connect(struct order_run *run,
+                            struct actor_options options);
 /* `group` is a prefix such as "$queue/", or "". Does not wait. */
 void actor_subscribe(struct actor *a, const char *group, const char *filter,
                      uint8_t qos);

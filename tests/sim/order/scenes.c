@@ -39,13 +39,16 @@ static struct actor *subscribed(struct actor *a, const char *filter)
 static void ask(struct actor *device, struct actor *service, const char *rule)
 {
     struct order_run *run = device->run;
-    actor_await(service, actor_publish(device, "ask", any_qos(run), false), rule);
-    actor_await(device, actor_publish(service, "reply", any_qos(run), false), rule);
+    actor_await(service, actor_publish(device, "ask", any_qos(run), false),
+                rule);
+    actor_await(device, actor_publish(service, "reply", any_qos(run), false),
+                rule);
 }
 
 static void request(struct order_run *run)
 {
-    struct actor *service = subscribed(client(run, "service", one_in(run, 3)), "ask");
+    struct actor *service =
+        subscribed(client(run, "service", one_in(run, 3)), "ask");
     struct actor *device = client(run, "device", one_in(run, 3));
     actor_subscribe(device, "", "reply", any_qos(run));
     maybe_pause(run);
@@ -54,7 +57,8 @@ static void request(struct order_run *run)
 
 static void resumed_request(struct order_run *run)
 {
-    struct actor *service = subscribed(client(run, "service", one_in(run, 3)), "ask");
+    struct actor *service =
+        subscribed(client(run, "service", one_in(run, 3)), "ask");
     struct actor *old = subscribed(client(run, "device", true), "reply");
     if (!one_in(run, 4)) {
         actor_hang_up(old);
@@ -68,13 +72,15 @@ static void own_job(struct order_run *run)
     struct actor *worker = client(run, "worker", one_in(run, 3));
     const char *group = one_in(run, 2) ? "$queue/" : "$share/g/";
     actor_subscribe(worker, group, "job", any_qos(run));
-    actor_await(worker, actor_publish(worker, "job", any_qos(run), false), "A-group");
+    actor_await(worker, actor_publish(worker, "job", any_qos(run), false),
+                "A-group");
 }
 
 static void snapshot(struct order_run *run)
 {
     struct actor *loader = client(run, "loader", false);
-    unsigned count = one_in(run, 20) ? 600 : 1 + (unsigned)sim_below(run->sim, 30);
+    unsigned count =
+        one_in(run, 20) ? 600 : 1 + (unsigned)sim_below(run->sim, 30);
     for (unsigned i = 1; i <= count; i++) {
         char topic[16];
         (void)snprintf(topic, sizeof topic, "%u", i);
@@ -107,7 +113,8 @@ static void newer_values(struct order_run *run)
     }
     actor_await(reader, retained, "B-current");
     if (reader->position[retained] > 1) {
-        sim_fail("B-current: the old value of scene %u follows a newer one", run->scene);
+        sim_fail("B-current: the old value of scene %u follows a newer one",
+                 run->scene);
     }
 }
 
@@ -133,7 +140,8 @@ static void burst(struct order_run *run)
     for (unsigned i = 0; i < BURST; i++) {
         for (unsigned later = i + 1; later < BURST; later++) {
             if (stored[i] ? qos[i] == qos[later] : !stored[later]) {
-                actor_await_pair(watcher, i, later, stored[i] ? "C-stored" : "C-transient");
+                actor_await_pair(watcher, i, later,
+                                 stored[i] ? "C-stored" : "C-transient");
             }
         }
     }
@@ -165,7 +173,8 @@ static void last_words(struct order_run *run)
 void order_play_scene(struct order_run *run)
 {
     static void (*const scenes[])(struct order_run *) = {
-        request, resumed_request, own_job, snapshot, newer_values, burst, last_words};
+        request,      resumed_request, own_job,   snapshot,
+        newer_values, burst,           last_words};
     run->message_count = run->actor_count = 0;
     scenes[sim_below(run->sim, sizeof scenes / sizeof *scenes)](run);
     for (unsigned i = 0; i < run->actor_count; i++) {
