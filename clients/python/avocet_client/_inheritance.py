@@ -2,17 +2,19 @@
 import asyncio
 import contextlib
 import sys
-import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextvars import Context, ContextVar
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from . import _django, _flask
 
 T = TypeVar("T")
 
-# Flask's variable, if the job has had an app context of its own.
-_own_flask: ContextVar[ContextVar[Any] | None] = ContextVar("avocet_own_flask", default=None)
+ADVICE = ("create or load connections and their objects in the handler, or pass "
+          "share_connections=True if concurrent jobs can safely share them")
+
+# Set if the job has had a Flask app context of its own.
+_own_flask: ContextVar[_flask.OwnContext | None] = ContextVar("avocet_own_flask", default=None)
 
 
 def _without_connections(context: Context) -> Context:
@@ -33,9 +35,9 @@ def run_beside(context: Context, function: Callable[..., T], *arguments: object)
     """
     def run() -> T:
         stack = contextlib.ExitStack()
-        if variable := _own_flask.get():
+        if own := _own_flask.get():
             with contextlib.suppress(Exception):  # the job has failed with the same error
-                stack.enter_context(_flask.observing(variable.get()))
+                stack.enter_context(own.observing())
         try:
             return function(*arguments)
         finally:
@@ -53,43 +55,52 @@ class Inheritance:
         self.context = context if is_shared else _without_connections(context)
         self.is_shared = is_shared
         self._may_borrow = concurrency == 1
-        self._app_variables = [] if is_shared else [
-            variable for variable in context if variable.name in (_flask.FLASK, _flask.QUART)]
+        self._app_variables = {variable: _flask.PlainValues() for variable in context
+                               if variable.name in (_flask.FLASK, _flask.QUART) and not is_shared}
         self._warn = warn
-        self._warned = threading.Lock()  # acquired once, and never released
+        self._warned: dict[str, object] = {}
 
     @contextlib.contextmanager
     def thread_scope(self, loop: asyncio.AbstractEventLoop) -> Iterator[None]:
         with contextlib.ExitStack() as stack:
             stack.enter_context(_django.connections(self.is_shared))
-            for variable, own in self._own_app_contexts(stack):
-                stack.enter_context(own if variable.name == _flask.FLASK
-                                    else _flask.quart_on_thread(variable, own, loop))
+            for own in self._own_app_contexts(stack):
+                stack.enter_context(own.flask() if own.is_flask else own.quart_on_thread(loop))
             yield
 
     @contextlib.asynccontextmanager
     async def task_scope(self) -> AsyncIterator[None]:
         async with _django.async_connections(self.is_shared), contextlib.AsyncExitStack() as stack:
-            for variable, own in self._own_app_contexts(stack):
-                if variable.name == _flask.FLASK:
-                    stack.enter_context(own)
+            for own in self._own_app_contexts(stack):
+                if own.is_flask:
+                    stack.enter_context(own.flask())
                 else:
-                    await stack.enter_async_context(own)
+                    await stack.enter_async_context(own.quart())
             yield
 
     def _own_app_contexts(self, stack: contextlib.ExitStack | contextlib.AsyncExitStack
-                          ) -> Iterator[tuple[ContextVar[Any], Any]]:
+                          ) -> Iterator[_flask.OwnContext]:
         """Even with concurrency=1, a job can run beside another worker's, or an overdue one."""
-        for variable in self._app_variables:
-            inherited = variable.get()
-            if self._may_borrow and stack.enter_context(_flask.borrow(inherited)):
+        for variable, plain in self._app_variables.items():
+            if self._may_borrow and stack.enter_context(_flask.borrow(variable.get())):
                 continue
-            own, left = _flask.derive(inherited)
-            if (left or self._may_borrow) and self._warned.acquire(blocking=False):
-                names = ", ".join(f"g.{name}" for name in left) or "the database session"
-                self._warn(f"gives concurrent jobs their own app context, without {names} of "
-                           "work(); create or load such objects in the handler, or pass "
-                           "share_connections=True if concurrent jobs can safely share them")
-            if variable.name == _flask.FLASK:
-                _own_flask.set(variable)
-            yield variable, own
+            own = _flask.OwnContext(variable, self._may_borrow, self._on_teardown_miss)
+            if self._may_borrow:
+                self._warn_once("context", "runs a job beside another that has the app context of "
+                                f"work(), with the same g but its own database session; {ADVICE}")
+            elif left := plain.give(own):
+                names = ", ".join(f"g.{name}" for name in left)
+                self._warn_once("context", "gives concurrent jobs their own app context, without "
+                                f"{names} of work(); {ADVICE}")
+            if own.is_flask:
+                _own_flask.set(own)
+            yield own
+
+    def _on_teardown_miss(self, error: Exception) -> None:
+        self._warn_once("teardown", f"ignores {error!r} from a teardown function, which does not "
+                        "get the objects in g of work() after a job; let it check for them")
+
+    def _warn_once(self, subject: str, message: str) -> None:
+        mark = object()
+        if self._warned.setdefault(subject, mark) is mark:
+            self._warn(message)

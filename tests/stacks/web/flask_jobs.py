@@ -76,6 +76,46 @@ class FlaskTest(BlockingCase):
         sessions = self.work(handle, 2, workers=2)
         self.assertEqual((sessions.count(db.session()), len(self.logged)), (1, 1))
 
+    def test_overlapping_jobs_of_two_workers_keep_g(self):
+        def handle(n):
+            barrier.wait(PATIENCE_S)
+            g.done.append(n)
+            return g.link
+
+        barrier, g.link, g.done = threading.Barrier(2), io.StringIO(), []
+        self.assertEqual(self.work(handle, 2, workers=2), [g.link] * 2)
+        self.assertEqual((g.link.closed, sorted(g.done)), (False, [0, 1]))
+
+    def test_a_teardown_that_expects_an_object_of_the_command(self):
+        g.db, ends = io.StringIO(), []
+        self.app.teardown_appcontext(lambda error: g.db.close())
+        self.app.teardown_appcontext(lambda error: vars(g)["db"].close())
+        with flask.appcontext_tearing_down.connected_to(lambda app, exc: ends.append(exc)):
+            self.work(lambda n: Order.query.count(), 4, concurrency=2)
+        self.assertEqual([line for line in self.logged if "failed" in line], [])
+        self.assertEqual((g.db.closed, db.engine.pool.checkedout(), ends), (False, 0, [None] * 4))
+
+    def test_a_commit_that_fails_in_the_teardown_fails_the_job(self):
+        g.link = io.StringIO()
+        self.app.teardown_appcontext(lambda error: db.session.commit())
+        self.work(lambda n: db.session.add(Order(id=1)), 2, concurrency=2)
+        self.assertEqual(sum("failed" in line for line in self.logged), 1)
+
+    def test_a_large_table_is_not_copied_for_each_job(self):
+        class Key(str):
+            def __hash__(self):
+                copies.append(self)
+                return 0
+
+        copies = []
+        prices = g.prices = {Key(): [], **{n: [n, n] for n in range(50_000)}}
+        g.links = [*range(50_000), io.StringIO()]
+        self.app.teardown_appcontext(lambda error: g.get("prices", {}).clear())
+        self.assertEqual(self.work(lambda n: (g.prices is prices, "links" in g), 10, concurrency=2),
+                         [(True, False)] * 10)
+        self.assertEqual(len(prices), 50_001)
+        self.assertLessEqual(len(copies), 3)  # the original, and the first job of each thread
+
     def test_only_plain_values_are_copied(self):
         def handle(n):
             g.tags["seen"].append(n)
@@ -153,6 +193,17 @@ class QuartTest(AsyncCase):
                 self.assertEqual(await self.work(handle, 2), [own] * 2)
                 self.assertFalse(own.closed)
         self.assertEqual(len(self.logged), 2)
+
+    async def test_a_teardown_that_expects_an_object_of_the_command(self):
+        app, ends = quart.Quart(__name__), []
+        app.teardown_appcontext(lambda error: quart.g.db.close())
+        app.teardown_appcontext(lambda error: ends.append(error))
+        async with app.app_context():
+            quart.g.db = io.StringIO()
+            for handle in str, asyncio.sleep:
+                await self.work(handle, 1, concurrency=2)
+            self.assertEqual([line for line in self.logged if "failed" in line], [])
+            self.assertEqual((quart.g.db.closed, ends), (False, [None] * 2))
 
 
 if __name__ == "__main__":
