@@ -6,6 +6,7 @@ import unittest
 from datetime import datetime, time, timezone
 from decimal import Decimal
 from typing import Any, Literal
+from unittest import mock
 
 import system_modules  # noqa: F401
 from testlib import libraries
@@ -123,6 +124,15 @@ class ValueTest(unittest.TestCase):
             "orders", b"[12345678901234567.890, 0.10, 0.10]").data
         self.assertEqual((str(total), type(rate), type(rest)),
                          ("12345678901234567.890", float, float))
+
+    def test_digits_are_kept_only_for_a_type_with_a_decimal(self):
+        def price(kind):
+            order = record("Order", lines=list[record("Line", price=kind | None)])
+            return str(Job[order]("orders", b'{"lines": [{"price": 0.10}]}').data.lines[0].price)
+
+        self.assertEqual(price(Decimal), "0.10")
+        with mock.patch("avocet_client._convert._Converter.parse_float", side_effect=ValueError):
+            self.assertEqual(price(float), "0.1")
 
     def test_an_enumeration_by_value_or_else_by_name(self):
         self.assertEqual(read(list[State], ["paid", "PAID"]), [State.PAID] * 2)

@@ -10,7 +10,7 @@ from types import NoneType
 from typing import Any
 from uuid import UUID
 
-from ._typed import field_types
+from ._typed import field_types, has_decimal
 from ._unions import MAPPINGS, SEQUENCES, UNIONS, Ranking, matching_literals
 from ._values import Decoder
 
@@ -27,7 +27,8 @@ def read(payload: bytes, kind: Any, decode: Decoder) -> Any:
     if hasattr(kind, "model_validate_json"):  # Pydantic
         return kind.model_validate_json(payload)
     converter = _Converter(is_json=True)
-    return converter.convert(json.loads(payload, parse_float=converter.parse_float), kind)
+    parse_float = converter.parse_float if has_decimal(kind) else None
+    return converter.convert(json.loads(payload, parse_float=parse_float), kind)
 
 
 def _normalize_time(text: str) -> str:

@@ -7,6 +7,7 @@ import sys
 import types
 import typing
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 
@@ -52,6 +53,32 @@ def unreadable_fields(kind: Any) -> dict[str, Exception]:
         errors |= {f"{kind.__name__}.{name}": hint for name, hint in hints.items()
                    if isinstance(hint, Exception)}
     return errors
+
+
+def _has_decimal(kind: Any) -> bool:
+    seen, unvisited = set(), [kind]
+    while unvisited:
+        kind = unvisited.pop()
+        unvisited += typing.get_args(kind)
+        kind = typing.get_origin(kind) or kind
+        if isinstance(kind, type) and kind not in seen:
+            if issubclass(kind, Decimal):
+                return True
+            seen.add(kind)
+            if dataclasses.is_dataclass(kind):
+                unvisited += _field_types(kind).values()
+    return False
+
+
+_cached_has_decimal = functools.lru_cache(maxsize=256)(_has_decimal)
+
+
+def has_decimal(kind: Any) -> bool:
+    """At any depth of generic types and dataclasses."""
+    try:
+        return _cached_has_decimal(kind)
+    except TypeError:  # the metadata of Annotated need not be hashable
+        return _has_decimal(kind)
 
 
 def handler_data_type(handler: Callable[..., object]) -> Any:
