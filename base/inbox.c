@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <event2/event.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <stdatomic.h>
 #include <stddef.h>
@@ -100,6 +101,11 @@ struct inbox *inbox_create(struct event_base *base, inbox_fn *fn, void *ctx)
     in->awake = base == NULL; /* then only inbox_wait() sleeps */
     atomic_init(&in->head, base == NULL ? NULL : &asleep_mark);
     if (base == NULL) {
+        /* A blocking read is a wait in one system call. A write never blocks,
+         * because the eventfd's 64-bit number does not fill up. */
+        if (fcntl(in->fd, F_SETFL, 0) != 0) {
+            fatal("inbox", "cannot make an eventfd blocking: %m");
+        }
         return in;
     }
     /* Edge-triggered: each write wakes the base once, so the eventfd is never
@@ -235,13 +241,20 @@ void inbox_awake(struct inbox *in)
     mark_awake(in);
 }
 
-/* Waits for the eventfd; false when timeout_ms (negative: none) passed. */
-static bool wait_readable(struct inbox *in, int timeout_ms)
+/* Waits for the eventfd, and clears it; false when timeout_ms (negative: none) passed. */
+static bool await_wakeup(struct inbox *in, int timeout_ms)
 {
+    if (timeout_ms < 0) {
+        clear_wakeups(in);
+        return true;
+    }
     struct pollfd p = {.fd = in->fd, .events = POLLIN};
     int n = poll(&p, 1, timeout_ms);
     if (n < 0 && errno != EINTR) {
         fatal("inbox", "poll: %m");
+    }
+    if (n > 0) {
+        clear_wakeups(in);
     }
     return n != 0;
 }
@@ -254,12 +267,11 @@ bool inbox_wait(struct inbox *in, int timeout_ms)
     int left = timeout_ms;
     /* Loops: a late wake-up of an item that was drained already is none. */
     while (mark_asleep(in)) {
-        bool readable = wait_readable(in, left);
+        bool readable = await_wakeup(in, left);
         mark_awake(in);
         if (!readable) {
             break;
         }
-        clear_wakeups(in);
         if (timeout_ms >= 0) {
             uint64_t now = clock_mono_ms();
             left = now >= end ? 0 : (int)(end - now);
