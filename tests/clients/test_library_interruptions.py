@@ -1,6 +1,8 @@
 """The libraries during a deploy and during the loss of the quorum.
 
 driver.py explains the data of the jobs."""
+import collections
+import contextlib
 import time
 import unittest
 
@@ -10,6 +12,7 @@ import tier
 from testlib.library_case import NODE, PYTHON, LibraryCase, wait_until
 
 THROW, RUN_ON = [["retry", 0]], [["until_abandoned"]]
+PINGREQ, PINGRESP = b"\xc0\0", b"\xd0\0"
 
 
 def has_quorum(status):
@@ -86,6 +89,45 @@ class Interruptions:
         self.wait_for_quorum(client, True)
         client.call("close")
         self.assertIs(has_quorum(client.call("client_status")), False)
+
+    @tier.deep_only
+    def test_close_does_not_wait_for_a_probe(self):
+        client = self.connect(proxy := self.proxy())
+        client.call("cancel", "name", self.topic)
+        probes, forward = [], proxy.forward
+
+        def hold_from_the_probe_on(source, data):
+            if probes and data == PINGREQ:
+                with contextlib.suppress(OSError):
+                    source.sendall(PINGRESP)
+            if probes or b"$job/extend" in data:
+                probes.append(data)
+            else:
+                forward(source, data)
+
+        proxy.forward = hold_from_the_probe_on
+        wait_until(lambda: probes, "a probe")
+        client.call("close")
+        wait_until(lambda: b"\xe0\0" in b"".join(probes), "the DISCONNECT")
+
+    @tier.deep_only
+    def test_an_idle_client_keeps_its_connection_in_an_outage_and_warns_once(self):
+        node, *others = self.enterContext(harness.Cluster(3)).nodes
+        client = self.connect(proxy := self.proxy(node))
+        refusals, forward = collections.Counter(), proxy.forward
+
+        def count(source, data):
+            refusals[source] += b"this node has no quorum" in data
+            forward(source, data)
+
+        proxy.forward = count
+        for other in others:
+            other.kill()
+        wait_until(lambda: 2 in list(refusals.values()), "two refusals on one connection")
+        self.assertIs(has_quorum(client.call("client_status")), False)
+        self.assertEqual(client.errors().count("this node has no quorum"), 1)
+        others[0].start()
+        self.wait_for_quorum(client, True)
 
     def check_loss_of_quorum(self, *options):
         nodes = self.enterContext(harness.Cluster(3, options=options)).nodes

@@ -197,6 +197,17 @@ class QuorumProbeTest(GroupCase):
             return [sum(row.get(name, 0) for row in rows) for name in names]
         wait_until(lambda: counts() == [1, 1, 1], 30, "only the message is counted")
 
+        def is_refused():
+            try:
+                return late.publish("$job/extend", "", 1).reason == 0x97
+            except (mqtt.Closed, AssertionError):  # a DISCONNECT
+                return False
+        late = mqtt.Client(node.mqtt, version=5, timeout=30)
+        self.addCleanup(late.close)
+        self.assertTrue(is_refused())
+        others[0].start()
+        wait_until(lambda: not is_refused(), 30, "the refusals end with the outage")
+
 
 class RestartTest(GroupCase):
     def test_restarts_and_failures_of_nodes_use_no_attempt(self):

@@ -337,10 +337,22 @@ static int admit_one_more(struct publishing *w)
     return TAKEN;
 }
 
+/* A probe gets its answer at once, and does not cost an idle client its
+ * connection. A client that others count on is disconnected anyway. */
+static bool refuses_probe(const struct publishing *w)
+{
+    const struct session *s = w->session;
+    return is_probe(w) && s->version == MQTT_5_0 && !s->durable && !s->bound &&
+           apart_now(s->host);
+}
+
 /* What must hold before a message of QoS >= 1 is taken. */
 static int admit(struct publishing *w)
 {
     int taken = admit_one_more(w);
+    if (taken == TAKEN && refuses_probe(w)) {
+        return -REASON_SERVER_BUSY;
+    }
     return taken == TAKEN ? admit_promise(w->session) : taken;
 }
 
@@ -350,7 +362,7 @@ static int not_admitted(struct publishing *w, int taken)
 {
     const struct session *s = w->session;
     if (taken != -REASON_SERVER_BUSY || s->version != MQTT_5_0 || s->durable ||
-        !apart_refuses(s->host)) {
+        !(apart_refuses(s->host) || refuses_probe(w))) {
         return taken;
     }
     counter_add(COUNTER_DROPPED_NO_QUORUM, !is_probe(w));

@@ -52,7 +52,7 @@ export interface Request {
   readonly bytes: number;
   /** How often it was sent without an answer. */
   openTries: number;
-  /** An unanswered probe does not prevent a DISCONNECT. */
+  /** An unanswered probe does not prevent a DISCONNECT, and close() does not wait for it. */
   readonly isProbe?: boolean;
   answered(answer: Answer): void;
 }
@@ -74,6 +74,7 @@ const TRY_ANOTHER_NODE = [0x80, 0x83, 0x88, 0x89, 0x97, 0x9c, 0x9d, 0x9f];
 const REDIRECTS = [0x89, 0x9c];
 /** As many requests are written at once, so that the cluster works while more are prepared. */
 const BATCH_REQUESTS = 32;
+const DISCONNECT = Buffer.from([0xe0, 0]);
 const WITHHOLD_PUBACK = new Error('the job is acknowledged later');
 
 function answerOf(code = 0, properties?: AnswerProperties): Answer {
@@ -198,9 +199,14 @@ export class Connection {
   /** Waits until the node has read everything, and has closed its side. */
   async close(): Promise<void> {
     this.#flush();
-    const isIdle = [...this.#sent.values()].every(({ isProbe }) => isProbe);
-    if (this.#client.connected && isIdle) this.#client.end();
-    else this.drop(new Error('the client was closed'));
+    const { connected, stream } = this.#client;
+    if (connected && this.#sent.size === 0) {
+      this.#client.end();
+    } else {
+      const isIdle = [...this.#sent.values()].every(({ isProbe }) => isProbe);
+      if (connected && isIdle) stream.write(DISCONNECT);
+      this.drop(new Error('the client was closed'));
+    }
     await this.ended;
   }
 

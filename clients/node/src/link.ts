@@ -45,6 +45,8 @@ export interface LinkOptions<C> {
   /** Runs on each new connection before it becomes `current`. */
   prepare?(connection: C): Promise<void>;
   onReady(connection: C): void;
+  /** If true for a connection that has ended, known problems are not reported again. */
+  isSameOutage?(ended: C): boolean;
 }
 
 /** Keeps a connection to one of the nodes. */
@@ -106,9 +108,10 @@ export class Link<C extends Pick<Connection, 'error' | 'opened' | 'ended' | 'clo
         } catch (error) {
           return this.settings.fail(error);
         }
-        reported.clear();
         pauseMs = PAUSE_MIN_MS;
-        throw await connection.ended;
+        const reason = await connection.ended;
+        if (!this.options.isSameOutage?.(connection)) reported.clear();
+        throw reason;
       } catch (caught) {
         const cause = caught as NodeJS.ErrnoException;
         this.#latest?.drop(cause);

@@ -54,6 +54,7 @@ export class Publisher {
     this.#link = new Link(settings, {
       background,
       open: (route) => new Connection(route),
+      isSameOutage: (ended) => this.#quorum.isSameOutage(ended),
       onReady: (connection) => {
         this.#quorum.watch(connection);
         this.#calls.forEach((call) => connection.send(call));

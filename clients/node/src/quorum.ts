@@ -2,6 +2,9 @@ import { type Answer, Code, type Connection, lacksQuorum, sizeOf } from './conne
 
 const PROBE = { topic: '$job/extend', payload: Buffer.alloc(0), properties: {} };
 const PROBE_INTERVAL_MS = 5000;
+/** Other nodes may have the quorum. So it moves after the first refusals, then each minute. */
+const FIRST_MOVES = 2;
+const PROBES_PER_MOVE = 12;
 /** From a probe to the next connection, past nodes that do not answer. */
 const MOVE_MAX_MS = 20_000;
 export const NO_QUORUM = 'the node has not confirmed a quorum, without which nothing can be stored';
@@ -14,9 +17,10 @@ export class QuorumWatch {
   #latest?: Connection;
   /** The first connection, or the last with an acknowledgement. */
   #trusted?: Connection;
-  /** Its probe is unanswered, or found no quorum. */
+  /** Its probe is unanswered, or has ended it. */
   #probed?: Connection;
   #probedAtMs = 0;
+  #refusals = 0; // of probes, in a row
 
   hasQuorum(connection: Connection): boolean {
     return this.#trusted === connection;
@@ -27,7 +31,11 @@ export class QuorumWatch {
     return !!this.#probed?.wasRedirected && performance.now() < this.#probedAtMs + MOVE_MAX_MS;
   }
 
-  /** Probes at once only after a good connection. In an outage, each probe ends one. */
+  isSameOutage(ended: Connection): boolean {
+    return ended.wasRedirected && !this.hasQuorum(ended);
+  }
+
+  /** Probes at once only after a good connection. In an outage, a probe can end one. */
   watch(connection: Connection): void {
     const wasGood = this.#latest && this.#trusted === this.#latest;
     this.#latest = connection;
@@ -39,7 +47,9 @@ export class QuorumWatch {
   }
 
   note(answer: Answer): void {
-    if (answer.code < Code.Failure) this.#trusted = this.#latest;
+    if (answer.code >= Code.Failure) return;
+    this.#trusted = this.#latest;
+    this.#refusals = 0;
   }
 
   #probe(connection: Connection): void {
@@ -56,11 +66,14 @@ export class QuorumWatch {
   }
 
   #receive(connection: Connection, answer: Answer): void {
-    if (lacksQuorum(answer)) {
+    this.#refusals = lacksQuorum(answer) ? this.#refusals + 1 : 0;
+    if (this.#refusals === 0) {
+      this.#trusted = connection;
+      this.#probed = undefined;
+    } else if (this.#refusals <= FIRST_MOVES || this.#refusals % PROBES_PER_MOVE === 0) {
       connection.wasRedirected = true;
       connection.drop(new Error(answer.reason));
     } else {
-      this.#trusted = connection;
       this.#probed = undefined;
     }
   }

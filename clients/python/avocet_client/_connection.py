@@ -105,6 +105,7 @@ class Request:
     size: int
     answered: Callable[[Answer], None]
     kind: int = PacketTypes.PUBLISH
+    is_probe: bool = False  # close() does not wait for it
 
 
 @dataclass
@@ -256,6 +257,9 @@ class Connection:
     async def close(self) -> None:
         """Waits until the node has read everything, and has closed its side."""
         self._encode(self._paho._send_disconnect)
+        if self._sent and all(request.is_probe for request in self._sent.values()):
+            self._flush()
+            self.drop(ConnectionError("the client was closed"))
         await self.ended.wait()
 
     def drop(self, error: Exception) -> None:

@@ -78,15 +78,18 @@ class Link:
 
     Each new connection passes `prepare`, becomes `current`, and is then given to `on_ready`.
     With `background`, even a refusal of the first connection is tried again.
+    A problem is logged again only after a connection for which `is_same_outage` is false.
     """
 
     def __init__(self, settings: Settings, on_ready: Callable[[Connection], None],
                  prepare: Callable[[Connection], Awaitable[None]] | None = None,
-                 background: bool = False) -> None:
+                 background: bool = False,
+                 is_same_outage: Callable[[Connection], bool] = lambda ended: False) -> None:
         self.problem = "no node has answered"  # why the last connection or attempt failed
         self.is_refused = False  # whether that was a refusal of the login or of a subscription
         self._on_ready = on_ready
         self._background = background
+        self._is_same_outage = is_same_outage
         self._settings = settings
         self._prepare = prepare
         self._pool = Pool()
@@ -171,10 +174,11 @@ class Link:
                 self.is_refused = False
                 self._notify()
                 self._on_ready(self._prepared)
-                reported.clear()
                 pause_s = PAUSE_MIN_S
                 await self._prepared.ended.wait()
                 cause = self._prepared.error
+                if not self._is_same_outage(self._prepared):
+                    reported.clear()
             self.is_refused = isinstance(cause, RefusedError)
             self.problem = f"{address.host}:{address.port}: {str(cause) or type(cause).__name__}"
             if isinstance(cause, RefusedError) and not self._prepared and not self._background:

@@ -39,8 +39,8 @@ def _failure(message: Message, if_not_stored: AvocetError, why: str) -> AvocetEr
 
 class Publisher:
     def __init__(self, settings: Settings, loop: asyncio.AbstractEventLoop) -> None:
-        self.link = Link(settings, self._send_all)
         self.quorum = QuorumWatch(loop)
+        self.link = Link(settings, self._send_all, is_same_outage=self.quorum.is_same_outage)
         self._settings = settings
         self._loop = loop
         # With their deadlines, oldest first. All have the same time-out, so one timer serves them.

@@ -53,6 +53,7 @@ final class Connection {
   private ObjIntConsumer<Packet> receiver = (packet, packetId) -> {};
   private Mqtt5AsyncClient client;
   private Wire wire;
+  private CompletableFuture<Answer> probe; // the latest
   private int window;
   private int maxPacketSize;
   private boolean kicked;
@@ -130,6 +131,12 @@ final class Connection {
     });
   }
 
+  /** Publishes a packet for which close() does not wait. */
+  CompletableFuture<Answer> probe(Packet packet) {
+    probe = publish(packet, () -> {});
+    return probe;
+  }
+
   CompletableFuture<Answer> subscribe(String filter, Map<String, String> properties) {
     return request(0, () -> client.subscribeWith().topicFilter(filter).qos(MqttQos.AT_LEAST_ONCE)
         .userProperties(UserProperties.of(properties)).send());
@@ -152,7 +159,12 @@ final class Connection {
   /** Waits until the node has read everything, and has closed its side. */
   CompletableFuture<Void> close() {
     wire.flush();
-    client.disconnect();
+    if (inFlight.size() == 1 && inFlight.containsKey(probe)) {
+      wire.disconnect();
+      drop(new AvocetException(Link.CLOSED));
+    } else {
+      client.disconnect();
+    }
     return ended.thenRun(() -> {});
   }
 

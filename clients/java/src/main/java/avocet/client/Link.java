@@ -15,6 +15,7 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
+import java.util.function.Predicate;
 
 /** Keeps a connection to one of the nodes. Owner: the network thread; any may use the getters. */
 final class Link {
@@ -33,6 +34,7 @@ final class Link {
   private final Set<String> reported = new HashSet<>();
   private volatile String problem = "no node has answered";
   private volatile boolean refused;
+  private Predicate<Connection> isSameOutage = ended -> false;
   private boolean background;
   private Connection latest;
   private volatile Connection current;
@@ -49,6 +51,11 @@ final class Link {
     this.onReady = onReady;
     addresses = new ArrayList<>(settings.addresses());
     Collections.shuffle(addresses);
+  }
+
+  /** If the test is true for a connection that has ended, known problems are not logged again. */
+  void setOutageTest(Predicate<Connection> test) {
+    isSameOutage = test;
   }
 
   /** Unless in the background, the first connection has the time-out, and must not be refused. */
@@ -146,7 +153,6 @@ final class Link {
   private void use(Connection connection) {
     current = connection;
     attempts = 0;
-    reported.clear();
     pauseMs = PAUSE_MIN_MS;
     started.complete(null);
     onReady.run();
@@ -163,6 +169,9 @@ final class Link {
     problem = address + ": " + (cause instanceof TimeoutException
         ? "the credentials callback or the DNS lookup did not answer in time"
         : Objects.requireNonNullElse(cause.getMessage(), cause));
+    if (latest == current && !isSameOutage.test(current)) {
+      reported.clear();
+    }
     if (reported.add(problem)) {
       Log.warning("no connection to " + problem);
     }

@@ -43,6 +43,7 @@ final class Publisher {
     this.network = network;
     link = new Link(settings, network, connection -> Futures.done(), this::useConnection);
     quorum = new QuorumWatch(network);
+    link.setOutageTest(quorum::isSameOutage);
   }
 
   private void useConnection() {

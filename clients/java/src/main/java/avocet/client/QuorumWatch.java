@@ -13,14 +13,18 @@ final class QuorumWatch {
       "the node has not confirmed a quorum, without which nothing can be stored";
   private static final Packet PROBE = new Packet("$job/extend", new byte[0], Map.of());
   private static final int PROBE_INTERVAL_MS = 5000;
+  /** Other nodes may have the quorum. So it moves after the first refusals, then each minute. */
+  private static final int FIRST_MOVES = 2;
+  private static final int PROBES_PER_MOVE = 12;
   /** From a probe to the next connection, past nodes that do not answer. */
   private static final long MOVE_MAX_NS = TimeUnit.SECONDS.toNanos(20);
 
   private final Network network;
   private Connection latest;
   private volatile Connection trusted; // the first, or the last with an acknowledgement
-  private volatile Connection probed; // its probe is unanswered, or found no quorum
+  private volatile Connection probed; // its probe is unanswered, or has ended it
   private volatile long probedAtNs;
+  private int refusals; // of probes, in a row
 
   QuorumWatch(Network network) {
     this.network = network;
@@ -37,7 +41,11 @@ final class QuorumWatch {
         && System.nanoTime() - probedAtNs < MOVE_MAX_NS;
   }
 
-  /** Probes at once only after a good connection. In an outage, each probe ends one. */
+  boolean isSameOutage(Connection ended) {
+    return ended.wasRedirected() && !hasQuorum(ended);
+  }
+
+  /** Probes at once only after a good connection. In an outage, a probe can end one. */
   void watch(Connection connection) {
     probed = null;
     if (latest != null && trusted == latest) {
@@ -52,6 +60,7 @@ final class QuorumWatch {
 
   void note(Connection connection, Answer answer) {
     if (answer.code() < Answer.FAILURE) {
+      refusals = 0;
       trusted = connection;
     }
   }
@@ -62,11 +71,14 @@ final class QuorumWatch {
     }
     probedAtNs = System.nanoTime();
     probed = connection;
-    connection.publish(PROBE, () -> {}).thenAccept(answer -> {
-      if (answer.lacksQuorum()) {
+    connection.probe(PROBE).thenAccept(answer -> {
+      refusals = answer.lacksQuorum() ? refusals + 1 : 0;
+      if (refusals == 0) {
+        trusted = connection;
+        probed = null;
+      } else if (refusals <= FIRST_MOVES || refusals % PROBES_PER_MOVE == 0) {
         connection.redirect(answer.reason());
       } else {
-        trusted = connection;
         probed = null;
       }
     });

@@ -24,6 +24,7 @@ import java.util.function.ObjIntConsumer;
 final class Wire {
   private static final byte[] PUBACK_HEADER = {0x40, 2};
   private static final byte[] PINGREQ = {(byte) 0xc0, 0};
+  private static final byte[] DISCONNECT = {(byte) 0xe0, 0};
 
   private final Channel channel;
   private final ByteArrayOutputStream pubacks = new ByteArrayOutputStream();
@@ -72,6 +73,10 @@ final class Wire {
   int ping() {
     channel.writeAndFlush(Unpooled.wrappedBuffer(PINGREQ));
     return unansweredPings++;
+  }
+
+  void disconnect() {
+    channel.writeAndFlush(Unpooled.wrappedBuffer(DISCONNECT));
   }
 
   void close() {
