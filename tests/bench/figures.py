@@ -366,23 +366,27 @@ def sink_rate(kind, per_s, options):
     return brokers.lasting(options.seconds, per_s, measure)
 
 
-def library_race(options):
-    def row(language, calls, seconds, rounds, note="", nodes=3):
-        both = race.measure(language, calls, seconds, rounds, nodes)
-        return [f"{language}, {calls:,} in flight{note}",
-                *(rounded(one[key]) for key in ("schedule_per_s", "orders_per_s") for one in both),
-                *(f"{duration(one['orders_library'])}; {duration(one['orders_servers'])}"
-                  for one in both)]
+def race_row(language, calls, note, *both):
+    return [f"{language}, {calls:,} in flight{note}",
+            *(rounded(one[key]) for key in ("schedule_per_s", "orders_per_s") for one in both),
+            *(f"{duration(one['orders_library'])}; {duration(one['orders_servers'])}"
+              for one in both)]
 
+
+def library_race(options):
     yield ["Library and calls" + on_other_machine(), "Scheduled/s", "BullMQ: scheduled/s",
            "Orders/s", "BullMQ: orders/s", "CPU: library; servers", "BullMQ: library; Redis"]
     for language in race.DRIVERS:
         for calls in race.CALLS:
             # One call at a time builds up no backlog, so a shorter round is enough.
-            yield row(language, calls, min(calls, 2) * options.seconds, options.rounds)
-        yield row(language, 1, options.seconds, options.rounds, ", one node", nodes=1)
+            sizes = (3, 1) if calls == 1 else (3,)
+            *clusters, theirs = race.measure(language, calls, min(calls, 2) * options.seconds,
+                                             options.rounds, *sizes)
+            for note, ours in zip(("", ", one node"), clusters):
+                yield race_row(language, calls, note, ours, theirs)
     seconds = scaled(race.BEYOND_DUPLICATE_WINDOW_S, options)
-    yield row("Node.js", max(race.CALLS), seconds, 1, f", orders for {seconds} s")
+    yield race_row("Node.js", max(race.CALLS), f", orders for {seconds} s",
+                   *race.measure("Node.js", max(race.CALLS), seconds, 1, 3))
 
 
 def bulk_calls(options):

@@ -75,10 +75,11 @@ def run(system, language, calls, seconds, nodes):
                 | phase("schedule", min(seconds, SCHEDULE_MAX_S), False))
 
 
-def measure(language, calls, seconds, rounds, nodes=3):
-    """Returns the medians of alternating rounds: Avocet's, and then BullMQ's."""
+def measure(language, calls, seconds, rounds, *sizes):
+    """Returns the medians of alternating rounds: for each size of a cluster, and then BullMQ's."""
     subprocess.run([brokers.ROOT + "/tests/clients/build.sh"], check=True)
-    results = [[run(system, language, calls, seconds, nodes) for system in SYSTEMS]
+    servers = [*(("avocet", nodes) for nodes in sizes), ("bullmq", 1)]
+    results = [[run(system, language, calls, seconds, nodes) for system, nodes in servers]
                for _ in range(rounds)]
     return list(map(brokers.medians, zip(*results)))
 
@@ -89,15 +90,18 @@ def main():
     parser.add_argument("calls", type=int, nargs="*", default=CALLS, help="in flight")
     parser.add_argument("--seconds", type=float, default=6)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--nodes", type=int, default=3, help="of Avocet; Redis has one server")
+    parser.add_argument("--nodes", type=int, nargs="+", default=(3, 1),
+                        help="the sizes of Avocet's clusters; Redis has one server")
     options = parser.parse_args()
-    print(page.line(["In flight", "Figure", "Avocet", "BullMQ", "Ratio"]))
+    print(page.line(["In flight", "Nodes", "Figure", "Avocet", "BullMQ", "Ratio"]))
     for calls in options.calls:
-        ours, theirs = measure(options.language, calls, options.seconds, options.rounds,
-                               options.nodes)
-        for key in ours:
-            figures = ours[key], theirs[key], ours[key] / theirs[key]
-            print(page.line([str(calls), key, *map(brokers.text, figures)]), flush=True)
+        *clusters, theirs = measure(options.language, calls, options.seconds, options.rounds,
+                                    *options.nodes)
+        for nodes, ours in zip(options.nodes, clusters):
+            for key in ours:
+                figures = ours[key], theirs[key], ours[key] / theirs[key]
+                print(page.line([str(calls), str(nodes), key, *map(brokers.text, figures)]),
+                      flush=True)
 
 
 if __name__ == "__main__":
