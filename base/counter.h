@@ -170,6 +170,13 @@
     X(WEBSOCKET_MALFORMED, "websocket.frames.refused")                         \
     X(CLUSTER_SNAPSHOTS_FAILED, "cluster.snapshots.not_received")              \
     X(CLUSTER_SNAPSHOTS_CANCELLED, "cluster.snapshots.cancelled")              \
+    X(REQUESTS_INTERRUPTED, "requests.interrupted")                            \
+    X(REQUESTS_NO_SUBSCRIBERS, "requests.no_subscribers")                      \
+    X(REQUESTS_RECEIVED, "requests.received")                                  \
+    X(REQUESTS_REFUSED, "requests.refused")                                    \
+    X(REQUESTS_REPLIED, "requests.replied")                                    \
+    X(REQUESTS_REPLIES_DROPPED, "requests.replies.dropped")                    \
+    X(REQUESTS_TIMEOUT, "requests.timeout")                                    \
     X(ADMIN_BAD_REQUESTS, "admin.refused.bad_request")                         \
     X(ADMIN_REFUSED_ORIGIN, "admin.refused.origin")                            \
     X(DELIVERY_DROPPED_OVERTAKEN, "delivery.dropped.overtaken")                \

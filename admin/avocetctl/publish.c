@@ -10,8 +10,10 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
-#define PAYLOAD_MAX (16u << 20) /* bytes; no node accepts more */
+#define PAYLOAD_MAX     (16u << 20) /* bytes; no node accepts more */
+#define REQUEST_STALL_S 75U /* longer than the longest timeout of a call */
 
 static int read_input(struct buf *out, size_t max)
 {
@@ -131,6 +133,52 @@ int ctl_publish(const struct control *c)
     set_if_given(message, "dedup_id", c->dedup_id);
     set_if_given(message, "delayed_cancel", c->delayed_cancel);
     return publish(c, message);
+}
+
+/* A terminal gets escaped text or Base64, and a pipe gets the exact bytes. */
+static void print_reply(const json_t *reply)
+{
+    struct bytes payload = json_get_bytes(reply, "payload");
+    struct buf out = {0};
+    if (isatty(STDOUT_FILENO) == 1) {
+        format_escaped(&out, payload);
+        buf_add_u8(&out, '\n');
+    } else if (bytes_equal_str(json_get_bytes(reply, "payload_encoding"),
+                               "base64")) {
+        (void)base64_decode(&out, payload);
+    } else {
+        buf_add(&out, payload.p, payload.len);
+    }
+    if (out.len > 0) {
+        (void)fwrite(out.data, 1, out.len, stdout);
+    }
+    buf_close(&out);
+}
+
+int ctl_request(const struct control *c)
+{
+    if (!utf8_valid(bytes_str(c->words[2])) ||
+        !utf8_valid(bytes_str(c->timeout))) {
+        return control_usage("RESPONSE_TOPIC and --timeout must be UTF-8");
+    }
+    json_t *message = NULL;
+    int rc = ctl_message(c, c->words[0], c->words[1], &message);
+    if (rc != DONE) {
+        return rc;
+    }
+    set_if_given(message, "response_topic", c->words[2]);
+    set_if_given(message, "timeout", c->timeout);
+    struct control patient = *c;
+    struct api_reply r;
+    patient.api.timeout_s = REQUEST_STALL_S;
+    rc = control_call(&patient, "POST", "/request", message, &r);
+    if (rc == DONE && c->json) {
+        control_print_json(r.body);
+    } else if (rc == DONE) {
+        print_reply(r.body);
+    }
+    api_reply_close(&r);
+    return rc;
 }
 
 int ctl_retained_list(const struct control *c)

@@ -4,6 +4,7 @@
 #include "admin/http/access/handlers.h"
 #include "admin/http/auth/handlers.h"
 #include "admin/http/bridges/bridges.h"
+#include "admin/http/calls/handlers.h"
 #include "admin/http/clients/handlers.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/fresh.h"
@@ -200,6 +201,9 @@ const struct route http_routes[] = {
 
     {HTTP_POST, "/publish", ROLE_PUBLISHER, ROUTE_LARGE, api_publish_post},
     {HTTP_POST, "/publish/bulk", ROLE_PUBLISHER, ROUTE_LARGE, api_publish_bulk},
+    {HTTP_POST, "/request", ROLE_PUBLISHER, ROUTE_LARGE, api_request_post},
+    {HTTP_POST, "/plugin_api/emqx_sync_request/request", ROLE_PUBLISHER,
+     ROUTE_LARGE, api_request_post_emqx},
 
     READ("/mqtt/delayed", ROUTE_FRESH, api_delayed_config),
     CHANGE(HTTP_PUT, "/mqtt/delayed", 0, api_delayed_configure),

@@ -91,7 +91,7 @@ static void on_stop_step(evutil_socket_t fd, short what, void *arg)
         intake_expire(h, now);
     }
     bool waiting = now < h->stop_at_ms && is_waited_for(h);
-    if (!waiting && h->calls == 0 && !h->closing) {
+    if (!waiting && h->calls == 0 && h->call_usage.calls == 0 && !h->closing) {
         h->closing = true;
         agent_close(h, on_closed);
     }

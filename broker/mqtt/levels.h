@@ -236,6 +236,8 @@
 
 /* The state has format 9, whose rows may have the fields of this level. */
 #define STATE_FORMAT_9_LEVEL 8U
+/* All nodes pass replies to POST /request, whose messages have a deadline. */
+#define REQUEST_LEVEL 8U
 /* A dead letter keeps the time at which its job was due. */
 #define LETTER_DUE_LEVEL 8U
 

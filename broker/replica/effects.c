@@ -510,6 +510,8 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
     if (replica_is_starting(r) && !msg->retain) {
         return false;
     }
+    bool is_reply =
+        r->calls.awaited.count > 0 && replica_calls_offer(r, msg, true);
     uint64_t workers = replica_workers_for(r, message_topic(msg));
     bool found = workers != 0;
     r->publishes |= found;
@@ -520,13 +522,17 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
             add_publish(r, w, msg);
         }
     }
-    return found;
+    return found || is_reply;
 }
 
 static void on_route(void *ctx, struct bytes filter, uint64_t nodes,
                      bool durable)
 {
-    replica_route_changed(ctx, filter, nodes, durable);
+    if (awaited_is_key(filter)) {
+        replica_calls_set_nodes(ctx, filter, nodes);
+    } else {
+        replica_route_changed(ctx, filter, nodes, durable);
+    }
 }
 
 static void on_group_changed(void *ctx, const struct group *g,

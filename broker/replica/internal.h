@@ -25,6 +25,7 @@
 #include "broker/auth/ban.h"
 #include "broker/mqtt/topic.h"
 #include "broker/replica/bounds.h"
+#include "broker/replica/calls.h"
 #include "broker/replica/clock.h"
 #include "broker/replica/fanouts.h"
 #include "broker/replica/logins.h"
@@ -132,6 +133,7 @@ struct replica {
 
     struct replica_routes routes;
     struct replica_subscriptions subscriptions;
+    struct replica_calls calls;
 
     struct exchange_opened *opening; /* gets subscription() effects */
     unsigned opening_worker;

@@ -91,7 +91,9 @@ static void apply(void *ctx, const struct cluster_entry *e)
               "is older than the cluster's, or its log is damaged",
               (unsigned long long)e->index, error_text(n));
     }
-    cluster_concerns(r->cluster, machine_concerned(r->machine));
+    cluster_concerns(r->cluster,
+                     machine_concerned(r->machine) | r->calls.concerned);
+    r->calls.concerned = 0;
     r->log_bytes += e->payload.len;
     counter_add(COUNTER_CLUSTER_APPLIED, (uint64_t)n);
     if (p != NULL) {
@@ -162,6 +164,7 @@ static void incarnation_closed(void *ctx, uint64_t incarnation)
 {
     struct replica *r = ctx;
     r->incarnation = 0;
+    replica_calls_abort(r);
     /* Behind those that are lost nothing may go out under the next one. */
     replica_proposals_drop(r);
     replica_subscribe_closed(r);
@@ -372,6 +375,11 @@ static void receive(void *ctx, struct inbox_item *item)
     case EXCHANGE_APPLIED:
         take_applied(r, (struct exchange_applied *)item);
         break;
+    case EXCHANGE_REPLY:
+        (void)replica_calls_offer(r, ((struct exchange_reply *)item)->message,
+                                  false);
+        exchange_free(item);
+        break;
     case EXCHANGE_ROUTES:
         replica_routes_answered(r, (struct exchange_routes *)item);
         break;
@@ -460,6 +468,7 @@ static bool before_sleep(void *ctx)
     replica_database_step(r);
     answer_applied(r);
     replica_effects_flush(r);
+    replica_calls_step(r);
     if (r->on_caught_up != NULL && replica_has_quorum(r)) {
         r->on_caught_up(r->on_config_ctx);
         r->on_caught_up = NULL;
@@ -606,6 +615,7 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     list_init(&r->subscriptions.postponed);
     list_init(&r->subscriptions.routing);
     r->routes.index = filter_index_create(sizeof(struct replica_route));
+    replica_calls_init(r);
     r->bans = bans_create();
     r->users_gone = (struct dictionary)DICTIONARY_EMPTY;
     r->admission = opt->admission;
@@ -764,6 +774,7 @@ void replica_destroy(struct replica *r)
     replica_subscribe_close(r);
     replica_guests_close(r);
     replica_routes_close(r);
+    replica_calls_close(r);
     machine_destroy(r->machine);
     tables_view_close(r->view);
     access_unref(r->access);

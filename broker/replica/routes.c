@@ -359,6 +359,7 @@ static int mark_remote(void *ctx, struct filter_node *node)
 void replica_routes_reset(struct replica *r)
 {
     (void)filter_index_foreach(r->routes.index, mark_remote, r);
+    replica_calls_set_nodes(r, (struct bytes){0}, 0);
     struct groups *gs = machine_groups(r->machine);
     size_t cursor = 0;
     struct group *g;

@@ -51,6 +51,13 @@ static void opened_free(struct exchange_opened *o)
     mem_free(o);
 }
 
+static void reply_free(struct exchange_reply *x)
+{
+    atomic_fetch_sub(x->backlog, message_size(x->message));
+    message_unref(x->message);
+    mem_free(x);
+}
+
 static void deliveries_free(struct exchange_deliveries *d)
 {
     if (d->backlog != NULL) {
@@ -142,6 +149,9 @@ void exchange_free(struct inbox_item *item)
     case EXCHANGE_DELIVERIES:
         deliveries_free(AS(exchange_deliveries, item));
         return;
+    case EXCHANGE_REPLY:
+        reply_free(AS(exchange_reply, item));
+        return;
     case EXCHANGE_ROUTES:
         routes_free(AS(exchange_routes, item));
         return;
@@ -168,6 +178,7 @@ void exchange_free(struct inbox_item *item)
     case EXCHANGE_LINK_DOWN:
     case EXCHANGE_INCARNATION:
     case EXCHANGE_RIGHTS:
+    case EXCHANGE_AWAITED:
     case EXCHANGE_LOST:
     case EXCHANGE_FANOUT:
     case EXCHANGE_SUBSCRIBED:

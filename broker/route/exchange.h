@@ -31,6 +31,7 @@ enum exchange_type {
     EXCHANGE_APPLIED,   /* exchange_applied, returns when applied >= index */
     EXCHANGE_LINK_DOWN, /* exchange_node, given: no mesh link for D */
     EXCHANGE_REPLAY,    /* exchange_replay, given in both directions */
+    EXCHANGE_REPLY,     /* exchange_reply, given */
     /* cluster thread -> worker */
     EXCHANGE_OPENED = 32, /* exchange_opened, given */
     EXCHANGE_CLOSE,       /* exchange_close, given */
@@ -46,6 +47,7 @@ enum exchange_type {
     EXCHANGE_FANOUT,      /* exchange_fanout, given */
     EXCHANGE_INHERIT,     /* exchange_command, given: see `may_inherit` */
     EXCHANGE_SUBSCRIBED,  /* exchange_subscribed, given */
+    EXCHANGE_AWAITED,     /* exchange_awaited, given */
     /* worker -> worker */
     EXCHANGE_FORWARD = 64, /* exchange_forward, given */
     EXCHANGE_SOCKET,       /* exchange_socket, given */
@@ -370,6 +372,19 @@ struct exchange_mesh {
     uint64_t node, incarnation;
     uint32_t worker; /* the peer's worker number */
     struct buf rest;
+};
+
+/* ---- calls of POST /request; see broker/route/awaited.h */
+struct exchange_awaited {
+    struct inbox_item item;
+    uint64_t nodes; /* that now wait for the key */
+    size_t key_len; /* 0: forget all keys */
+    uint8_t key[];
+};
+struct exchange_reply {
+    struct inbox_item item;
+    struct message *message; /* a reference */
+    _Atomic size_t *backlog; /* drops by message_size() when it is freed */
 };
 
 /* ---- between workers */

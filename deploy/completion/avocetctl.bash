@@ -62,6 +62,7 @@ _avocetctl()
         "topics list "*) next="--page --limit" ;;
         "ban list "*) next="--page --limit" ;;
         "publish "*) next="--qos --retain --base64 --dedup-id --delayed-cancel" ;;
+        "request "*) next="--qos --base64 --timeout" ;;
         "retained list "*) next="--page --limit" ;;
         "retained delete "*) next="--yes --dry-run" ;;
         "delayed list "*) next="--page --limit --topic --client --username --name --from --to" ;;
@@ -113,7 +114,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history queues dead-letters sinks bridges streams logins rules users keys tenants passwd certs definitions backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish request retained delayed timeouts history queues dead-letters sinks bridges streams logins rules users keys tenants passwd certs definitions backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status init install export trust restore rejoin join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;

@@ -104,6 +104,7 @@ _avocetctl() {
             topics\:"list"
             ban\:"list, add, remove"
             publish\:"Publish a message"
+            request\:"Publish a message, and print its reply"
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
             timeouts\:"list, set, show, move, fire, cancel"

@@ -643,6 +643,17 @@ class DashboardTest(unittest.TestCase):
         self.assertEqual(status, 200)
         return page["data"]
 
+    def test_the_publish_page_shows_a_reply(self):
+        device = mqtt.Client(self.node.mqtt, timeout=60)
+        self.addCleanup(device.close)
+        device.subscribe("door/command")
+        self.go("publish")
+        self.wait("main input").send_keys("door/command")
+        self.wait("input[name=response_topic]").send_keys("door/reply", Keys.ENTER)
+        device.message()
+        device.publish("door/reply", "opened")
+        self.wait(".payload pre", "opened")
+
     def test_messages_go_and_come_over_websocket(self):
         self.go("try")
         wait_until(lambda: self.browser.run(

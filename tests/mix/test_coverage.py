@@ -14,6 +14,8 @@ ROOT = HERE.parents[1]
 # Each table maps a reason to the names that it excuses.
 EXCUSED_ROUTES = {
     "it only revokes the token of its own request": ["POST /logout"],
+    "it stores no more than POST /publish does, and tests/api/test_request.py has its faults": [
+        "POST /request", "POST /plugin_api/emqx_sync_request/request"],
     "it needs wrong clocks, which tests/chaos and tests/sim have": ["POST /cluster/confirm_time"],
     "listeners are not replicated, and their connections stay open": [
         "POST /listeners", "DELETE /listeners/{listener}", "POST /listeners/{listener}/{action}"],

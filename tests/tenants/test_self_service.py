@@ -101,6 +101,9 @@ class RoutesTest(TwoTeams):
         letters = {"ids": [self.api(UNMATCHED + "?topic=rival/%23")["data"][0]["id"]]}
         bodies = {("POST", "/publish"): message("rival/jobs"),
                   ("POST", "/publish/bulk"): [message("shop/jobs"), message("rival/jobs")],
+                  ("POST", "/request"): message("rival/jobs", response_topic="shop/reply"),
+                  ("POST", "/plugin_api/emqx_sync_request/request"): {"request": message(
+                      "shop/jobs", response_topic="rival/jobs", request_id="1")},
                   ("PUT", NAMED): message("rival/jobs", delay_s=600),
                   ("POST", NAMED + "/move"): {"delayed_remaining": 0},
                   ("POST", UNMATCHED + "/replay"): {**letters, "ignore_missing": True},

@@ -10,6 +10,7 @@ USERS = "/authentication/{id}/users"
 SOURCE = "/authorization/sources/built_in_database"
 RULES = {"rules": [{"permission": "allow", "action": "all", "topic": "#"}]}
 AUTHENTICATOR = {"mechanism": "password_based", "backend": "built_in_database"}
+REQUEST = {"topic": "door", "payload": "open", "response_topic": "replies/door"}
 MESSAGE = {"topic": "jobs", "payload": {"id": 42}, "qos": 1, "retain": True}
 STREAM = {"name": "sample", "topic_filter": "jobs", "limits": {"max_shard_message_bytes": "1MiB"}}
 
@@ -65,6 +66,9 @@ class Samples:
             f"POST {SOURCE}/import_rules": {"all": RULES["rules"]},
             f"POST {SOURCE}/rules/{{kind}}": [{"username": "other", **RULES}],
             "POST /publish/bulk": [MESSAGE],
+            "POST /request": {**REQUEST, "timeout": "20ms"},
+            "POST /plugin_api/emqx_sync_request/request": {
+                "timeout": "20ms", "request": {**REQUEST, "request_id": "1"}},
             "POST /sinks/{name}/test": sink,
             "PUT /mqtt/delayed": {"max_delayed_messages": 1000},
             "PUT /mqtt/delayed/messages/{node}/{msgid}": {"delayed_remaining": "2h"},

@@ -40,6 +40,21 @@ const struct ctl_command commands_messages[] = {
             "avocetctl publish firmware/latest - --retain <image.bin",
     },
     {
+        .name = "request",
+        .arguments = "TOPIC PAYLOAD RESPONSE_TOPIC",
+        .options = OPTION(QOS) | OPTION(BASE64) | OPTION(TIMEOUT),
+        .raw = true,
+        .run = ctl_request,
+        .summary = "Publish a message, and print its reply",
+        .details = "If PAYLOAD is '-', it is read from standard input. A pipe "
+                   "gets the reply's exact payload; a terminal gets a binary "
+                   "one in Base64. If no reply comes in time, the message may "
+                   "still have been delivered.",
+        .examples = "avocetctl request doors/7/command open replies/doors/7\n"
+                    "avocetctl request cmnd/lamp/POWER ON stat/lamp/RESULT "
+                    "--timeout 2s",
+    },
+    {
         .name = "retained list",
         .arguments = "[FILTER]",
         .options = OPTIONS_PAGING,

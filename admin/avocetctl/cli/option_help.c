@@ -21,6 +21,10 @@ static const struct meaning {
     {OPTION_QOS, "clients subscribe",
      "The subscription's QoS, which is 0 by default."},
     {OPTION_QOS, "timeouts set", "The message's QoS, which is 1 by default."},
+    {OPTION_QOS, "request",
+     "The message's QoS. The default is 0, or 1 if a queue matches."},
+    {OPTION_TIMEOUT, "request",
+     "How long to wait for the reply: 10s by default, and at most 60s."},
     {OPTION_DEDUP_ID, "history", "Only messages with this deduplication key."},
     {OPTION_DEDUP_ID, "timeouts set",
      "Change nothing if this deduplication key was already used, so that a "

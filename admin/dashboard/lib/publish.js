@@ -2,19 +2,40 @@
 import * as api from "./api.js";
 import {h} from "./dom.js";
 import {t} from "./text.js";
-import {attempt, dialog, field, input, say, select} from "./ui.js";
+import {attempt, dialog, field, fromBase64, input, payloadView, say, select} from "./ui.js";
 
 const NO_SUBSCRIBERS = 0x10;
+/** Longer than the node waits for a reply. */
+const REQUEST_TIMEOUT_MS = 20000;
 
-/** @param {string} filter the form suggests a topic that matches it */
-export function publishForm(filter) {
+async function showReply(place, message) {
+  const reply = await api.post("/request", message, REQUEST_TIMEOUT_MS);
+  const bytes = reply.payload_encoding === "base64" ? fromBase64(reply.payload) : new TextEncoder().encode(reply.payload);
+  place.append(h("h2", {}, t("publish.reply")), payloadView(bytes));
+}
+
+/**
+ * @param {string} filter the form suggests a topic that matches it
+ * @param {HTMLElement} [replyPlace] with it, the form can wait for a reply, and shows it there
+ */
+export function publishForm(filter, replyPlace) {
   const topic = input({required: true, value: filter.replace(/[+#]/g, "test"), pattern: "[^+#]+"});
   const payload = h("textarea", {rows: 6, spellcheck: "false"});
-  const qos = select(["0", "1", "2"].map((n) => [n, n]), {value: "1"});
+  const qos = select([["", t("publish.qos.default")], ...["0", "1", "2"].map((n) => [n, n])], {value: ""});
+  const responseTopic = input({name: "response_topic", pattern: "[^$+#][^+#]*"});
   return {
-    body: [field(t("topic"), topic, t("publish.hint")), field(t("payload"), payload), field("QoS", qos)],
+    body: [
+      field(t("topic"), topic, t("publish.hint")), field(t("payload"), payload), field("QoS", qos),
+      replyPlace ? field(t("publish.response"), responseTopic, t("publish.response.hint")) : null,
+    ],
     submit: () => attempt(async () => {
-      const answer = await api.post("/publish", {topic: topic.value, payload: payload.value, qos: Number(qos.value)});
+      const message = {topic: topic.value, payload: payload.value, ...(qos.value && {qos: Number(qos.value)})};
+      replyPlace?.replaceChildren();
+      if (responseTopic.value) {
+        await showReply(replyPlace, {...message, response_topic: responseTopic.value});
+        return;
+      }
+      const answer = await api.post("/publish", {qos: 1, ...message});
       if (answer.reason_code === NO_SUBSCRIBERS) say(t("publish.unmatched"), "warning");
       else say(t("publish.done"), "good");
     }),

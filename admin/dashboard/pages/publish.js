@@ -10,7 +10,8 @@ export default {
   icon: "plus",
   needs: "POST /publish",
   open(page) {
-    const {body, submit} = publishForm(ownTopics()[0] ?? "");
+    const reply = h("div", {"aria-live": "polite"});
+    const {body, submit} = publishForm(ownTopics()[0] ?? "", reply);
     const send = h("button", {type: "submit", class: "primary"}, t("try.publish"));
     const onsubmit = async (event) => {
       event.preventDefault();
@@ -18,6 +19,6 @@ export default {
       await submit();
       send.disabled = false;
     };
-    page.root.append(section("", h("form", {class: "content", onsubmit}, body, h("div", {}, send))));
+    page.root.append(section("", h("form", {class: "content", onsubmit}, body, h("div", {}, send), reply)));
   },
 };

@@ -483,6 +483,11 @@ void connections_set_limit(struct connections *all, size_t limit)
     review_listener(all);
 }
 
+size_t connections_limit(const struct connections *all)
+{
+    return all->limit;
+}
+
 size_t connections_capacity(const struct connections *all)
 {
     return all->capacity;

@@ -32,6 +32,8 @@ void connections_enable_tls(struct connections *all);
 /* Sets admin_max_connections. At most half of the process's file descriptors
  * are used, whatever it says. */
 void connections_set_limit(struct connections *all, size_t limit);
+/* The most connections that are kept alive. */
+size_t connections_limit(const struct connections *all);
 /* The most connections that can be open. */
 size_t connections_capacity(const struct connections *all);
 

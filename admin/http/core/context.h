@@ -7,6 +7,7 @@
 #include "admin/http/core/limits.h"
 #include "admin/http/core/request.h"
 #include "base/counter.h"
+#include "base/hashmap.h"
 #include "base/list.h"
 #include "broker/broker.h"
 #include "broker/state/model/backlog.h"
@@ -52,6 +53,11 @@ struct alarm_options {
     bool published;     /* under $SYS, unless sys_interval is 0 */
 };
 
+/* Waiting calls of POST /request, and the size of their unsent messages. */
+struct call_usage {
+    size_t calls, bytes;
+};
+
 struct http {
     struct broker *broker;
     struct replica *replica;
@@ -95,6 +101,8 @@ struct http {
     struct list held_submits;     /* those that wait for a lease, in order */
     size_t visits;                /* see job_cluster() */
     struct list waiting_visits;
+    struct call_usage call_usage;
+    struct u64map call_shares; /* of struct call_usage, by caller */
     bool evacuated; /* from the start of an evacuation until it is stopped */
     bool stopping;  /* only finishes pending requests */
     bool closing;   /* the agent is being closed */

@@ -215,8 +215,12 @@ static const char *status_text(int status)
         return "Content Too Large";
     case 415:
         return "Unsupported Media Type";
+    case 429:
+        return "Too Many Requests";
     case 503:
         return "Service Unavailable";
+    case 504:
+        return "Gateway Timeout";
     default:
         return status >= 500 ? "Internal Server Error" : "Error";
     }

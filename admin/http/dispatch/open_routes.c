@@ -11,6 +11,8 @@ static const struct {
 } tenant_routes[] = {
     {"/publish", HTTP_POST, SCOPE_MESSAGES},
     {"/publish/bulk", HTTP_POST, SCOPE_MESSAGES},
+    {"/request", HTTP_POST, SCOPE_FILTERED},
+    {"/plugin_api/emqx_sync_request/request", HTTP_POST, SCOPE_FILTERED},
     {"/mqtt/delayed/names/{name}", HTTP_GET | HTTP_PUT | HTTP_DELETE,
      SCOPE_MESSAGES},
     {"/mqtt/delayed/names/{name}/move", HTTP_POST, SCOPE_MESSAGES},

@@ -6,6 +6,7 @@
 #include "base/list.h"
 #include "base/time/calendar.h"
 #include "broker/mqtt/message.h"
+#include "broker/route/awaited.h"
 #include "broker/session/containers/rate.h"
 #include "broker/session/containers/recent.h"
 #include "broker/session/core/session_state.h"
@@ -79,6 +80,9 @@ struct host_state {
     uint32_t commit_ms; /* of recent batches of acknowledgements */
 
     struct list resenders; /* see flow/resend.h */
+
+    struct awaited awaited; /* see broker/session/calls.h */
+    uint64_t call_after;    /* its log index, during calls_send(); else 0 */
 
     /* jobs: lists of struct consumer */
     struct list consumers;        /* those with an active job list */

@@ -1,5 +1,6 @@
 #include "broker/session/core/publication.h"
 
+#include "base/counter.h"
 #include "base/hash.h"
 #include "broker/mqtt/message.h"
 #include "broker/session/core/host_state.h"
@@ -47,4 +48,16 @@ uint32_t publication_hash(struct publication *p)
         p->hash += p->hash == 0 ? 1 : 0;
     }
     return p->hash;
+}
+
+bool publication_drop_if_late(const struct session_host *h,
+                              const struct message *m)
+{
+    if (m->expires_ms <= m->published_ms ||
+        m->expires_ms > host_cluster_ms(h)) {
+        return false;
+    }
+    counter_add(COUNTER_DELIVERY_DROPPED, 1);
+    counter_add(COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
+    return true;
 }

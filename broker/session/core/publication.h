@@ -37,4 +37,9 @@ static inline void publication_close(struct publication *p)
 }
 uint32_t publication_hash(struct publication *p); /* of the topic, not 0 */
 
+/* For a group's message that is in no queue: has it expired on its way to this
+ * worker? It is then counted as dropped. An interval of 0 does not count. */
+bool publication_drop_if_late(const struct session_host *h,
+                              const struct message *m);
+
 #endif

@@ -67,6 +67,7 @@ void session_host_close(struct session_host *h)
     forward_close(h);
     succession_close(h);
     system_close(h);
+    awaited_close(&st->awaited);
     buf_close(&st->scratch);
     buf_close(&st->properties);
     buf_close(&st->cron);

@@ -3,6 +3,7 @@
 #include "base/list.h"
 #include "base/planted.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/session/calls.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/authenticate.h"
 #include "broker/session/control/connack.h"
@@ -16,6 +17,7 @@
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
+#include "broker/session/core/publication.h"
 #include "broker/session/core/recheck.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
@@ -105,6 +107,10 @@ static void take_delivery(struct session_host *h, struct exchange_delivery *x)
 {
     if (x->kind == EXCHANGE_PUBLISH) {
         host_give_all(h, x->message, true);
+        return;
+    }
+    if (x->kind == EXCHANGE_MEMBER && x->seq == 0 &&
+        publication_drop_if_late(h, x->message)) {
         return;
     }
     struct session *s = session_connected(h, x->conn, x->session);
@@ -286,6 +292,9 @@ void session_host_receive(struct session_host *h, struct inbox_item *item)
         session_host_record_lost(
             h, container_of(item, struct exchange_lost, item));
         system_lost(h, container_of(item, struct exchange_lost, item));
+        break;
+    case EXCHANGE_AWAITED:
+        calls_update(h, container_of(item, struct exchange_awaited, item));
         break;
     case EXCHANGE_RIGHTS:
         h->access_generation++;

@@ -3,6 +3,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "broker/mqtt/message.h"
+#include "broker/session/calls.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
@@ -35,8 +36,14 @@ static void want_applied(struct session_host *h, uint64_t index)
 static void take_from_mesh(struct session_host *h, struct message *m,
                            uint64_t group, uint64_t member)
 {
+    if (group == CALLS_MESH_GROUP) {
+        calls_pass_reply(h, m);
+        return;
+    }
     if (group != 0) {
-        shared_to_member(h, m, group, member, true);
+        if (!publication_drop_if_late(h, m)) {
+            shared_to_member(h, m, group, member, true);
+        }
         return;
     }
     const struct router_match *match =
@@ -99,7 +106,9 @@ void session_mesh_acked(void *host, uint64_t number)
 void session_mesh_lost(void *host, struct message *m, uint64_t group,
                        uint64_t member, bool sent)
 {
-    shared_lost(host, m, group, member, sent);
+    if (group != CALLS_MESH_GROUP) {
+        shared_lost(host, m, group, member, sent);
+    }
 }
 
 void session_mesh_room(void *host)

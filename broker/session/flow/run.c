@@ -6,6 +6,7 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/message.h"
+#include "broker/session/calls.h"
 #include "broker/session/containers/outbox.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/host_state.h"
@@ -230,7 +231,8 @@ size_t run_take(struct session *s, struct bytes in, int *taken)
                     .origin = s->id,
                     .v5 = s->version == MQTT_5_0};
     find_run(&r, in, h->limits.packet_size_max, RUN_BYTES_MAX);
-    if (r.count < 2 || !is_unlimited(&h->limits)) {
+    if (r.count < 2 || !is_unlimited(&h->limits) ||
+        calls_await_topic(h, r.topic)) {
         return 0;
     }
     st->received[0] += r.count;

@@ -297,8 +297,9 @@ static enum given give_elsewhere(struct session_host *h, struct publication *p,
         acks_expect(way->from, *way->slot);
     }
     const struct session *from = way->from;
-    uint64_t after =
-        from != NULL && from->publisher ? from->publisher->log_index : 0;
+    uint64_t after = from != NULL && from->publisher
+                         ? from->publisher->log_index
+                         : host_state(h)->call_after;
     struct router_member member = *to;
     member.id = marked(to->id, way->reach);
     publish_to_member(h, publication_message(p), g, &member, after, ticket);

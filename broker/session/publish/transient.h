@@ -6,6 +6,7 @@
 #define BROKER_SESSION_PUBLISH_TRANSIENT_H
 
 #include "base/counter.h"
+#include "broker/session/calls.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
@@ -130,6 +131,7 @@ static inline int publish_transient(struct publishing *w,
     backpressure_begin(s);
     bool found = route_here(w, &m, match, waiter) || nodes != 0;
     host_state(h)->publishing = 0;
+    found |= host_state(h)->awaited.count > 0 && calls_offer(h, &m);
     if (!found) {
         count_unmatched();
         misaddressed_check_unmatched(p->topic);

@@ -66,6 +66,12 @@ static bool is_kept_if_unmatched(const struct machine *m,
            !p->message.retain && (p->message.qos > 0 || p->delayed_id.len > 0);
 }
 
+static bool has_deadline(const struct machine *m,
+                         const struct command_publish *p)
+{
+    return p->deadline_ms != 0 && machine_level(m) >= REQUEST_LEVEL;
+}
+
 /* `whole`: at a limit it goes to nobody. */
 static uint8_t publish(struct machine *m, const struct command_publish *p,
                        bool whole, struct machine_result *result)
@@ -81,7 +87,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct message_parts parts = p->message;
     parts.origin = p->session;
     parts.published_ms = m->at.stamp_ms;
-    parts.expires_ms = machine_expires(m, p->expiry_s);
+    parts.expires_ms =
+        has_deadline(m, p) ? p->deadline_ms : machine_expires(m, p->expiry_s);
     uint8_t tag[TIMER_TAG_MAX];
     size_t mark = 0;
     if (p->delayed) {
@@ -178,6 +185,10 @@ void machine_do_publish(struct machine *m, const struct command_publish *p,
 {
     if (!topic_name_valid(p->message.topic)) {
         result->reason = REASON_TOPIC_NAME_INVALID;
+        result->ignored = true;
+        return;
+    }
+    if (has_deadline(m, p) && p->deadline_ms <= m->at.stamp_ms) {
         result->ignored = true;
         return;
     }

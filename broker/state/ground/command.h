@@ -216,6 +216,9 @@ struct command_publish {
     /* Unless 0, it replaces step_payload_digest() of the message when payments
      * are compared. Needs COMPARED_PAYLOAD_LEVEL. */
     uint64_t payload_digest;
+    /* Unless 0, the cluster time at which it expires, in place of expiry_s. A
+     * proposal can wait for a quorum for any time. Needs REQUEST_LEVEL. */
+    uint64_t deadline_ms;
 };
 
 /* Is it a delayed or retained message that counts for its publisher? A payment

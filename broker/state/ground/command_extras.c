@@ -7,7 +7,9 @@ enum {
     HAS_MOUNT = 1U << 3,
     BRIDGED = 1U << 4,
     HAS_DIGEST = 1U << 5,
+    SECOND_BYTE = 1U << 6, /* of flags; only in the encoding */
     HAS_RETAINER = 1U << 7,
+    HAS_DEADLINE = 1U << 8,
 };
 
 static unsigned flags_of(const struct command_publish *p)
@@ -15,6 +17,7 @@ static unsigned flags_of(const struct command_publish *p)
     return (p->wanted ? WANTED : 0U) | (p->bridged ? BRIDGED : 0U) |
            (p->address.len > 0 ? MISADDRESSED : 0U) |
            (p->payload_digest != 0 ? HAS_DIGEST : 0U) |
+           (p->deadline_ms != 0 ? HAS_DEADLINE : 0U) |
            (p->naming.once ? ONCE : 0U) |
            (p->retainer.kind != HOLDER_UNKNOWN ? HAS_RETAINER : 0U) |
            (p->naming.has_mount ? HAS_MOUNT : 0U);
@@ -23,7 +26,10 @@ static unsigned flags_of(const struct command_publish *p)
 void command_extras_encode(struct buf *out, const struct command_publish *p)
 {
     unsigned flags = flags_of(p);
-    if (flags != 0) {
+    if (flags > UINT8_MAX) {
+        buf_add_u8(out, (uint8_t)(flags | SECOND_BYTE));
+        buf_add_u8(out, (uint8_t)(flags >> 8));
+    } else if (flags != 0) {
         buf_add_u8(out, (uint8_t)flags);
     }
     if ((flags & MISADDRESSED) != 0) {
@@ -39,6 +45,9 @@ void command_extras_encode(struct buf *out, const struct command_publish *p)
     if ((flags & HAS_DIGEST) != 0) {
         buf_add_u64(out, p->payload_digest);
     }
+    if ((flags & HAS_DEADLINE) != 0) {
+        buf_add_u64(out, p->deadline_ms);
+    }
 }
 
 void command_extras_decode(struct reader *r, struct command_publish *p)
@@ -47,6 +56,10 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
         return;
     }
     unsigned flags = reader_u8(r);
+    if ((flags & SECOND_BYTE) != 0) {
+        flags = (flags ^ SECOND_BYTE) | (unsigned)reader_u8(r) << 8;
+        r->failed |= flags <= UINT8_MAX;
+    }
     p->wanted = (flags & WANTED) != 0;
     p->bridged = (flags & BRIDGED) != 0;
     if ((flags & MISADDRESSED) != 0) {
@@ -61,6 +74,7 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
     uint64_t mount_len = p->naming.has_mount ? reader_uvarint(r) : 0;
     p->naming.mount_len = (uint16_t)mount_len;
     p->payload_digest = (flags & HAS_DIGEST) != 0 ? reader_u64(r) : 0;
+    p->deadline_ms = (flags & HAS_DEADLINE) != 0 ? reader_u64(r) : 0;
     r->failed |= mount_len > p->message.topic.len || mount_len > UINT16_MAX;
     r->failed |= flags == 0 || flags != flags_of(p);
 }

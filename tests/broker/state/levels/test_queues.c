@@ -383,3 +383,25 @@ TEST_BOTH_SIDES(queue_levels, a_seek_to_a_deleted_message_reports_a_gap,
     cr_assert_not(fixture_apply(f, 1, &seek).ignored);
     cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_OVERTAKEN), has_level);
 }
+
+/* No node proposes a deadline below its level, so there is no other side. */
+Test(queue_levels, a_request_expires_at_its_deadline)
+{
+    open_at_level(REQUEST_LEVEL);
+    set_policy("declared=true");
+    const struct command request = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.message = {.topic = bytes_str("t/a"),
+                                .payload = bytes_str("1"),
+                                .qos = 1},
+                    .deadline_ms = f->at.stamp_ms + 2500}};
+    cr_assert_not(fixture_apply(f, 1, &request).ignored);
+    pass_seconds(1);
+    cr_assert_eq(the_group()->waiting.count, 1);
+    pass_seconds(3);
+    cr_assert(fixture_apply(f, 1, &request).ignored);
+    join(0, 1, false);
+    settle();
+    cr_assert_eq(jobs[1].deliveries, 0);
+    world_close();
+}
