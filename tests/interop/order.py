@@ -46,6 +46,9 @@ max_queued_messages 0
 """
 # The rules need a lease, which a busy test machine must not take away.
 PATIENT_CLUSTER = ("cluster_election_timeout 1500", "cluster_lease 10000")
+# Rules A to D lapse after a stall of a second. Only a program that saw one gets another attempt.
+STALL_S = 0.95
+ATTEMPTS = 3
 
 
 class Failure(collections.namedtuple("Failure", "setting seed program violations lines")):
@@ -95,8 +98,13 @@ async def run_programs(name, ports, programs, parallel, patience_s):
 
     async def work():
         for seed, program in programs:
-            run = Run(ports, name in AVOCET, patience_s)
-            if violations := await run.execute(program):
+            for _ in range(ATTEMPTS):
+                run = Run(ports, name in AVOCET, patience_s)
+                violations = await run.execute(program)
+                if not violations or "MQTT" in dict(violations) or run.longest_wait_s < STALL_S:
+                    break
+                print(f"{name}: seed {seed} stalled for {run.longest_wait_s:.1f} s")
+            if violations:
                 failures.append(Failure(name, seed, program, violations, run.transcript.lines))
 
     await asyncio.gather(*(work() for _ in range(parallel)))

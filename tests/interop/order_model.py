@@ -11,6 +11,8 @@ The model knows nothing of nodes. Its times are positions in the transcript. The
                                 precedes those of the next connection
     D-events                    on one node, `connected` and `disconnected` alternate
     MQTT                        a SUBACK is binding; order on one topic; no message comes twice
+
+A takeover ends C-stored and D-will for the old connection, because its successor must not wait.
 """
 import dataclasses
 import itertools
@@ -182,7 +184,7 @@ def order_rule(transcript, receiver, first, second):
         if a.topic == b.topic:
             return "MQTT"
         if transcript.is_stored(a):
-            return "C-stored"
+            return "C-stored" if second.time < a.connection.replaced else None
     elif 2 in (a.qos, b.qos):
         return None  # a broker may keep a QoS 2 message until its PUBREL
     elif first.qos > second.qos == 0 and len(receiver.deliveries) > WINDOW:

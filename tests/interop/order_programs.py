@@ -116,6 +116,13 @@ class Generator:
         for _ in range(self.random.randint(2, 6)):
             self.publish(name, self.random.choice(TOPICS), retain=self.chance(0.25))
 
+    def states_and_events(self, name):
+        state, *events = self.random.sample(TOPICS, len(TOPICS))
+        for _ in range(self.random.randint(1, 6)):
+            self.publish(name, state, retain=True)
+            for _ in range(self.random.randint(1, 2)):
+                self.publish(name, self.random.choice(events))
+
     def archived_burst(self, name):
         self.persistent.add("archive")
         self.subscribe("archive", self.random.choice(TOPICS), wait=True, qos=1)
@@ -144,7 +151,8 @@ class Generator:
         if self.chance(0.5):
             self.add("events", "watcher", ACTORS[0])
         motifs = (self.request, self.resumed_request, self.own_job, self.snapshot, self.sensor,
-                  self.burst, self.archived_burst, self.last_words, self.visit, self.connect)
+                  self.burst, self.states_and_events, self.archived_burst, self.last_words,
+                  self.visit, self.connect)
         for motif in self.random.choices(motifs, k=self.random.randint(2, 4)):
             motif(self.random.choices(ACTORS, (4, 2, 1))[0])
         return "; ".join(self.steps)

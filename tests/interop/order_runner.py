@@ -24,6 +24,7 @@ class Client(mqtt.Client, asyncio.Protocol):
         self.next_id = 0
         self.unanswered = {}  # by packet id, 0 for CONNECT: its record in the transcript
         self.transport = self.connection = self.will = self.reply_qos = None
+        self.last_subscribe = model.NEVER
         self.writable = True
 
     def connection_made(self, transport):
@@ -85,6 +86,7 @@ class Client(mqtt.Client, asyncio.Protocol):
     def on_answer(self, packet_id):
         record = self.unanswered.pop(packet_id)
         record.acked = self.note(f"gets the answer to line {record.sent}")
+        self.run.note_wait(record.sent)
 
     def on_message(self, packet):
         transcript = self.run.transcript
@@ -99,6 +101,7 @@ class Client(mqtt.Client, asyncio.Protocol):
         message = transcript.messages[int(packet.payload)]
         now = self.note(f"gets {message}, QoS {packet.qos}{', retained' * packet.retain}")
         self.connection.deliveries.append(model.Delivery(message, packet.qos, packet.retain, now))
+        self.run.note_wait(self.last_subscribe if packet.retain else message.sent)
         if self.reply_qos is not None:
             self.send_message(message.topic.replace("ask/", "reply/"), self.reply_qos,
                               request=message)
@@ -115,7 +118,8 @@ class Run:
         self.transports = []
         self.errors = []
         self.progress = asyncio.Event()
-        self.began = self.last_event = time.monotonic()
+        self.times = [time.monotonic()]  # of the start, and of each line of the transcript
+        self.longest_wait_s = 0  # for an answer or a message that did come
 
     async def execute(self, program):
         """Returns the violations, as (rule, text)."""
@@ -148,8 +152,12 @@ class Run:
         timer.cancel()
 
     def note(self, text):
-        self.last_event = time.monotonic()
-        return self.transcript.note(f"{(self.last_event - self.began) * 1000:7.1f} ms  {text}")
+        self.times.append(time.monotonic())
+        return self.transcript.note(f"{(self.times[-1] - self.times[0]) * 1000:7.1f} ms  {text}")
+
+    def note_wait(self, since):
+        if since < model.NEVER:
+            self.longest_wait_s = max(self.longest_wait_s, self.times[-1] - self.times[since])
 
     def new_message(self, *fields, **more):
         messages = self.transcript.messages
@@ -193,7 +201,7 @@ class Run:
         group, topic_filter = re.fullmatch(r"(\$queue/|\$share/\w+/|)(.*)", full_filter).groups()
         if group and not self.is_avocet:
             group = "$share/g/"
-        now = client.note(f"subscribes to {full_filter}, QoS {qos}")
+        now = client.last_subscribe = client.note(f"subscribes to {full_filter}, QoS {qos}")
         record = model.Subscription(client.connection, topic_filter, int(qos), bool(group), now)
         self.transcript.subscriptions.append(record)
         client.expect_answer(

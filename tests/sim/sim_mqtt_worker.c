@@ -103,7 +103,7 @@ static void read_some(struct mq_conn *c, struct sim *s)
         return;
     }
     if (size == 0) {
-        c->closing = c->client_gone;
+        c->closing = c->client_gone && !session_postpones_end(c->session);
         return;
     }
     if (!s->calm && sim_below(s, 4) == 0) {
@@ -269,6 +269,11 @@ void mq_worker_turn(struct mq_worker *w)
         struct sim *s = sim_current;
         uint64_t wait_ms = w->host.jobs_due_ms - w->host.now_ms;
         sim_wake_at(s->running, s->thread, s->now + wait_ms * SIM_MS);
+    }
+    if (w->host.pausing) {
+        struct sim *s = sim_current;
+        sim_wake_at(s->running, s->thread,
+                    s->now + SESSION_PAUSE_CHECK_MS * SIM_MS);
     }
     mesh_flush(w->host.mesh);
     for (size_t i = 0; i < w->conn_n; i++) {

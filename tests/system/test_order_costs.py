@@ -65,10 +65,14 @@ class FlowTest(unittest.TestCase):
         senders[0].subscribe(f"new/{senders[0].new_id()}", wait=False)
         for sender in senders[1:]:
             sender.publish("state", "x", qos, retain=True, wait=False)
-        for sender in senders:
-            ids = [sender.publish(f"live/{i}", str(i), qos, wait=False) for i in range(3)]
+        unanswered = {}
+        for name, sender in zip("ab", senders):
+            unanswered[sender] = [sender.publish(f"live/{i}", f"{name}{i}", qos, wait=False)
+                                  for i in range(3)]
             sender.flush()
-            self.assertEqual(payloads(watcher, 3), ["0", "1", "2"])
+        expected = ["a0", "a1", "a2", "b0", "b1", "b2"][:3 * len(senders)]
+        self.assertEqual(sorted(payloads(watcher, len(expected)), key=lambda p: p[0]), expected)
+        for sender, ids in unanswered.items():
             while qos and ids:
                 answer = sender.skip_to(mqtt.PUBACK)
                 if answer.id in ids:
@@ -152,14 +156,17 @@ class SingleNodeTest(unittest.TestCase):
         absent.subscribe("sent/1", 0)
         absent.disconnect()
         self.node.wait_offline("absent", PATIENCE_S)
+        watcher = subscriber(self.node, "sent/+")
         sender = Client(self.node)
-        for qos in 0, 1:
+        pairs = 20  # enough for the transient messages to follow through the log
+        for qos in [0] * pairs + [1] * pairs:
             sender.publish("state", "x", qos, retain=True, wait=False)
             sender.publish(f"sent/{qos}", "transient", qos, wait=False)
         sender.publish("end", "end", 1, wait=False)
-        for _ in range(3):
+        for _ in range(2 * pairs + 1):
             sender.expect(mqtt.PUBACK)
         self.assertEqual(payloads(Client(self.node, "absent", clean=False), 1), ["end"])
+        self.assertEqual(payloads(watcher, 2 * pairs), ["transient"] * 2 * pairs)
 
 
 class ClusterTest(unittest.TestCase):

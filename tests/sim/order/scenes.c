@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#define BURST 8U
+#define BURST 24U
 
 static bool one_in(struct order_run *run, uint64_t count)
 {
@@ -129,13 +129,19 @@ static void burst(struct order_run *run)
     struct actor *shop = client(run, "shop", false);
     uint8_t qos[BURST];
     bool stored[BURST];
+    bool pauses = one_in(run, 2);
     for (unsigned i = 0; i < BURST; i++) {
         uint64_t topic = sim_below(run->sim, TOPICS);
         qos[i] = i == 0 || one_in(run, 3) ? any_qos(run) : qos[0];
         topic = topic == ARCHIVED && qos[i] == 0 ? RETAINED : topic;
         stored[i] = topic < TRANSIENT;
         (void)actor_publish(shop, topics[topic], qos[i], topic == RETAINED);
-        maybe_pause(run);
+        if (pauses) {
+            maybe_pause(run);
+        }
+    }
+    if (one_in(run, 4)) {
+        actor_hang_up(shop);
     }
     for (unsigned i = 0; i < BURST; i++) {
         for (unsigned later = i + 1; later < BURST; later++) {
