@@ -13,6 +13,9 @@
 #define FILL_SIZE (256u * 1024)
 /* Somebody who was refused is told when so much of the limit is free. */
 #define ROOM_DIVISOR 4u
+/* If waiting large frames fill the link, the frames that overtake them get this
+ * part of the limit in addition. */
+#define RESERVE_DIVISOR 8u
 
 struct mesh_link *mesh_link_create(struct mesh *m,
                                    const struct exchange_peer *to)
@@ -35,6 +38,30 @@ static size_t out_size(const struct mesh_out *out)
     return sizeof *out + message_size(out->message);
 }
 
+static void number(struct mesh_link *l, struct mesh_out *out)
+{
+    out->data.seq = l->next_seq++;
+    if (l->last == NULL) {
+        l->first = out;
+    } else {
+        l->last->next = out;
+    }
+    l->last = out;
+    if (l->next == NULL) {
+        l->next = out;
+    }
+}
+
+static void release_bulk(struct mesh_link *l, uint64_t now_ms)
+{
+    struct mesh_out *out = NULL;
+    while ((out = mesh_bulk_release(&l->bulk, now_ms)) != NULL) {
+        l->bulk_bytes -= out_size(out);
+        number(l, out);
+    }
+    assert(l->bulk.first == NULL || l->first != NULL);
+}
+
 static void pop(struct mesh_link *l)
 {
     struct mesh_out *out = l->first;
@@ -46,6 +73,11 @@ static void pop(struct mesh_link *l)
         l->next = out->next;
     }
     l->bytes -= out_size(out);
+    if (mesh_bulk_is_large(out->message)) {
+        uint64_t now_ms = clock_boot_ms();
+        mesh_bulk_acknowledge(&l->bulk, out, now_ms);
+        release_bulk(l, now_ms);
+    }
     mesh_ticket_answer(l->mesh, out->ticket);
     message_unref(out->message);
     mem_free(out);
@@ -86,13 +118,23 @@ void mesh_link_destroy(struct mesh_link *l, bool left)
         }
         pop(l);
     }
+    mesh_bulk_close(&l->bulk);
     mem_free(l);
 }
 
-bool mesh_link_has_room(const struct mesh_link *l, size_t size)
+bool mesh_link_has_room(const struct mesh_link *l, const struct message *msg)
 {
     size_t limit = l->mesh->opt.link_bytes_max;
-    return l->bytes == 0 || l->bytes + size <= limit;
+    size_t size = message_size(msg);
+    /* QoS 0 leaves the second half to the others. */
+    size_t spared = msg->qos == 0 ? limit / 2 : 0;
+    if (l->bytes == 0 || l->bytes + size + spared <= limit) {
+        return true;
+    }
+    size_t small_bytes = l->bytes - l->bulk_bytes - l->bulk.flight_bytes;
+    return l->bulk.first != NULL &&
+           small_bytes + size <= (limit - spared) / RESERVE_DIVISOR &&
+           !mesh_bulk_applies(&l->bulk, msg);
 }
 
 void mesh_link_add(struct mesh_link *l, struct message *msg,
@@ -101,17 +143,14 @@ void mesh_link_add(struct mesh_link *l, struct message *msg,
     struct mesh_out *out = mem_alloc(sizeof *out);
     *out = (struct mesh_out){
         .message = message_ref(msg), .ticket = ticket, .data = *data};
-    out->data.seq = l->next_seq++;
-    if (l->last == NULL) {
-        l->first = out;
-    } else {
-        l->last->next = out;
-    }
-    l->last = out;
-    if (l->next == NULL) {
-        l->next = out;
-    }
     l->bytes += out_size(out);
+    if (mesh_bulk_applies(&l->bulk, msg)) {
+        l->bulk_bytes += out_size(out);
+        mesh_bulk_add(&l->bulk, out);
+        release_bulk(l, clock_boot_ms());
+    } else {
+        number(l, out);
+    }
 }
 
 /* ---- writing */
@@ -152,6 +191,7 @@ void mesh_link_start(struct mesh_link *l)
                                .base = l->first == NULL ? l->next_seq
                                                         : l->first->data.seq};
     l->state = MESH_LINK_STARTING;
+    l->probed_ms = clock_boot_ms();
     mesh_frame_start(&l->wire.out, &start);
     mesh_link_flush(l);
 }
@@ -213,6 +253,11 @@ static void tell_room(struct mesh_link *l)
 void mesh_link_readable(struct mesh_link *l)
 {
     l->heard_ms = clock_boot_ms();
+    if (l->probed_ms != 0) {
+        mesh_bulk_note_round_trip(&l->bulk,
+                                  (uint32_t)(l->heard_ms - l->probed_ms));
+        l->probed_ms = 0;
+    }
     if (!take_frames(l)) {
         log_warning(
             "mesh",
@@ -243,6 +288,9 @@ void mesh_link_tick(struct mesh_link *l, uint64_t now_ms)
     } else if (l->state == MESH_LINK_UP) {
         /* Answered by an ACK: a sign of life both ways. */
         mesh_frame_ping(&l->wire.out);
+        if (l->first == NULL && l->probed_ms == 0) {
+            l->probed_ms = now_ms;
+        }
         mesh_link_flush(l);
     }
     if (silent && now_ms - l->told_ms >= limit) {

@@ -220,12 +220,13 @@ void mesh_accept(struct mesh *m, const struct exchange_mesh *conn)
 
 /* ---- sending */
 
-static bool all_have_room(struct mesh *m, uint64_t nodes, size_t size)
+static bool all_have_room(struct mesh *m, uint64_t nodes,
+                          const struct message *msg)
 {
     bool room = true;
     for (uint64_t left = nodes; left != 0; left &= left - 1) {
         struct mesh_link *l = m->links[__builtin_ctzll(left)];
-        if (!mesh_link_has_room(l, size)) {
+        if (!mesh_link_has_room(l, msg)) {
             l->was_full = true;
             room = false;
         }
@@ -237,8 +238,7 @@ bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
                uint64_t group, uint64_t member, uint64_t after, uint64_t ticket)
 {
     nodes &= m->linked; /* whoever is not live needs nothing */
-    size_t size = message_size(msg);
-    if (msg->qos > 0 && !all_have_room(m, nodes, size)) {
+    if (msg->qos > 0 && !all_have_room(m, nodes, msg)) {
         return false;
     }
     struct mesh_ticket *t = ticket == 0 ? NULL : mesh_ticket_create(ticket);
@@ -248,9 +248,7 @@ bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
     struct mesh_data data = {.after = after, .group = group, .member = member};
     for (uint64_t left = nodes; left != 0; left &= left - 1) {
         struct mesh_link *l = m->links[__builtin_ctzll(left)];
-        /* QoS 0 leaves the second half to the others. */
-        if (msg->qos == 0 &&
-            !mesh_link_has_room(l, size + m->opt.link_bytes_max / 2)) {
+        if (msg->qos == 0 && !mesh_link_has_room(l, msg)) {
             counter_add(COUNTER_MESH_DROPPED, 1);
             l->shed++;
             continue;
@@ -262,6 +260,13 @@ bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
     }
     mesh_ticket_answer(m, t);
     return true;
+}
+
+void mesh_fence(struct mesh *m)
+{
+    for (uint64_t left = m->linked; left != 0; left &= left - 1) {
+        mesh_bulk_fence(&m->links[__builtin_ctzll(left)]->bulk);
+    }
 }
 
 void mesh_resume(struct mesh *m)

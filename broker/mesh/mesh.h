@@ -1,7 +1,8 @@
 /* The mesh: messages for transient receivers on other nodes. Each worker has
  * one connection to each other live node (to one of its workers), so that bulk
  * traffic never passes the cluster thread and one publisher's messages keep
- * their order.
+ * their order. Small messages of other publishers and topics may overtake large
+ * ones (bulk.h).
  *
  * Frames are numbered per (sender incarnation, worker, receiver incarnation),
  * kept until acknowledged cumulatively, resent after a reconnect, and given up
@@ -87,6 +88,9 @@ void mesh_accept(struct mesh *m, const struct exchange_mesh *conn);
 bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
                uint64_t group, uint64_t member, uint64_t after,
                uint64_t ticket);
+/* No later message overtakes those sent so far. Call it when a connection's
+ * messages get another origin. */
+void mesh_fence(struct mesh *m);
 /* Retries what events.received refused. */
 void mesh_resume(struct mesh *m);
 /* Writes what gathered: once per turn, when other workers have what was

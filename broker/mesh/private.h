@@ -6,6 +6,7 @@
 #define BROKER_ROUTE_MESH_PRIVATE_H
 
 #include "base/list.h"
+#include "broker/mesh/bulk.h"
 #include "broker/mesh/frame.h"
 #include "broker/mesh/mesh.h"
 #include "broker/mesh/wire.h"
@@ -20,14 +21,6 @@ struct mesh_ticket {
     struct mesh_ticket *next; /* in mesh.settled */
     uint64_t ticket;
     unsigned waits; /* for so many links */
-};
-
-struct mesh_out {
-    struct mesh_out *next;
-    struct message *message; /* a reference */
-    struct mesh_ticket *ticket;
-    struct mesh_data data;
-    bool sent; /* once at least */
 };
 
 /* A frame for a member on a node that is gone. */
@@ -68,6 +61,9 @@ struct mesh_link {
     struct mesh_out *first, *last; /* unacknowledged, by number */
     struct mesh_out *next;         /* first one not yet on this connection */
     uint64_t next_seq;
+    struct mesh_bulk bulk; /* frames that are not numbered yet */
+    size_t bulk_bytes;     /* of those */
+    uint64_t probed_ms;    /* a round trip is measured since then; 0: none */
     size_t bytes;    /* of all frames */
     uint64_t shed;   /* QoS 0 messages dropped since the last tick */
     bool was_full;   /* somebody was refused */
@@ -112,7 +108,7 @@ struct mesh_link *mesh_link_create(struct mesh *m,
 /* Drops the frames: nobody waits for them any more. With `left`, when the node
  * is gone, those for members of groups go to mesh.lost. */
 void mesh_link_destroy(struct mesh_link *l, bool left);
-bool mesh_link_has_room(const struct mesh_link *l, size_t size);
+bool mesh_link_has_room(const struct mesh_link *l, const struct message *msg);
 void mesh_link_add(struct mesh_link *l, struct message *msg,
                    const struct mesh_data *data, struct mesh_ticket *ticket);
 /* Writes what it can; a broken connection is dialled again. */

@@ -284,6 +284,9 @@ void apart_incarnation(struct session_host *h, const struct exchange_node *n)
 void apart_opened(struct session *s, const struct exchange_opened *o)
 {
     s->id = o->session;
+    if (s->host->mesh != NULL) {
+        mesh_fence(s->host->mesh);
+    }
     s->apart = false;
     s->unregistered = false;
     if (o->present) {

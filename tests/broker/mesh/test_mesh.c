@@ -458,6 +458,63 @@ Test(mesh, a_message_larger_than_the_limit_passes_an_empty_link)
     RUN_UNTIL(nodes[1].acked_count == 2);
 }
 
+static bool send_as(uint64_t origin, const char *topic, uint32_t number,
+                    size_t size)
+{
+    static uint8_t payload[1000000];
+    memcpy(payload, &number, sizeof number);
+    struct message *m = message_create(
+        &(struct message_parts){.topic = bytes_str(topic),
+                                .payload = bytes_of(payload, size),
+                                .origin = origin,
+                                .qos = origin == 1 ? 1 : 0});
+    bool sent = mesh_send(nodes[1].mesh, 1u << 2, m, 0, 0, 0, number + 1);
+    message_unref(m);
+    return sent;
+}
+
+Test(mesh, only_other_publishers_and_topics_overtake_large_messages)
+{
+    open_pair(32 << 20, 5000);
+    cr_assert(send_as(1, "large", 0, 1000000));
+    cr_assert(send_as(1, "large", 1, 1000000));
+    cr_assert(send_as(1, "large", 3, 1000000));
+    cr_assert(send_as(1, "same publisher", 4, 4));
+    cr_assert(send_as(2, "large", 5, 4));
+    cr_assert(send_as(2, "after its own", 6, 4));
+    cr_assert(send_as(3, "unrelated", 2, 4));
+    RUN_UNTIL(nodes[2].got_count > 0);
+    cut(&nodes[2]);
+    RUN_UNTIL(mesh_is_idle(nodes[1].mesh));
+    check_in_order(&nodes[2], 7);
+}
+
+Test(mesh, nothing_overtakes_a_fence)
+{
+    open_pair(32 << 20, 5000);
+    for (uint32_t i = 0; i < 3; i++) {
+        cr_assert(send_as(1, "large", i, 1000000));
+    }
+    mesh_fence(nodes[1].mesh);
+    cr_assert(send_as(2, "unrelated", 3, 4));
+    RUN_UNTIL(mesh_is_idle(nodes[1].mesh));
+    check_in_order(&nodes[2], 4);
+}
+
+Test(mesh, large_messages_leave_bounded_room_for_others)
+{
+    open_pair(4100000, 5000);
+    for (uint32_t i = 0; i < 5; i++) {
+        cr_assert_eq(send_as(1, "large", i, 1000000), i < 4);
+    }
+    for (uint32_t i = 4; i < 24; i++) {
+        cr_assert(send_as(2, "unrelated", i, 25000));
+    }
+    cr_assert_eq(counter_sum(COUNTER_MESH_DROPPED), 10);
+    tell(&nodes[1], false); /* the peer leaves while frames wait */
+    cr_assert_eq(nodes[1].acked_count, 24);
+}
+
 /* ---- a connection that breaks */
 
 Test(mesh, frames_in_flight_are_neither_lost_nor_doubled_when_it_breaks)

@@ -112,6 +112,9 @@ bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
 void mesh_nodes(struct mesh *m, const struct exchange_nodes *nodes)
 {
 }
+void mesh_fence(struct mesh *m)
+{
+}
 void mesh_resume(struct mesh *m)
 {
     rig.mesh_resumed++;
