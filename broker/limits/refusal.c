@@ -20,6 +20,7 @@ static const struct {
     [REFUSAL_PROXY] = {COUNTER_CLIENT_REFUSED_PROXY, false},
     [REFUSAL_TLS] = {COUNTER_CLIENT_REFUSED_TLS, false},
     [REFUSAL_WEBSOCKET] = {COUNTER_CLIENT_REFUSED_WEBSOCKET, false},
+    [REFUSAL_TIMEOUT] = {COUNTER_CLIENT_CONNECT_TIMEOUT, false},
 };
 
 void refusal_note(struct refusals *r, enum refusal kind, uint64_t now_ms,
@@ -30,6 +31,13 @@ void refusal_note(struct refusals *r, enum refusal kind, uint64_t now_ms,
     if (kinds[kind].limit) {
         counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
     }
+    refusal_log(r, kind, now_ms, listener, address, why);
+}
+
+void refusal_log(struct refusals *r, enum refusal kind, uint64_t now_ms,
+                 const char *listener, const char *address, const char *why)
+{
+    assert(kind < REFUSAL_KINDS);
     if (now_ms < r->kinds[kind].quiet_until_ms) {
         r->kinds[kind].hidden++;
         return;

@@ -15,6 +15,7 @@ enum refusal {
     REFUSAL_PROXY,
     REFUSAL_TLS,
     REFUSAL_WEBSOCKET,
+    REFUSAL_TIMEOUT, /* limits.connect_timeout_ms */
     REFUSAL_KINDS
 };
 
@@ -29,5 +30,8 @@ struct refusals {
  * peer sent may be in it. */
 void refusal_note(struct refusals *r, enum refusal kind, uint64_t now_ms,
                   const char *listener, const char *address, const char *why);
+/* The same for a refusal that is counted elsewhere. */
+void refusal_log(struct refusals *r, enum refusal kind, uint64_t now_ms,
+                 const char *listener, const char *address, const char *why);
 
 #endif

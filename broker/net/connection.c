@@ -93,6 +93,7 @@ void connections_init(struct connections *cs, struct event_base *base,
     list_init(&cs->throttled);
     list_init(&cs->claims);
     list_init(&cs->postponed);
+    list_init(&cs->bulk);
     for (unsigned i = 0; i < CONNECTION_LISTENERS_MAX; i++) {
         list_init(&cs->draining[i]);
     }
@@ -492,6 +493,7 @@ static void end_closing(struct connections *cs)
         list_remove(&c->link);
         begin_draining(c);
         outbox_mark_ack(&c->out);
+        outbox_hasten(&c->out);
     }
 }
 
@@ -566,7 +568,8 @@ bool connections_pending(const struct connections *cs)
 {
     return !list_empty(&cs->resumed) || !list_empty(&cs->closing) ||
            !list_empty(&cs->dead) || !list_empty(&cs->host->pool.deliveries) ||
-           !list_empty(&cs->host->pool.acks) || !list_empty(&cs->postponed);
+           !list_empty(&cs->host->pool.acks) || !list_empty(&cs->postponed) ||
+           !list_empty(&cs->bulk);
 }
 
 /* ---- time */
@@ -596,6 +599,7 @@ static void look_at_opening(struct connection *c)
         return;
     }
     counter_add(COUNTER_CLIENT_CONNECT_TIMEOUT, 1);
+    connection_log_timeout(c);
     connection_kill(c);
 }
 
@@ -635,6 +639,9 @@ static void look(void *ctx, struct keepalive_item *item)
         uint64_t idle = c->held || limit_ms < idle_ms ? 0 : idle_ms;
         keepalive_set(&cs->wheel, &c->alive, next_look_s(cs, limit_ms, idle));
         return;
+    }
+    if (!session_is_let_in(c->session)) {
+        connection_log_timeout(c);
     }
     session_idle_expired(c->session);
     connection_close(c);

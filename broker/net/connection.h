@@ -70,6 +70,10 @@ struct connections {
     struct list throttled; /* OPEN, beyond client_bytes_rate */
     struct event *refill;  /* while there are any of those */
     struct list postponed; /* marked outboxes that wait for a later turn */
+    struct list bulk;      /* the same with large payloads; oldest first */
+    uint64_t bulk_us;      /* spent on such writes in this part of the turn */
+    bool bulk_behind;      /* such writes are being postponed */
+    size_t bulk_credit;    /* see connection_write() */
     struct list draining[CONNECTION_LISTENERS_MAX]; /* each oldest first */
     unsigned draining_end; /* the lists from here on were never used */
     struct connections_events events;
@@ -130,7 +134,7 @@ void connections_resume(struct connections *cs);
 /* Ends sessions whose connections are over; before session_host_flush(). */
 void connections_end_sessions(struct connections *cs);
 /* Writes: deliveries, last marked first; then acknowledgements. Deliveries to
- * many connections are spread over several turns. */
+ * many connections are spread over several turns, large ones separately. */
 void connections_flush(struct connections *cs);
 /* Frees what is dead. */
 void connections_reap(struct connections *cs);

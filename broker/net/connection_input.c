@@ -11,10 +11,6 @@
  * read; of a larger one the rest is read in place. */
 #define KEPT_COPY_MAX 4096u
 
-/* A read of this size shows that a large packet makes progress: its sender is
- * alive before the packet is complete. */
-#define PROGRESS_MIN 1024u
-
 /* One after the other, of a beginner whose stream has more: enough for the
  * largest CONNECT, however it is cut. Frames of control are no CONNECT. */
 #define BEGINNER_READS_MAX 512u
@@ -155,8 +151,10 @@ static size_t feed(struct connection *c, const uint8_t *p, size_t len,
     size_t used = 0;
     size_t size = 0;
     bool had_begun = c->begun; /* a session that is held may say so */
+    c->set->bulk_credit = 2 * len;
     enum session_verdict verdict =
         session_input(c->session, p, len, &used, &size);
+    c->set->bulk_credit = 0;
     assert(used <= len && size <= UINT32_MAX);
     if (c->set->tracer != NULL && used > 0) {
         const struct trace_end from = {c, c->session};
@@ -220,7 +218,7 @@ static void received(struct connection *c, size_t n)
     counter_add(COUNTER_BYTES_RECEIVED, n);
     uint32_t silent_ms = (uint32_t)c->set->host->now_ms - c->seen_ms;
     c->set->sporadic_reads += c->begun && silent_ms >= PACER_SILENCE_MS;
-    if (c->begun && n >= PROGRESS_MIN) {
+    if (c->begun && stream_is_progress(kept_size(c), n)) {
         c->seen_ms = (uint32_t)c->set->host->now_ms;
     }
 }
@@ -245,6 +243,8 @@ static bool came(struct connection *c, ssize_t n)
         connection_close(c);
     } else if (n != STREAM_AGAIN) {
         connection_kill(c);
+    } else if (c->begun && (stream_wants(&c->stream) & STREAM_ADVANCED) != 0) {
+        c->seen_ms = (uint32_t)c->set->host->now_ms;
     }
     return false;
 }

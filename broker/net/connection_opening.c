@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <stdatomic.h>
+#include <stdio.h>
 
 /* Enough to keep the opener busy while the worker has a long turn. */
 #define OPENER_JOBS_MAX 64U
@@ -32,6 +33,27 @@ void connection_forget_opening(struct connection *c)
         c->more->opening = NULL;
         connection_trim_more(c);
     }
+}
+
+void connection_log_timeout(struct connection *c)
+{
+    struct connections *cs = c->set;
+    const char *listener = NULL;
+    struct session_info info = {0};
+    if (c->session != NULL) {
+        session_info(c->session, &info);
+    } else {
+        const struct connection_opening *o = c->more->opening;
+        listener = o->listener_name;
+        info.address = c->away ? NULL : o->peer.address;
+    }
+    char why[STREAM_WHY_SIZE];
+    (void)snprintf(why, sizeof why,
+                   "%s was not complete within connect_timeout (%g s)",
+                   c->session != NULL ? "CONNECT" : "the handshake",
+                   cs->host->limits.connect_timeout_ms / 1000.0);
+    refusal_log(&cs->refusals, REFUSAL_TIMEOUT, cs->host->now_ms, listener,
+                info.address, why);
 }
 
 void connection_cancel_opening(struct connection *c)

@@ -119,6 +119,8 @@ void connection_begin_opening(struct connection *c,
 /* Has the opener go on with it. */
 void connection_step_opening(struct connection *c);
 void connection_forget_opening(struct connection *c);
+/* Logs that connect_timeout has passed, while it is OPENING or OPEN. */
+void connection_log_timeout(struct connection *c);
 /* DEAD, and away: joins the dead when it is back, which it should be soon. */
 void connection_cancel_opening(struct connection *c);
 
@@ -170,7 +172,7 @@ void connection_unwatch(struct connection *c);
 
 /* ---- output */
 void connection_on_writable(struct connection *c);
-/* Writes what the peer takes. */
+/* In mid-turn: writes what the peer takes, or postpones that. */
 void connection_write(struct connection *c);
 void connection_flush(struct connection *c);
 /* Waits until the descriptor is writable. */

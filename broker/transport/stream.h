@@ -58,6 +58,20 @@ enum stream_opened {
 #define STREAM_WANTS_OUTPUT 2u /* bytes of its own wait to be written */
 #define STREAM_DEAF         4u /* reads on when the descriptor is writable */
 #define STREAM_MUTE         8u /* writes on when the descriptor is readable */
+/* The last read made progress within a record that is still incomplete. */
+#define STREAM_ADVANCED 16u
+/* In a write, only the payload of a large packet may be an element of more than
+ * STREAM_PIECE_MAX bytes. The stream tells small packets by that. */
+#define STREAM_WANTS_PIECES 32u
+#define STREAM_PIECE_MAX    2304u
+
+/* Each time that so many more bytes of a packet have arrived, its sender counts
+ * as alive. */
+#define STREAM_PROGRESS_BYTES 1024u
+static inline bool stream_is_progress(uint64_t before, uint64_t added)
+{
+    return before % STREAM_PROGRESS_BYTES + added >= STREAM_PROGRESS_BYTES;
+}
 
 /* Elements that read and write take at most. */
 #define STREAM_IOV_MAX 64
@@ -70,8 +84,9 @@ struct stream_ops {
     /* Fills `iov` from the front; 0: the peer sends no more. */
     ssize_t (*read)(struct stream *s, const struct iovec *iov, int n);
     /* May write less than asked for. After AGAIN, or less, the next call begins
-     * with the same bytes, and offers no fewer. With n 0 it writes what it has
-     * itself. After FAILED, what had come before can still be read. */
+     * with the same bytes, and offers no fewer, or at least a TLS record's
+     * 16 KiB. With n 0 it writes what it has itself. After FAILED, what had
+     * come before can still be read. */
     ssize_t (*write)(struct stream *s, const struct iovec *iov, int n);
     /* To be asked after each read and write; NULL: nothing, ever. */
     unsigned (*wants)(const struct stream *s);
@@ -82,6 +97,11 @@ struct stream_ops {
     /* KiB that it counts as while it is opened; NULL: none. */
     unsigned (*weight_kib)(const struct stream *s);
 };
+
+static inline unsigned stream_wants(const struct stream *s)
+{
+    return s->ops->wants == NULL ? 0 : s->ops->wants(s);
+}
 
 static inline unsigned stream_weight_kib(const struct stream *s)
 {

@@ -1,15 +1,18 @@
 /* TLS over a socket. Reads through OpenSSL's buffer, which is there only while
- * a record is incomplete; writes records as full as the output allows.
+ * a record is incomplete; writes records as full as the output allows, but for
+ * small packets in TLS 1.2.
  *
  * With OpenSSL 3.0, a client that requests two TLS 1.3 key updates while a
  * write is blocked loses its connection. */
 #include "broker/transport/tls_private.h"
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/transport/stale_hello.h"
+#include "broker/transport/tls_batch.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -21,6 +24,14 @@
 #include <unistd.h>
 
 #define RECORD_MAX 16384u /* RFC 8446 5.1 */
+/* Cellular modems with a TLS 1.2 stack of their own, such as the nRF91, accept
+ * records of little more than this, and do not negotiate that. */
+#define SMALL_RECORD_MAX 2048u
+/* Small records cost up to a third more CPU time. A peer is no such modem, and
+ * gets full ones, once it is FAST_LEAD_BYTES ahead of FAST_BYTES_PER_MS. The
+ * lead is more than socket buffers hold. */
+#define FAST_BYTES_PER_MS 250u
+#define FAST_LEAD_BYTES   (8u << 20)
 
 /* What a handshake counts as, so that a worker has 2048 at most. It takes next
  * to nothing until its turn comes, 40 to 75 KiB when it is half done, and about
@@ -38,6 +49,11 @@ struct tls_stream {
     bool reset;      /* the socket takes nothing more; what came is read */
     bool more;       /* input is left that no descriptor tells of */
     bool deaf, mute;
+    bool advanced;      /* STREAM_ADVANCED */
+    bool small_records; /* SMALL_RECORD_MAX applies */
+    bool batches;       /* it writes through tls_batch.h */
+    uint32_t lead_bytes, lead_ms; /* see FAST_LEAD_BYTES; as of when */
+    uint32_t batched;   /* bytes that are encrypted, not reported as written */
 };
 
 /* ---- handshake */
@@ -68,6 +84,11 @@ static enum stream_opened accepted(struct tls_stream *t,
     }
     bool identified = tls_peer_identify(t->context, t->ssl, peer);
     tls_trim(t->ssl);
+    t->small_records = SSL_version(t->ssl) < TLS1_3_VERSION;
+    t->batches = t->small_records;
+    if (t->batches) {
+        tls_batch_attach(t->ssl, SSL_get_fd(t->ssl));
+    }
     /* Nothing asks it any more: what it holds (keys, rights of before a reload)
      * need not last as long as the connection. */
     tls_context_unref(t->context);
@@ -193,6 +214,9 @@ static ssize_t tls_read(struct stream *s, const struct iovec *iov, int n)
     }
     t->more = false;
     t->deaf = false;
+    t->advanced = false;
+    BIO *input = SSL_get_rbio(t->ssl);
+    uint64_t before = BIO_number_read(input);
     size_t got = 0;
     for (int i = 0; i < n; i++) {
         size_t filled = 0;
@@ -202,6 +226,9 @@ static ssize_t tls_read(struct stream *s, const struct iovec *iov, int n)
             int rc = SSL_read_ex(t->ssl, (uint8_t *)iov[i].iov_base + filled,
                                  iov[i].iov_len - filled, &size);
             if (rc != 1) {
+                uint64_t added = BIO_number_read(input) - before;
+                t->advanced = got == 0 && SSL_has_pending(t->ssl) == 1 &&
+                              stream_is_progress(before, added);
                 return read_stopped(t, rc, got);
             }
             filled += size;
@@ -217,30 +244,52 @@ static ssize_t tls_read(struct stream *s, const struct iovec *iov, int n)
 
 /* ---- writing */
 
-/* The next record's bytes: from `iov` where they lie together, else gathered in
- * `scratch`. What OpenSSL has begun to write comes again first, and must not
- * have become shorter. */
-static size_t next_record(const struct iovec *iov, int n, size_t skip,
-                          uint8_t *scratch, const uint8_t **out)
+/* The bytes of a write that are not in a record yet. */
+struct source {
+    const struct iovec *iov;
+    int n;
+    size_t skip; /* of iov[0] */
+};
+
+/* Returns how many of `size` bytes there were. */
+static size_t advance(struct source *from, size_t size)
 {
-    const uint8_t *first = (const uint8_t *)iov->iov_base + skip;
-    size_t len = iov->iov_len - skip;
-    if (n == 1 || len >= RECORD_MAX) {
-        *out = first;
-        return len < RECORD_MAX ? len : RECORD_MAX;
+    from->skip += size;
+    while (from->n > 0 && from->skip >= from->iov->iov_len) {
+        from->skip -= from->iov->iov_len;
+        from->iov++;
+        from->n--;
     }
-    memcpy(scratch, first, len);
-    for (int i = 1; i < n && len < RECORD_MAX; i++) {
-        size_t room = RECORD_MAX - len;
-        size_t more = iov[i].iov_len < room ? iov[i].iov_len : room;
-        memcpy(scratch + len, iov[i].iov_base, more);
-        len += more;
-    }
-    *out = scratch;
-    return len;
+    return from->n > 0 ? size : size - from->skip;
 }
 
-/* Bytes of the record that were written, or what write() returns. */
+/* The next record's bytes, of which at most `small_max` are of small packets:
+ * in place where they lie together, else gathered in `scratch`. */
+static struct bytes next_record(const struct source *from, size_t small_max,
+                                uint8_t *scratch)
+{
+    size_t len = 0;
+    for (int i = 0; i < from->n && len < RECORD_MAX && small_max > 0; i++) {
+        const struct iovec *v = &from->iov[i];
+        size_t skip = i == 0 ? from->skip : 0;
+        const uint8_t *p = (const uint8_t *)v->iov_base + skip;
+        size_t part = v->iov_len - skip;
+        part = part < RECORD_MAX - len ? part : RECORD_MAX - len;
+        if (v->iov_len <= STREAM_PIECE_MAX) {
+            part = part < small_max ? part : small_max;
+            small_max -= part;
+        }
+        if (i == 0 && (from->n == 1 || part == RECORD_MAX || small_max == 0)) {
+            return bytes_of(p, part);
+        }
+        memcpy(scratch + len, p, part);
+        len += part;
+    }
+    return bytes_of(scratch, len);
+}
+
+/* Bytes of the record that were written, or what write() returns. What OpenSSL
+ * has begun to write comes again first, and must not have become shorter. */
 static ssize_t write_record(struct tls_stream *t, const uint8_t *p, size_t len)
 {
     size_t size = 0;
@@ -268,6 +317,59 @@ static ssize_t write_record(struct tls_stream *t, const uint8_t *p, size_t len)
     return STREAM_AGAIN;
 }
 
+/* Encrypts and sends a batch. Returns as tls_batch_send(). */
+static int send_batch(struct tls_stream *t, struct source from,
+                      uint8_t *scratch)
+{
+    size_t small_max = t->small_records ? SMALL_RECORD_MAX : RECORD_MAX;
+    struct tls_batch batch;
+    tls_batch_begin(t->ssl, &batch);
+    while (from.n > 0 && batch.len < TLS_BATCH_BYTES && !t->broken) {
+        struct bytes record = next_record(&from, small_max, scratch);
+        size_t size = 0;
+        t->broken = SSL_write_ex(t->ssl, record.p, record.len, &size) != 1;
+        t->batched += (uint32_t)advance(&from, size);
+    }
+    int rc = tls_batch_send(t->ssl);
+    return t->broken ? STREAM_FAILED : rc;
+}
+
+static void measure_lead(struct tls_stream *t, uint32_t written)
+{
+    uint32_t now_ms = (uint32_t)clock_mono_ms();
+    uint64_t due = (uint64_t)(now_ms - t->lead_ms) * FAST_BYTES_PER_MS;
+    t->lead_bytes -= due < t->lead_bytes ? (uint32_t)due : t->lead_bytes;
+    t->lead_bytes += written;
+    t->lead_ms = now_ms;
+    t->small_records = t->lead_bytes < FAST_LEAD_BYTES;
+}
+
+/* Both advance `from`, and return by how much, or what write() returns. */
+static ssize_t write_batch(struct tls_stream *t, struct source *from,
+                           uint8_t *scratch)
+{
+    int rc =
+        t->batched > 0 ? tls_batch_send(t->ssl) : send_batch(t, *from, scratch);
+    if (rc < 0) {
+        t->reset = rc == STREAM_FAILED;
+        return rc;
+    }
+    size_t size = advance(from, t->batched);
+    t->batched -= (uint32_t)size;
+    if (t->small_records && size > SMALL_RECORD_MAX) {
+        measure_lead(t, (uint32_t)size);
+    }
+    return (ssize_t)size;
+}
+
+static ssize_t write_single(struct tls_stream *t, struct source *from,
+                            uint8_t *scratch)
+{
+    struct bytes record = next_record(from, RECORD_MAX, scratch);
+    ssize_t n = write_record(t, record.p, record.len);
+    return n < 0 ? n : (ssize_t)advance(from, (size_t)n);
+}
+
 static ssize_t tls_write(struct stream *s, const struct iovec *iov, int n)
 {
     struct tls_stream *t = s->state;
@@ -277,32 +379,26 @@ static ssize_t tls_write(struct stream *s, const struct iovec *iov, int n)
     }
     t->mute = false;
     t->deaf = false; /* reading finds out anew */
-    size_t total = 0;
-    size_t skip = 0; /* of iov[0] */
-    while (n > 0) {
-        const uint8_t *p = NULL;
-        size_t len = next_record(iov, n, skip, scratch, &p);
-        ssize_t written = len == 0 ? 0 : write_record(t, p, len);
+    ssize_t total = 0;
+    struct source from = {.iov = iov, .n = n};
+    (void)advance(&from, 0); /* past empty elements */
+    while (from.n > 0) {
+        ssize_t written = t->batches ? write_batch(t, &from, scratch)
+                                     : write_single(t, &from, scratch);
         if (written < 0) {
-            return total > 0 && written == STREAM_AGAIN ? (ssize_t)total
-                                                        : written;
+            return total > 0 && written == STREAM_AGAIN ? total : written;
         }
-        total += (size_t)written;
-        skip += (size_t)written;
-        while (n > 0 && skip >= iov->iov_len) {
-            skip -= iov->iov_len;
-            iov++;
-            n--;
-        }
+        total += written;
     }
-    return (ssize_t)total;
+    return total;
 }
 
 static unsigned tls_wants(const struct stream *s)
 {
     const struct tls_stream *t = s->state;
     return (t->more ? STREAM_WANTS_TURN : 0) | (t->deaf ? STREAM_DEAF : 0) |
-           (t->mute ? STREAM_MUTE : 0);
+           (t->mute ? STREAM_MUTE : 0) | (t->advanced ? STREAM_ADVANCED : 0) |
+           (t->small_records ? STREAM_WANTS_PIECES : 0);
 }
 
 /* ---- the end */

@@ -105,8 +105,7 @@ static void decide(struct ws_upgrade *u)
 
 static unsigned below_wants(const struct ws_stream *ws)
 {
-    const struct stream *b = &ws->below;
-    return b->ops->wants == NULL ? 0 : b->ops->wants(b);
+    return stream_wants(&ws->below);
 }
 
 static enum stream_opened read_request(struct ws_stream *ws)

@@ -121,6 +121,8 @@ static void release_all(struct outbox *o)
     o->tail = NULL;
     o->tail_end = NULL;
     o->bytes = 0;
+    o->postponed_max = 0;
+    o->has_large = false;
 }
 
 void outbox_close(struct outbox *o)
@@ -143,6 +145,9 @@ static unsigned class_for(const struct outbox *o, size_t n)
                      : o->bytes < class_size[1]   ? 1
                      : o->bytes < class_size[3]   ? 2
                                                   : 3;
+    if (o->postponed_max != 0 && class > o->last->class + 1) {
+        class = o->last->class + 1; /* most of its bytes are referenced */
+    }
     while (class_size[class] < n) {
         class ++;
     }
@@ -221,6 +226,7 @@ static void add_reference(struct outbox *o, struct message *m)
     ledger_hold(&o->pool->ledger, m);
     o->tail = s->bytes + offset + sizeof *c;
     o->bytes += payload.len;
+    o->has_large |= payload.len >= OUTBOX_LARGE_PAYLOAD;
     if (o->bytes >= OUTBOX_WRITE_AT && !may_batch(o) &&
         o->pool->write != NULL) {
         o->pool->write(o);
@@ -295,7 +301,7 @@ void outbox_publish(struct outbox *o, struct message *m,
 void outbox_mark(struct outbox *o, enum outbox_mark mark)
 {
     outbox_unmark(o);
-    o->mark = mark;
+    o->mark = (uint8_t)mark;
     if (mark == OUTBOX_DELIVERIES) {
         list_push_front(&o->pool->deliveries, &o->dirty);
     } else if (mark == OUTBOX_ACKS) {
@@ -309,36 +315,44 @@ void outbox_unmark(struct outbox *o)
     list_remove(&o->dirty);
 }
 
-static int iov_add(struct iovec *iov, int n, const uint8_t *p, size_t len)
+/* Fills elements from `iov` up to `end`; returns the next one. */
+static struct iovec *iov_add(struct iovec *iov, const struct iovec *end,
+                             const uint8_t *p, size_t len, size_t piece_max)
 {
-    if (len == 0) {
-        return n;
+    while (len > 0 && iov < end) {
+        size_t part = len < piece_max ? len : piece_max;
+        *iov++ =
+            (struct iovec){.iov_base = (void *)(uintptr_t)p, .iov_len = part};
+        p += part;
+        len -= part;
     }
-    iov[n] = (struct iovec){.iov_base = (void *)(uintptr_t)p, .iov_len = len};
-    return n + 1;
+    return iov;
+}
+
+int outbox_iov_pieces(const struct outbox *o, size_t piece_max,
+                      struct iovec *iov, int max)
+{
+    struct iovec *at = iov;
+    const struct iovec *end = iov + max;
+    for (const struct outbox_segment *s = o->first; s != NULL && at < end;
+         s = s->next) {
+        uint32_t from = s->start;
+        const struct cut *c = cut_at(s, s->cut);
+        while (c != NULL && at < end) {
+            at = iov_add(at, end, s->bytes + from, c->at - from, piece_max);
+            at = iov_add(at, end, c->p, c->len, SIZE_MAX);
+            from = (uint32_t)((const uint8_t *)(c + 1) - s->bytes);
+            c = cut_at(s, c->next);
+        }
+        at = iov_add(at, end, s->bytes + from, segment_end(o, s) - from,
+                     piece_max);
+    }
+    return (int)(at - iov);
 }
 
 int outbox_iov(const struct outbox *o, struct iovec *iov, int max)
 {
-    int n = 0;
-    for (const struct outbox_segment *s = o->first; s != NULL && n < max;
-         s = s->next) {
-        uint32_t from = s->start;
-        const struct cut *c = cut_at(s, s->cut);
-        while (c != NULL && n < max) {
-            n = iov_add(iov, n, s->bytes + from, c->at - from);
-            if (n == max) {
-                return n;
-            }
-            n = iov_add(iov, n, c->p, c->len);
-            from = (uint32_t)((const uint8_t *)(c + 1) - s->bytes);
-            c = cut_at(s, c->next);
-        }
-        if (n < max) {
-            n = iov_add(iov, n, s->bytes + from, segment_end(o, s) - from);
-        }
-    }
-    return n;
+    return outbox_iov_pieces(o, SIZE_MAX, iov, max);
 }
 
 /* Takes at most n bytes from the front of the first segment; returns how many

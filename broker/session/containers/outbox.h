@@ -24,6 +24,9 @@
  * iovec element costs as much as copying 200..1000 bytes). */
 #define OUTBOX_COPY_MAX 1024u
 
+/* A payload of this many bytes is large: its write may be postponed. */
+#define OUTBOX_LARGE_PAYLOAD 4096u
+
 /* An outbox that holds more is written in mid-turn: beyond, the data would
  * leave the cache before the kernel copies it. */
 #define OUTBOX_WRITE_AT (64u * 1024)
@@ -45,7 +48,7 @@ struct outbox_pool {
     size_t free_bytes, free_bytes_max;
     struct list deliveries; /* outboxes to flush first */
     struct list acks;
-    /* Writes what it can in mid-turn (NULL: nobody does). Must not append. */
+    /* Writes or postpones in mid-turn (NULL: nobody does). Must not append. */
     void (*write)(struct outbox *o);
     /* Referenced payloads wait for the flush, even above OUTBOX_WRITE_AT, while
      * the worker holds less than this for all its subscribers. 0: never. */
@@ -62,9 +65,19 @@ struct outbox {
     struct list dirty; /* in one of the pool's lists, or none */
     struct outbox_pool *pool;
     struct outbox_segment *first, *last;
-    enum outbox_mark mark;
-    bool awaited; /* its session has more to send once this is written */
+    /* Not 0: the node postpones the write, and leaves at most so many bytes
+     * unwritten. The socket is not known to be full. */
+    uint32_t postponed_max;
+    uint8_t mark;   /* enum outbox_mark */
+    bool awaited;   /* its session has more to send once this is written */
+    bool has_large; /* it got a large payload since it was last empty */
 };
+
+/* The unwritten bytes by which to judge whether the client is slow. */
+static inline size_t outbox_backlog(const struct outbox *o)
+{
+    return o->postponed_max != 0 ? 0 : o->bytes;
+}
 
 /* Keeps at most `keep_bytes` of unused buffers. */
 void outbox_pool_init(struct outbox_pool *p, size_t keep_bytes);
@@ -112,11 +125,21 @@ static inline void outbox_mark_ack(struct outbox *o) /* unless marked already */
         outbox_mark(o, OUTBOX_ACKS);
     }
 }
+/* If its write is postponed, has it written at the end of this turn. */
+static inline void outbox_hasten(struct outbox *o)
+{
+    if (o->postponed_max != 0) {
+        outbox_mark(o, OUTBOX_ACKS);
+    }
+}
 /* Takes it from its list: it is being flushed. */
 void outbox_unmark(struct outbox *o);
 
 /* For the writer: fills at most `max` elements; returns how many. */
 int outbox_iov(const struct outbox *o, struct iovec *iov, int max);
+/* The same, but only referenced payloads exceed `piece_max` bytes. */
+int outbox_iov_pieces(const struct outbox *o, size_t piece_max,
+                      struct iovec *iov, int max);
 /* The first `n` bytes are written; n <= bytes. Gives back what is unused. */
 void outbox_consume(struct outbox *o, size_t n);
 

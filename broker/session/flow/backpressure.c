@@ -22,9 +22,10 @@ static bool is_behind(const struct session *s, unsigned divisor)
     const struct session_limits *l = &s->host->limits;
     const struct window_queue *q = s->waiting;
     if (q == NULL) {
-        return s->out->bytes > LAG_BYTES / divisor;
+        return outbox_backlog(s->out) > LAG_BYTES / divisor;
     }
-    uint64_t backlog = s->out->bytes + q->qos0_bytes + overflow_live_bytes(q);
+    uint64_t backlog =
+        outbox_backlog(s->out) + q->qos0_bytes + overflow_live_bytes(q);
     uint64_t parts = UINT64_C(2) * divisor;
     return backlog > LAG_BYTES / divisor ||
            (l->queued_max != 0 && q->live * parts >= l->queued_max) ||
@@ -123,6 +124,7 @@ void backpressure_note(struct session *s)
     if (!is_behind(s, 1)) {
         return;
     }
+    outbox_hasten(s->out); /* it cannot acknowledge what it has not got */
     if (!s->lagging) {
         begin_lag(s);
     }

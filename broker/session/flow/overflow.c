@@ -27,7 +27,7 @@ uint64_t overflow_queue_bytes(const struct session_host *h)
 static uint64_t backlog_bytes(const struct session *s)
 {
     const struct window_queue *q = s->waiting;
-    uint64_t bytes = s->out->bytes;
+    uint64_t bytes = outbox_backlog(s->out);
     if (q != NULL) {
         bytes += q->qos0_bytes + q->replay_bytes + q->cap * sizeof(*q->v);
         bytes += s->durable ? 0 : q->bytes + q->live * LEDGER_MESSAGE_OVERHEAD;
@@ -116,8 +116,8 @@ void overflow_count_drop(struct session *s)
 bool overflow_drops_qos0(struct session *s)
 {
     const struct session_host *h = s->host;
-    uint64_t bytes =
-        s->out->bytes + (s->waiting != NULL ? s->waiting->qos0_bytes : 0);
+    uint64_t bytes = outbox_backlog(s->out) +
+                     (s->waiting != NULL ? s->waiting->qos0_bytes : 0);
     bool drops = h->pool.ledger.pressure && bytes > OUTBOX_PRESSURE_BYTES;
     if (!drops && bytes > LAG_BYTES) {
         backpressure_note(s);

@@ -96,3 +96,88 @@ Test(broadcast, a_receiver_may_leave_while_it_waits)
     turn();
     cr_assert_eq(destroyed, 2);
 }
+
+/* ---- large payloads */
+
+#define LARGE_BYTES 70000U
+
+static void broadcast_large(void)
+{
+    static const uint8_t data[LARGE_BYTES];
+    struct message *m = message_create(&(struct message_parts){
+        .topic = bytes_str("t"), .payload = bytes_of(data, sizeof data)});
+    for (unsigned i = 0; i < RECEIVERS; i++) {
+        outbox_publish(outboxes[i], m,
+                       &(struct message_delivery){.version = MQTT_5_0});
+        outbox_mark_delivery(outboxes[i]);
+    }
+    message_unref(m);
+}
+
+static void assert_all_get_served(void)
+{
+    for (unsigned i = 0; i < RECEIVERS && connections_pending(&cs); i++) {
+        turn();
+    }
+    cr_assert_eq(count_served(), RECEIVERS);
+}
+
+Test(broadcast, a_bystander_does_not_wait_for_large_payloads)
+{
+    int bystander = open_one(NULL);
+    outbox_add(newest->peer.out, "x", 1);
+    outbox_mark_delivery(newest->peer.out);
+    broadcast_large();
+    turn();
+    turn();
+    cr_assert(has_input(bystander));
+    cr_assert_lt(count_served(), RECEIVERS / 2);
+    assert_all_get_served();
+}
+
+Test(broadcast, sockets_that_become_writable_together_take_turns)
+{
+    for (unsigned i = 0; i < RECEIVERS; i++) {
+        connection_block(container_of(outboxes[i], struct connection, out));
+    }
+    broadcast_large();
+    turn();
+    cr_assert_lt(count_served(), RECEIVERS / 2);
+    assert_all_get_served();
+}
+
+Test(broadcast, postponed_output_is_bounded_and_no_backlog)
+{
+    const struct outbox *o = outboxes[RECEIVERS / 2];
+    for (unsigned i = 0; i < 4; i++) {
+        broadcast_large();
+        cr_assert_eq(outbox_backlog(o), 0);
+        cr_assert_geq(o->bytes, LARGE_BYTES);
+        cr_assert_leq(o->bytes, host.limits.outbox_bytes_max / 4);
+    }
+    for (unsigned i = 0; i < 200 && outbox_backlog(o) == 0; i++) {
+        broadcast_large();
+    }
+    cr_assert_eq(outbox_backlog(o), o->bytes, "its peer does not read");
+}
+
+Test(broadcast, nothing_stays_postponed_when_memory_runs_short)
+{
+    broadcast_large();
+    turn();
+    host.pool.ledger.limit = LARGE_BYTES;
+    ledger_sync(&host.pool.ledger);
+    turn();
+    cr_assert_eq(count_served(), RECEIVERS);
+}
+
+Test(broadcast, a_closing_connection_gets_its_postponed_output)
+{
+    const unsigned i = RECEIVERS / 2;
+    broadcast_large();
+    turn();
+    cr_assert_not(has_input(peers[i]));
+    host.close(container_of(outboxes[i], struct connection, out), 0);
+    turn();
+    cr_assert(has_input(peers[i]));
+}

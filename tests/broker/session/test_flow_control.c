@@ -48,6 +48,22 @@ static void pass_ms(uint64_t ms)
     rig_turn();
 }
 
+Test(flow_control, output_that_the_node_postpones_is_no_lag)
+{
+    struct client *s = subscriber("s", "t", 0);
+    arrive("t", payload, 0);
+    s->out.postponed_max = UINT32_MAX;
+    for (int i = 0; i < 100; i++) {
+        arrive("t", payload, 0);
+        pass_ms(LAG_PATIENCE_MS / 10);
+    }
+    cr_assert_not(s->s->lagging);
+    cr_assert_eq(info_of(s).dropped_queue_full, 0);
+    s->out.postponed_max = 0; /* its socket is full */
+    arrive("t", payload, 0);
+    cr_assert_eq(info_of(s).dropped_queue_full, 1);
+}
+
 /* Reads all that was sent; acknowledges the first `acks` of it. */
 static unsigned consume(struct client *c, unsigned acks)
 {
