@@ -21,6 +21,7 @@ import broadcast
 import brokers
 import bulk
 import bullmq_server
+import bystanders
 import consumer_rate
 import durable
 import failover
@@ -242,7 +243,11 @@ def backlogs(options):
               % (duration(1e6 * found["join_s"]), duration(1000 * found["join_p99_ms"])))
 
 
-def bystanders(options):
+def bystander_waits(options):
+    return bystanders.table(brokers.released_program(), options.scale)
+
+
+def failover_waits(options):
     return failover.table(scaled(LEADER_FAILURES, options), with_rabbitmq=True)
 
 
@@ -446,9 +451,10 @@ TABLES = {
     "devices": ("Device traffic", devices),
     "consumer": ("One consumer at a distance", consumer),
     "broadcast": ("Broadcast", broadcasts),
+    "bystanders": (bystanders.HEADING, bystander_waits),
     "backlogs": ("Backlogs", backlogs),
     "bridges": ("Bridges", bridges),
-    "failover": ("Failover", bystanders),
+    "failover": ("Failover", failover_waits),
     "campaign": ("Failover under load", failover_under_load),
     "reconnects": ("Failover of TLS devices", reconnects),
     "footprint": ("Footprint", footprint),
