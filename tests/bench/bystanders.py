@@ -36,10 +36,14 @@ SCHEDULED_PER_S = 25_000  # at least
 AT_ONCE = 1000  # unanswered messages or filters
 
 # The load and the bystanders use `near`, and their receivers `far`. Faults hit `third`.
-Scene = collections.namedtuple("Scene", "near far third scale")
+Scene = collections.namedtuple("Scene", "near far third scale preparation_s")
 # `steps` is a generator. It prepares until its first yield, and is measured until its second.
 # The first may give the Unix time at which the act begins.
 Act = collections.namedtuple("Act", "title steps slow_link third_leads", defaults=(False, True))
+
+
+class SlowPreparationError(Exception):
+    """An act has missed its starting time. The argument is the seconds that it needed."""
 
 
 def connect(node, name="", clean=True):
@@ -73,7 +77,9 @@ def download(clients, size):
         while selector.get_map():
             for key, _ in selector.select(PATIENCE_S) or sys.exit("a download has stopped"):
                 got = key.fileobj.recv_into(unused, 0, socket.MSG_TRUNC)
-                left[key.fileobj] -= got or sys.exit("a subscriber was disconnected")
+                if not got:
+                    raise mqtt.Closed("end of stream")
+                left[key.fileobj] -= got
                 if left[key.fileobj] <= 0:
                     selector.unregister(key.fileobj)
 
@@ -138,7 +144,8 @@ def due_together(scene):
     consumer, shop = connect(scene.far, "closer", clean=False), connect(scene.third)
     consumer.subscribe("$queue/orders", 1)
     consumer.disconnect()
-    due_s = int(time.time()) + 4 + len(orders) // SCHEDULED_PER_S
+    began = time.time()
+    due_s = int(began + max(len(orders) / SCHEDULED_PER_S, scene.preparation_s)) + 4
     for batch in batches(orders):
         shop.send(b"".join(
             mqtt.packet(mqtt.PUBLISH, 2, mqtt.text(f"$delayed/{due_s};id=order-{n}/orders")
@@ -146,12 +153,12 @@ def due_together(scene):
         download([shop], 4 * len(batch))  # the PUBACKs
     spare_s = due_s - time.time() - bystander_probes.DELAY_S - 0.5
     if spare_s < 0:
-        sys.exit("scheduling took until the due time; use an idle machine, or --scale")
+        raise SlowPreparationError(time.time() - began)
     time.sleep(spare_s)
     yield due_s
     path = "/api/v5/shared_groups/%24queue%2Forders"
-    harness.wait_until(lambda: scene.far.api(path)[1]["depth"] >= len(orders), PATIENCE_S,
-                       "all time-outs fire")
+    harness.wait_until(lambda: scene.far.api(path)[1].get("depth", 0) >= len(orders),
+                       PATIENCE_S, "all time-outs fire")
     yield
 
 
@@ -224,26 +231,34 @@ def slow_down(cluster):
         cluster.network.throttle(a.number, b.number, SLOW_BYTES_PER_S)
 
 
-def measure(act, program, scale):
+def attempt(act, program, scale, preparation_s):
     """The seconds of each bystander's longest wait, and then those of the act."""
     cluster = harness.Cluster(3, workers=1, relayed=act.slow_link)
     for node in cluster.nodes:
         node.program = program
     with cluster:
         nodes = [*cluster.followers(), cluster.leader()]
-        scene = Scene(*(nodes if act.third_leads else reversed(nodes)), scale)
+        scene = Scene(*(nodes if act.third_leads else reversed(nodes)), scale, preparation_s)
         if act.slow_link:
             slow_down(cluster)
         with contextlib.closing(act.steps(scene)) as steps:
             begins_s = next(steps) or 0
             with bystander_probes.probing(scene.near, scene.far) as waits:
                 time.sleep(max(0, begins_s - time.time()))
-                began = time.monotonic()
-                next(steps)
-                seconds = time.monotonic() - began
+                began, seconds = time.monotonic(), None
+                with contextlib.suppress(mqtt.Closed, ConnectionError):
+                    next(steps)
+                    seconds = time.monotonic() - began
         for node in cluster.nodes:
             node.kill()  # faster than a stop
     return [*waits, seconds]
+
+
+def measure(act, program, scale):
+    try:
+        return attempt(act, program, scale, 0)
+    except SlowPreparationError as error:
+        return attempt(act, program, scale, 1.5 * error.args[0])
 
 
 def cell(figures):
