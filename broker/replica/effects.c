@@ -380,6 +380,7 @@ static void on_deliver(void *ctx, const struct machine_delivery *m)
     d->seq = m->seq;
     set_subscription_ids(d, m->subscription_ids, m->subscription_id_count);
     set_message(r, d, m->message, m->job);
+    replica_replay_classify(r, d, m->message_id);
     struct machine_session s;
     if (m->dup && m->qos == 2 && m->job != NULL &&
         machine_session_by_id(r->machine, m->session, &s)) {
@@ -687,6 +688,8 @@ const struct machine_events replica_machine_events = {
     .pubrel = on_pubrel,
     .group_deliver = on_group_deliver,
     .publish = on_publish,
+    .replayed = replica_on_replayed,
+    .retained_replaced = replica_on_retained_replaced,
     .route = on_route,
     .group_changed = on_group_changed,
     .dropped = on_dropped,

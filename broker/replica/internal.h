@@ -8,7 +8,8 @@
  *   guests.c     who connects while the node is out of touch
  *   bans.c       who may not connect
  *   database.c   MQTT users and their rights
- *   subscribe.c  SUBSCRIBE: interest, command, barrier, retained scan
+ *   subscribe.c  SUBSCRIBE: interest, command, barrier
+ *   replays.c    retained messages for new subscriptions
  *   publish.c    messages that plugins publish
  *   backlog.c    backlog refills and bounds; reader.c reads the lanes
  *   bridges/     the bridge plugin's access to the replicated state
@@ -26,11 +27,13 @@
 #include "broker/mqtt/topic.h"
 #include "broker/replica/bounds.h"
 #include "broker/replica/calls.h"
+#include "broker/replica/catch_up.h"
 #include "broker/replica/clock.h"
 #include "broker/replica/fanouts.h"
 #include "broker/replica/logins.h"
 #include "broker/replica/policies/policy_file.h"
 #include "broker/replica/propose.h"
+#include "broker/replica/replays.h"
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
 #include "broker/replica/stop_report.h"

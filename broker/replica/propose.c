@@ -625,6 +625,7 @@ void replica_proposal_applied(struct replica *r, struct replica_proposal *p,
             command_ended(part);
             break;
         case REPLICA_PART_SUBSCRIBE:
+            replica_catch_up_finish(r);
             replica_subscribe_applied(r, part->owner, index, first,
                                       part->count);
             break;

@@ -370,7 +370,7 @@ static void receive(void *ctx, struct inbox_item *item)
         replica_take_subscribe(r, (struct exchange_subscribe *)item);
         break;
     case EXCHANGE_REPLAY:
-        replica_replay_slice(r, (struct exchange_replay *)item);
+        replica_take_replay(r, (struct exchange_replay *)item);
         break;
     case EXCHANGE_APPLIED:
         take_applied(r, (struct exchange_applied *)item);
@@ -611,9 +611,7 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     replica_settings_init(r, opt);
     r->access = opt->access == NULL ? NULL : access_ref(opt->access);
     list_init(&r->proposals.flying);
-    list_init(&r->subscriptions.waiting);
-    list_init(&r->subscriptions.postponed);
-    list_init(&r->subscriptions.routing);
+    replica_subscribe_init(r);
     r->routes.index = filter_index_create(sizeof(struct replica_route));
     replica_calls_init(r);
     r->bans = bans_create();

@@ -5,10 +5,14 @@
 
 #include <assert.h>
 
-/* Refused by the worker, or nothing to do (0x11 no subscription existed). */
-static bool filter_skipped(const struct exchange_filter *f)
+void replica_subscribe_init(struct replica *r)
 {
-    return f->reason >= 0x80 || f->reason == REASON_NO_SUBSCRIPTION_EXISTED;
+    list_init(&r->subscriptions.waiting);
+    list_init(&r->subscriptions.postponed);
+    list_init(&r->subscriptions.routing);
+    list_init(&r->subscriptions.reads);
+    list_init(&r->subscriptions.obsolete_reads);
+    r->subscriptions.replays = replica_replays_create();
 }
 
 static bool filter_shared(struct bytes full, struct topic_filter *parsed)
@@ -160,6 +164,7 @@ static void propose(struct replica *r, struct subscribing *s, struct buf *out,
                     uint32_t n)
 {
     s->taken = cluster_applied(r->cluster);
+    replica_replay_proposed(r, s);
     list_push_back(&r->subscriptions.waiting, &s->link);
     bool needs_log = false;
     if (!s->x->quiet) {
@@ -172,7 +177,7 @@ static void propose(struct replica *r, struct subscribing *s, struct buf *out,
             n == 0 ? 0 : replica_apply_volatile(r, buf_bytes(out), results, 2);
         replica_subscribe_applied(r, s, s->taken, results, (uint32_t)applied);
     } else if (n == 0 && !replica_proposals_pending(r)) {
-        replica_subscribe_applied(r, s, s->taken, NULL, 0);
+        replica_catch_up(r, s);
     } else {
         /* With nothing to say it still follows what others on this node said
          * of the same filter. */
@@ -195,6 +200,7 @@ void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x)
     struct buf out = {0};
     uint32_t n = encode_interest(r, x, &out);
     if (r->incarnation == 0 && !r->alone) {
+        replica_replay_abandon(r, s);
         list_push_back(&r->subscriptions.postponed, &s->link);
     } else {
         propose(r, s, &out, n);
@@ -207,6 +213,7 @@ void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x)
 static void subscribing_fail(struct replica *r, struct subscribing *s)
 {
     list_remove(&s->link);
+    replica_replay_abandon(r, s);
     if (s->logged_count == 0) {
         list_push_back(&r->subscriptions.postponed, &s->link);
         return;
@@ -222,6 +229,7 @@ void replica_subscribe_closed(struct replica *r)
         subscribing_fail(r, container_of(r->subscriptions.routing.next,
                                          struct subscribing, link));
     }
+    replica_catch_up_fail(r);
 }
 
 void replica_subscribe_again(struct replica *r)
@@ -268,6 +276,7 @@ void replica_subscribe_applied(struct replica *r, struct subscribing *s,
         buf_add_u64(&r->subscriptions.applied, s->x->conn);
         buf_add_u64(&r->subscriptions.applied, index);
     }
+    replica_replay_applied(r, s);
     /* What changed for the routers goes out at the end of this turn. */
     s->epoch = r->routes.epoch + 1;
     if (r->alone || s->x->quiet || PLANTED(suback_early)) {
@@ -297,132 +306,16 @@ void replica_subscribe_barrier(struct replica *r, uint64_t cookie, bool ok)
     }
 }
 
-/* ---- the retained messages of new subscriptions */
-static bool filter_wants_retained(const struct exchange_filter *f)
-{
-    if (filter_skipped(f) || f->retain_handling == 2 ||
-        (f->retain_handling == 1 && f->existed)) {
-        return false;
-    }
-    struct topic_filter parsed;
-    return !filter_shared(f->full, &parsed);
-}
-
-/* NULL if the SUBSCRIBE asks for no retained messages. */
-static struct exchange_replay *replay_create(struct replica *r,
-                                             const struct subscribing *s)
-{
-    const struct exchange_subscribe *x = s->x;
-    if (x->remove || !x->send_retained || x->status != 0 ||
-        retained_count(machine_retained(r->machine)) == 0) {
-        return NULL;
-    }
-    struct exchange_replay *p = mem_zalloc(1, sizeof(*p));
-    p->item.type = EXCHANGE_REPLAY;
-    p->conn = x->conn;
-    p->taken = s->taken;
-    p->durable = x->durable;
-    buf_add(&p->text, x->text.data, x->text.len);
-    p->filters = mem_zalloc(x->count, sizeof(*p->filters));
-    for (uint32_t i = 0; i < x->count; i++) {
-        if (filter_wants_retained(&x->filters[i])) {
-            struct exchange_filter *f = &p->filters[p->count++];
-            *f = x->filters[i];
-            f->full.p = p->text.data + (f->full.p - x->text.data);
-        }
-    }
-    return p;
-}
-
-/* One slice of a replay. */
-struct scan {
-    struct replica *replica;
-    struct exchange_replay *replay;
-    size_t count, bytes;        /* sent */
-    size_t looked;              /* topics visited */
-    const struct message *last; /* that was sent */
-    bool cut;                   /* a match did not fit any more */
-};
-
-static void scan_item(void *ctx, const struct retained_item *item)
-{
-    struct scan *scan = ctx;
-    const struct exchange_replay *p = scan->replay;
-    const struct exchange_filter *f = &p->filters[p->position];
-    struct message *m = item->body->message;
-    uint8_t qos = m->qos < f->qos ? m->qos : f->qos;
-    /* What was set later was delivered live; a durable session's QoS >= 1
-     * copies come from the machine, with a sequence number. */
-    if (item->set_index > p->taken || (p->durable && qos > 0)) {
-        return;
-    }
-    if (scan->bytes >= EXCHANGE_REPLAY_BYTES) {
-        scan->cut = true;
-        return;
-    }
-    scan->count++;
-    scan->bytes += message_size(m);
-    scan->last = m;
-    struct exchange_delivery *d =
-        replica_delivery(scan->replica, EXCHANGE_CONN_WORKER(p->conn));
-    d->kind = EXCHANGE_RETAINED;
-    d->qos = qos;
-    d->retain = true;
-    d->conn = p->conn;
-    if (f->subscription_id != 0) {
-        d->subscription_id = f->subscription_id;
-        d->subscription_id_count = 1;
-    }
-    d->message = message_ref(m);
-}
-
-/* Continues with the current filter; true when that is finished. */
-static bool scan_filter(struct scan *scan)
-{
-    struct exchange_replay *p = scan->replay;
-    struct retained_cursor cursor = {.last = p->cursor};
-    retained_scan(machine_retained(scan->replica->machine),
-                  p->filters[p->position].full, &cursor,
-                  EXCHANGE_REPLAY_MESSAGES - scan->count,
-                  replica_now_ms(scan->replica), scan_item, scan);
-    p->cursor = cursor.last;
-    scan->looked += cursor.looked;
-    if (scan->cut) {
-        struct bytes topic = message_topic(scan->last);
-        buf_clear(&p->cursor);
-        buf_add(&p->cursor, topic.p, topic.len);
-    }
-    return cursor.done && !scan->cut;
-}
-
-void replica_replay_slice(struct replica *r, struct exchange_replay *p)
-{
-    struct scan scan = {.replica = r, .replay = p};
-    while (p->position < p->count && scan.count < EXCHANGE_REPLAY_MESSAGES &&
-           scan.bytes < EXCHANGE_REPLAY_BYTES &&
-           scan.looked < REPLICA_RETAINED_LOOKS) {
-        if (filter_skipped(&p->filters[p->position]) || scan_filter(&scan)) {
-            buf_clear(&p->cursor);
-            p->position++;
-        }
-    }
-    if (p->position < p->count || p->requested) {
-        replica_post(r, EXCHANGE_CONN_WORKER(p->conn), &p->item);
-    } else {
-        exchange_free(&p->item);
-    }
-}
-
 /* Every live node routes: the client may know. */
 static void subscribing_answer(struct replica *r, struct subscribing *s)
 {
     list_remove(&s->link);
-    struct exchange_replay *replay = replay_create(r, s);
-    replica_post(r, s->x->worker, &s->x->item);
-    subscribing_free(s);
-    if (replay != NULL) {
-        replica_replay_slice(r, replay);
+    if (s->x->remove) {
+        replica_replay_unsubscribed(r, s->x);
     }
+    replica_post(r, s->x->worker, &s->x->item);
+    replica_replay_answered(r, s);
+    subscribing_free(s);
 }
 
 static bool is_routed(const struct replica *r, const struct subscribing *s)
@@ -448,6 +341,7 @@ static void announce_applied(struct replica *r)
 void replica_subscribe_step(struct replica *r)
 {
     announce_applied(r);
+    replica_replays_step(r);
     while (!list_empty(&r->subscriptions.routing)) {
         struct subscribing *s = container_of(r->subscriptions.routing.next,
                                              struct subscribing, link);
@@ -460,6 +354,8 @@ void replica_subscribe_step(struct replica *r)
 
 void replica_subscribe_close(struct replica *r)
 {
+    replica_replays_destroy(r);
+    replica_catch_up_close(r);
     list_splice_back(&r->subscriptions.waiting, &r->subscriptions.routing);
     list_splice_back(&r->subscriptions.waiting, &r->subscriptions.postponed);
     LIST_FOREACH_SAFE (it, &r->subscriptions.waiting) {

@@ -1,5 +1,5 @@
 /* SUBSCRIBE and UNSUBSCRIBE requests that wait for the log, a barrier or the
- * workers' routers, and the replay of retained messages.
+ * workers' routers.
  * Private to broker/replica. Owner: the cluster thread. */
 #ifndef BROKER_REPLICA_SUBSCRIBE_H
 #define BROKER_REPLICA_SUBSCRIBE_H
@@ -16,17 +16,21 @@ struct subscribing {
     uint64_t epoch;   /* the workers' routers that know of it, once applied */
     uint32_t *logged; /* filters that the SUBSCRIBE command names, in order */
     uint32_t logged_count;
+    struct replica_replay *replay; /* see replays.h; may be NULL */
 };
 
 struct replica_subscriptions {
-    struct list waiting;    /* struct subscribing, for log and barrier */
-    struct list postponed;  /* struct subscribing, for the next incarnation */
-    struct list routing;    /* struct subscribing, for the own workers */
-    struct u64map barriers; /* cookie -> struct subscribing */
+    struct list waiting;   /* struct subscribing, for log and barrier */
+    struct list postponed; /* struct subscribing, for the next incarnation */
+    struct list routing;   /* struct subscribing, for the own workers */
+    struct list reads, obsolete_reads; /* see catch_up.h */
+    struct u64map barriers;            /* cookie -> struct subscribing */
     uint64_t barrier_cookie;
     struct buf applied; /* conn and log index for each exchange_subscribed */
+    struct replica_replays *replays;
 };
 
+void replica_subscribe_init(struct replica *r);
 void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x);
 /* Its commands were applied at index (or there were none). */
 void replica_subscribe_applied(struct replica *r, struct subscribing *s,
@@ -42,8 +46,6 @@ void replica_subscribe_again(struct replica *r);
 void replica_subscribe_barrier(struct replica *r, uint64_t cookie, bool ok);
 /* Answers the subscriptions that all workers route by now. */
 void replica_subscribe_step(struct replica *r);
-/* Sends the next slice of retained messages; takes `p`. */
-void replica_replay_slice(struct replica *r, struct exchange_replay *p);
 void replica_subscribe_close(struct replica *r);
 
 #endif

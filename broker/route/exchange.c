@@ -36,11 +36,19 @@ static void subscribe_free(struct exchange_subscribe *s)
     mem_free(s);
 }
 
+struct exchange_replay *exchange_replay_create(uint64_t conn,
+                                               enum exchange_replay_kind kind)
+{
+    struct exchange_replay *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_REPLAY;
+    x->conn = conn;
+    x->kind = kind;
+    return x;
+}
+
 static void replay_free(struct exchange_replay *x)
 {
-    buf_close(&x->text);
-    buf_close(&x->cursor);
-    mem_free(x->filters);
+    buf_close(&x->topics);
     mem_free(x);
 }
 

@@ -159,6 +159,7 @@ struct exchange_subscribe {
     const char *refusal; /* a constant reason string for SUBACK, or NULL */
     unsigned worker;
     uint64_t conn, session;
+    uint64_t replay_serial; /* with send_retained: its number, from 1 */
     bool durable;
     bool remove;        /* UNSUBSCRIBE */
     bool quiet;         /* no SUBACK: interest of a resumed or ended session */
@@ -182,24 +183,34 @@ struct exchange_subscribed {
     uint64_t index; /* of the log */
 };
 
-/* The position of an unfinished replay of retained messages. The cluster thread
- * sends it behind a slice of EXCHANGE_RETAINED deliveries. The worker sends it
- * back when the client is ready for the next slice. */
+/* A worker's request about the replays of retained messages of one connection.
+ * It returns with their status, after the deliveries that it has caused. */
 #define EXCHANGE_REPLAY_MESSAGES 512u       /* a slice ends at this many */
 #define EXCHANGE_REPLAY_BYTES    (1u << 20) /* or once it is this large */
+enum exchange_replay_kind {
+    REPLAY_NOTICE, /* not a request: the status has changed */
+    REPLAY_APPLIED, /* the same: the filters in `topics` have been applied */
+    REPLAY_SLICE,  /* send the next slice */
+    REPLAY_HURRY,  /* do not wait for the pending SUBACKs */
+    REPLAY_LOOKUP, /* send the values of `topics` now, if they are still due */
+    REPLAY_CLOSE,  /* the connection has ended; this does not return */
+};
+struct exchange_replay_status {
+    uint64_t oldest; /* replay_serial of the oldest unfinished one; 0: none */
+    size_t bytes;    /* their memory on the cluster thread */
+    bool started;    /* one no longer waits for its SUBACK */
+    bool has_slice;
+};
 struct exchange_replay {
     struct inbox_item item;
     uint64_t conn;
-    uint64_t taken; /* log index: what was retained later is delivered live */
-    bool durable;
-    bool requested; /* by the worker: it returns even when it is finished */
-    struct buf text;
-    struct exchange_filter *filters; /* those with reason 0x11 are skipped */
-    uint32_t count, position;        /* position == count: finished */
-    struct buf cursor; /* the last topic sent for filters[position] */
-    struct list link;  /* this and `removals` are the worker's */
-    uint32_t removals;
+    enum exchange_replay_kind kind;
+    struct buf topics; /* blobs */
+    uint64_t seen;     /* a replay_serial that `status` now includes, or 0 */
+    struct exchange_replay_status status;
 };
+struct exchange_replay *exchange_replay_create(uint64_t conn,
+                                               enum exchange_replay_kind kind);
 
 struct exchange_applied {
     struct inbox_item item;
@@ -249,6 +260,7 @@ enum exchange_delivery_kind {
     EXCHANGE_PUBLISH,  /* log-path message for this worker's subscriptions */
     EXCHANGE_MEMBER,   /* to one group member (conn), entry 0 or to be acked */
     EXCHANGE_RETAINED, /* retained copy for (conn, filter) */
+    EXCHANGE_REPLACED, /* the same, just before an update replaces it */
     /* A message of QoS >= 1 was not passed to this worker. The clean sessions
      * that missed it are the group member `conn`; or, without one, those that
      * subscribe to the topic of `message`; or, without one, any. */
@@ -278,6 +290,9 @@ struct exchange_delivery {
     uint32_t subscription_id;   /* single one; more in subscription_ids */
     uint32_t *subscription_ids; /* owned, NULL when <= 1 */
     uint32_t subscription_id_count;
+    /* DELIVER during a replay: it was published after the SUBSCRIBE; or it is
+     * `initial`, and REPLAY_LOOKUP has sent a copy that replaces it. */
+    bool later, sent_ahead;
     uint64_t conn, session;  /* session 0: whichever the connection has */
     uint64_t seq;            /* DELIVER, PUBREL: sequence; MEMBER: entry */
     uint64_t group;          /* MEMBER, and with a `job`: group id */

@@ -22,7 +22,7 @@ struct router;
 /* What a session here subscribes to, its part in shared groups too. Embedded in
  * the session; zeroed is nothing. Subscriptions are numbered from 0 to
  * count - 1: when one goes, the last gets its number. */
-#define ROUTER_SUBSCRIPTIONS_MAX ((1u << 23) - 1)
+#define ROUTER_SUBSCRIPTIONS_MAX ((1u << 22) - 1)
 struct router_subscriber {
     struct router_place {
         uint32_t filter;   /* filter_node.ref */
@@ -36,13 +36,14 @@ struct router_subscriber {
 struct router_receiver {
     struct router_subscriber *subscriber;
     uint32_t subscription_id; /* 0: none */
-    uint32_t number : 23;     /* the subscriber's for it; set by the router */
+    uint32_t number : 22;     /* the subscriber's for it; set by the router */
     uint32_t qos : 2;
     uint32_t retain_handling : 2;
     bool no_local : 1;
     bool retain_as_published : 1;
     bool durable : 1; /* of a session in the machine */
     bool settled : 1; /* all publishers know of it */
+    bool applied : 1; /* this node has caught up with its SUBSCRIBE */
     bool raised : 1;  /* durable, and had QoS 0 before */
 };
 

@@ -131,6 +131,11 @@ void cluster_want_prompt(struct cluster *c)
     core_want_prompt(c->node->core);
 }
 
+void cluster_read(struct cluster *c, struct cluster_read *r)
+{
+    core_read(c->node->core, r);
+}
+
 void cluster_unreachable(struct cluster *c, uint64_t node)
 {
     core_unreachable(c->node->core, node);

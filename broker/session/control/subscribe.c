@@ -292,6 +292,7 @@ static int conclude(struct session *s, struct exchange_subscribe *x,
         jobs_unsubscribing(s);
     }
     s->requested += cost(x);
+    replay_subscribing(s, x);
     post(s, x);
     return TAKEN;
 }
@@ -568,7 +569,6 @@ static void unsubscribe_one(struct session *s, struct exchange_subscribe *x,
         return;
     }
     f->turns = drop(s, number); /* [MQTT-3.10.4-2] */
-    replay_unsubscribed(s);
     counter_add(COUNTER_CLIENT_UNSUBSCRIBE, 1);
 }
 
@@ -718,6 +718,7 @@ void subscribe_back(struct session_host *h, struct exchange_subscribe *x)
         joining_end(s, x);
         if (s->state == SESSION_CONNECTED) {
             tell_system(s, x);
+            replay_subscribed(s, x);
         }
     }
     exchange_free(&x->item);

@@ -80,6 +80,8 @@ struct host_state {
     uint32_t commit_ms; /* of recent batches of acknowledgements */
 
     struct list resenders; /* see flow/resend.h */
+    struct u64map replays; /* conn -> struct replays; see flow/replay.h */
+    struct list replaying; /* those that hold live messages */
 
     struct awaited awaited; /* see broker/session/calls.h */
     uint64_t call_after;    /* its log index, during calls_send(); else 0 */

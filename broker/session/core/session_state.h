@@ -70,6 +70,7 @@ struct window_item {
     bool begun;    /* DURABLE: see struct machine_delivery */
     bool replayed; /* a retained message for a new subscription */
     bool initial;  /* the same for DURABLE, where it counts as live */
+    bool sent_ahead; /* DURABLE: see struct exchange_delivery */
 };
 
 struct window_queue {
@@ -237,7 +238,6 @@ struct session_extra {
     struct share_room **rooms; /* references, room_count */
     uint32_t dropped_queue_full, dropped_expired, dropped_too_large;
     struct lag *lag;
-    struct replays *replays;
     struct joining *joining; /* see flow/joining.h */
     uint32_t *reserve; /* the count of memory.h that includes it, or NULL */
     const char
@@ -278,9 +278,9 @@ struct session {
     bool lagging : 1;  /* see backpressure.h */
     bool in_order : 1; /* QoS 0 queues too, behind retained messages */
     bool window_adapts : 1; /* max_inflight_messages was not set at CONNECT */
-    bool user_counted : 1;  /* in host->users */
     bool joining : 1;       /* a group awaits a SUBACK; see flow/joining.h */
     bool deferring : 1;     /* see deferred.h */
+    bool replaying : 1;     /* see flow/replay.h */
     uint16_t window; /* QoS >= 1 messages under way at most */
     uint16_t next_id;
     uint32_t unacked; /* under way */
@@ -326,6 +326,7 @@ struct session {
     bool unnamed_guest : 1; /* it connected without a client id or a quorum */
     bool has_successor : 1; /* another connection waits for its CLOSED */
     bool ending : 1;        /* its packets are not deferred any more */
+    bool user_counted : 1;  /* in host->users */
     bool expiry_none; /* CONNECT asked for no session beyond the connection */
     uint8_t decides;  /* bits by enum session_action: access decides; from
                          SESSION_HOOKS on by enum session_hook: plugins look */

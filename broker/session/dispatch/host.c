@@ -20,6 +20,7 @@
 #include "broker/session/flow/forward.h"
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/job_tick.h"
+#include "broker/session/flow/replay.h"
 #include "broker/session/flow/resend.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/publish/publish.h"
@@ -38,6 +39,7 @@ void session_host_init(struct session_host *h)
     list_init(&st->lags);
     list_init(&st->returning);
     list_init(&st->resenders);
+    list_init(&st->replaying);
     list_init(&st->consumers);
     list_init(&st->refusers);
     list_init(&st->deferred_waiting);
@@ -88,6 +90,7 @@ void session_host_close(struct session_host *h)
     mem_free(st->targets);
     mem_free(st->ids);
     mem_free(st->tickets);
+    u64map_close(&st->replays);
     mem_free(st);
     h->publish_state = NULL;
     u64map_close(&h->by_conn);
@@ -174,6 +177,7 @@ void session_host_flush(struct session_host *h)
     if (h->jobs_due_ms != 0 && h->now_ms >= h->jobs_due_ms) {
         rights_refresh(h);
         job_tick(h);
+        replay_tick(h);
     }
     job_report_rights(h);
     startup_release(h);

@@ -164,6 +164,11 @@ static void take_delivery(struct session_host *h, struct exchange_delivery *x)
             replay_give(s, x->message, x->qos, x->subscription_id);
         }
         break;
+    case EXCHANGE_REPLACED:
+        if (connected) {
+            replay_give_replaced(s, x);
+        }
+        break;
     case EXCHANGE_GAP:
         overflow_gap(h, x);
         break;
@@ -176,7 +181,7 @@ static void take_deliveries(struct session_host *h,
     size_t lost = PLANTED(drop_last) && d->count > 4 ? 1 : 0;
     const struct exchange_delivery *oldest = d->v; /* nobody sends none */
     if (oldest->message != NULL && oldest->kind != EXCHANGE_RETAINED &&
-        oldest->kind != EXCHANGE_GAP) {
+        oldest->kind != EXCHANGE_REPLACED && oldest->kind != EXCHANGE_GAP) {
         latency_add(LATENCY_DELIVERY, oldest->message->published_ms,
                     host_cluster_ms(h));
     }

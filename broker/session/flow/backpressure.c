@@ -9,6 +9,7 @@
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/forward.h"
 #include "broker/session/flow/overflow.h"
+#include "broker/session/flow/replay.h"
 #include "broker/session/session.h"
 
 #include <assert.h>
@@ -21,11 +22,11 @@ static bool is_behind(const struct session *s, unsigned divisor)
 {
     const struct session_limits *l = &s->host->limits;
     const struct window_queue *q = s->waiting;
+    uint64_t backlog = outbox_backlog(s->out) + replay_held_bytes(s);
     if (q == NULL) {
-        return outbox_backlog(s->out) > LAG_BYTES / divisor;
+        return backlog > LAG_BYTES / divisor;
     }
-    uint64_t backlog =
-        outbox_backlog(s->out) + q->qos0_bytes + overflow_live_bytes(q);
+    backlog += q->qos0_bytes + overflow_live_bytes(q);
     uint64_t parts = UINT64_C(2) * divisor;
     return backlog > LAG_BYTES / divisor ||
            (l->queued_max != 0 && q->live * parts >= l->queued_max) ||

@@ -13,6 +13,7 @@
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/overflow.h"
+#include "broker/session/flow/replay.h"
 #include "broker/session/flow/window.h"
 #include "broker/session/session.h"
 
@@ -356,8 +357,12 @@ static void count_passed_over(const struct publication *p,
     }
 }
 
-static void give(struct session *s, struct publication *p, struct delivery *d)
+INLINED void give(struct session *s, struct publication *p, struct delivery *d,
+                  bool settled)
 {
+    if (s->replaying && replay_holds(s, p, d, settled)) {
+        return;
+    }
     if (d->qos == 0) {
         delivery_qos0(s, p, d);
     } else {
@@ -368,15 +373,23 @@ static void give(struct session *s, struct publication *p, struct delivery *d)
     }
 }
 
+void delivery_give(struct session *s, struct publication *p, struct delivery *d,
+                   bool settled)
+{
+    give(s, p, d, settled);
+}
+
 /* This node may apply a retained message after its publisher has got the PUBACK
- * from another. So until the SUBACK, it may be older than the subscription. */
+ * from another. So until this node has applied the subscription, the message
+ * may be the older of the two. */
 INLINED bool sets_retain(const struct publication *p,
                          const struct router_receiver *r)
 {
     return p->retain &&
            (r->retain_as_published ||
-            (!r->settled && p->logged && r->retain_handling != 2 &&
-             p->payload.len > 0 && p->origin != session_of(r)->id));
+            (!r->settled && !r->applied && p->logged &&
+             r->retain_handling != 2 && p->payload.len > 0 &&
+             p->origin != session_of(r)->id));
 }
 
 INLINED struct delivery delivery_of(const struct publication *p,
@@ -411,7 +424,7 @@ static void give_carefully(struct publication *p,
     }
     struct delivery d = delivery_of(p, r, qos);
     if (may_have(session_of(r), p, &d)) {
-        give(session_of(r), p, &d);
+        give(session_of(r), p, &d, r->settled);
     }
 }
 
@@ -434,7 +447,7 @@ static void fanout_one(struct publication *p, const struct router_entry *e)
             continue;
         }
         struct delivery d = delivery_of(p, r, qos);
-        give(session_of(r), p, &d);
+        give(session_of(r), p, &d, r->settled);
     }
 }
 
@@ -444,6 +457,7 @@ struct fanout_target {
     uint32_t id_count, id_at; /* in host_state.ids */
     uint8_t qos;
     bool retain;
+    bool settled; /* one of its subscriptions */
     bool served; /* by the machine */
 };
 
@@ -495,6 +509,7 @@ static void merge(struct host_state *st, const struct publication *p,
             }
             struct fanout_target *t = target_for(st, session_of(r));
             t->qos = qos > t->qos ? qos : t->qos;
+            t->settled |= r->settled;
             t->retain |= sets_retain(p, r);
             t->id_count += r->subscription_id != 0;
         }
@@ -548,7 +563,7 @@ static void fanout_merged(struct session_host *h, struct publication *p,
             .retain = t->retain,
         };
         if (may_have(t->session, p, &d)) {
-            give(t->session, p, &d);
+            give(t->session, p, &d, t->settled);
         }
     }
 }

@@ -26,6 +26,10 @@ bool delivery_fits(const struct session *s, const struct publication *p,
                    const struct delivery *d);
 void delivery_qos0(struct session *s, struct publication *p,
                    const struct delivery *d);
+/* A live message for a subscription that is not shared. For `settled`, see
+ * replay_holds(). */
+void delivery_give(struct session *s, struct publication *p, struct delivery *d,
+                   bool settled);
 /* To every subscription here; returns whether there was any receiver. */
 void delivery_fanout(struct session_host *h, struct publication *p,
                      const struct router_match *match);

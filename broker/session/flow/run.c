@@ -146,7 +146,7 @@ static void give_each(const struct run *r, const struct router_receiver *v)
     while (at < r->packets.len) {
         at = take_one(r, at, &p);
         if (allowed && (!seen || rights_may_have(to, &p, 0, false))) {
-            delivery_qos0(to, &p, &d);
+            delivery_give(to, &p, &d, v->settled);
         } else {
             rights_count_denied();
         }
@@ -175,7 +175,7 @@ static void give_run(const struct run *r, const struct router_receiver *v)
     }
     if (!to->plain || (to->form == FORM_V5) != r->v5 ||
         v->subscription_id != 0 || r->longest > to->packet_max ||
-        to->in_order || is_backed_up(to)) {
+        to->in_order || to->replaying || is_backed_up(to)) {
         give_each(r, v);
         return;
     }

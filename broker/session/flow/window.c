@@ -139,10 +139,9 @@ INLINED void send_transient(struct session *s, struct publication *p,
     }
 }
 
-/* Has another message the packet id that follows from the number? None should:
- * a durable session's groups are durable, and what is left of their transient
- * time is numbered too (COMMAND_PASS). The window does not count on that, or
- * send_durable() would take the other message for this one. */
+/* Has another message the packet id that follows from the number? A retained
+ * value that replay.h sends ahead may, and send_durable() would take it for
+ * this message. */
 static bool id_is_taken(const struct session *s, uint64_t seq)
 {
     const struct inflight_entry *e = window_find(s, command_delivery_id(seq));
@@ -166,7 +165,9 @@ static void send_durable(struct session *s, struct publication *p,
         return;
     }
     begin(s, p, d, INFLIGHT_DURABLE)->seq = seq;
-    s->receiver->sent_seq = seq; /* they come in order */
+    if (seq > s->receiver->sent_seq) { /* a replay may have overtaken it */
+        s->receiver->sent_seq = seq;
+    }
     if (group == 0 && resend_applies(s, d)) {
         resend_keep(s, p->message, d);
     }
@@ -398,16 +399,13 @@ enum overflow window_check_limits(struct session *s, const struct message *m)
     return overflow;
 }
 
-static void push_live(struct session *s, struct message *m,
-                      const struct delivery *d, struct inflight_shared *shared)
+struct window_item window_live_item(struct message *m, const struct delivery *d)
 {
     struct window_item item = {
         .message = message_ref(m),
-        .group = shared != NULL ? shared->group : 0,
-        .entry = shared != NULL ? shared->entry : 0,
         .id = d->id_count > 0 ? d->ids[0] : 0,
         .id_count = d->id_count,
-        .kind = shared != NULL ? INFLIGHT_SHARED : INFLIGHT_PLAIN,
+        .kind = INFLIGHT_PLAIN,
         .qos = d->qos,
         .retain = d->retain,
         .dup = d->dup,
@@ -415,7 +413,17 @@ static void push_live(struct session *s, struct message *m,
     if (d->id_count > 1) {
         item.ids = mem_dup(d->ids, d->id_count * sizeof(*d->ids));
     }
+    return item;
+}
+
+static void push_live(struct session *s, struct message *m,
+                      const struct delivery *d, struct inflight_shared *shared)
+{
+    struct window_item item = window_live_item(m, d);
     if (shared != NULL) {
+        item.kind = INFLIGHT_SHARED;
+        item.group = shared->group;
+        item.entry = shared->entry;
         shared_free(shared);
     }
     push(s, &item);
@@ -478,6 +486,28 @@ void window_deny_durable(struct session *s, uint64_t seq, uint8_t qos,
     returns_add(s, seq, COMMAND_ACK_REFUSED);
 }
 
+struct window_item window_stored_item(struct exchange_delivery *x)
+{
+    struct window_item item = {
+        .message = message_ref(x->message),
+        .seq = x->seq,
+        .group = x->group,
+        .ids = x->subscription_ids,
+        .id = x->subscription_id,
+        .id_count = x->subscription_ids != NULL ? x->subscription_id_count
+                                                : x->subscription_id != 0,
+        .kind = INFLIGHT_DURABLE,
+        .qos = x->qos,
+        .retain = x->retain,
+        .dup = x->dup,
+        .begun = x->begun,
+        .initial = x->initial,
+        .sent_ahead = x->sent_ahead,
+    };
+    x->subscription_ids = NULL; /* taken */
+    return item;
+}
+
 void window_deliver(struct session *s, struct exchange_delivery *x)
 {
     struct publication p;
@@ -486,27 +516,20 @@ void window_deliver(struct session *s, struct exchange_delivery *x)
         window_deny_durable(s, x->seq, x->qos, x->begun);
         return;
     }
-    bool several = x->subscription_ids != NULL;
+    if (s->replaying && replay_holds_stored(s, x)) {
+        return;
+    }
+    if (x->sent_ahead) {
+        struct window_item item = window_stored_item(x);
+        window_take_item(s, &item);
+        return;
+    }
     if (!has_room(s) || is_waiting(s) || id_is_taken(s, x->seq)) {
-        struct window_item item = {
-            .message = message_ref(x->message),
-            .seq = x->seq,
-            .group = x->group,
-            .ids = x->subscription_ids,
-            .id = x->subscription_id,
-            .id_count =
-                several ? x->subscription_id_count : x->subscription_id != 0,
-            .kind = INFLIGHT_DURABLE,
-            .qos = x->qos,
-            .retain = x->retain,
-            .dup = x->dup,
-            .begun = x->begun,
-            .initial = x->initial,
-        };
-        x->subscription_ids = NULL; /* taken */
+        struct window_item item = window_stored_item(x);
         push(s, &item);
         return;
     }
+    bool several = x->subscription_ids != NULL;
     struct delivery d = {
         .ids = several ? x->subscription_ids : &x->subscription_id,
         .id_count =
@@ -537,6 +560,10 @@ static void deny_item(struct session *s, const struct window_item *item)
 
 static void send_item(struct session *s, const struct window_item *item)
 {
+    if (item->sent_ahead) {
+        returns_add(s, item->seq, COMMAND_ACK_DONE);
+        return;
+    }
     struct publication p;
     publication_of(&p, s->host, item->message);
     if (!group_rights_may_have(s, &p, item->qos, item->retain, item->group)) {
@@ -561,6 +588,11 @@ static void send_item(struct session *s, const struct window_item *item)
         }
         return;
     }
+    if (s->durable && item->replayed) {
+        /* Far from the packet ids that stored messages will need soon. */
+        s->next_id = command_delivery_id(window_state(s)->sent_seq +
+                                         COMMAND_DELIVERY_IDS / 2);
+    }
     struct inflight_shared *shared =
         item->kind == INFLIGHT_SHARED
             ? shared_create(item->message, item->group, item->entry)
@@ -581,21 +613,27 @@ static bool may_send(const struct session *s, const struct window_item *item)
                                               !id_is_taken(s, item->seq)));
 }
 
-void window_replay(struct session *s, struct message *m, uint8_t qos,
-                   uint32_t subscription_id)
+static void send_and_close(struct session *s, struct window_item *item)
 {
-    struct window_item item = {.message = m,
-                               .id = subscription_id,
-                               .id_count = subscription_id != 0,
-                               .kind = INFLIGHT_PLAIN,
-                               .qos = qos,
-                               .retain = true,
-                               .replayed = true};
-    if (!is_waiting(s) && may_send(s, &item)) {
-        send_item(s, &item);
+    if (item_expired(s, item)) {
+        drop_expired(s, item); /* [MQTT-3.3.2-5] */
     } else {
-        item.message = message_ref(m);
-        push(s, &item);
+        send_item(s, item);
+    }
+    item_close(item);
+}
+
+void window_take_item(struct session *s, struct window_item *item)
+{
+    if (s->state != SESSION_CONNECTED) {
+        push(s, item);
+        return;
+    }
+    bool skips_queue = item->qos == 0 && !item->replayed && !s->in_order;
+    if (skips_queue || (!is_waiting(s) && may_send(s, item))) {
+        send_and_close(s, item);
+    } else {
+        push(s, item);
     }
     shared_room_update(s);
 }
@@ -609,12 +647,7 @@ void window_pump(struct session *s)
     while (s->state != SESSION_CLOSING && is_waiting(s) &&
            may_send(s, item_at(s->waiting, 0))) {
         struct window_item item = pop(s);
-        if (item_expired(s, &item)) {
-            drop_expired(s, &item); /* [MQTT-3.3.2-5] */
-        } else {
-            send_item(s, &item);
-        }
-        item_close(&item);
+        send_and_close(s, &item);
     }
     if (c != NULL) {
         c->yields = false;

@@ -82,9 +82,13 @@ enum overflow window_check_limits(struct session *s, const struct message *m);
  * `overhead` is the size of its record, in bytes. */
 void window_charge(struct session *s, struct message *m, size_t overhead);
 void window_discharge(struct session *s, struct message *m, size_t overhead);
-/* See replay.h: a retained message, and a live one of QoS 0 behind those. */
-void window_replay(struct session *s, struct message *m, uint8_t qos,
-                   uint32_t subscription_id);
+/* These reference the message. The second takes the subscription ids of `x`. */
+struct window_item window_live_item(struct message *m,
+                                    const struct delivery *d);
+struct window_item window_stored_item(struct exchange_delivery *x);
+/* Sends or queues a message of replay.h, without checking the queue's limits.
+ * Takes what `item` owns. */
+void window_take_item(struct session *s, struct window_item *item);
 /* `shared` (taken) is an entry of a stream's reader, or NULL. */
 void window_queue_qos0(struct session *s, struct publication *p,
                        const struct delivery *d,

@@ -224,6 +224,9 @@ static size_t replay_step(struct machine *m, struct session *s, size_t max)
     r.cost += r.replay->cursor.looked / REPLAY_LOOKS;
     if (r.replay->cursor.done) {
         replay_free(r.replay);
+        if (machine_concern(m, s->node) && m->opt.events->replayed != NULL) {
+            m->opt.events->replayed(m->opt.ctx, s->node, s->conn);
+        }
     }
     return r.cost;
 }

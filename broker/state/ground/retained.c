@@ -537,6 +537,13 @@ void retained_cursor_close(struct retained_cursor *c)
     buf_close(&c->last);
 }
 
+bool retained_cursor_passed(const struct retained_cursor *c,
+                            const struct retained_item *item)
+{
+    struct bytes last = buf_bytes(&c->last);
+    return last.len > 0 && upto_topic(item, &last);
+}
+
 static struct ordered_pos scan_start(const struct retained *r,
                                      const struct retained_cursor *c)
 {

@@ -60,6 +60,9 @@ struct retained_cursor {
     size_t looked; /* topics that the last call looked at */
 };
 void retained_cursor_close(struct retained_cursor *c);
+/* Whether an unfinished lookup has gone past the topic of `item`. */
+bool retained_cursor_passed(const struct retained_cursor *c,
+                            const struct retained_item *item);
 /* As a filter: every topic. "#" skips those that start with '$'. */
 #define RETAINED_ALL_TOPICS ((struct bytes){0})
 /* Calls fn for at most `max` items whose topic matches `filter`, and looks at

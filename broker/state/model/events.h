@@ -28,6 +28,7 @@ struct machine_delivery {
     bool retain;  /* flag to send */
     bool initial; /* a retained message that this connection has asked for */
     struct message *message; /* borrowed */
+    uint64_t message_id;
     const uint32_t *subscription_ids;
     size_t subscription_id_count;
     const struct group_entry *job; /* that it stands for; NULL: none */
@@ -103,6 +104,11 @@ struct machine_events {
      * whether it has any: that goes into the command's result (0x10), never
      * into the state. */
     bool (*publish)(void *ctx, struct message *msg, uint64_t index);
+    /* Optional: all retained messages of one subscription are queued. */
+    void (*replayed)(void *ctx, uint64_t node, uint64_t conn);
+    /* Optional: `successor` is about to replace or clear the retained message
+     * of its topic, if there is one. */
+    void (*retained_replaced)(void *ctx, const struct message *successor);
     /* What publishers must know of a filter: which nodes have connections that
      * want it, and whether a match at QoS >= 1 must take the log (durable
      * subscription granted QoS >= 1). Nodes 0 and not durable: forget it. */

@@ -68,6 +68,14 @@ static bool may_retain(const struct machine *m, const struct message *msg,
                 NULL));
 }
 
+static void announce_replacement(const struct routing *r)
+{
+    const struct machine_options *opt = &r->m->opt;
+    if (opt->events->retained_replaced != NULL) {
+        opt->events->retained_replaced(opt->ctx, r->msg);
+    }
+}
+
 /* False if a limit keeps it from being retained. */
 static bool route_retained(struct routing *r,
                            const struct route_context *context)
@@ -78,6 +86,7 @@ static bool route_retained(struct routing *r,
     }
     struct bytes topic = message_topic(r->msg);
     if (r->msg->payload_len == 0) {
+        announce_replacement(r);
         (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
         return true;
     }
@@ -86,6 +95,7 @@ static bool route_retained(struct routing *r,
                           COUNTER_DROPPED_QUOTA, 1);
         return false;
     }
+    announce_replacement(r);
     retained_set(m->retained, r->id, routing_body(r), m->at.index,
                  context->login);
     return true;

@@ -732,6 +732,18 @@ static inline void give_access(struct client *c, uint32_t ticket,
 
 /* ---- items of the cluster thread */
 
+/* The cluster thread's first answer to a SUBSCRIBE: no retained message
+ * matches. */
+static inline void give_no_retained(struct inbox_item *subscribe)
+{
+    const struct exchange_subscribe *x =
+        container_of(subscribe, struct exchange_subscribe, item);
+    struct exchange_replay *notice =
+        exchange_replay_create(x->conn, REPLAY_NOTICE);
+    notice->seen = x->replay_serial;
+    session_host_receive(&rig.host, &notice->item);
+}
+
 static inline void give_delivery(const struct exchange_delivery *d)
 {
     struct exchange_deliveries *x = mem_zalloc(1, sizeof(*x));

@@ -6,6 +6,7 @@
 #include "base/discard.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/overflow.h"
+#include "broker/session/flow/replay.h"
 #include "broker/session/pacing/window_control.h"
 
 #define KIB ((size_t)1024)
@@ -358,20 +359,97 @@ Test(flow_control, an_update_at_qos0_does_not_overtake_the_retained_message)
     expect_publish(s, "t", "new", 0);
 }
 
+/* Subscribes to "t", whose replay has more slices after the SUBACK. */
+static struct client *replaying_subscriber(uint8_t qos)
+{
+    struct client *c = connected(MQTT_5_0, "s");
+    rig.manual = true;
+    send_subscribe(
+        c, 9, &(struct packet_filter){.filter = bytes_str("t"), .qos = qos}, 1,
+        0);
+    struct inbox_item *suback = rig_take_type(EXCHANGE_SUBSCRIBE);
+    struct exchange_replay *x = exchange_replay_create(c->conn, REPLAY_NOTICE);
+    x->seen = 1;
+    x->status.oldest = 1;
+    rig_answer(&x->item);
+    rig_answer(suback);
+    expect_reasons(c, PACKET_SUBACK, 9, &qos, 1);
+    return c;
+}
+
+static struct exchange_replay *expect_request(enum exchange_replay_kind kind)
+{
+    struct exchange_replay *x = container_of(rig_take_type(EXCHANGE_REPLAY),
+                                             struct exchange_replay, item);
+    cr_assert_eq(x->kind, kind);
+    return x;
+}
+
+static void answer_lookup(void)
+{
+    struct exchange_replay *x = expect_request(REPLAY_LOOKUP);
+    x->status = (struct exchange_replay_status){.oldest = 1, .started = true};
+    rig_answer(&x->item);
+}
+
+Test(flow_control, a_replay_without_progress_holds_a_message_for_a_second)
+{
+    struct client *s = replaying_subscriber(0);
+    arrive("t", "live", 0);
+    pass_ms(REPLAY_STALL_MS - 100);
+    cr_assert_null(rig_take());
+    pass_ms(100);
+    expect_nothing(s);
+    answer_lookup();
+    expect_publish(s, "t", "live", 0);
+}
+
+Test(flow_control, a_slow_replay_holds_a_message_for_a_limited_time)
+{
+    struct client *s = replaying_subscriber(0);
+    arrive("t", "live", 0);
+    for (unsigned ms = 0; ms < REPLAY_HOLD_MS; ms += 500) {
+        cr_assert_null(rig_take());
+        give_retained(s, "old", 0);
+        expect_publish(s, "t", "old", 0);
+        pass_ms(500);
+    }
+    answer_lookup();
+    expect_publish(s, "t", "live", 0);
+}
+
+Test(flow_control, a_lookup_without_an_answer_does_not_hold_a_message)
+{
+    struct client *s = replaying_subscriber(0);
+    arrive("t", "live", 0);
+    pass_ms(REPLAY_STALL_MS);
+    pass_ms(REPLAY_STALL_MS);
+    expect_publish(s, "t", "live", 0);
+}
+
+Test(flow_control, a_hold_ends_before_the_queue_limit_and_drops_nothing)
+{
+    rig.host.limits.queued_max = 8;
+    struct client *s = replaying_subscriber(1);
+    for (int i = 0; i < 40; i++) {
+        arrive("t", "live", 1);
+    }
+    answer_lookup();
+    answer_lookup();
+    for (int i = 0; i < 10; i++) {
+        cr_assert_eq(consume(s, 4), 4);
+    }
+}
+
 Test(flow_control, the_next_slice_is_requested_when_the_client_has_read)
 {
-    struct client *s = subscriber("s", "t", 0);
+    struct client *s = replaying_subscriber(0);
     for (int i = 0; i < 20; i++) {
         give_retained(s, payload, 0);
     }
-    rig.manual = true;
-    struct exchange_replay *x = mem_zalloc(1, sizeof(*x));
-    x->item.type = EXCHANGE_REPLAY;
-    x->conn = s->conn;
-    x->count = 1;
-    x->filters = mem_zalloc(1, sizeof(*x->filters));
-    x->filters->full = bytes_str("t");
-    session_host_receive(&rig.host, &x->item);
+    struct exchange_replay *x = exchange_replay_create(s->conn, REPLAY_NOTICE);
+    x->status = (struct exchange_replay_status){.oldest = 1, .has_slice = true};
+    rig_answer(&x->item);
     cr_assert_null(rig_take());
     unsigned received = consume(s, 0);
     while (s->out.awaited) {
@@ -379,9 +457,6 @@ Test(flow_control, the_next_slice_is_requested_when_the_client_has_read)
         received += consume(s, 0);
     }
     cr_assert_eq(received, 20);
-    cr_assert_eq(rig_take(), &x->item);
-    cr_assert_eq(x->filters->reason, 0);
-    x->position = 1;
-    session_host_receive(&rig.host, &x->item);
+    rig_answer(&expect_request(REPLAY_SLICE)->item);
     cr_assert_null(rig_take());
 }

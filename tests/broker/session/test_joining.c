@@ -31,6 +31,7 @@ static struct inbox_item *intercept(void)
 {
     struct inbox_item *request = rig_take_type(EXCHANGE_SUBSCRIBE);
     cr_assert_not_null(request);
+    give_no_retained(request);
     rig.manual = false;
     return request;
 }
