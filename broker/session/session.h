@@ -11,6 +11,8 @@
  *
  * dispatch/    entry points for the worker
  *   session.c        life cycle of a session, input loop, packet dispatch
+ *   overtake.c       which packets pass a deferred PUBLISH
+ *   info.c           descriptions of sessions
  *   host.c           life cycle of the host, flush, tick
  *   host_inbox.c     items from other threads
  *   host_mesh.c      messages and acknowledgements from other nodes
@@ -19,6 +21,7 @@
  *   durable.c        the path through the log
  *   transient.h      the path that bypasses the log
  *   publishing.c     steps that these three share
+ *   order.c          whether a message waits, or takes the log for its order
  *   delayed.c        schedules of delayed messages
  * control/     connections and subscriptions
  *   connect.c        CONNECT, OPEN and CLOSED
@@ -29,6 +32,7 @@
  *   stream.c         subscriptions of streams
  *   apart.c          clients of a node without quorum
  *   startup.c        logins that wait until the node has caught up
+ *   succession.c     the order of a will and of a takeover
  *   disconnects.c    records how connections ended
  *   system.c         $SYS messages and client events
  * flow/        messages in flight, and flow control
@@ -64,6 +68,7 @@
  *   host_state.c     struct host_state
  *   publication.c    struct publication
  *   hold.c           pauses and resumes input
+ *   deferred.c       packets that wait while the input is still read
  *   reply.c          control packets, reason strings
  *   rights.c         authorization and its cache
  *   group_rights.c   rules that bar a client from a shared group

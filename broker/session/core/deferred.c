@@ -43,6 +43,9 @@ bool deferred_append(struct session *s, struct bytes packet)
     struct deferred *d = s->publisher->deferred;
     struct host_state *st = host_state(s->host);
     assert(s->deferring && !d->draining);
+    if (!host_may_commit(s->host)) {
+        return false;
+    }
     if (d->packets.len + packet.len > DEFERRED_BYTES_MAX ||
         st->deferred_bytes + packet.len > DEFERRED_HOST_BYTES_MAX) {
         d->full = true;
@@ -51,10 +54,16 @@ bool deferred_append(struct session *s, struct bytes packet)
     buf_add(&d->packets, packet.p, packet.len);
     st->deferred_bytes += packet.len;
     d->count++;
-    if (packet.p[0] >> 4 == PACKET_PINGREQ && d->pings++ == 0) {
+    unsigned type = packet.p[0] >> 4;
+    if (type == PACKET_PUBLISH) {
+        d->publish_follows = true;
+        d->has_qos |= (packet.p[0] & 6U) != 0;
+    } else if (type == PACKET_SUBSCRIBE || type == PACKET_UNSUBSCRIBE) {
+        d->subscribe_end = d->packets.len;
+        d->publish_follows = false;
+    } else if (type == PACKET_PINGREQ && d->pings++ == 0) {
         d->ping_due_ms = s->host->now_ms + DEFERRED_PING_MS;
     }
-    d->has_qos |= packet.p[0] >> 4 == PACKET_PUBLISH && (packet.p[0] & 6U) != 0;
     return true;
 }
 
@@ -122,6 +131,7 @@ void deferred_consume(struct session *s, size_t bytes, uint32_t count)
     assert(bytes <= d->packets.len && count <= d->count);
     host_state(s->host)->deferred_bytes -= bytes;
     d->count -= count;
+    d->subscribe_end -= bytes < d->subscribe_end ? bytes : d->subscribe_end;
     if (bytes == d->packets.len) {
         buf_close(&d->packets);
         d->count = d->pings = d->pings_answered = 0;

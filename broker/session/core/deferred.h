@@ -30,6 +30,9 @@ struct deferred {
     struct session *session;
     struct buf packets; /* complete ones, as they were received */
     uint32_t count;
+    /* Where the last SUBSCRIBE or UNSUBSCRIBE ends; 0: there is none. */
+    size_t subscribe_end;
+    bool publish_follows;           /* that packet */
     uint32_t pings, pings_answered; /* of `count`: unanswered, and answered */
     uint64_t ping_due_ms;           /* with `pings` */
     bool has_qos;  /* a PUBLISH at QoS 1 or 2 may be among them */
@@ -64,7 +67,8 @@ static inline struct deferred *deferred_of(const struct session *s)
 /* Begins or continues a wait, which is woken `max_ms` after it began at the
  * latest. The session must have a publisher. Sets session.deferring. */
 void deferred_wait(struct session *s, enum deferred_wait why, uint32_t max_ms);
-/* Copies a complete packet to the end. False if it does not fit. */
+/* Copies a complete packet to the end. False if it does not fit, or the node
+ * has no lease: every deferred packet was read with one. */
 bool deferred_append(struct session *s, struct bytes packet);
 
 /* Something that the session may be waiting for has happened. */

@@ -108,21 +108,27 @@ static bool may_finish_stored(const struct session *s)
 enum overtake overtake_decide(struct session *s, uint8_t type,
                               struct bytes body)
 {
-    bool has_qos = s->publisher->deferred->has_qos;
+    const struct deferred *d = s->publisher->deferred;
     switch (type) {
     case PACKET_PUBLISH:
     case PACKET_PINGREQ: /* for DEFERRED_PING_MS */
         return OVERTAKE_QUEUE;
     case PACKET_PUBREL:
-        return has_qos ? OVERTAKE_QUEUE : OVERTAKE_PASS;
+        return d->has_qos ? OVERTAKE_QUEUE : OVERTAKE_PASS;
     case PACKET_PUBACK:
     case PACKET_PUBREC:
     case PACKET_PUBCOMP:
-        return has_qos && may_finish_stored(s) ? OVERTAKE_QUEUE : OVERTAKE_PASS;
+        return d->has_qos && may_finish_stored(s) ? OVERTAKE_QUEUE
+                                                  : OVERTAKE_PASS;
     case PACKET_SUBSCRIBE:
     case PACKET_UNSUBSCRIBE:
+        if (d->subscribe_end > 0) {
+            /* Nothing overtakes inside the queue, so there each further pair
+             * of SUBSCRIBE and PUBLISH would cost a commit. */
+            return d->publish_follows ? OVERTAKE_PAUSE : OVERTAKE_QUEUE;
+        }
         return subscription_passes(s, type, body) ? OVERTAKE_PASS
-                                                  : OVERTAKE_PAUSE;
+                                                  : OVERTAKE_QUEUE;
     default:
         return OVERTAKE_PAUSE;
     }

@@ -100,7 +100,10 @@ int publish_log(struct publishing *w, const struct router_match *match,
 {
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
-    int taken = p->qos == 0 ? admit_promise(s) : TAKEN;
+    /* A deferred packet was read with a lease, and has only been delayed. */
+    bool was_admitted = s->deferring && w->publisher->deferred->draining &&
+                        !s->stayed;
+    int taken = p->qos == 0 && !was_admitted ? admit_promise(s) : TAKEN;
     if (taken != TAKEN) {
         return taken;
     }

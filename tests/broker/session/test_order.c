@@ -165,3 +165,29 @@ Test(order, a_stored_message_is_not_acknowledged_before_an_earlier_result)
     commit();
     cr_assert_eq(device->s->unacked, 0);
 }
+
+Test(order, a_ping_passes_a_subscription_that_waits)
+{
+    send_pair(0, 0);
+    send_subscribe(device, 1,
+                   &(struct packet_filter){.filter = bytes_str("event")}, 1, 0);
+    send_ping();
+    pass_time(DEFERRED_PING_MS);
+    cr_assert_eq(client_next(device).h.type, PACKET_PINGRESP);
+    rig.manual = false;
+    rig_turn();
+    cr_assert_eq(client_next(device).h.type, PACKET_SUBACK);
+    expect_nothing(device);
+}
+
+Test(order, messages_that_were_read_with_a_lease_flow_after_it)
+{
+    rig.host.alone = false;
+    rig.lease = UINT64_MAX;
+    send_pair(0, 0);
+    send_pair(0, 0);
+    rig.lease = 0;
+    pass_time(SESSION_PAUSE_CHECK_MS);
+    cr_assert_eq(count_packets(watcher), 2);
+    cr_assert_not(device->held);
+}
