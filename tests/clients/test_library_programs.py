@@ -527,13 +527,22 @@ class PackageTest(ProgramCase):
         self.run_here(CLIENTS / "node/node_modules/.bin/tsc", "--strict", "--checkJs", "--noEmit",
                       "--module", "node16", "--lib", "es2020", "--types", "node", "shop.mjs")
         (self.folder / "typed.mts").write_text("""
-            import { connect } from 'avocet-client';
+            import { type Client, connect, type Job } from 'avocet-client';
             const client = await connect('mqtt://localhost');
             await client.enqueueMany<{ id: number }>([{ topic: 'a', data: { id: 1 } }]);
             // @ts-expect-error
             await client.enqueue<{ id: number }>('a', { id: '1' });
             // @ts-expect-error
             await client.schedule<{ id: number }>('n', 'a', { id: '1' }, { delay: 1 });
+            await client.work('a', (job) => job.reply(1));
+            await client.work('a', (job: Job<number>): Promise<boolean> => job.reply(job.data));
+
+            // Applications write their own mocks, so every new member of Job must be optional.
+            const mock: Job<never> = {
+              topic: 'a', payload: Buffer.from('1'), data: 1 as never, properties: {}, attempt: 1,
+              signal: new AbortController().signal, complete: async () => true,
+            };
+            const fake: Pick<Client, 'work'> = { async work(_, handler) { await handler(mock); } };
             """)
         self.run_here(CLIENTS / "node/node_modules/.bin/tsc", "--strict", "--noEmit",
                       "--module", "node16", "--lib", "es2022", "typed.mts")

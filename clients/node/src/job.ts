@@ -28,11 +28,16 @@ export interface Job<T = unknown> {
   /** The data of each reply(), if the job is from createJob(). */
   readonly replies?: readonly unknown[];
   /**
+   * `reply(data?: unknown): Promise<boolean>`
+   *
    * Answers the job's Response Topic, if that is under the worker's `replyPrefix`. False if no
    * receiver is known to get it, as when the caller has left or has asked for no reply. It does not
    * complete the job, and throws only if the data cannot be encoded.
+   *
+   * Every job of this library has it. It is optional so that a mock may omit it, and `any` is the
+   * only type with which an optional member can be called without a check.
    */
-  reply(data?: unknown): Promise<boolean>;
+  reply?: any; // eslint-disable-line @typescript-eslint/no-explicit-any
 }
 
 export interface Result {
@@ -101,7 +106,7 @@ export abstract class BaseJob implements Job {
     return this.#completion;
   };
 
-  readonly reply: Job['reply'] = (data) => {
+  readonly reply = (data?: unknown): Promise<boolean> => {
     const payload = toPayload(data, this.#codec);
     return this.#running ? this.publishReply(payload, data) : Promise.resolve(false);
   };
