@@ -8,7 +8,7 @@
 void pressure_steer_log(struct core *core, const struct space_verdict *disk,
                         uint64_t *reclaim_ms, uint64_t now_ms)
 {
-    core_set_log_budget(core, disk->log_budget);
+    core_set_log_budget(core, disk->log_budget, disk->log_crowded);
     core_hold_log(core, disk->hold);
     bool reclaims = disk->low && now_ms >= *reclaim_ms;
     if ((disk->checkpoint || reclaims) &&

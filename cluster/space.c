@@ -176,6 +176,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);
     v.low = unpinned_room < threshold || log_limit < log_reserve;
     v.log_budget = v.low ? 0 : saturating_sub(log_limit, v.reserve) / 4;
+    v.log_crowded = saturating_sub(u->log.used, u->pending) > log_limit / 2;
 
     /* Pending entries may all become rows. Only a checkpoint tells. */
     uint64_t slack = saturating_sub(v.room, v.reserve) + v.reserve / 4;

@@ -41,6 +41,7 @@ struct space_verdict {
     uint64_t log_budget; /* old log entries that may be kept for other nodes */
     uint64_t ballast;    /* the size that the ballast file should have */
     uint64_t usable;     /* own files and free space, less the reserve; >= 1 */
+    bool log_crowded;    /* those entries take the space that consumers need */
     bool unpin;          /* cancel the backup or snapshot that pins pages */
     bool low;            /* only the reserve is left: refuse new messages */
     bool checkpoint;     /* cut a checkpoint now, to free or to measure space */

@@ -629,9 +629,9 @@ void core_hold_log(struct core *c, bool hold)
     }
 }
 
-void core_set_log_budget(struct core *c, uint64_t bytes)
+void core_set_log_budget(struct core *c, uint64_t bytes, bool crowded)
 {
-    consensus_set_log_budget(c->raft, bytes);
+    consensus_set_log_budget(c->raft, bytes, crowded);
 }
 
 /* ---- disk and memory */

@@ -139,8 +139,8 @@ uint64_t core_position_index(struct bytes position);
  * and the leader adds none of its own proposals. A leader that is held for
  * long hands over to a voter that has disk space. */
 void core_hold_log(struct core *c, bool hold);
-/* Disk space for log entries that only other members need, in bytes. */
-void core_set_log_budget(struct core *c, uint64_t bytes);
+/* See consensus_set_log_budget(). */
+void core_set_log_budget(struct core *c, uint64_t bytes, bool crowded);
 /* A checkpoint with this position is durable: the log may be trimmed. What
  * members still lack stays on disk, in proportion to state_bytes and within the
  * budget. */

@@ -89,8 +89,10 @@ bool consensus_is_throttled(const struct consensus *c);
 
 /* ---- the log */
 /* Disk space for entries that only other members need, in bytes. Takes effect
- * at the next checkpoint. Initially unlimited. */
-void consensus_set_log_budget(struct consensus *c, uint64_t bytes);
+ * at the next checkpoint. Initially unlimited. They may always take
+ * cache_bytes_max, unless the log is `crowded`. */
+void consensus_set_log_budget(struct consensus *c, uint64_t bytes,
+                              bool crowded);
 /* Appends commands as the leader; payloads lie in `block` (own references are
  * taken). False when this node may not (no leader, leadership in transfer). */
 bool consensus_submit(struct consensus *c, struct log_block *block,

@@ -91,6 +91,7 @@ struct consensus {
     uint64_t deferring; /* bit per node whose deferred range is in use */
     struct checkpoint checkpoint;
     uint64_t log_budget;  /* consensus_set_log_budget() */
+    bool log_crowded;     /* likewise */
     bool throttled;       /* consensus_throttle() */
     uint64_t state_bytes; /* what a snapshot holds, about */
     struct raft_snapshot_metadata install;

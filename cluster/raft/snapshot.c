@@ -33,14 +33,16 @@ static bool streaming(const struct consensus *c)
     return false;
 }
 
-void consensus_set_log_budget(struct consensus *c, uint64_t bytes)
+void consensus_set_log_budget(struct consensus *c, uint64_t bytes, bool crowded)
 {
     c->log_budget = bytes;
+    c->log_crowded = crowded;
 }
 
 /* The first entry that may be kept behind a checkpoint at `index`, given that
  * it is worth `states` times the size of the state. The size of the cache is
- * always granted: a peer that lags by so little is healthy. */
+ * granted beyond the budget, because a peer that lags by so little is healthy.
+ * That ends before the log fills the disk, which would stop all consumers. */
 static uint64_t log_limit(const struct consensus *c, uint64_t index,
                           uint64_t states)
 {
@@ -48,8 +50,10 @@ static uint64_t log_limit(const struct consensus *c, uint64_t index,
     uint64_t bytes =
         states * (c->state_bytes > least ? c->state_bytes : least);
     bytes = bytes < c->log_budget ? bytes : c->log_budget;
-    return log_sizes_within(&c->sizes, &c->cache, index,
-                            bytes > least ? bytes : least);
+    if (bytes < least && !c->log_crowded) {
+        bytes = least;
+    }
+    return log_sizes_within(&c->sizes, &c->cache, index, bytes);
 }
 
 /* The snapshot that this member begins with, or has begun with and not caught

@@ -29,6 +29,15 @@ Test(space, an_empty_disk_needs_nothing)
     cr_assert(v.log_budget > MIB(2000) && v.log_budget < MIB(2500));
 }
 
+Test(space, old_entries_may_take_half_of_the_space_for_the_log)
+{
+    struct space_usage u = disk(9900, 9900);
+    u.log.used = MIB(60);
+    cr_assert(space_assess(&u, true).log_crowded);
+    u.pending = MIB(10);
+    cr_assert_not(space_assess(&u, true).log_crowded);
+}
+
 Test(space, free_pages_count_as_free)
 {
     struct space_usage u = disk(9900, 9800);

@@ -706,7 +706,7 @@ void sim_checkpoint_done(struct sim_node *n)
         /* Most seeds pretend to have a backlog on disk, which makes the log
          * worth keeping, and mostly there is space for it. */
         core_set_log_budget(n->core,
-                            sim_below(n->sim, 20) == 0 ? 0 : UINT64_MAX);
+                            sim_below(n->sim, 20) == 0 ? 0 : UINT64_MAX, false);
         core_checkpointed(n->core, buf_bytes(&n->disk.position),
                           n->disk.state.len * (1 + n->sim->opt.seed % 7 * 8));
     }

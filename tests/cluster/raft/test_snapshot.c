@@ -194,7 +194,7 @@ static void miss_much(uint64_t state_bytes, uint64_t log_budget)
     cr_assert(submit(1, "seen"));
     pump(100);
     isolate(3);
-    consensus_set_log_budget(peers[1].raft, log_budget);
+    consensus_set_log_budget(peers[1].raft, log_budget, false);
     for (int i = 0; i < 20; i++) {
         checkpoint_after(16, buf_bytes(&encoded), state_bytes);
         pump(5);
@@ -278,6 +278,25 @@ Test(consensus_snapshot, the_log_stays_within_its_disk_budget)
     pump(500);
     cr_assert_eq(peers[1].streams, 1);
     cr_assert_gt(peers[1].trimmed, 300);
+    all_destroy();
+}
+
+Test(consensus_snapshot, a_crowded_log_keeps_nothing_for_an_absent_member)
+{
+    struct buf encoded = config_encoded(3);
+    all_create(3);
+    cr_assert(elect(1, 5000));
+    cr_assert(submit(1, "seen"));
+    pump(100);
+    isolate(3);
+    uint64_t seen = consensus_match(peers[1].raft, 3);
+    for (int crowded = 0; crowded < 2; crowded++) {
+        consensus_set_log_budget(peers[1].raft, 0, crowded);
+        checkpoint_after(4, buf_bytes(&encoded), 1 << 20);
+        pump(5);
+        cr_assert_eq(peers[1].trimmed > seen, crowded);
+    }
+    buf_close(&encoded);
     all_destroy();
 }
 
