@@ -3,6 +3,7 @@ import time
 import unittest
 
 import system_modules  # noqa: F401
+import mqtt
 from api_case import RULES, USERS
 from ctl import ctl
 from harness import wait_until
@@ -91,6 +92,28 @@ class ClusterTest(SingleNodeTest):
 
 class AlarmTest(UndeliveredCase):
     options = ("max_queue_disk 4000000",)
+
+    def test_a_list_is_named_before_its_own_limit_deletes_a_letter(self):
+        def reject(count):
+            for _ in range(count):
+                writer.publish(self.topic, bytes(10000), 1)
+                job = worker.message(ack=False)
+                worker.send(mqtt.packet(mqtt.PUBACK, 0, job.id.to_bytes(2, "big") + b"\x80"))
+
+        def is_at_risk():
+            return name in [row["name"] for row in self.get("/alarms?activated=true")["data"]]
+
+        name = "dead_letters_at_risk/" + self.group
+        self.declare(dead_letter_max_bytes=1000000)
+        writer, worker = self.connect(), self.member(version=5)
+        reject(10)
+        self.expect_alarm("dead_letters/" + self.group, "has dead letters")
+        self.assertFalse(is_at_risk())
+        reject(75)
+        self.expect_alarm(name, "the oldest are deleted")
+        self.wait_for(dead_letters_stored=85)
+        self.call(200, "DELETE", self.path + "/dead_letters")
+        wait_until(lambda: not is_at_risk(), PATIENCE_S, "the alarm ends")
 
     def test_each_kind_raises_an_alarm_with_its_remedy(self):
         self.declare(max_age_s=1, on_max_age="dead_letter")

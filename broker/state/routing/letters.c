@@ -391,7 +391,7 @@ uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane)
     if (lane->kind != LANE_NAMED) {
         return 0;
     }
-    uint64_t max = policy_of(m, lane).dead_letter_max_bytes;
+    uint64_t max = letters_max_bytes(m, lane);
     uint64_t by_policy = max != 0 && lane->bytes > max ? lane->bytes - max : 0;
     uint64_t by_space = excess_of_space(m, lane);
     return by_policy > by_space ? by_policy : by_space;
@@ -419,6 +419,11 @@ uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max)
 uint64_t letters_max_age_ms(const struct machine *m, const struct lane *lane)
 {
     return policy_of(m, lane).dead_letter_max_age_s * UINT64_C(1000);
+}
+
+uint64_t letters_max_bytes(const struct machine *m, const struct lane *lane)
+{
+    return policy_of(m, lane).dead_letter_max_bytes;
 }
 
 uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,

@@ -79,5 +79,7 @@ void letters_restart_review(struct machine *m);
 void letters_spare(struct machine *m, uint64_t growth_bytes);
 /* For how long the named lane keeps a letter; 0: for ever. */
 uint64_t letters_max_age_ms(const struct machine *m, const struct lane *lane);
+/* From what lane->bytes on it deletes its oldest letters; 0: never. */
+uint64_t letters_max_bytes(const struct machine *m, const struct lane *lane);
 
 #endif

@@ -5,6 +5,7 @@
 #include "admin/http/monitoring/checks/owners.h"
 #include "base/units.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/state/model/backlog_outlook.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/sinks.h"
 
@@ -203,11 +204,52 @@ static void report_group(struct findings *out, struct overlap_cache *overlaps,
     }
 }
 
+/* A list of a few large letters is near its limit when the next may not fit. */
+static bool is_near_limit(const struct lane *lane, uint64_t max_bytes)
+{
+    return max_bytes != 0 && lane->count > 0 &&
+           (backlog_grown(lane->bytes) >= max_bytes ||
+            lane->bytes + lane->bytes / lane->count > max_bytes);
+}
+
+static void check_limit(struct findings *out, struct letter_sample *s,
+                        struct machine *m, const struct lane *lane)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    uint64_t max_bytes = letters_max_bytes(m, lane);
+    if (!is_near_limit(lane, max_bytes)) {
+        return;
+    }
+    /* The kind's last place is for the finding about max_queue_disk. */
+    struct bytes tenant = owners_of_letters(m, name);
+    if (!findings_have_reserve(out, tenant, ALARM_LETTERS_AT_RISK,
+                               SEVERITY_WARNING) &&
+        ++s->lists_at_risk >= alarm_kinds[ALARM_LETTERS_AT_RISK].limit) {
+        return;
+    }
+    bool has_policy = !letters_are_groupless(name);
+    char size[UNITS_TEXT_SIZE];
+    struct finding *f = findings_add_for(
+        out, tenant, ALARM_LETTERS_AT_RISK, SEVERITY_WARNING, name,
+        "the dead letters of \"%s\" use %" PRIu64 " %% of %s (%s); at that "
+        "limit, the oldest are deleted",
+        BYTES_TEXT(name), lane->bytes * 100 / max_bytes,
+        has_policy ? "dead_letter_max_bytes" : "their size limit",
+        units_format_size(max_bytes, size));
+    if (has_policy) {
+        finding_advise(f, "to gain time, stop the failing consumers, or raise "
+                          "dead_letter_max_bytes in the group's policy");
+    }
+    advise_listing(f, name);
+    finding_advise(f, "correct the cause, and replay or delete them");
+}
+
 void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
                                struct machine *m, const struct lane *lane)
 {
     struct bytes name = buf_bytes(&lane->name);
     s->disk_bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
+    check_limit(out, s, m, lane);
     if (bytes_equal_str(name, LETTERS_UNMATCHED)) {
         struct finding *f = findings_add_for(
             out, owners_of_letters(m, name), ALARM_DEAD_LETTERS,

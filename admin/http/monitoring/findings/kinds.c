@@ -81,7 +81,7 @@ const struct alarm_kind_info alarm_kinds[ALARM_KINDS] = {
     [ALARM_DEAD_LETTERS] = {"dead_letters", SEVERITY_WARNING, .limit = 64,
                             .object = OBJECT_GROUP},
     [ALARM_LETTERS_AT_RISK] = {"dead_letters_at_risk", SEVERITY_WARNING,
-                               .limit = 1},
+                               .limit = 32, .object = OBJECT_GROUP},
 
     [ALARM_SINK_FAILING] = {"sink_failing", SEVERITY_WARNING, .limit = 64,
                             .object = OBJECT_SINK},
