@@ -81,7 +81,10 @@ def check_counters(api):
 
 
 def check_quiet(api):
-    """The log stands still for QUIET_S, and all replicas then have the same state."""
+    """The log stands still for QUIET_S, and all replicas then have the same state.
+
+    After a run that is longer than duplicate_window, the leader expires its deduplication keys at
+    the pace at which they were stored. So a falling number of keys counts as progress."""
     def states():
         return [api.get("/cluster/state", node=node) for node in api.running()]
 
@@ -90,7 +93,8 @@ def check_quiet(api):
         api.sleep(QUIET_S)
         both = before + states()
         if len({state["applied_index"] for state in both}) > 1:
-            return "the applied index keeps rising, or differs between nodes"
+            keys = re.search(r"^avocet_dedup_keys (\d+)", api.get("/prometheus/stats"), re.M)[1]
+            return f"the applied index keeps rising, or differs between nodes ({keys} keys)"
         assert len({state["hash"] for state in both}) == 1, f"E4: replicas differ: {both}"
         return None
     api.wait_until_none(is_moving, "E5: the log is not quiet", 0)
