@@ -13,11 +13,6 @@
 #include <stdio.h>
 
 #define REVIEW_INTERVAL_MS 1000U
-/* On full disks, time-outs can still make the backlogs grow: through heads,
- * offline sessions, streams and the history. That may take this part of the
- * reserve, or half of the least that a node sets aside. */
-#define TIMEOUTS_RESERVE_DIVISOR 8U
-#define TIMEOUTS_RESERVE_BYTES   (4U << 20)
 
 #define DISK_SETTING    "queue_disk_auto"
 #define HEADS_SETTING   "queue_memory_auto"
@@ -67,9 +62,7 @@ bool replica_bounds_hold_timeouts(struct replica *r)
         cluster_status(r->cluster, &status);
         b->is_full = true;
         b->backlogs_max =
-            backlog_bytes(r) +
-            max_u64(status.disk.reserve / TIMEOUTS_RESERVE_DIVISOR,
-                    TIMEOUTS_RESERVE_BYTES);
+            backlog_bytes(r) + shortage_timeout_allowance(status.disk.reserve);
     }
     return is_full_below_bound(r) && backlog_bytes(r) > b->backlogs_max;
 }

@@ -36,6 +36,7 @@
 #include "broker/replica/replays.h"
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
+#include "broker/replica/shortage.h"
 #include "broker/replica/stop_report.h"
 #include "broker/replica/subscribe.h"
 #include "broker/replica/tenants.h"
@@ -110,7 +111,7 @@ struct replica {
 
     struct buf claims; /* ranges of COMMAND_ACK_GROUP_CLAIM, of this turn */
     uint32_t claim_count;
-    uint64_t reserve_bytes;    /* of steps that passed the present refusal */
+    struct shortage_ledger shortage;
     struct {                   /* see tenants.h */
         struct quota_node node;
         bool measured; /* in this turn */

@@ -2,15 +2,74 @@
 
 #include "base/budget.h"
 #include "base/counter.h"
+#include "base/saturating.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"
+#include "broker/state/backlog/space_forecast.h"
 #include "broker/state/model/clock.h"
 #include "broker/state/timeouts/repeats.h"
 
-#define REMOTE_RESERVE_BYTES (8U << 20)
-#define PEAK_RESERVE_DIVISOR 64U /* of the memory limit */
+/* NULL if none is pending. */
+static struct replica_proposal *newest_proposal(struct replica_proposals *all)
+{
+    if (all->building != NULL) {
+        return all->building;
+    }
+    if (all->queue_last != NULL || list_empty(&all->flying)) {
+        return all->queue_last;
+    }
+    return container_of(all->flying.prev, struct replica_proposal, link);
+}
+
+void replica_shortage_step(struct replica *r)
+{
+    if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS) {
+        r->shortage = (struct shortage_ledger){0};
+        return;
+    }
+    struct replica_proposal *newest = newest_proposal(&r->proposals);
+    if (newest != NULL) {
+        newest->drawn_bytes += r->shortage.newly_drawn;
+    }
+    r->shortage.newly_drawn = 0;
+}
+
+static uint64_t unapplied_bytes(const struct replica *r)
+{
+    const struct replica_proposals *all = &r->proposals;
+    uint64_t bytes = r->shortage.newly_drawn +
+                     (all->building != NULL ? all->building->drawn_bytes : 0);
+    for (const struct replica_proposal *p = all->queue_first; p != NULL;
+         p = p->next) {
+        bytes += p->drawn_bytes;
+    }
+    for (struct list *l = all->flying.next; l != &all->flying; l = l->next) {
+        bytes += container_of(l, struct replica_proposal, link)->drawn_bytes;
+    }
+    return bytes;
+}
+
+/* Only while the cluster refuses messages. */
+static struct shortage_facts gather_facts(const struct replica *r)
+{
+    struct cluster_status status;
+    cluster_status(r->cluster, &status);
+    bool is_tight = budget_is_tight();
+    return (struct shortage_facts){
+        .lacks = {[SHORTAGE_DISK] = status.full,
+                  [SHORTAGE_MEMORY] = !status.full || is_tight},
+        .stored = {[SHORTAGE_DISK] = space_stored_bytes(r->machine),
+                   [SHORTAGE_MEMORY] = space_resident_bytes(r->machine)},
+        .is_local = status.full ? status.disk.low : is_tight,
+        .nodes = max_u64(status.member_count, 1),
+        .disk_available = status.disk.available,
+        .disk_reserve = status.disk.reserve,
+        .memory_used = budget_used(),
+        .memory_limit = budget_limit(),
+        .unapplied = unapplied_bytes(r)};
+}
 
 static bool clears_retained(const struct replica *r,
                             const struct command_publish *publish)
@@ -25,33 +84,23 @@ static bool cancels_timeout(const struct command_publish *publish)
     return publish->delayed_id.len > 0 && publish->message.payload.len == 0;
 }
 
-/* A step that cancels a time-out may use half of the disk reserve, and memory
- * up to the limit. What is left of another node's reserve is unknown here, so
- * such steps then get a fixed allowance. They also get a small one beyond the
- * memory limit, which a checkpoint's buffers can reach for a moment. */
 static bool draws_on_reserve(struct replica *r,
                              const struct command_publish *publish)
 {
-    if (publish->step.cancel.len == 0) {
-        return false;
+    const struct command_step *step = &publish->step;
+    struct shortage_message message = {
+        .kind = message_class_of(step->cancel.len > 0, step->job != 0),
+        .size = message_parts_size(&publish->message)};
+    if (message.kind == CLASS_ORDINARY) {
+        return false; /* a flood of them must be cheap to refuse */
     }
-    struct cluster_status status;
-    cluster_status(r->cluster, &status);
-    size_t size = message_parts_size(&publish->message);
-    if (status.disk.available < status.disk.reserve / 2 + size) {
-        return false;
+    struct result_footprint result;
+    if (step->job != 0) {
+        result = result_footprint_of(r->machine, publish);
+        message.result = &result;
     }
-    uint64_t allowance = REMOTE_RESERVE_BYTES;
-    if (budget_used() + size > budget_limit()) {
-        allowance = budget_limit() / PEAK_RESERVE_DIVISOR;
-    } else if (status.full ? status.disk.low : budget_is_tight()) {
-        return true;
-    }
-    if (r->reserve_bytes + size > allowance) {
-        return false;
-    }
-    r->reserve_bytes += size;
-    return true;
+    const struct shortage_facts facts = gather_facts(r);
+    return shortage_admits_message(&r->shortage, &facts, &message);
 }
 
 bool replica_lacks_level_for_step(const struct replica *r,
@@ -126,30 +175,28 @@ static bool creates_session(const struct replica *r,
            !(machine_session_get(r->machine, open->client_id, &s) && s.durable);
 }
 
-/* A new persistent session may belong to a consumer that comes to drain a
- * group, so the first half of the disk reserve is open to it. */
-static bool reserve_is_half_used(const struct replica *r)
+static bool has_room_for_session(const struct replica *r)
 {
-    struct cluster_status status;
-    cluster_status(r->cluster, &status);
-    return status.disk.available < status.disk.reserve / 2;
+    const struct shortage_facts facts = gather_facts(r);
+    return shortage_admits_session(&facts);
 }
 
 bool replica_refuses_open(const struct replica *r,
                           const struct command_open *open)
 {
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
-    if (refusal == CLUSTER_REFUSES_MEMORY && creates_session(r, open)) {
-        counter_add(COUNTER_CLIENT_REFUSED_MEMORY, 1);
-        return true;
+    if (refusal == CLUSTER_ACCEPTS) {
+        return false;
     }
-    if (refusal == CLUSTER_REFUSES_DISK &&
-        (cluster_full(r->cluster) ||
-         (creates_session(r, open) && reserve_is_half_used(r)))) {
-        counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
-        return true;
+    bool lacks_disk = refusal == CLUSTER_REFUSES_DISK;
+    bool refuses = (lacks_disk && cluster_full(r->cluster)) ||
+                   (creates_session(r, open) && !has_room_for_session(r));
+    if (refuses) {
+        counter_add(lacks_disk ? COUNTER_CLIENT_REFUSED_LIMIT
+                               : COUNTER_CLIENT_REFUSED_MEMORY,
+                    1);
     }
-    return false;
+    return refuses;
 }
 
 const char *replica_shortage_text(const struct replica *r)

@@ -1,13 +1,16 @@
 /* Admission while disk or memory is short (enum cluster_refusal). Only work
  * that adds to the stored state is refused. Whatever shrinks it goes on:
  * consumers connect and acknowledge, operators delete, and time-outs are
- * cancelled. Owner: the cluster thread. */
+ * cancelled. shortage.h has the rules. Owner: the cluster thread. */
 #ifndef BROKER_REPLICA_PRESSURE_H
 #define BROKER_REPLICA_PRESSURE_H
 
 #include "broker/state/ground/command.h"
 
 struct replica;
+
+/* Call in each iteration of the event loop. */
+void replica_shortage_step(struct replica *r);
 
 /* Ask this first. True if the message is a duplicate that is to be acknowledged
  * without the log, and counts it. At QoS 2 its packet id is not stored, because

@@ -10,6 +10,7 @@
 #include "broker/replica/crash/crash.h"
 #include "broker/replica/expected_clients.h"
 #include "broker/replica/internal.h"
+#include "broker/replica/pressure.h"
 #include "broker/replica/node_name.h"
 #include "broker/replica/prefetch.h"
 #include "broker/replica/requests.h"
@@ -440,9 +441,7 @@ static void pressure_step(struct replica *r)
         replica_send_nodes(r);
     }
     r->paused = paused;
-    if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS) {
-        r->reserve_bytes = 0;
-    }
+    replica_shortage_step(r);
 }
 
 /* Behind what the cluster did in this turn. What is proposed here goes out at

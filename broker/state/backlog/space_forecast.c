@@ -17,6 +17,12 @@ uint64_t space_stored_bytes(const struct machine *m)
            status.dedup_keys * DEDUP_KEY_BYTES;
 }
 
+uint64_t space_resident_bytes(const struct machine *m)
+{
+    return quota_total(m->quotas, QUOTA_MEMORY, NULL) +
+           bodies_queued_bytes(m->bodies);
+}
+
 /* ---- another bound */
 
 struct forecasting {

@@ -8,6 +8,8 @@
 
 /* Backlogs, retained and delayed messages, ended names and keys. */
 uint64_t space_stored_bytes(const struct machine *m);
+/* The memory of sessions, heads, retained and delayed messages, and keys. */
+uint64_t space_resident_bytes(const struct machine *m);
 
 /* The consequences if queue_disk_max were `disk_max`, which is not 0. */
 struct space_forecast {

@@ -26,17 +26,9 @@
 #ifndef BROKER_STATE_MODEL_ADMISSION_H
 #define BROKER_STATE_MODEL_ADMISSION_H
 
+#include "broker/state/ground/message_class.h"
 #include "broker/state/model/backlog_outlook.h"
 #include "broker/state/model/backlog_private.h"
-
-enum message_class {
-    CLASS_ORDINARY,
-    CLASS_RESULT,      /* of a step that completes a job, which frees space */
-    CLASS_PAYMENT,     /* of a step that cancels a time-out */
-    CLASS_TIMEOUT,     /* a delayed message that is due */
-    CLASS_ACCEPTED,    /* acknowledged earlier, such as a will */
-    CLASS_BEST_EFFORT, /* at QoS 0, or an event: it cannot be refused */
-};
 
 enum admission {
     ADMIT_STORE,

@@ -477,10 +477,8 @@ bool machine_is_wanted(struct bytes *wanted, uint64_t id)
 
 static enum message_class class_of(const struct plan *plan)
 {
-    if (plan->context->settles) {
-        return CLASS_PAYMENT;
-    }
-    return plan->context->completes_job ? CLASS_RESULT : CLASS_ORDINARY;
+    return message_class_of(plan->context->settles,
+                            plan->context->completes_job);
 }
 
 static bool session_needs_full_disk(const struct routing *r,
