@@ -19,9 +19,10 @@ from history import now
 from round_ending import purge_sessions
 from rounds import Round
 from workloads_mass import FULL_SIZE_S, MASS_WORKLOADS, Failure
+from workloads_results import Results
 from workloads_stored import Stored
 
-WORKLOADS = {**MASS_WORKLOADS, "stored": Stored}
+WORKLOADS = {**MASS_WORKLOADS, "stored": Stored, "results": Results}
 MIB = 1 << 20
 DISK_RESERVE_BYTES = 256 * MIB
 SMALL_MEMORY = 48 * MIB
@@ -63,6 +64,15 @@ def full_disk(episode, nodes):
     yield {"refuses": True}
     for node in nodes:
         node.disk.empty()
+
+
+def full_and_stopped(episode, nodes):
+    """The same, while one of the nodes is down."""
+    stopped = episode.random.choice(nodes)
+    stopped.kill()
+    for fields in full_disk(episode, nodes):
+        yield {**fields, "restart": True}
+    stopped.start()
 
 
 def small_memory(episode, nodes):
@@ -147,7 +157,8 @@ LASTING = {
     (slow_links, "all"): ("large",),
     (slow_backup, "voter"): ("rewrite",),
 }
-FAULTS = {fault.__name__: fault for fault in (restart, *(fault for fault, _ in LASTING))}
+FAULTS = {fault.__name__: fault
+          for fault in (restart, full_and_stopped, *(fault for fault, _ in LASTING))}
 TARGETS = (*ONE_NODE, "majority", "all")
 
 
@@ -236,7 +247,7 @@ class Episode(Round):
             self.faults.write(json.dumps({
                 "kind": self.name, "from": begin, "done": begin, "undone": now(), "to": now(),
                 "deaths": self.cluster.deaths, "hit": [n.host for n in nodes], "stopped": False,
-                "refuses": fault in (small_disk, full_disk, small_memory),
+                "refuses": fault in (small_disk, full_disk, full_and_stopped, small_memory),
                 "episode": self.described}) + "\n")
 
     def disturb(self, workload, fault, nodes, majority):
@@ -251,7 +262,7 @@ class Episode(Round):
                     self.inject(fault, nodes, majority, self.random.uniform(0, 2))
                     self.wait_for_return()
                 elif fault:
-                    self.inject(fault, nodes, majority, self.seconds)
+                    self.inject(fault, nodes, majority, self.seconds, workload.prolong_fault)
                 if fault in (None, restart):
                     time.sleep(self.seconds / 3)
             finally:
@@ -262,10 +273,11 @@ class Episode(Round):
         if self.described["faults"] and self.seconds > FULL_SIZE_S:
             time.sleep(WATCH_S)
 
-    def inject(self, fault, nodes, majority, seconds):
+    def inject(self, fault, nodes, majority, seconds, prolong=lambda: None):
         begin = now()
         for fields in fault(self, nodes):
             time.sleep(seconds)
+            prolong()
         if fields is not None:
             self.described["faults"].append({
                 "begin": begin, "healed": now(), "end": now(), "majority": majority,

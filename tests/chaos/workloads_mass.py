@@ -93,6 +93,9 @@ class Workload:
             if self.stopping.wait(max(0, began + self.every_s - time.monotonic())):
                 return
 
+    def prolong_fault(self):
+        """The fault is healed only when this returns. It is called from another thread."""
+
     def verify(self):
         for name in self.fleet[::-max(1, len(self.fleet) // SAMPLES)]:
             if name != self.fleet[0] or self.ordered:  # else watch() has read it
