@@ -5,7 +5,7 @@ import sys
 import unittest
 from datetime import datetime, time, timezone
 from decimal import Decimal
-from typing import Any, Literal
+from typing import Any, Literal, NewType
 from unittest import mock
 
 import system_modules  # noqa: F401
@@ -139,6 +139,15 @@ class ValueTest(unittest.TestCase):
         other = enum.Enum("Other", {"DONE": "PAID", "PAID": "DONE"})
         self.assertIs(read(State | other, "PAID"), other.DONE)
         self.assertRaises(PermanentError, read, State, "lost")
+
+    def test_a_member_that_declares_text_precedes_the_name_of_an_enumeration(self):
+        for kind, value in ((State | Literal["PAID"], "PAID"),
+                            (State | NewType("Code", str), "PAID"),
+                            (list[State] | list[str | None], ["PAID", "open"]),
+                            (dict[str, State] | dict[str, str], {"a": "PAID"})):
+            self.assertEqual(read(kind, value), value)
+        self.assertEqual(read(list[State] | list[str], ["paid"]), [State.PAID])
+        self.assertIs(read(State | int | Literal["all"], "PAID"), State.PAID)
 
 
 if __name__ == "__main__":

@@ -41,13 +41,18 @@ def _normalize_time(text: str) -> str:
                     f"{hours}:{minutes or '00'}" if hours else ""])
 
 
-def _enum_member(value: Any, kind: type[enum.Enum]) -> enum.Enum:
-    try:
-        return kind(value)
-    except ValueError:
-        if isinstance(value, str) and value in kind.__members__:  # Java writes the name
-            return kind[value]
-        raise
+def _declares_text(kind: Any, value: Any) -> bool:
+    """Whether the value consists of strings, and the type asks for them as they are."""
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if origin in UNIONS:
+        return any(_declares_text(member, value) for member in arguments)
+    if origin in MAPPINGS and arguments and isinstance(value, dict):
+        return all(_declares_text(arguments[-1], item) for item in value.values())
+    if origin in SEQUENCES and arguments and isinstance(value, list):
+        return all(_declares_text(arguments[0], item) for item in value)
+    if origin is typing.Literal:
+        return value in arguments
+    return isinstance(value, str) and getattr(kind, "__supertype__", kind) is str  # of a NewType
 
 
 class _Converter:
@@ -56,6 +61,7 @@ class _Converter:
     def __init__(self, is_json: bool) -> None:
         self._is_json = is_json
         self._ranking = Ranking()
+        self._names_read = 0  # of enumerations, in place of their values
         self._digits: dict[int, tuple[str, float]] = {}  # by the id of the float, which it keeps
 
     def parse_float(self, text: str) -> float:
@@ -84,7 +90,16 @@ class _Converter:
             return kind.fromisoformat(_normalize_time(value))
         if issubclass(kind, (Decimal, UUID)):
             return kind(self._digits[id(value)][0] if id(value) in self._digits else str(value))
-        return _enum_member(value, kind) if issubclass(kind, enum.Enum) else value
+        return self._enum_member(value, kind) if issubclass(kind, enum.Enum) else value
+
+    def _enum_member(self, value: Any, kind: type[enum.Enum]) -> enum.Enum:
+        try:
+            return kind(value)
+        except ValueError:
+            if isinstance(value, str) and value in kind.__members__:  # Java writes the name
+                self._names_read += 1
+                return kind[value]
+            raise
 
     def _model(self, value: Any, kind: Any) -> Any:
         try:
@@ -109,7 +124,12 @@ class _Converter:
                 if found := matching_literals(value, typing.get_args(kind)):
                     return found[0]
             try:
+                names_before = self._names_read
                 converted = self.convert(value, kind)
+                if self._names_read > names_before:
+                    if texts := [each for each in members if _declares_text(each, value)]:
+                        self._names_read = names_before
+                        return self.convert(value, texts[0])
             except Exception as error:
                 errors.append(error)
             else:  # a type that is not checked accepts anything, so it counts only as the last
