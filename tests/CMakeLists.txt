@@ -452,6 +452,8 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
 
+  set_tests_properties(interop_order PROPERTIES TIMEOUT 1800 ENVIRONMENT
+    "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
   rotate(clients interop_libraries interop_transports)
 
   # The four main uses: deploy three nodes, scale consumers, schedule time-outs, manage over HTTP.

@@ -2,6 +2,7 @@
 
     connect NAME ... node=N    the node, modulo their number
     connect|sub|pub ... nowait the next step does not wait for the answer
+    pub ... large              the payload is padded to 300 kB
     serve NAME QOS             NAME answers each message on ask/X with one on reply/X
     events NAME ID             NAME subscribes to the $SYS events of a client id
 
@@ -26,6 +27,7 @@ class Generator:
         self.wills = {}  # the topic, by client
         self.usual_qos = self.random.choice((0, 0, 1, 1, 1, 2))
         self.haste = self.random.choice((0.5, 0.9, 1))
+        self.may_be_large = self.chance(0.1)
 
     def chance(self, probability):
         return self.random.random() < probability
@@ -67,8 +69,10 @@ class Generator:
 
     def publish(self, name, topic, retain=False, wait=False, qos=None):
         self.need(name)
+        large = self.may_be_large and self.chance(0.3)
+        self.may_be_large &= not large  # a second one would exceed the bytes that await a replay
         self.add("pub", name, topic, self.qos() if qos is None else qos, "retain" * retain,
-                 wait=wait)
+                 "large" * large, wait=wait)
 
     def start_service(self):
         if "service" not in self.online:

@@ -12,6 +12,7 @@ import mqtt
 import order_model as model
 from twin import connect_packet
 
+LARGE_BYTES = 300_000
 PREFIXES = (f"p{number}" for number in itertools.count())
 
 
@@ -60,11 +61,11 @@ class Client(mqtt.Client, asyncio.Protocol):
     def expect_answer(self, packet_id, record):
         self.unanswered[packet_id] = record
 
-    def send_message(self, topic, qos, retain=False, request=None):
+    def send_message(self, topic, qos, retain=False, request=None, size=0):
         message = self.run.new_message(self.connection, topic, qos, retain, request=request)
         message.sent = self.note(f"sends {message}, QoS {qos}{', retain' * retain}")
-        packet_id = self.publish(f"{self.run.prefix}/{topic}", str(message.number), qos, retain,
-                                 wait=False)
+        packet_id = self.publish(f"{self.run.prefix}/{topic}", str(message.number).ljust(size),
+                                 qos, retain, wait=False)
         if qos:
             self.expect_answer(packet_id, message)
 
@@ -217,8 +218,9 @@ class Run:
         client.expect_answer(client.subscribe(topic_filter, wait=False),
                              model.Subscription(client.connection, topic_filter, 0, False, now))
 
-    async def pub(self, name, topic, qos, retain=""):
-        self.clients[name].send_message(topic, int(qos), bool(retain))
+    async def pub(self, name, topic, qos, *flags):
+        self.clients[name].send_message(topic, int(qos), "retain" in flags,
+                                        size=LARGE_BYTES if "large" in flags else 0)
 
     async def serve(self, name, qos):
         self.clients[name].reply_qos = int(qos)

@@ -14,7 +14,7 @@
  * fourth has disks that hang and fail, every
  * eighth torn and corrupt records as well. Every tenth is a progress run, every
  * tenth a jobs run, about every tenth a mistakes run, and every 25th a streams
- * run. Every 20th is a clocks run, and every 20th an elections run. Links flap
+ * run. Clocks, elections and order runs each have every 20th seed. Links flap
  * in every fourth. A run that fails is printed as a line for the file.
  */
 #include "tests/sim/sim.h"
@@ -130,6 +130,7 @@ static void run_seed(const struct wish *w, uint64_t seed)
                       : seed % 20 == 8 ? &sim_clocks
                       : seed % 25 == 4 ? &sim_streams
                       : seed % 20 == 2 ? &sim_elections
+                      : seed % 20 == 18 ? &sim_order
                       : seed % 10 == 9 ? &sim_mistakes
                                        : &sim_append;
     }
