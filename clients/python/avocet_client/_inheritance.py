@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextvars import Context, ContextVar
 from typing import TypeVar
 
-from . import _django, _flask
+from . import _django, _flask, _sqlalchemy
 
 T = TypeVar("T")
 
@@ -83,6 +83,7 @@ class Inheritance:
         """Even with concurrency=1, a job can run beside another worker's, or an overdue one."""
         for variable, plain in self._app_variables.items():
             if self._may_borrow and stack.enter_context(_flask.borrow(variable.get())):
+                stack.enter_context(_sqlalchemy.borrowed_session(variable.get().app, self._on_kept))
                 continue
             own = _flask.OwnContext(variable, self._may_borrow, self._on_teardown_miss)
             if self._may_borrow:
@@ -95,6 +96,10 @@ class Inheritance:
             if own.is_flask:
                 _own_flask.set(own)
             yield own
+
+    def _on_kept(self) -> None:
+        self._warn_once("rollback", "does not roll back db.session after a failed job, because it "
+                        "may have earlier writes; commit before work() and at the end of each job")
 
     def _on_teardown_miss(self, error: Exception) -> None:
         self._warn_once("teardown", f"ignores {error!r} from a teardown function, which does not "

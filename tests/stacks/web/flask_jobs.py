@@ -67,6 +67,40 @@ class FlaskTest(BlockingCase):
         self.work(handle, 3)
         self.assertEqual((self.rows(), g.link.closed, self.logged), ([4], False, []))
 
+    def test_a_single_job_does_not_commit_the_writes_of_a_failed_one(self):
+        def handle(n):
+            db.session.add(Order(id=n))
+            if n % 2:
+                raise ValueError
+            db.session.commit()
+            return Order.query.count()  # leaves a transaction open
+
+        self.work(handle, 5)
+        self.assertEqual(self.rows(), [0, 2, 4])
+
+    def test_a_database_error_does_not_fail_the_later_single_jobs(self):
+        def handle(n):
+            db.session.add(Order(id=n // 2))
+            with contextlib.suppress(Exception) if n == 3 else contextlib.nullcontext():
+                db.session.commit()
+
+        self.work(handle, 5)
+        self.assertEqual(self.rows(), [0, 1, 2])
+
+    def test_a_failed_job_does_not_undo_the_writes_of_others(self):
+        def handle(n):
+            Order.query.count()
+            if n % 2 == 0:
+                raise ValueError
+            db.session.commit()
+            db.session.execute(db.insert(Order).values(id=n))
+
+        db.session.add(Order(id=9))
+        self.work(handle, 5)
+        db.session.commit()
+        self.assertEqual(self.rows(), [1, 3, 9])
+        self.assertEqual(sum("does not roll back" in line for line in self.logged), 1)
+
     def test_two_workers_do_not_use_one_session_at_once(self):
         def handle(n):
             barrier.wait(PATIENCE_S)
