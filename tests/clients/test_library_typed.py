@@ -59,6 +59,11 @@ class UnionTest(unittest.TestCase):
         self.assertEqual(read(dict[str, Closed] | envelope, data),
                          {"order": Closed(1), "new": Closed(2)})
 
+    def test_an_error_names_the_value_and_its_type(self):
+        for kind, value in (Decimal, "1,50"), (datetime, 1700000000000):
+            with self.assertRaisesRegex(PermanentError, f"{value!r} .* valid {kind.__name__}"):
+                read(kind | None, value)
+
     def test_a_class_that_rejects_the_data_is_skipped(self):
         self.assertEqual(read(record("Sent", id=int, total=str, to=str) | Closed, PAID), Closed(1))
 

@@ -86,10 +86,13 @@ class _Converter:
             return kind(**{field.name: self.convert(value[field.name], hints[field.name])
                            for field in dataclasses.fields(kind)
                            if field.init and field.name in value.keys()})
-        if issubclass(kind, (date, time)):
-            return kind.fromisoformat(_normalize_time(value))
-        if issubclass(kind, (Decimal, UUID)):
-            return kind(self._digits[id(value)][0] if id(value) in self._digits else str(value))
+        try:
+            if issubclass(kind, (date, time)):
+                return kind.fromisoformat(_normalize_time(value))
+            if issubclass(kind, (Decimal, UUID)):
+                return kind(self._digits[id(value)][0] if id(value) in self._digits else str(value))
+        except (ArithmeticError, AttributeError) as error:  # these name neither type nor value
+            raise ValueError(f"{value!r:.40} is not a valid {kind.__name__}") from error
         return self._enum_member(value, kind) if issubclass(kind, enum.Enum) else value
 
     def _enum_member(self, value: Any, kind: type[enum.Enum]) -> enum.Enum:
