@@ -11,6 +11,9 @@ struct entry {
     uint8_t key[CACHE_KEY_SIZE];
     uint64_t until_ms;
     uint64_t asked_ms; /* of a provisional denial: its last request or answer */
+    uint64_t denied_ms; /* of the first of its provisional denials in a row */
+    bool confirmed;     /* see cache_put_permission() */
+    bool singled_out;   /* it was repeated after another request was allowed */
     struct verdict verdict;
 };
 
@@ -57,12 +60,6 @@ void cache_close(struct cache *c)
 
 static bool take_retry(struct cache *c, struct entry *e, uint64_t now_ms)
 {
-    if (!e->verdict.provisional || now_ms < e->asked_ms + CACHE_RETRY_MS) {
-        return false;
-    }
-    if (e->asked_ms <= c->reversed_ms) {
-        return true;
-    }
     if (c->retry_second != now_ms / 1000) {
         c->retry_second = now_ms / 1000;
         c->retries = 0;
@@ -77,7 +74,7 @@ static bool take_retry(struct cache *c, struct entry *e, uint64_t now_ms)
 
 /* An expired entry stays, because cache_put_permission() compares with it. */
 const struct verdict *cache_get(struct cache *c, const uint8_t *key,
-                                uint64_t now_ms)
+                                uint64_t now_ms, bool *refresh)
 {
     struct entry *e = find(c, key);
     if (e == NULL) {
@@ -85,8 +82,21 @@ const struct verdict *cache_get(struct cache *c, const uint8_t *key,
     }
     list_remove(&e->link);
     list_push_front(&c->used, &e->link);
-    return now_ms >= e->until_ms || take_retry(c, e, now_ms) ? NULL
-                                                             : &e->verdict;
+    if (now_ms >= e->until_ms) {
+        return NULL;
+    }
+    if (!e->verdict.provisional || now_ms < e->asked_ms + CACHE_RETRY_MS) {
+        return &e->verdict;
+    }
+    bool in_background = refresh != NULL && e->confirmed;
+    if (e->asked_ms <= c->reversed_ms && !(in_background && e->singled_out)) {
+        return NULL; /* an outage seems to have ended */
+    }
+    bool retries = take_retry(c, e, now_ms);
+    if (in_background) {
+        *refresh = retries;
+    }
+    return retries && !in_background ? NULL : &e->verdict;
 }
 
 void cache_put(struct cache *c, const uint8_t *key, const struct verdict *v,
@@ -116,6 +126,11 @@ void cache_put_permission(struct cache *c, const uint8_t *key,
 {
     enum { UNAUTHORIZED = 401, FORBIDDEN = 403 };
     const struct entry *old = find(c, key);
+    bool repeated = old != NULL && old->verdict.provisional;
+    uint64_t denied_ms = repeated ? old->denied_ms : time.now_ms;
+    if (v->answer != AVOCET_DENY) {
+        c->allowed_ms = time.now_ms;
+    }
     if (old != NULL) {
         was_allowed |=
             old->verdict.answer != AVOCET_DENY || old->verdict.revoked;
@@ -131,5 +146,10 @@ void cache_put_permission(struct cache *c, const uint8_t *key,
     struct entry *stored = find(c, key);
     if (stored != NULL) {
         stored->asked_ms = time.now_ms;
+        stored->denied_ms = denied_ms;
+        stored->singled_out = c->allowed_ms > denied_ms;
+        bool is_recent = time.now_ms < denied_ms + CACHE_REVOKED_MS;
+        stored->confirmed =
+            v->revoked ? stored->singled_out && !is_recent : repeated;
     }
 }

@@ -15,21 +15,26 @@
 #define CACHE_RETRY_MS 500u
 /* Such requests in a second, as long as the server keeps denying. */
 #define CACHE_RETRY_RATE_MAX 16u
+/* For this long, a revocation counts as recent. */
+#define CACHE_REVOKED_MS 10000u
 
 struct cache {
     struct hashmap by_key;
     struct list used; /* the latest in front */
     size_t max;       /* 0: nothing is kept */
     uint64_t reversed_ms; /* when a provisional denial last became an allow */
+    uint64_t allowed_ms;  /* when the server last did not deny */
     uint64_t retry_second;
     unsigned retries; /* in retry_second */
 };
 
 void cache_init(struct cache *c, size_t max);
 void cache_close(struct cache *c);
-/* NULL: the server must be asked. Good until the next call. */
+/* NULL: the server must be asked. Good until the next call.
+ * Sets *refresh if the result is a confirmed denial that should be asked again
+ * in the background. If `refresh` is NULL, that case returns NULL instead. */
 const struct verdict *cache_get(struct cache *c, const uint8_t *key,
-                                uint64_t now_ms);
+                                uint64_t now_ms, bool *refresh);
 void cache_put(struct cache *c, const uint8_t *key, const struct verdict *v,
                uint64_t until_ms);
 
@@ -42,7 +47,11 @@ struct cache_time {
  * A denial by a status alone may come from a proxy whose service is away. It is
  * provisional if it replaces a permission, or if its status is not 401 or 403.
  * cache_get() has a few provisional denials asked again. Once the server has
- * reversed one, all earlier ones are asked again. */
+ * reversed one, all earlier ones are asked again.
+ *
+ * A provisional denial is confirmed when the server repeats it. For a
+ * revocation, that counts only after CACHE_REVOKED_MS, and if the server has
+ * allowed something since, so that no message is dropped after an outage. */
 void cache_put_permission(struct cache *c, const uint8_t *key,
                           struct verdict *v, bool was_allowed,
                           struct cache_time time);

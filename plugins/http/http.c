@@ -39,6 +39,7 @@ struct http {
     struct web *web;
     /* the web's thread */
     struct cache cache;
+    unsigned refreshes, refreshes_max; /* pending; further ones are skipped */
     uint64_t complained_ms, revoked_logged_ms;
     bool warned_of_superuser, warned_of_body;
 };
@@ -49,6 +50,7 @@ struct question {
     const struct ask *ask;
     uint64_t request;
     bool is_publish, is_background;
+    bool is_refresh; /* the broker has its answer from the cache */
     uint8_t key[CACHE_KEY_SIZE];
 };
 
@@ -108,8 +110,13 @@ static bool valid_for(const struct verdict *v, uint32_t *seconds)
     return true;
 }
 
-/* Takes q. */
-static void answer(struct question *q, const struct verdict *v)
+static void question_destroy(struct question *q)
+{
+    web_request_close(&q->web);
+    mem_free(q);
+}
+
+static void answer(const struct question *q, const struct verdict *v)
 {
     const struct avocet_host *host = q->http->host;
     struct avocet_result result = {.struct_size = sizeof result,
@@ -128,17 +135,18 @@ static void answer(struct question *q, const struct verdict *v)
     if (v->revoked && q->is_publish && !q->is_background) {
         report_revoked(q->http, v->status);
     }
-    uint64_t request = q->request;
-    web_request_close(&q->web);
-    mem_free(q);
-    host->answer(host, request, said, &result);
+    host->answer(host, q->request, said, &result);
 }
 
 static bool on_begin(struct web_request *r)
 {
     struct question *q = (struct question *)(void *)r;
     struct http *h = q->http;
-    const struct verdict *known = cache_get(&h->cache, q->key, clock_mono_ms());
+    /* A PUBLISH that waits delays all later ones of its connection. */
+    bool may_refresh = q->is_publish && h->refreshes_max > 0;
+    bool refresh = false;
+    const struct verdict *known = cache_get(&h->cache, q->key, clock_mono_ms(),
+                                            may_refresh ? &refresh : NULL);
     if (known == NULL) {
         count(h, REQUESTS);
         return true;
@@ -146,6 +154,13 @@ static bool on_begin(struct web_request *r)
     struct verdict v = *known; /* what answers may ask again */
     count(h, CACHED);
     answer(q, &v);
+    if (refresh && h->refreshes < h->refreshes_max) {
+        q->is_refresh = true;
+        h->refreshes++;
+        count(h, REQUESTS);
+        return true;
+    }
+    question_destroy(q);
     return false;
 }
 
@@ -192,7 +207,12 @@ static void on_done(struct web_request *r, const struct web_reply *reply)
     } else if (q->ask->cache_s > 0) {
         cache_put(&h->cache, q->key, &v, until_ms);
     }
-    answer(q, &v);
+    if (q->is_refresh) {
+        h->refreshes--;
+    } else {
+        answer(q, &v);
+    }
+    question_destroy(q);
 }
 
 /* ---- asking */
@@ -264,8 +284,7 @@ static int ask(struct http *h, const struct avocet_act *act, uint64_t request,
     if (filled && web_send(h->web, &q->web)) {
         return AVOCET_LATER;
     }
-    web_request_close(&q->web);
-    mem_free(q);
+    question_destroy(q);
     if (filled) {
         count(h, BUSY);
         return AVOCET_BUSY;
@@ -441,6 +460,11 @@ static int start(struct http *h, struct web_options *web, unsigned cache_max,
         h->host->recheck_after(h->host, h->right.cache_s);
     }
     cache_init(&h->cache, cache_max);
+    /* Refreshes leave half of the capacity to requests that clients wait for. */
+    unsigned capacity = web->connecting_max < web->waiting_max
+                            ? web->connecting_max
+                            : web->waiting_max;
+    h->refreshes_max = capacity / 2;
     web->truncates_bodies = h->status_only;
     h->web = web_create(web);
     if (h->web == NULL) {

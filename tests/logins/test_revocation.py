@@ -2,6 +2,7 @@
 import pathlib
 import subprocess
 import tempfile
+import threading
 import time
 import unittest
 
@@ -42,6 +43,34 @@ class RevocationTest(unittest.TestCase):
         self.assertNotIn(ALARM, alarms(node))
         answer = ALLOW
         wait_until(may_publish, PATIENCE_S, "the new permission")
+
+    def test_a_gateway_does_not_wait_for_a_confirmed_denial(self):
+        denials, registered = [], threading.Event()
+
+        def authorize(request):
+            if not request.path.endswith("unknown"):
+                return ALLOW
+            denials.append(request)
+            if len(denials) <= 2:
+                return 404, {}
+            registered.wait(PATIENCE_S)
+            return ALLOW
+
+        service = WebServer(authorize)
+        self.addCleanup(service.stop)
+        self.addCleanup(registered.set)
+        node, = self.enterContext(Cluster(1, options=[
+            "plugin http", "plugin_opt_acl_url " + service.url("/%t")])).nodes
+        gateway = mqtt.Client(node.mqtt, "gateway", version=5, timeout=PATIENCE_S)
+
+        def denied():
+            return [topic for topic in ("unknown", "known")
+                    if gateway.publish(topic, "20", 1).reason == 0x87]
+
+        wait_until(lambda: self.assertEqual(denied(), ["unknown"]) or len(denials) > 2, PATIENCE_S,
+                   "a request that the service does not answer")
+        registered.set()
+        wait_until(lambda: not denied(), PATIENCE_S, "the new permission")
 
     def survive_a_proxy(self, status, cache_s):
         """The service is back long before the denial would leave the cache."""

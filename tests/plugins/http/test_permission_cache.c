@@ -11,6 +11,7 @@
 static struct cache cache;
 static uint64_t now_ms = 1000;
 static unsigned requests;
+static unsigned waits; /* requests that a client has waited for */
 
 static void setup(void)
 {
@@ -36,14 +37,17 @@ static struct verdict ask(unsigned client, struct verdict reply,
     uint8_t key[CACHE_KEY_SIZE] = {0};
     uint64_t hash = hash_u64(client);
     memcpy(key, &hash, sizeof hash);
-    const struct verdict *known = cache_get(&cache, key, now_ms);
-    if (known != NULL) {
-        return *known;
+    bool refresh = false;
+    const struct verdict *known = cache_get(&cache, key, now_ms, &refresh);
+    const struct verdict cached = known != NULL ? *known : deny;
+    if (known != NULL && !refresh) {
+        return cached;
     }
+    waits += refresh ? 0 : 1;
     requests++;
     cache_put_permission(&cache, key, &reply, background,
                          (struct cache_time){now_ms, now_ms + LIFETIME_MS});
-    return reply;
+    return refresh ? cached : reply;
 }
 
 Test(permission_cache, a_definite_denial_is_cached_for_its_lifetime)
@@ -87,4 +91,46 @@ Test(permission_cache, a_long_outage_costs_few_requests_and_ends_for_all)
         cr_assert_eq(ask(n % CLIENTS, allow, false).answer, AVOCET_ALLOW);
     }
     cr_assert_eq(requests, CLIENTS);
+}
+
+static void deny_for(unsigned seconds)
+{
+    for (unsigned n = 0; n < seconds; n++, now_ms += 1000) {
+        cr_assert_eq(ask(0, not_found, false).answer, AVOCET_DENY);
+    }
+}
+
+Test(permission_cache, a_confirmed_denial_is_refreshed_in_the_background)
+{
+    deny_for(200);
+    cr_assert_eq(requests, 200);
+    cr_assert_eq(waits, 2);
+    cr_assert_eq(ask(0, allow, false).answer, AVOCET_DENY);
+    cr_assert_eq(ask(0, allow, false).answer, AVOCET_ALLOW);
+}
+
+Test(permission_cache, a_revocation_is_confirmed_late)
+{
+    const unsigned recent_s = CACHE_REVOKED_MS / 1000;
+    (void)ask(0, not_found, true);
+    now_ms += 1000;
+    (void)ask(1, allow, false);
+    waits = 0;
+    deny_for(3 * recent_s);
+    cr_assert_eq(waits, recent_s);
+}
+
+Test(permission_cache, new_permissions_of_others_cause_one_more_wait)
+{
+    deny_for(2);
+    unsigned own_waits = 0;
+    for (unsigned other = 1; other < 10; other++) {
+        (void)ask(other, not_found, false);
+        now_ms += 1000;
+        (void)ask(other, allow, false);
+        waits = 0;
+        deny_for(1);
+        own_waits += waits;
+    }
+    cr_assert_eq(own_waits, 1);
 }

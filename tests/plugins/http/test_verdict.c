@@ -96,7 +96,7 @@ static void put(struct cache *c, uint8_t key, uint64_t until_ms)
 static bool has(struct cache *c, uint8_t key, uint64_t now_ms)
 {
     uint8_t full[CACHE_KEY_SIZE] = {key};
-    return cache_get(c, full, now_ms) != NULL;
+    return cache_get(c, full, now_ms, NULL) != NULL;
 }
 
 Test(verdict, is_remembered_until_its_time_is_over)
