@@ -435,6 +435,7 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
     core_status(c->core, out);
     cluster_pressure_status(c, out);
     out->verified_ms = c->verified_ms;
+    out->progress.snapshot_bytes = snapshots_received_bytes(c->snapshots);
 }
 
 bool cluster_full(const struct cluster *c)

@@ -154,6 +154,8 @@ if(NOT SANITIZE MATCHES "thread")
   endforeach()
   target_link_libraries(base_test_budget_holes PRIVATE ${allocator})
   target_compile_definitions(admin_test_policy_keywords PRIVATE SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+  target_compile_definitions(broker_limits_test_connect_rule PRIVATE
+    SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   # These cross durations of several minutes.
   set_tests_properties(cluster_core_test_monitor cluster_snapshot_test_stream PROPERTIES TIMEOUT 400)
   if(SANITIZE OR COVERAGE) # each then takes a minute of CPU time or more, beside other tests

@@ -8,9 +8,9 @@
 #include <assert.h>
 #include <pthread.h>
 
-/* An id's value is the end of its block, shifted left, and REDIRECT_EXPECTED in
- * the lowest bit. */
-#define UNTIL_SHIFT 1U
+/* An id's value is the end of its block, shifted left, and these flags. */
+#define LASTING_FLAGS ((unsigned)REDIRECT_EXPECTED | REDIRECT_NUDGED)
+#define UNTIL_SHIFT   3U
 
 struct redirects {
     pthread_mutex_t lock;
@@ -55,7 +55,7 @@ static uint64_t touch_hash(struct redirects *r, uint64_t hash, uint64_t added)
     }
     uint64_t old = (uintptr_t)found;
     uint64_t value =
-        (added > old ? added : old) | ((added | old) & REDIRECT_EXPECTED);
+        (added > old ? added : old) | ((added | old) & LASTING_FLAGS);
     if (value != 0) {
         (void)u64map_put(&r->newer, hash, (void *)(uintptr_t)value);
     }
@@ -78,6 +78,11 @@ void redirects_expect(struct redirects *r, struct bytes client_id)
     (void)touch(r, client_id, REDIRECT_EXPECTED);
 }
 
+void redirects_nudge(struct redirects *r, struct bytes client_id)
+{
+    (void)touch(r, client_id, LASTING_FLAGS);
+}
+
 static uint64_t block_from(uint64_t now_ms)
 {
     return (now_ms + REDIRECT_MS) << UNTIL_SHIFT;
@@ -85,7 +90,7 @@ static uint64_t block_from(uint64_t now_ms)
 
 static unsigned flags_of(uint64_t value, uint64_t now_ms)
 {
-    unsigned flags = (unsigned)(value & REDIRECT_EXPECTED);
+    unsigned flags = (unsigned)(value & LASTING_FLAGS);
     return now_ms < value >> UNTIL_SHIFT ? flags | REDIRECT_BLOCKED : flags;
 }
 

@@ -32,6 +32,8 @@ enum redirect_flags {
     /* Not even accepted for QoS 0, because libraries with a list of servers try
      * the next one only if CONNECT fails. */
     REDIRECT_BLOCKED = 2,
+    /* It was closed once so that it tries another node, and may now stay. */
+    REDIRECT_NUDGED = 4,
 };
 
 struct redirects;
@@ -48,6 +50,8 @@ void redirects_expect(struct redirects *r, struct bytes client_id);
 /* The block lasts for REDIRECT_MS. */
 void redirects_block(struct redirects *r, struct bytes client_id,
                      uint64_t now_ms);
+/* Sets REDIRECT_NUDGED and REDIRECT_EXPECTED. */
+void redirects_nudge(struct redirects *r, struct bytes client_id);
 /* Returns redirect_flags. Counts as a use of an id that is found. */
 unsigned redirects_find(struct redirects *r, struct bytes client_id,
                         uint64_t now_ms);

@@ -16,13 +16,20 @@ static bool is_banned(const struct replica *r, struct bytes client_id,
     return bans_hold(r->bans, r->machine, &c, replica_date_ms(r));
 }
 
+bool replica_bans_at(const struct replica *r, const struct command_open *open,
+                     uint64_t date_ms)
+{
+    struct ban_client c = {open->client_id, open->username, open->peer};
+    return bans_hold(r->bans, r->machine, &c, date_ms);
+}
+
 bool replica_bans_open(const struct replica *r, struct bytes command)
 {
     struct reader reader = reader_of(command);
     struct command c;
     return bans_any(r->bans) && command_next(&reader, &c) == 1 &&
            c.type == COMMAND_OPEN &&
-           is_banned(r, c.open.client_id, c.open.username, c.open.peer);
+           replica_bans_at(r, &c.open, replica_date_ms(r));
 }
 
 /* A user who was deleted a moment ago. */

@@ -720,6 +720,8 @@ static struct exchange_nodes *nodes_item(struct replica *r,
     }
     x->incarnation = r->incarnation;
     x->level = machine_level(r->machine);
+    x->hears_leader = r->start_progress.hears_leader;
+    x->catching_up = r->start_progress.advances;
     x->v = mem_zalloc(s->member_count + 1, sizeof(*x->v));
     for (size_t i = 0; i < s->member_count; i++) {
         const struct cluster_member *m = &s->members[i];

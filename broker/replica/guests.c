@@ -2,9 +2,11 @@
  * for nothing that others would have to keep. The registry learns of them when
  * it is back; until then a client id has one connection among them. */
 #include "base/clock.h"
+#include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/limits/admission.h"
+#include "broker/limits/connect_rule.h"
 #include "broker/limits/redirects.h"
 #include "broker/replica/internal.h"
 
@@ -65,6 +67,21 @@ bool replica_is_starting(const struct replica *r)
     return r->awaits_first_incarnation && !r->alone;
 }
 
+void replica_starting_step(struct replica *r)
+{
+    /* Local-only clients need the feature level. */
+    bool send = !r->nodes_sent && replica_is_starting(r);
+    if (r->on_caught_up != NULL && !r->alone) {
+        struct cluster_status status;
+        cluster_status(r->cluster, &status);
+        send |= start_progress_note(&r->start_progress, &status.progress,
+                                    clock_boot_ms());
+    }
+    if (send) {
+        replica_send_nodes(r);
+    }
+}
+
 bool replica_is_redirect(uint8_t reason)
 {
     return reason == REASON_SERVER_SHUTTING_DOWN ||
@@ -107,23 +124,41 @@ static bool is_member(const struct replica *r)
     return status.member_count == 0 && r->is_founder;
 }
 
-/* Why it cannot be let in, or 0. */
-static uint8_t refusal(const struct replica *r, const struct command_open *open,
-                       const struct machine_session *before)
+/* Without a leader, the cluster's time stands still on a starting node. */
+static enum connect_ban ban_of(const struct replica *r,
+                               const struct command_open *open)
 {
-    if (!open->clean_start || open->will.present || open->expiry_s != 0) {
-        return REASON_USE_ANOTHER_SERVER;
+    if (!replica_bans_at(r, open, replica_date_ms(r))) {
+        return CONNECT_NOT_BANNED;
     }
-    if (replica_is_starting(r) && !is_member(r)) {
-        return REASON_USE_ANOTHER_SERVER;
+    return replica_bans_at(r, open, clock_wall_ms()) ? CONNECT_BANNED
+                                                     : CONNECT_BAN_ENDED;
+}
+
+/* Returns whether it has refused the client. The worker adapts the reason to
+ * refuse_without_quorum. */
+static bool refuse_by_rule(struct replica *r, uint64_t conn,
+                           const struct command_open *open, bool has_session)
+{
+    const struct connect_facts facts = {
+        .stage = CONNECT_AT_REGISTRY,
+        .not_member = replica_is_starting(r) && !is_member(r),
+        .log_full = r->incarnation != 0 && r->proposals.queue_first != NULL,
+        .will = open->will.present,
+        .persistent = !open->clean_start || open->expiry_s != 0 || has_session,
+        .ban = ban_of(r, open)};
+    const struct connect_verdict v = connect_rule_decide(&facts);
+    if (v.action == CONNECT_PROCEED) {
+        return false;
     }
-    /* It is to begin anew, and nobody can end what there is. */
-    if (before != NULL && before->durable) {
-        return REASON_USE_ANOTHER_SERVER;
+    if (v.expect && r->admission != NULL) {
+        redirects_expect(admission_redirects(r->admission), open->client_id);
     }
-    /* What they subscribe to waits for the log, and that takes no more. */
-    bool full = r->incarnation != 0 && r->proposals.queue_first != NULL;
-    return full ? REASON_SERVER_UNAVAILABLE : 0;
+    if (v.reason == REASON_BANNED) {
+        counter_add(COUNTER_CLIENT_REFUSED_BANNED, 1);
+    }
+    replica_refuse(r, conn, v.reason);
+    return true;
 }
 
 /* As far as this node can know it. `before` may be NULL. */
@@ -153,26 +188,21 @@ static void add(struct replica *r, uint64_t conn,
     (void)u64map_put(&r->guests_by_conn, conn, g);
 }
 
-bool replica_guest_comes(struct replica *r, uint64_t conn,
+void replica_guest_comes(struct replica *r, uint64_t conn,
                          const struct command_open *open)
 {
-    if (replica_has_quorum(r)) {
-        return false;
-    }
     struct bytes client_id = open->client_id;
     struct machine_session s;
     bool known = machine_session_get(r->machine, client_id, &s);
-    uint8_t reason = refusal(r, open, known ? &s : NULL);
-    if (reason != 0) {
-        replica_refuse(r, conn, reason);
-        return true;
+    if (refuse_by_rule(r, conn, open, known && s.durable)) {
+        return;
     }
     uint64_t hash = hash_bytes(client_id.p, client_id.len);
     const struct guest *before =
         guest_of(hashmap_get(&r->guests, hash, is_client, &client_id));
     if (open->same_user && has_other_user(r, before, open)) {
         replica_refuse(r, conn, REASON_NOT_AUTHORIZED);
-        return true;
+        return;
     }
     if (before != NULL) {
         replica_refuse(r, before->conn, REASON_SESSION_TAKEN_OVER);
@@ -183,7 +213,6 @@ bool replica_guest_comes(struct replica *r, uint64_t conn,
     }
     add(r, conn, open, hash);
     tell_opened(r, conn);
-    return true;
 }
 
 void replica_guests_close(struct replica *r)

@@ -37,6 +37,7 @@
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
 #include "broker/replica/shortage.h"
+#include "broker/replica/start_progress.h"
 #include "broker/replica/stop_report.h"
 #include "broker/replica/subscribe.h"
 #include "broker/replica/tenants.h"
@@ -167,6 +168,7 @@ struct replica {
     void *on_config_ctx;
     struct access *access; /* NULL: everything is allowed */
 
+    struct start_progress start_progress; /* until on_caught_up is called */
     bool awaits_first_incarnation;
     bool nodes_sent;              /* the workers know the live set */
     bool is_founder;              /* its file lists the cluster's members */
@@ -234,6 +236,8 @@ bool replica_has_quorum(const struct replica *r);
 /* Until the first incarnation of this process opens, the state and the applied
  * entries describe the connections of an earlier process. */
 bool replica_is_starting(const struct replica *r);
+/* In each iteration: tells the workers how far a starting node is. */
+void replica_starting_step(struct replica *r);
 /* Will a client that is disconnected for this reason look for a node? */
 bool replica_is_redirect(uint8_t reason);
 /* The client has lost its node; see broker/limits/redirects.h. */
@@ -242,8 +246,8 @@ void replica_expect_client(const struct replica *r, struct bytes client_id,
 /* The same, if the command is an OPEN for an id that counts as connected. */
 void replica_note_reconnect(const struct replica *r, struct bytes command);
 /* Without a quorum, accepts a CONNECT that asks for nothing replicated, and
- * refuses any other. False: the node has a quorum. */
-bool replica_guest_comes(struct replica *r, uint64_t conn,
+ * refuses any other. */
+void replica_guest_comes(struct replica *r, uint64_t conn,
                          const struct command_open *open);
 /* It goes, or the registry is to know it; returns when it came (cluster time),
  * 0 if the connection is none. */
@@ -261,6 +265,8 @@ unsigned *replica_opens_in_flight(struct replica *r, struct bytes client_id);
 /* ---- bans.c */
 /* Is this an OPEN of somebody who may not connect? */
 bool replica_bans_open(const struct replica *r, struct bytes command);
+bool replica_bans_at(const struct replica *r, const struct command_open *open,
+                     uint64_t date_ms);
 void replica_bans_opened(struct replica *r, uint64_t session);
 void replica_bans_changed(struct replica *r, struct bytes name,
                           struct bytes value);

@@ -362,7 +362,8 @@ static bool take_apart(struct replica *r, const struct exchange_command *x)
     assert(rc == 1 && c.type == COMMAND_OPEN);
     (void)rc;
     if (x->guest) {
-        return replica_guest_comes(r, x->conn, &c.open);
+        replica_guest_comes(r, x->conn, &c.open);
+        return true;
     }
     if (has_moved(r, c.open.client_id, since_ms)) {
         replica_refuse(r, x->conn, REASON_SESSION_TAKEN_OVER);
@@ -399,7 +400,8 @@ void replica_take_command(struct replica *r, struct exchange_command *c)
     }
     struct bytes command = buf_bytes(&c->command);
     replica_note_reconnect(r, command);
-    if (replica_bans_open(r, command)) {
+    c->guest = c->guest && !replica_has_quorum(r);
+    if (!c->guest && replica_bans_open(r, command)) {
         counter_add(COUNTER_CLIENT_REFUSED_BANNED, 1);
         replica_refuse(r, c->conn,
                        c->again ? REASON_ADMINISTRATIVE_ACTION : REASON_BANNED);

@@ -449,9 +449,7 @@ static void pressure_step(struct replica *r)
 static bool before_sleep(void *ctx)
 {
     struct replica *r = ctx;
-    if (!r->nodes_sent && replica_is_starting(r)) {
-        replica_send_nodes(r); /* local-only clients need the feature level */
-    }
+    replica_starting_step(r);
     pressure_step(r);
     replica_tenants_step(r);
     replica_lead(r);

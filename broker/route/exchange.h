@@ -371,6 +371,7 @@ struct exchange_nodes {
     uint64_t self, live;  /* id; bits */
     uint64_t incarnation; /* own */
     uint32_t level;       /* the cluster's feature level */
+    bool hears_leader, catching_up; /* see broker/replica/start_progress.h */
     size_t count;
     struct exchange_peer {
         uint64_t id, incarnation;

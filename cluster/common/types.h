@@ -216,6 +216,15 @@ struct cluster_holdings {
     uint64_t state_bytes;
 };
 
+/* How far a node is on its way to a lease. */
+struct cluster_progress {
+    uint64_t leader_silence_ms; /* UINT64_MAX: it has never had a leader */
+    uint64_t entries;        /* rises as entries arrive, apply and are routed */
+    uint64_t snapshot_bytes; /* of the snapshot that is arriving */
+    bool installing;         /* a snapshot is being loaded */
+    bool current;            /* it has applied what the leader has committed */
+};
+
 struct cluster_status {
     uint64_t id;
     enum cluster_role role;
@@ -224,6 +233,7 @@ struct cluster_status {
     uint64_t first_index, last_index, commit_index, applied_index;
     uint64_t last_term; /* of the entry or checkpoint at last_index */
     uint64_t checkpoint_index;
+    struct cluster_progress progress;
     uint64_t incarnation; /* 0: not open */
     uint32_t level;
     uint32_t origin; /* tells clusters apart; 0: this node is in none yet */

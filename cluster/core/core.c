@@ -281,6 +281,7 @@ void core_role_sync(struct core *c)
     }
     c->role = role;
     c->leader = leader;
+    c->followed = leader != 0 && !leads ? leader : c->followed;
     c->term = term;
     c->lease.next_ask = c->now;
     if (!leads) {
@@ -455,6 +456,7 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         (!c->formation.peers[node].present || core_is_foreign(c, node))) {
         return;
     }
+    c->heard_at[node] = c->now;
     struct bytes body = bytes_of(in.p, reader_left(&in));
     switch (kind) {
     case CORE_FRAME_MEET:
@@ -753,6 +755,7 @@ void core_status(const struct core *c, struct cluster_status *out)
     out->memory_capacity = c->resources.memory_capacity;
     out->behind = c->resources.behind;
     out->stores = c->stores;
+    out->progress = core_follow_progress(c);
     monitor_status(c, out);
     identity_status(c, out);
     core_grow_status(c, out);

@@ -37,6 +37,18 @@ static bool caught_up(const struct core *c)
            !c->installing && !repair_suspends(c);
 }
 
+struct cluster_progress core_follow_progress(const struct core *c)
+{
+    bool leads = core_is_leader(c);
+    uint64_t silence_ms = c->followed != 0 ? c->now - c->contact : UINT64_MAX;
+    return (struct cluster_progress){
+        .leader_silence_ms = leads ? 0 : silence_ms,
+        .entries = consensus_last(c->raft) + c->applied + c->published +
+                   c->monitor.received_at,
+        .installing = c->installing,
+        .current = leads ? c->ready : caught_up(c)};
+}
+
 /* ---- asking the leader */
 
 static bool is_unlinked(const struct core *c, uint64_t id)
@@ -84,6 +96,7 @@ static bool stands_still(struct core *c)
 /* A large entry on its way is progress, unless this node will discard it. */
 void core_receiving(struct core *c, uint64_t node)
 {
+    c->heard_at[node] = c->now;
     if (node == c->leader && !consensus_is_throttled(c->raft)) {
         c->moved = c->now;
         c->monitor.received_at = c->now;

@@ -86,6 +86,7 @@ struct core {
     struct proposer proposer;
     uint64_t contact;     /* when this node last heard a leader, or was one */
     uint64_t parted;      /* the same, before this term */
+    uint64_t followed;    /* the last other node that it knew as leader, or 0 */
     uint64_t submit_term; /* leader's term that named a number to go on from */
     uint64_t leader_commit; /* as told in leader_commit_term */
     uint64_t leader_commit_term;
@@ -102,6 +103,7 @@ struct core {
     /* Links. */
     uint64_t linked;
     uint64_t unlinked_since[CLUSTER_NODES_MAX + 1];
+    uint64_t heard_at[CLUSTER_NODES_MAX + 1]; /* its last frame or fragment */
     uint64_t welcome; /* those whose greeting was accepted */
     uint64_t met;     /* and to whom Raft passes, bit per node */
     uint64_t blank;   /* those who came without log and state */
@@ -255,6 +257,7 @@ void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
 void core_meet_tick(struct core *c);
 
 /* ---- follow.c */
+struct cluster_progress core_follow_progress(const struct core *c);
 void core_follow_tick(struct core *c);
 /* Live nodes that this one has had no link to for lease_ms. */
 uint64_t core_follow_unlinked(const struct core *c);

@@ -22,7 +22,7 @@ struct snapshot_receive {
     uint64_t node;
     bool ok;         /* staged, verified, durable */
     bool no_space;   /* it does not fit on the disk */
-    uint64_t bytes;  /* received */
+    _Atomic uint64_t bytes; /* received; may be read at any time */
     struct buf meta; /* the staged state's meta record, when ok */
     char why[300];   /* when not ok */
     struct snapshot_receive_run *run;

@@ -405,6 +405,11 @@ bool snapshots_receiving(const struct snapshots *s)
     return s->receiving != NULL;
 }
 
+uint64_t snapshots_received_bytes(const struct snapshots *s)
+{
+    return s->receiving != NULL ? atomic_load(&s->receiving->bytes) : 0;
+}
+
 bool snapshots_no_space(const struct snapshots *s)
 {
     return s->pause_ms != 0;

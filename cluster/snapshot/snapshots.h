@@ -88,6 +88,8 @@ void snapshots_receive(struct snapshots *s, struct channel *channel,
                        uint64_t node, struct bytes rest);
 void snapshots_unstage(struct snapshots *s);
 bool snapshots_receiving(const struct snapshots *s);
+/* Of the one that is arriving; otherwise 0. */
+uint64_t snapshots_received_bytes(const struct snapshots *s);
 /* An incoming one did not fit, and none has fitted since. */
 bool snapshots_no_space(const struct snapshots *s);
 /* Incoming ones are refused for that reason. */

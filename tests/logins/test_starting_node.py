@@ -47,6 +47,24 @@ def wait_stored(node):
     wait_until(stored, PATIENCE_S, "the node has stored what it has applied")
 
 
+def throttle(node, bytes_per_s):
+    for other in node.cluster.nodes:
+        if other is not node:
+            node.cluster.network.throttle(other.number, node.number, bytes_per_s)
+
+
+def restart_behind(node):
+    """The node hears a leader, and needs about a minute for what it has missed."""
+    node.terminate()
+    leader = node.cluster.leader(PATIENCE_S)
+    message = {"topic": "ballast", "payload": "x" * 200_000, "qos": 1, "retain": True}
+    for _ in range(60):
+        leader.api("/api/v5/publish", "POST", message, PATIENCE_S)
+    throttle(node, 200_000)
+    restart(node)
+    wait_without_quorum(node)
+
+
 def add_user(node, username, password):
     """A 503 leaves the outcome open, and a repeat can then get 409."""
     user = {"user_id": username, "password": password, "is_superuser": True}
@@ -157,6 +175,51 @@ class StartingNodeTest(unittest.TestCase):
             self.assertEqual(removed.expect(mqtt.DISCONNECT).reason, 0x98)
             changed.ping()
         self.assertEqual(login(self.node, "changed", "old"), 0x86)
+
+
+@tier.deep_only
+class BesideHealthyNodesTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(3, workers=2, relayed=True))
+        self.node, self.other = self.cluster.followers()
+
+    def test_no_reading_vanishes_on_a_node_that_catches_up(self):
+        restart_behind(self.node)
+        reader = connect(self.other, "reader")
+        reader.subscribe("reading")
+        self.assertIsNone(answer(self.node, "modern"))
+        with socket.create_connection((self.node.host, self.node.mqtt)) as impatient:
+            body = mqtt.text("MQTT") + b"\x04\x02\x00\x00" + mqtt.text("reader")
+            impatient.sendall(bytes([0x10, len(body)]) + body)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            sensor = pool.submit(mqtt.Client, self.node.mqtt, "sensor", timeout=PATIENCE_S)
+            self.assertFalse(concurrent.futures.wait([sensor], 12).done)  # past connect_timeout
+            throttle(self.node, 10**9)
+        sensor.result().publish("reading", "20")
+        self.assertEqual(reader.message().payload, b"20")
+
+    def test_a_subscriber_that_waits_in_vain_is_closed_once(self):
+        def subscriber(client_id, topic="orders", qos=1):
+            client = connect(self.node, client_id, keepalive=0)
+            client.subscribe(topic, qos, wait=False)
+            client.ping()
+            return client
+
+        self.node.terminate()
+        self.cluster.network.isolate(self.node.number)
+        restart(self.node)
+        wait_without_quorum(self.node)
+        staying = [subscriber("served", "local"), subscriber(""), subscriber("qos0", qos=0)]
+        for client_id in "panel", "later":
+            client = subscriber(client_id)
+            client.publish("local", "20")
+            staying[0].message()
+            with self.assertRaises(mqtt.Closed):  # and no DISCONNECT
+                client.receive(PATIENCE_S)
+            staying.append(subscriber(client_id))
+        self.cluster.network.heal()
+        for client in staying:
+            client.suback()
 
 
 class AllNodesRestartTest(unittest.TestCase):

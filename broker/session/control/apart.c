@@ -117,51 +117,78 @@ static bool joins_group(const struct session *s,
     return false;
 }
 
-int apart_subscribe(struct session *s, const struct packet_subscribe *p)
+static bool asks_for_qos(const struct session *s,
+                         const struct packet_subscribe *p)
 {
-    if (!s->host->starting || !apart_now(s->host) || !joins_group(s, p)) {
-        return 0;
+    struct reader r = reader_of(p->filters);
+    struct packet_filter f;
+    while (packet_subscribe_next(&r, s->version, &f)) {
+        if (f.qos > 0) {
+            return true;
+        }
     }
-    note_redirect(s, true);
-    counter_add(COUNTER_CLIENT_SENT_AWAY, 1);
-    return -apart_reason(s);
+    return false;
 }
 
-/* Its CONNACK would say that the cluster needs an upgrade, but a starting node
- * may only have missed the level. */
-static bool lacks_job_requests(const struct session *s)
-{
-    return s->host->starting && s->connecting->wants_job_requests &&
-           s->host->level < JOB_REQUEST_LEVEL;
-}
-
-bool apart_may_open(const struct session *s, bool clean_start, bool has_will)
+/* A client whose return cannot be recognized would be closed again and again. */
+static bool may_nudge(const struct session *s)
 {
     const struct session_host *h = s->host;
-    if (host_state(h)->apart.removed) {
-        return false;
+    return redirects(h) && !s->unnamed_guest && !s->own_bridge &&
+           (redirects_find(h->redirects, session_client_id(s), h->now_ms) &
+            REDIRECT_NUDGED) == 0;
+}
+
+int apart_subscribe(struct session *s, const struct packet_subscribe *p)
+{
+    if (!s->host->starting || !apart_now(s->host)) {
+        return 0;
     }
-    if (lacks_job_requests(s)) {
-        if (redirects(h)) {
-            redirects_expect(h->redirects, session_client_id(s));
-        }
-        return false;
+    if (joins_group(s, p)) {
+        note_redirect(s, true);
+        counter_add(COUNTER_CLIENT_SENT_AWAY, 1);
+        return -apart_reason(s);
     }
-    bool is_local = clean_start && !has_will && s->expiry_s == 0;
-    if (!redirects(h)) {
-        return is_local;
+    if (asks_for_qos(s, p) && may_nudge(s) &&
+        session_extra(s)->suback_due_ms == 0) {
+        s->extra->suback_due_ms = s->host->now_ms + SUBACK_PATIENCE_MS;
     }
-    unsigned known = reply_redirect_flags(s);
-    /* A client with a persistent session is no one-shot program. It may start
-     * together with the node, and must keep trying. */
-    if (h->starting && known == REDIRECT_NONE &&
-        (!clean_start || s->expiry_s != 0)) {
+    return 0;
+}
+
+static bool waits_in_vain(const struct session *s)
+{
+    const struct session_host *h = s->host;
+    uint64_t due_ms = s->extra != NULL ? s->extra->suback_due_ms : 0;
+    return due_ms != 0 && h->now_ms >= due_ms && s->requested > 0 &&
+           s->sent_messages == 0 && h->starting &&
+           !host_state(h)->apart.hears_leader && redirects(h);
+}
+
+/* Without a DISCONNECT, which mosquitto_sub takes as final. */
+static void nudge(struct session *s)
+{
+    redirects_nudge(s->host->redirects, session_client_id(s));
+    s->extra->cause = "this node has no quorum to confirm the subscription";
+    s->reason = REASON_USE_ANOTHER_SERVER;
+    session_closing(s);
+    s->host->close(s->connection, s->reason);
+}
+
+uint8_t apart_refusal(const struct session *s, const struct packet_connect *p)
+{
+    const struct session_host *h = s->host;
+    struct connect_facts f = reply_connect_facts(s);
+    f.will = p->has_will;
+    f.persistent = !p->clean_start || s->expiry_s != 0;
+    f.needs_level =
+        s->connecting->wants_job_requests && h->level < JOB_REQUEST_LEVEL;
+    f.expected |= h->redirects == NULL; /* the registry could add nothing */
+    const struct connect_verdict v = connect_rule_decide(&f);
+    if (v.expect && h->redirects != NULL) {
         redirects_expect(h->redirects, session_client_id(s));
-        return false;
     }
-    /* Only the cluster thread knows whether an id is connected elsewhere, which
-     * decides the form of its refusal. */
-    return known == REDIRECT_NONE || (known == REDIRECT_EXPECTED && is_local);
+    return v.reason;
 }
 
 /* Only for a planted bug. */
@@ -192,6 +219,11 @@ static void send_away(struct session_host *h, bool all, bool closed)
             }
             note_redirect(s, true);
             session_end(s, all ? REASON_USE_ANOTHER_SERVER : apart_reason(s));
+            gone++;
+            continue;
+        }
+        if (waits_in_vain(s)) {
+            nudge(s);
             gone++;
             continue;
         }

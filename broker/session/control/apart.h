@@ -26,6 +26,7 @@
 #include "broker/session/core/session_state.h"
 #include "broker/session/session.h"
 
+struct packet_connect;
 struct packet_subscribe;
 struct session;
 struct session_host;
@@ -33,6 +34,8 @@ struct session_host;
 /* A node without a lease sends clients away after this (and a tick); and then
  * who waits for as long to publish at QoS >= 1. */
 #define FENCE_GRACE_MS 1500u
+/* See apart_subscribe(). */
+#define SUBACK_PATIENCE_MS 15000u
 
 /* Once a second. */
 void apart_look(struct session_host *h);
@@ -48,11 +51,13 @@ uint8_t apart_reason(const struct session *s);
 int apart_publish(struct session *s);
 /* Returns 0, or minus a reason. A starting node sends a subscriber of a group
  * or a stream away at once, because it could refuse the subscription for an
- * outdated feature level, time or list of streams. */
+ * outdated feature level, time or list of streams. While it hears no leader, it
+ * closes any other subscriber at QoS 1 or 2 once, after SUBACK_PATIENCE_MS
+ * without a SUBACK or a message, because the other nodes may be serving. */
 int apart_subscribe(struct session *s, const struct packet_subscribe *p);
-/* Does the OPEN of a client that connects meanwhile go to the cluster thread?
- * If not, the client is refused at once. */
-bool apart_may_open(const struct session *s, bool clean_start, bool has_will);
+/* For a client that has logged in meanwhile: the reason to refuse it, or 0 if
+ * its OPEN goes to the cluster thread. */
+uint8_t apart_refusal(const struct session *s, const struct packet_connect *p);
 /* The registry knows it again. */
 void apart_opened(struct session *s, const struct exchange_opened *o);
 

@@ -291,6 +291,9 @@ void authenticate_answered(struct session_host *h, struct exchange_access *x)
 
 bool session_awaits_login(const struct session *s)
 {
+    if (s->hold == HOLD_STARTUP && s->connecting != NULL) {
+        return !s->connecting->abandoned;
+    }
     return s->connecting != NULL && !s->connecting->will_asked &&
            !s->connecting->abandoned && s->extra != NULL &&
            s->extra->ticket != 0 && !owner_is_inheriting(s);
@@ -303,7 +306,7 @@ void session_abandon_login(struct session *s)
         return;
     }
     s->connecting->abandoned = true;
-    if (access->abandon != NULL) {
+    if (access->abandon != NULL && s->hold != HOLD_STARTUP) {
         access->abandon(access->ctx, s->conn);
     }
 }

@@ -532,8 +532,9 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
                                          : COUNTER_AUTHENTICATION_SUCCESS,
                 1);
     s->stayed = apart_now(s->host);
-    if (s->stayed && !apart_may_open(s, p->clean_start, p->has_will)) {
-        return connect_refuse(s, p->version, apart_reason(s));
+    reason = s->stayed ? apart_refusal(s, p) : 0;
+    if (reason != 0) {
+        return connect_refuse(s, p->version, reason);
     }
     s->unregistered = s->stayed;
     s->unnamed_guest = s->stayed && s->connecting->id_assigned &&

@@ -19,6 +19,7 @@ struct apart {
     uint64_t unleased_ms; /* since when no lease was found; 0: there is one */
     bool told;            /* clients were sent away, and the log says so */
     bool removed;         /* the node was removed from the cluster */
+    bool hears_leader, catching_up; /* from exchange_nodes, while it starts */
 };
 
 /* A frame to a member elsewhere that its link had no room for. */

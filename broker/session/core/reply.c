@@ -352,9 +352,14 @@ struct redirect_client reply_redirect_client(const struct session *s)
                                     .username = session_username(s)};
 }
 
-unsigned reply_redirect_flags(const struct session *s)
+/* Only a starting node, which has served no client yet, recognizes one without
+ * an id, because the flags apply to others at its address too. */
+static unsigned redirect_flags(const struct session *s)
 {
     const struct session_host *h = s->host;
+    if (h->redirects == NULL || s->identity == NULL) {
+        return REDIRECT_NONE;
+    }
     const struct redirect_client c = reply_redirect_client(s);
     unsigned flags = redirects_find(h->redirects, c.id, h->now_ms);
     if (h->starting && s->connecting != NULL && s->connecting->id_assigned) {
@@ -363,35 +368,37 @@ unsigned reply_redirect_flags(const struct session *s)
     return flags;
 }
 
-/* See broker/limits/redirects.h. A bridge always gets the code: it may take a
- * closed connection for a refusal of its flag, and without the flag, its own
- * messages return to it. */
-static bool omits_connack(const struct session *s, uint8_t reason)
+static enum connect_stage stage_of(const struct session *s)
+{
+    if (s->hold == HOLD_STARTUP) {
+        return CONNECT_BEFORE_LOGIN;
+    }
+    return s->state == SESSION_OPENING && !host_has_lease(s->host)
+               ? CONNECT_AT_REGISTRY
+               : CONNECT_AFTER_LOGIN;
+}
+
+struct connect_facts reply_connect_facts(const struct session *s)
 {
     const struct session_host *h = s->host;
-    if (s->bridge || h->limits.refuse_without_quorum) {
-        return false;
-    }
-    if (s->hold == HOLD_STARTUP && reason != REASON_USE_ANOTHER_SERVER) {
-        return true; /* see control/startup.h */
-    }
-    /* After a power cut, the login service may still be starting too. */
-    if (h->starting &&
-        (reason == REASON_SERVER_UNAVAILABLE || reason == REASON_SERVER_BUSY)) {
-        reason = REASON_USE_ANOTHER_SERVER;
-    }
-    bool is_outage = reason == REASON_USE_ANOTHER_SERVER ||
-                     reason == REASON_SERVER_SHUTTING_DOWN ||
-                     (reason == REASON_SERVER_UNAVAILABLE &&
-                      s->state == SESSION_OPENING && !host_has_lease(h));
-    return is_outage && h->redirects != NULL &&
-           (reply_redirect_flags(s) & REDIRECT_EXPECTED) != 0;
+    unsigned flags = redirect_flags(s);
+    return (struct connect_facts){
+        .stage = stage_of(s),
+        .starting = h->starting,
+        .catching_up = host_state(h)->apart.catching_up,
+        .refuses = h->limits.refuse_without_quorum,
+        .not_member = host_state(h)->apart.removed,
+        .mqtt_5 = s->version == MQTT_5_0,
+        .bridge = s->bridge,
+        .expected = (flags & REDIRECT_EXPECTED) != 0,
+        .blocked = (flags & REDIRECT_BLOCKED) != 0};
 }
 
 void reply_refusal(struct session *s, uint8_t version, uint8_t reason)
 {
     counter_add(COUNTER_PACKETS_CONNACK_ERROR, 1);
-    if (omits_connack(s, reason)) {
+    const struct connect_facts facts = reply_connect_facts(s);
+    if (connect_rule_is_silent(&facts, reason)) {
         return;
     }
     bool sent = false;

@@ -3,15 +3,14 @@
 #ifndef BROKER_SESSION_CORE_REPLY_H
 #define BROKER_SESSION_CORE_REPLY_H
 
+#include "broker/limits/connect_rule.h"
 #include "broker/limits/redirects.h"
 #include "broker/session/core/session_state.h"
 
 /* Valid until the session's identity changes. */
 struct redirect_client reply_redirect_client(const struct session *s);
-/* The redirect_flags of a connecting client; the node must have that table.
- * Only a starting node, which has served no client yet, recognizes one without
- * an id, because the flags apply to others at its address too. */
-unsigned reply_redirect_flags(const struct session *s);
+/* What the worker knows of a connecting client without its CONNECT packet. */
+struct connect_facts reply_connect_facts(const struct session *s);
 
 /* Copies a packet into the outbox; false, and dropped, if the client cannot
  * take it. */

@@ -182,6 +182,7 @@ struct connecting {
     bool anonymous;
     bool will_asked;   /* the answer that is awaited is on the will */
     bool abandoned;    /* see session_abandon_login() */
+    bool awaits_catch_up; /* see control/startup.c */
     struct buf packet; /* body of CONNECT, while others are asked */
     /* Its OPEN, while the subscriptions of another user's session are being
      * authorized, and the bytes of that list that are done; see owner.h. */
@@ -247,6 +248,7 @@ struct session_extra {
     uint16_t mount_len;
     uint16_t alias_out_max; /* 0: none are given */
     uint32_t ticket;        /* HOLD_ACCESS: of the question */
+    uint64_t suback_due_ms; /* see apart_subscribe(); 0: none */
     struct buf grant;       /* of access */
     struct wheel_item end;  /* host_state.ends, unless due is 0 */
     struct rate rate;       /* of its messages */

@@ -205,6 +205,8 @@ static void take_nodes(struct session_host *h, const struct exchange_nodes *n)
     h->self_node = n->self;
     h->live = n->live;
     h->level = n->level;
+    host_state(h)->apart.hears_leader = n->hears_leader;
+    host_state(h)->apart.catching_up = n->catching_up;
     h->events_reserved = n->level >= PRESENCE_LEVEL;
     h->streams_enabled = n->level >= STREAM_LEVEL;
     router_set_node(h->router, n->self);

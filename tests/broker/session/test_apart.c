@@ -1,5 +1,7 @@
+#include "broker/limits/connect_rule.h"
 #include "broker/limits/redirects.h"
 #include "broker/session/control/startup.h"
+#include "broker/session/core/host_state.h"
 #include "harness.h"
 
 /* FENCE_GRACE_MS */
@@ -397,11 +399,48 @@ Test(apart, held_logins_are_checked_a_few_at_a_time)
     rig.auth_reason = SESSION_ACCESS_LATER;
     rig.host.starting = false;
     startup_release(&rig.host);
-    cr_assert(session_awaits_login(first->s));
-    cr_assert(!session_awaits_login(second->s));
+    cr_assert_eq(first->s->hold, HOLD_ACCESS);
+    cr_assert_eq(second->s->hold, HOLD_STARTUP);
     rig.host.workers = 2;
     rig.auth_reason = 0;
     give_access(first, rig.ticket, 0, "");
     expect_connack(first, 0, NULL);
     expect_connack(second, 0, NULL);
+}
+
+static struct client *client_while_catching_up(void)
+{
+    struct client *c = early_client(false);
+    host_state(&rig.host)->apart.catching_up = true;
+    lose_quorum();
+    return c;
+}
+
+Test(apart, a_hold_for_the_catch_up_is_longer_but_bounded)
+{
+    struct client *c = client_while_catching_up();
+    wait_ms(CONNECT_CATCH_UP_HOLD_MS - FENCE_MS - 1);
+    cr_assert(!c->closed);
+    wait_ms(1);
+    cr_assert(c->closed);
+    expect_nothing(c);
+}
+
+Test(apart, a_held_client_is_admitted_if_the_catch_up_stalls)
+{
+    struct client *c = client_while_catching_up();
+    wait_ms(rig.host.limits.connect_timeout_ms);
+    host_state(&rig.host)->apart.catching_up = false;
+    rig_turn();
+    expect_connack(c, 0, NULL);
+}
+
+Test(apart, a_held_client_that_has_left_opens_no_session)
+{
+    struct client *c = client_while_catching_up();
+    session_abandon_login(c->s);
+    rig.host.starting = false;
+    rig_turn();
+    cr_assert(c->closed);
+    cr_assert_str_empty(rig.who);
 }
