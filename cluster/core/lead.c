@@ -252,12 +252,22 @@ static void propose_down(struct core *c, uint64_t node)
     }
 }
 
-/* Without a link, and never heard of since the election: it probably ended with
- * the leader before, or is that. Who can still be heard is given time to ask.
- */
+/* A link outlasts a power failure of its peer. But the previous leader owed this
+ * node heartbeats, and then lease requests, however distant it is. Its silence
+ * says nothing if this node was paused itself. */
+static bool is_silent_predecessor(const struct core *c, uint64_t node)
+{
+    return node == c->followed && c->lessor.since == c->lead_since &&
+           c->now - c->heard_at[node] > c->lessor.d_max;
+}
+
+/* A node that this leader has granted nothing has no lease once those of the
+ * earlier leaders have ended. That alone makes it safe to declare it down. A
+ * node that may be alive still gets a whole lease to ask. */
 static bool is_gone(const struct core *c, uint64_t node)
 {
-    return !core_linked(c, node) && c->lessor.nodes[node].granted == 0 &&
+    return (!core_linked(c, node) || is_silent_predecessor(c, node)) &&
+           c->lessor.nodes[node].granted == 0 &&
            lessor_succeeded(&c->lessor, consensus_voters(c->raft), c->now);
 }
 

@@ -1,4 +1,5 @@
-/* The leader fails again and again while each sync takes up to a second. */
+/* The leader fails again and again while each sync takes up to a second. Then
+ * it falls silent, and at last the leadership moves beside a distant node. */
 #include "tests/sim/sim_world.h"
 
 #include "cluster/core/internal.h"
@@ -10,6 +11,9 @@
 /* Until a new leader has committed an entry. */
 #define RECOVERY_MS    5000U
 #define RECOVERY_SYNCS 30U
+/* For a tick, a lease request and a commit, with the rare delays of 80 ms. */
+#define DOWN_SLACK_MS   350U
+#define DISTANCE_MAX_MS 200U /* one way */
 
 static bool commits_after(struct sim *s, uint64_t term)
 {
@@ -66,6 +70,76 @@ static void replace_leader(struct sim *s)
     }
 }
 
+static void advance_ms(struct sim *s, uint64_t ms)
+{
+    sim_advance(s, s->now + ms * SIM_MS);
+}
+
+/* The links stay up. */
+static void set_silent(struct sim *s, uint64_t id, bool silent)
+{
+    for (unsigned peer = 1; peer <= s->opt.nodes; peer++) {
+        s->links[id][peer].cut = silent;
+        s->links[peer][id].cut = silent;
+    }
+}
+
+/* sim_check_lease() fails the run if the leader is declared down too early. One
+ * that is cut off soon resigns, but one whose cluster thread hangs leaves its
+ * workers the whole lease. */
+static void silence_leader(struct sim *s)
+{
+    struct sim_node *old = sim_leader(s);
+    uint64_t incarnation = old->incarnation;
+    uint64_t term = old->core->term;
+    uint64_t due_ms = old->core->opt.lease_ms;
+    uint64_t ms = 0;
+    old->paused = sim_below(s, 2) == 0;
+    set_silent(s, old->id, true);
+    for (; s->closed[old->id] < incarnation && !s->failed; ms += STEP_MS) {
+        if (ms > due_ms && ms < RECOVERY_MS && !commits_after(s, term)) {
+            due_ms = ms; /* the election takes longer than the lease */
+        }
+        if (ms > due_ms + DOWN_SLACK_MS) {
+            sim_fail("a silent leader is still live after %d ms", (int)ms);
+        }
+        advance_ms(s, STEP_MS);
+    }
+    sim_trace(s, "a silent leader was down after %d ms", (int)ms);
+    set_silent(s, old->id, false);
+    sim_schedule(s, 1,
+                 (struct sim_event){
+                     .kind = SIM_RESUME, .node = old->id, .life = old->life});
+}
+
+static void expect_live(const struct sim_node *n, uint64_t incarnation)
+{
+    if (n->sim->closed[n->id] >= incarnation) {
+        sim_fail("distant node %d was declared down", (int)n->id);
+    }
+}
+
+/* A distant node hands the leadership over, and then outlives its successor. */
+static void spare_distant_node(struct sim *s)
+{
+    struct sim_node *distant = sim_leader(s);
+    uint64_t incarnation = distant->incarnation;
+    distant->distance_us = (1 + sim_below(s, DISTANCE_MAX_MS)) * SIM_MS;
+    advance_ms(s, sim_below(s, RECOVERY_MS));
+    sim_turn_begin(distant);
+    (void)core_transfer(distant->core, 0); /* it may have handed over already */
+    sim_turn_end(distant);
+    advance_ms(s, RECOVERY_MS);
+    const struct sim_node *leader = sim_leader(s);
+    if (leader != NULL && leader != distant) {
+        set_silent(s, leader->id, true);
+        advance_ms(s, RECOVERY_MS);
+        set_silent(s, leader->id, false);
+    }
+    expect_live(distant, incarnation);
+    distant->distance_us = 0;
+}
+
 void sim_elections_drive(struct sim *s)
 {
     sim_begin(s);
@@ -75,5 +149,9 @@ void sim_elections_drive(struct sim *s)
     s->disk_max = UINT64_C(2) * SIM_MS;
     for (unsigned round = 0; settle(s) && round < ROUNDS; round++) {
         replace_leader(s);
+    }
+    advance_ms(s, SETTLE_MS); /* the slow disks are forgotten */
+    for (unsigned round = 0; !s->failed && settle(s) && round < 2; round++) {
+        (round == 0 ? silence_leader : spare_distant_node)(s);
     }
 }

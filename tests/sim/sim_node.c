@@ -259,6 +259,7 @@ static void world_send(void *ctx, uint64_t to, struct bytes frame)
         return;
     }
     uint64_t at = s->now + 50 + sim_below(s, s->delay_max);
+    at += n->distance_us + s->nodes[to].distance_us;
     if (sim_below(s, 500) == 0) {
         at += sim_below(s, 80 * SIM_MS);
     }

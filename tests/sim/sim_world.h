@@ -104,6 +104,7 @@ struct sim_node {
     size_t writes_n, writes_cap, in_flight;
     bool disk_busy;
     uint64_t sync_us;                   /* added to each sync of the log */
+    uint64_t distance_us;               /* added to each frame from or to it */
     uint64_t disk_hangs_until;          /* us */
     struct buf cut_position, cut_state; /* checkpoint on its way to disk */
     struct buf staged_position, staged_state;
