@@ -120,6 +120,16 @@ class Calls:
             self.reply(device, command)
             self.expect(call, 200, payload=name)
 
+    def test_a_retry_does_not_compete_with_abandoned_calls(self):
+        device = self.device(version=4)
+        for count in 1, 3:
+            for abandoned, _ in [(self.ask(), device.message()) for _ in range(count)]:
+                abandoned.close()
+            call = self.ask(timeout=20)
+            device.message()
+            device.publish(self.replies, "on")
+            self.expect(call, 200, payload="on")
+
     def test_no_subscriber(self):
         self.expect(self.ask(qos=1), 404, code="NO_SUBSCRIBERS")
         self.device(qos=1, client_id="asleep", clean=False, expiry=600).disconnect()

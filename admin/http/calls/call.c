@@ -25,6 +25,8 @@
 #define REVIEW_MS      250U
 #define QUORUM_POLL_MS 50U
 
+#define CALLER_LEFT_TEXT "the caller has closed its side of the connection"
+
 enum phase {
     PHASE_SUBSCRIBING, /* nothing has been published */
     PHASE_SENDING,
@@ -40,6 +42,8 @@ struct call {
     call_format_fn *format;
     bool has_qos;
     uint64_t caller; /* key in http->call_shares */
+    uint64_t topic;  /* key in http->call_topics */
+    struct list topic_link;
     struct call_usage usage;
     uint64_t subscribe_by_ms; /* boot time */
     bool timed_out;
@@ -94,7 +98,8 @@ static bool admit(struct request *q, const struct call_usage *used,
         used->calls >= max
             ? mem_printf("%zu calls of this %s are waiting, which is the "
                          "limit; the message was not sent; retry later, or "
-                         "raise admin_max_connections",
+                         "raise admin_max_connections and the limit of open "
+                         "files",
                          used->calls, whose)
             : mem_printf("the unsent calls of this %s exceed %zu MiB; the "
                          "message was not sent; retry later",
@@ -126,6 +131,30 @@ static void set_usage(struct call *c, size_t calls, size_t bytes)
     }
     if (h->call_usage.calls == 0) {
         u64map_close(&h->call_shares);
+        u64map_close(&h->call_topics);
+    }
+}
+
+/* ---- the calls with one response topic, oldest first */
+
+static void topic_join(struct call *c)
+{
+    struct u64map *topics = &c->request->http->call_topics;
+    struct list *calls = u64map_get(topics, c->topic);
+    if (calls == NULL) {
+        calls = mem_zalloc(1, sizeof *calls);
+        list_init(calls);
+        (void)u64map_put(topics, c->topic, calls);
+    }
+    list_push_back(calls, &c->topic_link);
+}
+
+static void topic_leave(struct call *c)
+{
+    struct u64map *topics = &c->request->http->call_topics;
+    list_remove(&c->topic_link);
+    if (list_empty(u64map_get(topics, c->topic))) {
+        mem_free(u64map_remove(topics, c->topic));
     }
 }
 
@@ -208,6 +237,7 @@ static void finish(struct call *c, enum counter result)
     struct request *q = c->request;
     counter_add(result, 1);
     (void)event_del(c->timer);
+    topic_leave(c);
     set_usage(c, 0, 0);
     if (!c->has_ended) {
         cancel(q);
@@ -250,9 +280,11 @@ static void answer_timeout(struct call *c)
 {
     const char *advice =
         c->request->role == ROLE_ADMINISTRATOR
-            ? "check that the responder may publish to response_topic"
-            : "check that the responder may publish to response_topic, and "
-              "that it echoes the Correlation Data";
+            ? "check that the responder is connected, and may publish to "
+              "response_topic"
+            : "check that the responder is connected, may publish to "
+              "response_topic, and echoes the Correlation Data; only an "
+              "administrator gets the reply of an MQTT 3 device";
     if (c->ambiguous) {
         advice = "a reply without Correlation Data was ignored, because "
                  "several calls waited on response_topic; make one at a time";
@@ -434,7 +466,7 @@ static void review(evutil_socket_t fd, short what, void *arg)
     if (q->http->stopping) {
         fail(c, "this node is stopping; use another node");
     } else if (has_caller_left(q)) {
-        fail(c, "the caller has closed its side of the connection");
+        fail(c, CALLER_LEFT_TEXT);
     } else if (c->phase == PHASE_SUBSCRIBING &&
                (is_over || now_ms >= c->subscribe_by_ms)) {
         fail(c, job_undecided_cause(q->http));
@@ -447,6 +479,23 @@ static void review(evutil_socket_t fd, short what, void *arg)
         arm_timer(c, now_ms);
     }
     request_review(q);
+}
+
+/* A caller may hang up and retry before the next review. Its old call would
+ * make a reply without Correlation Data ambiguous, and so on at each retry.
+ * The search stops at a call that still waits, which has that effect anyway. */
+static void end_abandoned(struct http *h, uint64_t topic)
+{
+    const struct list *calls;
+    while ((calls = u64map_get(&h->call_topics, topic)) != NULL) {
+        struct call *c = container_of(calls->next, struct call, topic_link);
+        struct request *q = c->request;
+        if (!has_caller_left(q)) {
+            return;
+        }
+        fail(c, CALLER_LEFT_TEXT);
+        request_review(q);
+    }
 }
 
 static void call_close(void *state)
@@ -501,6 +550,8 @@ void call_start(struct request *q, const struct call_options *opt)
     struct http *h = q->http;
     uint64_t caller = caller_of(q);
     size_t bytes = message_parts_size(&opt->message);
+    uint64_t topic = hash_bytes(opt->response_topic.p, opt->response_topic.len);
+    end_abandoned(h, topic);
     counter_add(COUNTER_REQUESTS_RECEIVED, 1);
     if (!admit(q, u64map_get(&h->call_shares, caller), 2, bytes,
                q->scope != NULL ? "tenant" : "caller") ||
@@ -510,6 +561,8 @@ void call_start(struct request *q, const struct call_options *opt)
     struct call *c = call_create(q, opt);
     uint64_t now_ms = clock_boot_ms();
     c->caller = caller;
+    c->topic = topic;
+    topic_join(c);
     c->subscribe_by_ms = q->deadline_ms;
     set_usage(c, 1, bytes);
     /* In the sorted list, each new request would have to pass all calls. */

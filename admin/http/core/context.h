@@ -103,6 +103,7 @@ struct http {
     struct list waiting_visits;
     struct call_usage call_usage;
     struct u64map call_shares; /* of struct call_usage, by caller */
+    struct u64map call_topics; /* of lists of calls, by response topic */
     bool evacuated; /* from the start of an evacuation until it is stopped */
     bool stopping;  /* only finishes pending requests */
     bool closing;   /* the agent is being closed */
