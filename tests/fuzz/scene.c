@@ -81,6 +81,12 @@ static struct command_open open_of(const struct cue *c)
                                           .topic = PICK(topics, c->which)}};
 }
 
+/* None, one that has just passed, or one up to three seconds ahead. */
+static uint64_t deadline_of(const struct machine *m, const struct cue *c)
+{
+    return (c->which & 16) != 0 ? m->at.stamp_ms + c->which % 4 * 1000ULL : 0;
+}
+
 static struct command_publish publish_of(const struct cue *c)
 {
     return (struct command_publish){
@@ -391,6 +397,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         break;
     case COMMAND_PUBLISH:
         out->publish = publish_of(c);
+        out->publish.deadline_ms = deadline_of(m, c);
         break;
     case COMMAND_RELEASE:
         out->release =

@@ -208,6 +208,8 @@ static void do_publish(void)
         static const char *const addresses[] = {
             "$queue/s/a", "$delayed/5/$queue/s/a", "$delayed/1.5;id=a/s/a"};
         cmd.publish.address = bytes_str(addresses[below(3)]);
+    } else if (w->f->at.level >= REQUEST_LEVEL && below(4) == 0) {
+        cmd.publish.deadline_ms = w->f->at.stamp_ms - 1000 + below(6000);
     }
     put(c == NULL ? 1 : c->node, &cmd);
 }
