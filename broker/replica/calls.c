@@ -60,6 +60,11 @@ void replica_calls_set_nodes(struct replica *r, struct bytes key,
     r->publishes = true;
 }
 
+size_t replica_calls_route_count(const struct replica *r)
+{
+    return r->alone ? 0 : r->calls.awaited.count;
+}
+
 static void propose_changes(struct replica *r, replica_done_fn *done, void *ctx)
 {
     struct replica_calls *all = &r->calls;

@@ -30,6 +30,8 @@ struct replica_call_options {
 struct replica_call *replica_call_begin(struct replica *r,
                                         const struct replica_call_options *opt);
 void replica_call_cancel(struct replica_call *call);
+/* How many of machine_counts.routes are keys of calls, not topic filters. */
+size_t replica_calls_route_count(const struct replica *r);
 
 /* ---- private to broker/replica */
 struct replica_calls {

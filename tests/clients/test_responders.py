@@ -12,7 +12,7 @@ import system_modules  # noqa: F401
 from ctl import ctl
 from harness import Cluster
 from testlib import libraries
-from testlib.calls import make_key
+from testlib.calls import Caller, make_key, responder
 from testlib.library_case import NODE, PYTHON, Driver, wait_until
 
 MQTT_JS = """
@@ -76,6 +76,17 @@ class ResponderTest(unittest.TestCase):
             consumer.call("work", topic)
             self.assertEqual(self.ask(topic, [[["reply", {"price": 7}]]]), {"price": 7})
             consumer.expect(ended=topic, results=[True])
+
+    def test_unanswered_calls_do_not_count_as_topic_filters(self):
+        device, calls = responder(self.far, "silent"), 10
+        self.addCleanup(device.close)
+        for _ in range(calls):
+            self.addCleanup(Caller(self.node, self.key).send({
+                "topic": "silent", "payload": "", "response_topic": "replies/web", "timeout": 60,
+            }).close)
+            device.message()
+        _, stats = self.node.api(f"/api/v5/nodes/avocet{self.node.number}@{self.node.host}/stats")
+        self.assertIn(stats["topics.count"], range(1, calls))
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@
 #include "admin/http/monitoring/handlers.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
+#include "broker/replica/calls.h"
 #include "broker/state/ground/groups/groups.h"
 
 #include <assert.h>
@@ -51,6 +52,7 @@ static void counts_run(void *owner, struct job *j)
     struct counts_job *c = (struct counts_job *)j;
     struct machine *m = replica_machine(owner);
     machine_counts(m, &c->counts);
+    c->counts.routes -= replica_calls_route_count(owner);
     backlog_status(m, &c->backlog);
     replica_status(owner, &c->status);
     c->shared = c->counts.members;
