@@ -273,6 +273,8 @@ bool replay_holds(struct session *s, struct publication *p,
     struct message *m = publication_message(p);
     if (is_admitted(s, m, d->qos)) {
         struct window_item item = window_live_item(m, d);
+        /* On a lagging node, a value from before the SUBSCRIBE comes live. */
+        item.initial = d->retain;
         hold(r, &item, settled);
         backpressure_note(s);
     }
