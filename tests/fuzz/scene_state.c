@@ -10,6 +10,7 @@
 #include "broker/state/model/tenants.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"
+#include "tests/support/state_invariants.h"
 
 #include <assert.h>
 
@@ -24,6 +25,7 @@ static void on_deliver(void *ctx, const struct machine_delivery *d)
 
 static struct machine *empty_machine(void)
 {
+    state_allow_forgery(true);
     static struct machine_events events;
     events = silent_events;
     events.deliver = on_deliver;

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/wheel.h"
 #include "broker/state/ground/delayed_gone.h"
+#include "broker/state/ground/delayed_sizes.h"
 #include "broker/state/ground/delayed_value.h"
 
 #include <assert.h>
@@ -580,6 +581,12 @@ uint64_t delayed_count(const struct delayed *d)
 uint64_t delayed_bytes(const struct delayed *d)
 {
     return d->bytes;
+}
+
+struct delayed_sizes delayed_sizes(const struct delayed *d)
+{
+    return (struct delayed_sizes){d->by_due.count, d->held.count,
+                                  d->by_name.count};
 }
 
 struct pair delayed_timeline_next(const struct delayed *d, struct pair after)

@@ -340,6 +340,7 @@ static inline void fixture_load(struct machine *m, struct tables *t)
     cr_assert_eq(tables_view_open(t, &v), 0);
     char error[256] = "";
     cr_assert_eq(machine_load(m, v, error), 0, "%s", error);
+    expect_no_violation(m, state_disk_violation(m, v));
     tables_view_close(v);
 }
 

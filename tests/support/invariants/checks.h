@@ -6,6 +6,7 @@
 #include "broker/state/ground/store/ordered.h"
 #include "tests/support/state_invariants.h"
 
+struct delayed;
 struct group;
 
 #define TEXT_OF(x)   #x
@@ -36,5 +37,11 @@ const char *keys_violation(const struct group *g);
 const char *idle_consumer_violation(const struct group *g);
 const char *counts_violation(const struct machine *m);
 const char *holdings_violation(struct machine *m);
+const char *routing_violation(const struct machine *m);
+const char *timeouts_violation(struct delayed *d);
+const char *lanes_violation(struct machine *m);
+
+/* See state_allow_forgery(). */
+bool state_is_forged(void);
 
 #endif

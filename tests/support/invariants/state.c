@@ -11,6 +11,18 @@
 #define SESSIONS_MEASURED_MAX 16U
 #define NUMBERS_PER_OBJECT    8U
 
+static bool forgery_allowed;
+
+void state_allow_forgery(bool allowed)
+{
+    forgery_allowed = allowed;
+}
+
+bool state_is_forged(void)
+{
+    return forgery_allowed;
+}
+
 static const char *idle_consumers_violation(const struct groups *gs)
 {
     size_t cursor = 0;
@@ -37,6 +49,11 @@ const char *state_recount_violation(struct machine *m)
 const char *state_violation(struct machine *m)
 {
     CHECK(state_recount_violation(m));
+    CHECK(routing_violation(m));
+    if (!state_is_forged()) {
+        CHECK(timeouts_violation(m->delayed));
+        CHECK(lanes_violation(m));
+    }
     return idle_consumers_violation(m->groups);
 }
 
@@ -58,12 +75,12 @@ static size_t queue_spans(const struct machine *m)
 
 size_t state_size(const struct machine *m)
 {
-    return m->sessions.count + m->subs.subscriptions + m->entries +
-           queue_spans(m) / NUMBERS_PER_OBJECT + groups_count(m->groups) +
-           m->groups->members.count + m->groups->entries.count +
-           lanes_totals(m->lanes)->lanes + bodies_count(m->bodies) +
-           delayed_count(m->delayed) + dedup_count(m->dedup) +
-           ended_usage(m->ended, 0).names;
+    return m->subs.routes + m->sessions.count + m->subs.subscriptions +
+           m->entries + queue_spans(m) / NUMBERS_PER_OBJECT +
+           groups_count(m->groups) + m->groups->members.count +
+           m->groups->entries.count + lanes_totals(m->lanes)->lanes +
+           bodies_count(m->bodies) + delayed_count(m->delayed) +
+           dedup_count(m->dedup) + ended_usage(m->ended, 0).names;
 }
 
 void expect_no_violation(const struct machine *m, const char *violation)
