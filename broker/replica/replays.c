@@ -415,7 +415,7 @@ static void start(struct replica *r, struct replica_replay *p)
 
 /* ---- single values, ahead of their slice */
 
-/* Whether the replay will still send `item`, which matches the filter. */
+/* Whether `item`, which matches the filter, is still due and may go ahead. */
 static bool is_owed(const struct replica *r, const struct replay_filter *f,
                     const struct retained_item *item)
 {
@@ -428,6 +428,9 @@ static bool is_owed(const struct replica *r, const struct replay_filter *f,
         uint64_t session = p->client->session;
         if (f->no_local && m->origin == session) {
             return false;
+        }
+        if (f->existed && machine_backlog_may_have(r->machine, session, item)) {
+            return false; /* a copy would overtake the topic's older messages */
         }
         if (p->applied) {
             return machine_will_replay(r->machine, session, text_of(r, f),

@@ -123,17 +123,18 @@ class OneNode(Base):
             self.assertEqual(sorted(m.topic for m in before(client, b"end")), topics)
             self.assertEqual(before(client, b"new"), [])
 
-    def test_a_sessions_backlog_precedes_the_replay(self):
-        topic = f"backlog{next(NUMBERS)}"
-        node = self.cluster.nodes[0]
-        client = mqtt.Client(node.mqtt, topic, clean=False, timeout=30)
-        self.addCleanup(client.close)
-        client.subscribe(topic, 1)
+    def test_a_sessions_backlog_precedes_the_replay_and_an_update(self):
         backlog = [b"%d" % i for i in range(1500)]
-        publish_all(self.client(), ((topic, p) for p in backlog), retain=True)
-        client.subscribe(topic, 1)
-        received = itertools.islice(messages(client), len(backlog) + 1)
-        self.assertEqual([m.payload for m in received], backlog + backlog[-1:])
+        for last in (backlog[-1], b"update"):
+            topic = f"backlog{next(NUMBERS)}"
+            client, publisher = self.client(clean=False), self.client()
+            client.subscribe(topic, 1)
+            publish_all(publisher, ((topic, p) for p in backlog), retain=True)
+            client.subscribe(topic, 1)
+            if last not in backlog:
+                publisher.publish(topic, last, 1, retain=True)
+            received = itertools.islice(messages(client), len(backlog) + 1)
+            self.assertEqual([m.payload for m in received], [*backlog, last])
 
 
 class ThreeNodes(OneNode):

@@ -19,5 +19,8 @@ bool machine_is_replaying(const struct machine *m, uint64_t session,
 /* Whether that replay will still reach `item`, which matches the filter. */
 bool machine_will_replay(const struct machine *m, uint64_t session,
                          struct bytes filter, const struct retained_item *item);
+/* Whether `item` may still wait in the session's backlog, as a live message. */
+bool machine_backlog_may_have(const struct machine *m, uint64_t session,
+                              const struct retained_item *item);
 
 #endif
