@@ -365,6 +365,8 @@ static int link_filter(void *ctx, struct filter_node *node)
 {
     struct machine *m = ctx;
     struct filter *f = filter_node_value(node);
+    /* A salvage may have changed the filter, and so counted it already. */
+    m->subs.routes -= f->told_durable || f->told_nodes != 0;
     f->told_durable = f->durable > 0;
     f->told_nodes = f->nodes;
     m->subs.routes += f->told_durable || f->told_nodes != 0;

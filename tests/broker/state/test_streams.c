@@ -430,6 +430,7 @@ Test(streams, a_late_claim_at_qos_2_does_not_overtake_earlier_messages)
 
 Test(streams, positions_may_wrap)
 {
+    state_allow_forgery(true);
     publish_jobs(0, 0, 1);
     for (size_t i = 0; i < 2; i++) {
         /* As if the lane's only record had been trimmed long ago. */
