@@ -123,6 +123,18 @@ class OneNode(Base):
             self.assertEqual(sorted(m.topic for m in before(client, b"end")), topics)
             self.assertEqual(before(client, b"new"), [])
 
+    def test_a_value_that_keeps_changing_precedes_that_of_the_next_filter(self):
+        for clean in (True, False) * 4:
+            _, topics = self.retain(2)
+            writer, client = self.client(), self.client(clean=clean)
+            writer.publish(topics[0], b"new", 1, retain=True)
+            updates = [(topics[0], b"new")] * 3
+            writer.send(publishes(writer, updates, 0, True))
+            client.subscribe(topics, 0, wait=False)
+            while (first := client.receive(0.0005)) is None or first.kind == mqtt.SUBACK:
+                writer.send(publishes(writer, updates, 0, True))
+            self.assertEqual(first.topic, topics[0])
+
     def test_a_sessions_backlog_precedes_the_replay_and_an_update(self):
         backlog = [b"%d" % i for i in range(1500)]
         for last in (backlog[-1], b"update"):

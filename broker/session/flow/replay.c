@@ -1,5 +1,6 @@
 #include "broker/session/flow/replay.h"
 
+#include "base/hash.h"
 #include "base/hashmap.h"
 #include "base/list.h"
 #include "base/mem.h"
@@ -24,6 +25,7 @@ struct held {
     uint64_t serial; /* it follows the replays up to this one */
     uint64_t since_ms;
     uint64_t lookup; /* the number of the lookup for its topic; 0: none yet */
+    bool is_value;   /* it stands for a value that the slices leave out */
 };
 
 /* Exists from a SUBSCRIBE until its SUBACK and the end of its replay. */
@@ -36,6 +38,7 @@ struct replays {
     uint64_t seen;      /* the latest that `status` includes */
     uint64_t hurried;   /* the latest that need not wait for its SUBACK */
     uint64_t published; /* the client's messages before the first */
+    uint64_t applied;   /* how many this node has applied */
     uint32_t unanswered;
     struct exchange_replay_status status;
     bool awaits_slice;
@@ -46,6 +49,7 @@ struct replays {
     uint32_t acknowledged, stored, replaced; /* kinds of held messages */
     uint64_t hurry_ms;                       /* 0: no reason to hurry */
     uint64_t progress_ms, progress_sent;
+    bool has_new_values; /* see release_values() */
 
     bool interleaves;
     uint64_t lookups, lookups_done; /* at most one is pending */
@@ -164,6 +168,35 @@ static void release(struct replays *r, bool all)
     }
 }
 
+static void mark_value(struct replays *r, struct held *h)
+{
+    h->is_value = true;
+    r->has_new_values = true;
+}
+
+/* A client may take a retained message of its last filter for the end of the
+ * replay. So the held values go first, unless that would reorder a topic. */
+static void release_values(struct replays *r)
+{
+    if (r == NULL || !r->has_new_values) {
+        return;
+    }
+    r->has_new_values = false;
+    struct u64map waiting = {0}; /* hashes of topics */
+    LIST_FOREACH_SAFE (it, &r->held) {
+        struct held *h = held_of(it);
+        struct bytes topic = message_topic(h->item.message);
+        uint64_t key = hash_bytes(topic.p, topic.len) | 1U;
+        if (h->is_value && u64map_get(&waiting, key) == NULL) {
+            struct window_item item = take_item(r, h);
+            window_take_item(r->session, &item);
+        } else {
+            (void)u64map_put(&waiting, key, r);
+        }
+    }
+    u64map_close(&waiting);
+}
+
 size_t replay_held_bytes(const struct session *s)
 {
     return s->replaying ? replays_of(s)->bytes : 0;
@@ -276,6 +309,9 @@ bool replay_holds(struct session *s, struct publication *p,
         /* On a lagging node, a value from before the SUBSCRIBE comes live. */
         item.initial = d->retain;
         hold(r, &item, settled);
+        if (d->retain && !settled && r->applied < r->serial) {
+            mark_value(r, held_of(r->held.prev));
+        }
         backpressure_note(s);
     }
     return true;
@@ -306,6 +342,7 @@ bool replay_holds_stored(struct session *s, struct exchange_delivery *x)
     assert(s->replaying);
     struct replays *r = replays_of(s);
     if (x->initial) {
+        release_values(r);
         struct held *live = live_copy(r, x->message);
         if (live != NULL) {
             struct window_item item = window_stored_item(x);
@@ -366,6 +403,7 @@ void replay_give(struct session *s, struct message *m, uint8_t qos,
     }
     struct window_item item = retained_item(s, m, qos, subscription_id);
     struct replays *r = replays_of(s);
+    release_values(r);
     struct held *live = live_copy(r, m);
     if (live != NULL && !is_overrun(r)) {
         release_together(insert_after(r, &live->link, &item), live);
@@ -375,12 +413,21 @@ void replay_give(struct session *s, struct message *m, uint8_t qos,
     }
 }
 
+/* Half a slice is left to send while the next one is on its way. */
+static bool is_ready(const struct session *s)
+{
+    const struct window_queue *q = s->waiting;
+    return q == NULL || (q->replayed <= EXCHANGE_REPLAY_MESSAGES / 2 &&
+                         q->replay_bytes <= EXCHANGE_REPLAY_BYTES / 2);
+}
+
 /* It is held because its SUBACK may be pending. Beyond the limits, the update
  * that follows it is the topic's first value. */
 void replay_give_replaced(struct session *s, const struct exchange_delivery *x)
 {
     struct replays *r = replays_of(s);
-    if (r == NULL || r->interleaves || s->own_bridge) {
+    if (r == NULL || s->own_bridge ||
+        (r->interleaves && (!is_ready(s) || nears_limit(r)))) {
         return;
     }
     struct window_item item =
@@ -391,16 +438,9 @@ void replay_give_replaced(struct session *s, const struct exchange_delivery *x)
     if (h->link.next != &r->held) {
         release_together(h, held_of(h->link.next));
     }
-    r->interleaves = nears_limit(r);
+    mark_value(r, h);
+    r->interleaves |= nears_limit(r);
     look_up(r);
-}
-
-/* Half a slice is left to send while the next one is on its way. */
-static bool is_ready(const struct session *s)
-{
-    const struct window_queue *q = s->waiting;
-    return q == NULL || (q->replayed <= EXCHANGE_REPLAY_MESSAGES / 2 &&
-                         q->replay_bytes <= EXCHANGE_REPLAY_BYTES / 2);
 }
 
 void replay_continue(struct session *s)
@@ -500,6 +540,7 @@ void replay_take(struct session_host *h, struct exchange_replay *x)
         ledger_subtract(&h->pool.ledger, r->status.bytes);
         ledger_add(&h->pool.ledger, x->status.bytes);
         if (x->kind == REPLAY_APPLIED) {
+            r->applied++;
             mark_applied(s, buf_bytes(&x->topics));
         }
         r->status = x->status;
