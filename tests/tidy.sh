@@ -86,7 +86,7 @@ includes broker/config "broker/(net|route)|cluster/common|base/tls|plugins/api|$
 includes broker/auth "base/net|broker/(config|session|$state)|plugins/(host|api)|$mqtt"
 includes broker/replica/policies "broker/(config|$state)|$mqtt"
 includes broker/replica/crash "broker/$state|$mqtt"
-includes broker/replica "broker/(replica/(crash|policies)|auth|config|route|$state(/store)?|limits|filter)|cluster(/offline)?|plugins/(api|database)|storage|base/tls|$mqtt"
+includes broker/replica "broker/(replica/(crash|policies)|auth|config|route|$state(/store)?|limits|filter)|cluster(/common|/offline)?|plugins/(api|database)|storage|base/tls|$mqtt"
 includes broker/replica/bridges "broker/(replica|$state)|plugins/api|$mqtt"
 includes broker/sinks "broker/(replica|config|route|$state)|plugins/sinks(/common)?|$mqtt"
 includes broker/bridge "plugins/(kit|api)|$mqtt"

@@ -1,7 +1,6 @@
 /* A pair of machines (nodes 1 and 2) fed with the same log, and what they want
  * done. The second one forgets what it has stored and can read back.
- * fixture_check() compares their states, and loads what one of them writes into
- * a third. */
+ * fixture_check() compares them, and loads a checkpoint into a third. */
 #ifndef TESTS_STATE_MACHINE_FIXTURE_H
 #define TESTS_STATE_MACHINE_FIXTURE_H
 

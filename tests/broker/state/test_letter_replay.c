@@ -2,6 +2,8 @@
  * letters. */
 #include "tests/broker/state/side_world.h"
 
+#include "broker/state/backlog/backlog_refill.h"
+
 TestSuite(letter_replay, .init = side_world_open, .fini = world_close);
 
 static void make_letters(unsigned from, unsigned to, unsigned size)
@@ -51,6 +53,16 @@ static void expect_partial_replay(const char *policy)
     }
     expect_acknowledged(0, 549);
     cr_assert_eq(dropped_in_all(), 0);
+}
+
+Test(letter_replay, a_replay_of_several_rounds_leaves_later_letters_alone)
+{
+    make_letters(1, ROUND_RECORDS / 2, 8); /* the world has too few numbers */
+    make_letters(0, ROUND_RECORDS / 2, 8);
+    consumers[0].answer = reject_all;
+    join(0, 1, false);
+    cr_assert_eq(replay(GROUP, 0).done, ROUND_RECORDS + 1);
+    cr_assert_eq(jobs[0].deliveries, 2);
 }
 
 Test(letter_replay, drop_newest_destroys_no_letter)
