@@ -1,6 +1,7 @@
 /* A SUBSCRIBE that has nothing to propose waits for a read index instead of a
- * commit. Otherwise, a node that lags would replay a retained value whose
- * replacement another node has already acknowledged.
+ * commit. Either way, its node then has every retained value that was
+ * acknowledged before. The SUBACK's barrier proves that too, but it waits for
+ * every node, and the client's next message does not wait for it.
  * Private to broker/replica. Owner: the cluster thread. */
 #ifndef BROKER_REPLICA_CATCH_UP_H
 #define BROKER_REPLICA_CATCH_UP_H

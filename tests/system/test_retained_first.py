@@ -95,11 +95,15 @@ class OneNode(Base):
         for clean, qos in KINDS:
             with self.subTest(clean=clean, qos=qos):
                 topic = f"sensor{next(NUMBERS)}"
-                sensor, client = self.client(), self.client(clean=clean)
+                node = self.cluster.nodes[-1]
+                sensor, client = self.client(), self.client(node, clean=clean)
                 sensor.publish(topic, b"old", 1, retain=True)
+                self.client(node).subscribe(topic)  # so that the values already reach that node
+                burst = publishes(sensor, [(topic, b"new")] * 50, 0)
                 client.subscribe(topic, qos, wait=False)
+                sensor.send(burst)
                 while (first := client.receive(0.0001)) is None or first.kind == mqtt.SUBACK:
-                    sensor.send(publishes(sensor, [(topic, b"new")] * 5, 0))
+                    sensor.send(burst)
                 self.assertEqual((first.payload, first.retain), (b"old", True))
 
     def test_the_connections_own_pipelined_value_is_current(self):
