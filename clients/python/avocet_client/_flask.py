@@ -152,6 +152,7 @@ class OwnContext:
             self._error = error
             raise
         finally:
+            self._variable.set(self._context)  # the handler may have pushed another, and left it
             self._context.g = self._own_g
             for name, value in self._lent.items():
                 if self.values.get(name) is value:

@@ -57,6 +57,14 @@ class FlaskTest(BlockingCase):
             self.work(handle, 20, concurrency=4)
         self.assertEqual(self.rows(), list(range(0, 20, 2)))
 
+    def test_a_handler_that_pushes_an_app_context_and_leaves_it(self):
+        def handle(n):
+            Order.query.count()
+            self.app.app_context().push()
+
+        self.work(handle, 4, concurrency=2)
+        self.assertEqual((self.logged, db.engine.pool.checkedout()), ([], 0))
+
     def test_a_single_job_commits_an_object_of_the_command(self):
         def handle(n):
             g.order.id += 1
@@ -227,6 +235,15 @@ class QuartTest(AsyncCase):
                 self.assertEqual(await self.work(handle, 2), [own] * 2)
                 self.assertFalse(own.closed)
         self.assertEqual(len(self.logged), 2)
+
+    async def test_a_handler_that_pushes_an_app_context_and_leaves_it(self):
+        async def handle(n):
+            await app.app_context().push()
+
+        app = quart.Quart(__name__)
+        async with app.app_context():
+            await self.work(handle, 2, concurrency=2)
+        self.assertEqual(self.logged, [])
 
     async def test_a_teardown_that_expects_an_object_of_the_command(self):
         app, ends = quart.Quart(__name__), []
