@@ -2,6 +2,7 @@
 import dataclasses
 import enum
 import sys
+import typing
 import unittest
 from datetime import datetime, time, timezone
 from decimal import Decimal
@@ -13,6 +14,11 @@ from testlib import libraries
 
 sys.path.insert(0, str(libraries.ROOT / "clients/python"))
 from avocet_client import Job, PermanentError  # noqa: E402
+
+try:  # what the `type` statement of Python 3.12 creates
+    from typing_extensions import TypeAliasType
+except ImportError:
+    TypeAliasType = getattr(typing, "TypeAliasType", None)
 
 State = enum.Enum("State", {"OPEN": "open", "PAID": "paid"})
 
@@ -111,6 +117,32 @@ class UnionTest(unittest.TestCase):
         for _ in range(40):
             term = Sum(Product(term, 2), 1)
         self.check(Sum, Product, term)
+
+
+@unittest.skipUnless(TypeAliasType, "it needs Python 3.12 or typing_extensions")
+class AliasTest(unittest.TestCase):
+    def test_an_alias_of_classes(self):
+        event, other = TypeAliasType("Event", Closed | Paid), record("Other", id=int, to=str)
+        self.assertEqual(Job[event]("orders", b'{"id": 1, "total": 0.10}').data.total.as_tuple(),
+                         PAID.total.as_tuple())
+        for kind in (event, event | None, other | event, TypeAliasType("Same", event),
+                     TypeAliasType("Noted", typing.Annotated[Closed | Paid, "a note"])):
+            for value in Closed(1), PAID:
+                self.assertEqual(read(kind, value), value)
+                self.assertEqual(read(list[kind], [value]), [value])
+
+    def test_an_alias_of_a_literal(self):
+        first, second = (record(name, kind=TypeAliasType("Kind", Literal[name])) for name in "AB")
+        self.assertEqual(read(first | second, second("B")), second("B"))
+
+    def test_a_recursive_alias(self):
+        tree = TypeAliasType("Tree", Closed | list[typing.ForwardRef("Tree")])
+        with mock.patch.dict(globals(), Tree=tree):
+            self.assertEqual(read(tree, [[Closed(1)], []]), [[Closed(1)], []])
+
+    def test_other_aliases_keep_the_json_value(self):
+        for kind in datetime, int | list[int], list[typing.ForwardRef("Unknown")]:
+            self.assertEqual(read(TypeAliasType("Other", kind), "2027-01-02"), "2027-01-02")
 
 
 class ValueTest(unittest.TestCase):

@@ -10,8 +10,8 @@ from types import NoneType
 from typing import Any
 from uuid import UUID
 
-from ._typed import field_types, has_decimal
-from ._unions import MAPPINGS, SEQUENCES, UNIONS, Ranking, matching_literals
+from ._typed import UNIONS, field_types, has_decimal, unalias, union_members
+from ._unions import MAPPINGS, SEQUENCES, Ranking, matching_literals
 from ._values import Decoder
 
 _TIME = re.compile(r"(?P<start>(?:[\d-]{10}.)?\d\d:\d\d(?::\d\d)?)(?:[.,](?P<fraction>\d+))?"
@@ -20,7 +20,7 @@ _TIME = re.compile(r"(?P<start>(?:[\d-]{10}.)?\d\d:\d\d(?::\d\d)?)(?:[.,](?P<fra
 
 def read(payload: bytes, kind: Any, decode: Decoder) -> Any:
     """Raises if the data does not fit. Types that JSON has, such as int, are not checked."""
-    if kind is Any:
+    if (kind := unalias(kind)) is Any:
         return decode(payload)
     if decode is not json.loads:
         return _Converter(is_json=False).convert(decode(payload), kind)
@@ -71,11 +71,11 @@ class _Converter:
         return number
 
     def convert(self, value: Any, kind: Any) -> Any:
-        if kind is Any:
+        if (kind := unalias(kind)) is Any:
             return value
         if origin := typing.get_origin(kind):
             if origin in UNIONS:
-                return self._union(value, typing.get_args(kind))
+                return self._union(value, union_members(kind))
             return self._generic(value, origin, typing.get_args(kind))
         if not isinstance(kind, type) or kind in type(value).__mro__:
             return value
@@ -115,7 +115,7 @@ class _Converter:
             except (AttributeError, TypeError):
                 raise error from None
 
-    def _union(self, value: Any, arguments: tuple[Any, ...]) -> Any:
+    def _union(self, value: Any, arguments: list[Any]) -> Any:
         if type(value) in arguments:
             return value
         members = [each for each in arguments if each is not NoneType]

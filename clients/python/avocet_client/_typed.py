@@ -6,9 +6,11 @@ import inspect
 import sys
 import types
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from decimal import Decimal
 from typing import Any
+
+UNIONS = typing.Union, types.UnionType
 
 
 def _resolve(annotation: Any, scope: dict[str, Any]) -> Any:
@@ -37,44 +39,78 @@ def _field_types(kind: Any) -> dict[str, Any]:
 field_types = functools.lru_cache(maxsize=256)(_field_types)
 
 
-def unreadable_fields(kind: Any) -> dict[str, Exception]:
-    """The fields of all dataclasses in this type that stay as they are decoded."""
-    errors: dict[str, Exception] = {}
+def _is_alias(kind: Any) -> bool:
+    """Of a `type` statement, or of typing_extensions."""
+    return type(kind).__name__ == "TypeAliasType"
+
+
+def _alias_value(alias: Any) -> Any:
+    try:
+        return _resolve(alias.__value__, vars(sys.modules[alias.__module__]))
+    except Exception:  # it may name a class that only a type checker imports
+        return Any
+
+
+def _classes(kind: Any) -> Iterator[type]:
+    """At any depth of generic types, aliases and dataclasses."""
     seen, unvisited = set(), [kind]
     while unvisited:
         kind = unvisited.pop()
         unvisited += typing.get_args(kind)
         kind = typing.get_origin(kind) or kind
-        if not isinstance(kind, type) or not dataclasses.is_dataclass(kind) or kind in seen:
+        if not (isinstance(kind, type) or _is_alias(kind)) or kind in seen:
             continue
         seen.add(kind)
-        hints = _field_types(kind)
-        unvisited += hints.values()
-        errors |= {f"{kind.__name__}.{name}": hint for name, hint in hints.items()
-                   if isinstance(hint, Exception)}
-    return errors
+        if _is_alias(kind):
+            unvisited.append(_alias_value(kind))
+            continue
+        yield kind
+        if dataclasses.is_dataclass(kind):
+            unvisited += _field_types(kind).values()
+
+
+@functools.lru_cache(maxsize=256)
+def _follow(alias: Any) -> Any:
+    value = _alias_value(alias)
+    is_wanted = typing.get_origin(value) is typing.Literal or any(
+        dataclasses.is_dataclass(each) or hasattr(each, "model_validate")
+        for each in _classes(value))
+    return unalias(value) if is_wanted else alias
+
+
+def unalias(kind: Any) -> Any:
+    """Follows an alias of classes or of a Literal. With another, programs expect the JSON value."""
+    return _follow(kind) if _is_alias(kind) else kind
+
+
+def union_members(kind: Any) -> list[Any]:
+    """In their order, with those of its aliases. Any other type is its own only member."""
+    members, unions, unvisited = [], [], [kind]
+    while unvisited:
+        kind = unalias(unvisited.pop())
+        if typing.get_origin(kind) not in UNIONS:
+            members.append(kind)
+        elif kind not in unions:
+            unions.append(kind)
+            unvisited += reversed(typing.get_args(kind))
+    return members
+
+
+def unreadable_fields(kind: Any) -> dict[str, Exception]:
+    """The fields of all dataclasses in this type that stay as they are decoded."""
+    return {f"{each.__name__}.{name}": hint
+            for each in _classes(kind) if dataclasses.is_dataclass(each)
+            for name, hint in _field_types(each).items() if isinstance(hint, Exception)}
 
 
 def _has_decimal(kind: Any) -> bool:
-    seen, unvisited = set(), [kind]
-    while unvisited:
-        kind = unvisited.pop()
-        unvisited += typing.get_args(kind)
-        kind = typing.get_origin(kind) or kind
-        if isinstance(kind, type) and kind not in seen:
-            if issubclass(kind, Decimal):
-                return True
-            seen.add(kind)
-            if dataclasses.is_dataclass(kind):
-                unvisited += _field_types(kind).values()
-    return False
+    return any(issubclass(each, Decimal) for each in _classes(kind))
 
 
 _cached_has_decimal = functools.lru_cache(maxsize=256)(_has_decimal)
 
 
 def has_decimal(kind: Any) -> bool:
-    """At any depth of generic types and dataclasses."""
     try:
         return _cached_has_decimal(kind)
     except TypeError:  # the metadata of Annotated need not be hashable

@@ -5,12 +5,11 @@ import enum
 import itertools
 import typing
 from collections.abc import Iterable, Iterator, Mapping
-from types import NoneType, UnionType
+from types import NoneType
 from typing import Any
 
-from ._typed import field_types
+from ._typed import UNIONS, field_types, unalias, union_members
 
-UNIONS = typing.Union, UnionType
 MAPPINGS = dict, collections.abc.Mapping
 SEQUENCES = list, tuple, collections.abc.Sequence
 
@@ -31,7 +30,7 @@ def matching_literals(value: Any, literals: Iterable[Any]) -> list[Any]:
 def _literals(kind: Any) -> list[Any]:
     """The values of a type that consists of Literal and None. Other types have none."""
     values: list[Any] = []
-    for member in typing.get_args(kind) if typing.get_origin(kind) in UNIONS else [kind]:
+    for member in union_members(kind):
         if typing.get_origin(member) is typing.Literal:
             values += typing.get_args(member)
         elif member is NoneType:
@@ -120,9 +119,10 @@ class Ranking:
         return self._known[key][0]
 
     def _measure(self, value: Any, kind: Any) -> _Fit | None:
+        kind = unalias(kind)
         origin, arguments = typing.get_origin(kind), typing.get_args(kind)
         if origin in UNIONS:
-            fits = [fit for member in arguments if (fit := self._fit(value, member))]
+            fits = [fit for member in union_members(kind) if (fit := self._fit(value, member))]
             return min(fits, key=lambda fit: fit.cost) if fits else None
         own = None
         parts: Iterable[tuple[Any, Any]] = ()
