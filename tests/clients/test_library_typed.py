@@ -58,6 +58,12 @@ class UnionTest(unittest.TestCase):
         self.assertEqual(read(Closed | dict[str, Any], PAID), Closed(1))
         self.assertEqual(read(dict[str, Any] | Closed, Closed(1)), {"id": 1})
 
+    def test_a_mapping_between_classes_keeps_its_place_in_a_tie(self):
+        self.assertEqual(read(Closed | dict[str, int] | record("Ping"), {"a": 1}), {"a": 1})
+        for value in Closed(1), PAID:
+            self.assertEqual(read(Closed | dict[str, Any] | Paid, value), value)
+        self.assertEqual(read(Closed | dict[str, Any] | Paid, {"id": 1, "total": "?"}), Closed(1))
+
     def test_a_mapping_of_classes_keeps_its_place_beside_a_class(self):
         envelope = record("Envelope", order=Closed)
         data = {"order": {"id": 1}, "new": {"id": 2}}

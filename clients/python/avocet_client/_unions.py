@@ -82,29 +82,32 @@ class Ranking:
     def order(self, value: Any, members: list[Any]) -> list[Any]:
         """The members to try, best first.
 
-        A member without fields, such as dict[str, Any], stays before or after the first class.
+        A member without fields, such as dict[str, Any], follows those before it in the union.
         A class is left out if its Literal field has the value of another class.
         """
-        before: list[Any] = []
-        after: list[Any] = []
-        fits: list[tuple[Any, _Fit]] = []
+        fits: list[tuple[int, _Fit]] = []  # by the index in `members`
+        unranked: list[int] = []
         has_class = any(_key_types(typing.get_origin(kind) or kind) for kind in members)
-        for kind in members:
+        for index, kind in enumerate(members):
             keeps_place = has_class and typing.get_origin(kind) in MAPPINGS
             if not keeps_place and (fit := self._fit(value, kind)):
-                fits.append((kind, fit))
+                fits.append((index, fit))
             else:
-                (after if fits else before).append(kind)
+                unranked.append(index)
         matched = {key for _, fit in fits for key in fit.matched}
         accepted = {key for _, fit in fits for key in fit.accepted}
 
-        def rank(entry: tuple[Any, _Fit]) -> tuple[int, ...]:
+        def rank(entry: tuple[int, _Fit]) -> tuple[int, ...]:
             # A value that no class accepts, such as a new currency, says nothing about the class.
             fit = entry[1]
             return len(fit.mismatched & accepted), -len(fit.matched), len(fit.unused), *fit.cost
 
-        fits = [(kind, fit) for kind, fit in fits if not fit.mismatched & matched] or fits
-        return before + [kind for kind, _ in sorted(fits, key=rank)] + after
+        fits = [(index, fit) for index, fit in fits if not fit.mismatched & matched] or fits
+        order = [index for index, _ in sorted(fits, key=rank)]
+        for index in unranked:
+            earlier = (place for place, other in enumerate(order) if other < index)
+            order.insert(max(earlier, default=-1) + 1, index)
+        return [members[index] for index in order]
 
     def _fit(self, value: Any, kind: Any) -> _Fit | None:
         """None if the type has nothing to compare with the value."""
