@@ -19,6 +19,21 @@ static void update(struct deferred *d)
     }
 }
 
+static void count_ended_wait(struct deferred *d)
+{
+    if (d->wait != DEFERRED_NONE) {
+        d->old_ms += d->session->host->now_ms - d->since_ms;
+    }
+}
+
+static void renew_old_bytes(struct deferred *d)
+{
+    if (d->old_bytes == 0) {
+        d->old_bytes = d->packets.len;
+        d->old_ms = 0;
+    }
+}
+
 void deferred_wait(struct session *s, enum deferred_wait why, uint32_t max_ms)
 {
     assert(why != DEFERRED_NONE);
@@ -29,6 +44,7 @@ void deferred_wait(struct session *s, enum deferred_wait why, uint32_t max_ms)
         list_init(&d->link);
     }
     if (d->wait != why) {
+        count_ended_wait(d);
         d->wait = why;
         d->since_ms = s->host->now_ms;
         d->until_ms = d->since_ms + max_ms;
@@ -54,6 +70,7 @@ bool deferred_append(struct session *s, struct bytes packet)
     buf_add(&d->packets, packet.p, packet.len);
     st->deferred_bytes += packet.len;
     d->count++;
+    renew_old_bytes(d);
     unsigned type = packet.p[0] >> 4;
     if (type == PACKET_PUBLISH) {
         d->publish_follows = true;
@@ -132,6 +149,7 @@ void deferred_consume(struct session *s, size_t bytes, uint32_t count)
     host_state(s->host)->deferred_bytes -= bytes;
     d->count -= count;
     d->subscribe_end -= bytes < d->subscribe_end ? bytes : d->subscribe_end;
+    d->old_bytes -= bytes < d->old_bytes ? bytes : d->old_bytes;
     if (bytes == d->packets.len) {
         buf_close(&d->packets);
         d->count = d->pings = d->pings_answered = 0;
@@ -139,6 +157,7 @@ void deferred_consume(struct session *s, size_t bytes, uint32_t count)
     } else if (bytes > 0) {
         buf_consume(&d->packets, bytes);
     }
+    renew_old_bytes(d);
     d->ready = false;
     update(d);
 }
@@ -147,6 +166,7 @@ void deferred_end_wait(struct session *s)
 {
     struct deferred *d = s->publisher->deferred;
     if (d->wait != DEFERRED_NONE) {
+        count_ended_wait(d);
         d->wait = DEFERRED_NONE;
         update(d);
     }

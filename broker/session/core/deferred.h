@@ -35,6 +35,9 @@ struct deferred {
     bool publish_follows;           /* that packet */
     uint32_t pings, pings_answered; /* of `count`: unanswered, and answered */
     uint64_t ping_due_ms;           /* with `pings` */
+    /* The first `old_bytes` have spent `old_ms` in waits that have ended. */
+    size_t old_bytes;
+    uint64_t old_ms;
     bool has_qos;  /* a PUBLISH at QoS 1 or 2 may be among them */
     bool ready;    /* the first one is to be tried again */
     bool draining; /* the packet that is being handled is one of them */

@@ -57,14 +57,22 @@ static bool is_long_after_stored(const struct publisher *p)
     return (uint32_t)p->messages - p->last_stored > ORDER_DETOUR_MESSAGES;
 }
 
-/* In the log, a QoS 0 message could be stored for a group. */
+/* A message that cannot take a detour costs a commit, so the waits of a backlog
+ * add up. At the limit, the rest of it neither waits nor begins a detour. */
+static bool is_overdue(const struct deferred *d)
+{
+    return d != NULL && d->draining && d->old_ms >= ORDER_STALL_MS;
+}
+
+/* A QoS 0 frame for a group's member is not acknowledged, so a detour could
+ * overtake it. */
 static bool may_detour(const struct publishing *w,
                        const struct router_match *match)
 {
     const struct session_host *h = w->session->host;
     const struct deferred *d = w->publisher->deferred;
     return d != NULL && h->now_ms < d->history.dense_until_ms &&
-           h->now_ms >= d->history.no_detour_until_ms &&
+           h->now_ms >= d->history.no_detour_until_ms && !is_overdue(d) &&
            (h->now_ms < d->history.commit_ms + DETOUR_COMMIT_MS ||
             d->wait == DEFERRED_MESH) &&
            !is_long_after_stored(w->publisher) &&
@@ -147,7 +155,7 @@ static bool should_wait(const struct publishing *w, bool on_topic)
     return (on_topic || p->in_log[LOGGED_QOS0 + w->packet.qos] > 0) &&
            (p->deferred == NULL ||
             h->now_ms >= p->deferred->history.no_wait_until_ms) &&
-           host_may_commit(h);
+           !is_overdue(p->deferred) && host_may_commit(h);
 }
 
 enum order_path order_choose(struct publishing *w,
@@ -158,6 +166,11 @@ enum order_path order_choose(struct publishing *w,
     if (!on_topic && !has_ordered_receiver(match)) {
         return ORDER_DIRECT;
     }
+    struct deferred *d = w->publisher->deferred;
+    if (is_overdue(d) && d->full) { /* more of the backlog is yet to be read */
+        d->history.no_wait_until_ms = s->host->now_ms + FLOOD_GAP_MS;
+        d->history.no_detour_until_ms = d->history.no_wait_until_ms;
+    }
     if (may_detour(w, match)) {
         enum order_path path = begin_detour(s, can_wait);
         if (path != ORDER_DIRECT) {
@@ -167,7 +180,6 @@ enum order_path order_choose(struct publishing *w,
     if (can_wait && should_wait(w, on_topic) && await_log(s)) {
         return ORDER_WAIT;
     }
-    struct deferred *d = w->publisher->deferred;
     if (can_wait && d != NULL && d->wait == DEFERRED_LOG) {
         charge_wait(d, s->host->now_ms);
     }

@@ -8,7 +8,8 @@
 #include "broker/session/publish/publishing.h"
 
 /* A message waits for a commit for so long. Then the connection's messages flow
- * without waiting, until one of its commands commits. */
+ * without waiting, until one of its commands commits. A backlog also flows once
+ * its waits add up to this time. */
 #define ORDER_STALL_MS 1000U
 /* After a stored message, at most so many messages take a detour. */
 #define ORDER_DETOUR_MESSAGES 256U

@@ -42,6 +42,12 @@ static void send_ping(void)
     buf_close(&ping);
 }
 
+static void send_subscription(void)
+{
+    send_subscribe(device, 1, &(struct packet_filter){.filter = bytes_str("r")},
+                   1, 0);
+}
+
 static unsigned count_packets(struct client *c)
 {
     unsigned count = 0;
@@ -63,8 +69,7 @@ static void give_subscribed(uint64_t index)
 
 Test(order, a_message_waits_for_its_own_node_but_not_for_the_suback)
 {
-    send_subscribe(device, 1, &(struct packet_filter){.filter = bytes_str("r")},
-                   1, 0);
+    send_subscription();
     publish(device, "event", "x", 0, 0);
     expect_nothing(watcher);
     struct inbox_item *item = rig_take_type(EXCHANGE_SUBSCRIBE);
@@ -190,4 +195,65 @@ Test(order, messages_that_were_read_with_a_lease_flow_after_it)
     pass_time(SESSION_PAUSE_CHECK_MS);
     cr_assert_eq(count_packets(watcher), 2);
     cr_assert_not(device->held);
+}
+
+/* Another node subscribes to "event", and acknowledges no frame. */
+static void add_remote_subscriber(void)
+{
+    rig.host.alone = false;
+    rig.host.mesh = (struct mesh *)(void *)&rig; /* never dereferenced */
+    rig.host.live = 0xE;
+    rig.lease = UINT64_MAX;
+    give_route(&(struct exchange_route){.kind = EXCHANGE_ROUTE_FILTER,
+                                        .nodes = 1U << 2},
+               "event");
+}
+
+/* It has a plain subscriber too, so its messages wait and take no detour. */
+static void subscribe_grouped_topic(void)
+{
+    rig.manual = false;
+    subscribe(watcher, "grouped", 0);
+    rig.manual = true;
+    give_route(&(struct exchange_route){.kind = EXCHANGE_ROUTE_JOIN,
+                                        .group = 1,
+                                        .member = 1,
+                                        .node = 2},
+               "grouped");
+}
+
+static void commit_slowly_for(unsigned total_ms)
+{
+    const unsigned commit_ms = 200;
+    for (unsigned ms = 0; ms < total_ms; ms += commit_ms) {
+        pass_time(commit_ms);
+        struct inbox_item *batch = rig_take();
+        if (batch != NULL) {
+            rig_answer(batch);
+        }
+        rig_turn();
+    }
+}
+
+Test(order, the_waits_of_a_backlog_without_detours_are_bounded)
+{
+    add_remote_subscriber();
+    for (int i = 0; i < 50; i++) {
+        send_pair(0, 0);
+    }
+    commit_slowly_for(2 * ORDER_STALL_MS);
+    cr_assert_eq(count_packets(watcher), 50);
+    send_pair(0, 0);
+    expect_nothing(watcher);
+}
+
+Test(order, detours_between_the_waits_of_a_backlog_do_not_prolong_it)
+{
+    subscribe_grouped_topic();
+    for (int i = 0; i < 50; i++) {
+        send_pair(0, 0);
+        publish(device, "grouped", "x", 0, 0);
+    }
+    commit_slowly_for(2 * ORDER_STALL_MS);
+    cr_assert_eq(device->s->publisher->messages, 150);
 }
