@@ -81,6 +81,19 @@ static bool may_detour(const struct publishing *w,
            host_may_commit(h);
 }
 
+/* A takeover ends every wait. If these messages took the mesh, a stored one
+ * after them would have to wait for it, and would be lost. The takeover came
+ * through the log, so commits work. A SUBSCRIBE would wait for the detours. */
+static bool detours_for_takeover(const struct session *s)
+{
+    const struct publisher *p = s->publisher;
+    bool has_backlog = s->deferring && p->deferred->subscribe_end == 0;
+    return s->has_successor && !s->host->alone &&
+           (has_backlog || p->in_log[LOGGED_DETOUR] > 0) &&
+           !pending_any(&p->pending, PENDING_MESH) && !batch_full(s->host) &&
+           host_may_commit(s->host);
+}
+
 /* ORDER_DIRECT if earlier messages on the mesh prevent the detour. */
 static enum order_path begin_detour(struct session *s, bool can_wait)
 {
@@ -165,6 +178,9 @@ enum order_path order_choose(struct publishing *w,
     bool on_topic = is_pending(w, PENDING_LOG);
     if (!on_topic && !has_ordered_receiver(match)) {
         return ORDER_DIRECT;
+    }
+    if (detours_for_takeover(s)) {
+        return ORDER_DETOUR;
     }
     struct deferred *d = w->publisher->deferred;
     if (is_overdue(d) && d->full) { /* more of the backlog is yet to be read */

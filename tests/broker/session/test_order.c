@@ -257,3 +257,23 @@ Test(order, detours_between_the_waits_of_a_backlog_do_not_prolong_it)
     commit_slowly_for(2 * ORDER_STALL_MS);
     cr_assert_eq(device->s->publisher->messages, 150);
 }
+
+Test(order, a_takeover_loses_no_deferred_message)
+{
+    add_remote_subscriber();
+    send_subscription();
+    publish(device, "event", "busy", 0, 0);
+    publish_with(device, "event", "done", 0, 0, true, NULL);
+    struct exchange_close *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_CLOSE;
+    x->conn = device->conn;
+    x->session = device->s->id;
+    x->reason = REASON_SESSION_TAKEN_OVER;
+    session_host_receive(&rig.host, &x->item);
+    cr_assert(device->drained, "a DISCONNECT must still discard the will");
+    rig.manual = false;
+    client_gone(device);
+    cr_assert_eq(rig.mesh_count, 0);
+    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
+    cr_assert(last_proposed(COMMAND_PUBLISH)->publish.message.retain);
+}
