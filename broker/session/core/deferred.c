@@ -54,6 +54,17 @@ void deferred_wait(struct session *s, enum deferred_wait why, uint32_t max_ms)
     update(d);
 }
 
+static bool has_room(const struct deferred *d, size_t bytes)
+{
+    size_t host_bytes = host_state(d->session->host)->deferred_bytes + bytes;
+    if (d->packets.len + bytes <= DEFERRED_BYTES_MAX) {
+        return host_bytes <= DEFERRED_HOST_BYTES_MAX;
+    }
+    return d->wait == DEFERRED_SUBSCRIPTION &&
+           d->count < DEFERRED_BURST_PACKETS &&
+           host_bytes <= DEFERRED_HOST_BYTES_MAX / 2;
+}
+
 bool deferred_append(struct session *s, struct bytes packet)
 {
     struct deferred *d = s->publisher->deferred;
@@ -62,8 +73,7 @@ bool deferred_append(struct session *s, struct bytes packet)
     if (!host_may_commit(s->host)) {
         return false;
     }
-    if (d->packets.len + packet.len > DEFERRED_BYTES_MAX ||
-        st->deferred_bytes + packet.len > DEFERRED_HOST_BYTES_MAX) {
+    if (!has_room(d, packet.len)) {
         d->full = true;
         return false;
     }

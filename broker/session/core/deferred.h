@@ -13,6 +13,10 @@
  * client's input is paused with HOLD_DEFERRED. */
 #define DEFERRED_BYTES_MAX      (128U << 10)
 #define DEFERRED_HOST_BYTES_MAX (8U << 20)
+/* After a SUBSCRIBE, one client may fill half of the worker's limit with up to
+ * this many packets, which are then handled in one turn. If it has closed its
+ * socket, the SUBACK causes a reset, which discards what has not been read. */
+#define DEFERRED_BURST_PACKETS 16384U
 /* Some clients take a PINGRESP as a sign that their messages were handled, so a
  * ping keeps its place for so long before it is answered out of turn. */
 #define DEFERRED_PING_MS 20U

@@ -277,3 +277,24 @@ Test(order, a_takeover_loses_no_deferred_message)
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
     cr_assert(last_proposed(COMMAND_PUBLISH)->publish.message.retain);
 }
+
+Test(order, a_burst_after_a_subscribe_is_read_before_the_suback_is_sent)
+{
+    char payload[1024] = {0};
+    memset(payload, 'x', sizeof(payload) - 1);
+    send_subscription();
+    for (int i = 0; i < 2000; i++) {
+        publish(device, "other", payload, 0, 0);
+    }
+    cr_assert_not(device->held);
+    for (int i = 0; i < 3000; i++) {
+        publish(device, "other", payload, 0, 0);
+    }
+    cr_assert(device->held);
+    cr_assert_leq(host_state(&rig.host)->deferred_bytes,
+                  DEFERRED_HOST_BYTES_MAX / 2);
+    rig.manual = false;
+    rig_turn();
+    rig_turn();
+    cr_assert_eq(device->s->publisher->messages, 5000);
+}
