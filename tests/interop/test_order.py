@@ -25,7 +25,7 @@ class OrderTest(unittest.TestCase):
         if tier.DEEP:
             self.assert_obeys_model(order.AVOCET, 10_000)
         else:
-            self.assert_obeys_model(["slow-disk", "slow-mesh", "slow-log"], 150)
+            self.assert_obeys_model(["slow-disk", "slow-mesh", "slow-log", "lagging"], 200)
 
     @tier.deep_only
     def test_a_marker_follows_values_that_its_node_applies_after_the_subscribe(self):
