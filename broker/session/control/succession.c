@@ -12,6 +12,13 @@ struct late_will {
     uint64_t until_ms;
 };
 
+/* In host_state.late_takeovers. */
+struct late_takeover {
+    struct list link;
+    uint64_t conn;
+    uint64_t until_ms;
+};
+
 /* A successor must not wait for a frozen node, and neither must a shutdown. */
 static bool will_must_wait(const struct session *s)
 {
@@ -64,6 +71,38 @@ void succession_hurry(struct session_host *h, uint64_t conn)
     }
 }
 
+bool succession_postpones_takeover(struct session *s)
+{
+    if (s->state != SESSION_CONNECTED ||
+        (!s->deferring && s->hold != HOLD_ORDER) ||
+        !pending_any(&s->publisher->pending, PENDING_MESH)) {
+        return false;
+    }
+    struct late_takeover *t = mem_alloc(sizeof(*t));
+    t->conn = s->conn;
+    t->until_ms = s->host->now_ms + SUCCESSION_TAKEOVER_WAIT_MS;
+    list_push_back(&host_state(s->host)->late_takeovers, &t->link);
+    return true;
+}
+
+struct session *succession_next_takeover(struct session_host *h)
+{
+    LIST_FOREACH_SAFE (it, &host_state(h)->late_takeovers) {
+        struct late_takeover *t = container_of(it, struct late_takeover, link);
+        struct session *s = session_connected(h, t->conn, 0);
+        if (s != NULL && h->now_ms < t->until_ms &&
+            pending_any(&s->publisher->pending, PENDING_MESH)) {
+            continue;
+        }
+        list_remove(&t->link);
+        mem_free(t);
+        if (s != NULL) {
+            return s;
+        }
+    }
+    return NULL;
+}
+
 void succession_take_opened(struct session_host *h, struct exchange_opened *o)
 {
     list_push_back(&host_state(h)->successors, &o->link);
@@ -99,6 +138,9 @@ void succession_close(struct session_host *h)
             take_closed(st, container_of(it, struct late_will, link)));
     }
     u64map_close(&st->late_wills_by_conn);
+    LIST_FOREACH_SAFE (it, &st->late_takeovers) {
+        mem_free(container_of(it, struct late_takeover, link));
+    }
     LIST_FOREACH_SAFE (it, &st->successors) {
         exchange_free(&container_of(it, struct exchange_opened, link)->item);
     }

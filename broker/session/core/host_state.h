@@ -95,7 +95,8 @@ struct host_state {
     struct list deferred_waiting, deferred_ready; /* see deferred.h */
     size_t deferred_bytes;
     uint64_t deferred_check_ms;
-    struct list late_wills, successors; /* see control/succession.c */
+    /* See control/succession.c. */
+    struct list late_wills, late_takeovers, successors;
     struct u64map late_wills_by_conn;
 
     uint64_t opened;    /* log index of the last OPEN or subscription */

@@ -45,6 +45,7 @@ void session_host_init(struct session_host *h)
     list_init(&st->deferred_waiting);
     list_init(&st->deferred_ready);
     list_init(&st->late_wills);
+    list_init(&st->late_takeovers);
     list_init(&st->successors);
     st->applied_wanted = UINT64_MAX;
     st->ticket_first = 1; /* 0: nobody waits (mesh.h) */
@@ -171,6 +172,15 @@ static void release_rate(struct session_host *h)
     }
 }
 
+static void finish_takeovers(struct session_host *h)
+{
+    struct session *s = NULL;
+    while ((s = succession_next_takeover(h)) != NULL) {
+        session_hear_out(s);
+        session_end(s, REASON_SESSION_TAKEN_OVER);
+    }
+}
+
 void session_host_flush(struct session_host *h)
 {
     struct host_state *st = host_state(h);
@@ -182,6 +192,7 @@ void session_host_flush(struct session_host *h)
     job_report_rights(h);
     startup_release(h);
     recheck_run(h);
+    finish_takeovers(h);
     input_run_deferred(h);
     /* First what needs no log: another worker should not see a later message
      * of the same publisher sooner, though no topic's order asks for it. */
@@ -201,7 +212,8 @@ void session_host_flush(struct session_host *h)
     backpressure_check(h);
     h->pausing |= !list_empty(&st->deferred_waiting) ||
                   !list_empty(&st->deferred_ready) ||
-                  !list_empty(&st->late_wills);
+                  !list_empty(&st->late_wills) ||
+                  !list_empty(&st->late_takeovers);
     if (!list_empty(&st->held[HOLD_RATE])) {
         release_rate(h);
     }

@@ -65,6 +65,10 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
     if (s->id == 0) {
         s->id = c->session; /* what CLOSED has to name */
     }
+    if (c->reason == REASON_SESSION_TAKEN_OVER &&
+        succession_postpones_takeover(s)) {
+        return;
+    }
     session_hear_out(s);
     bool apart = c->reason == REASON_USE_ANOTHER_SERVER &&
                  s->state == SESSION_OPENING && s->stayed;

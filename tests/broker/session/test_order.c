@@ -1,5 +1,6 @@
 #include "harness.h"
 
+#include "broker/session/control/succession.h"
 #include "broker/session/publish/order.h"
 
 static struct client *device, *watcher;
@@ -215,11 +216,10 @@ static void subscribe_grouped_topic(void)
     rig.manual = false;
     subscribe(watcher, "grouped", 0);
     rig.manual = true;
-    give_route(&(struct exchange_route){.kind = EXCHANGE_ROUTE_JOIN,
-                                        .group = 1,
-                                        .member = 1,
-                                        .node = 2},
-               "grouped");
+    give_route(
+        &(struct exchange_route){
+            .kind = EXCHANGE_ROUTE_JOIN, .group = 1, .member = 1, .node = 2},
+        "grouped");
 }
 
 static void commit_slowly_for(unsigned total_ms)
@@ -258,24 +258,61 @@ Test(order, detours_between_the_waits_of_a_backlog_do_not_prolong_it)
     cr_assert_eq(device->s->publisher->messages, 150);
 }
 
-Test(order, a_takeover_loses_no_deferred_message)
+static void take_over(void)
 {
-    add_remote_subscriber();
-    send_subscription();
-    publish(device, "event", "busy", 0, 0);
-    publish_with(device, "event", "done", 0, 0, true, NULL);
     struct exchange_close *x = mem_zalloc(1, sizeof(*x));
     x->item.type = EXCHANGE_CLOSE;
     x->conn = device->conn;
     x->session = device->s->id;
     x->reason = REASON_SESSION_TAKEN_OVER;
     session_host_receive(&rig.host, &x->item);
+}
+
+static void send_transient_and_retained(void)
+{
+    publish(device, "event", "busy", 0, 0);
+    publish_with(device, "event", "done", 0, 0, true, NULL);
+}
+
+Test(order, a_takeover_loses_no_deferred_message)
+{
+    add_remote_subscriber();
+    send_subscription();
+    send_transient_and_retained();
+    take_over();
     cr_assert(device->drained, "a DISCONNECT must still discard the will");
     rig.manual = false;
     client_gone(device);
     cr_assert_eq(rig.mesh_count, 0);
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
     cr_assert(last_proposed(COMMAND_PUBLISH)->publish.message.retain);
+}
+
+Test(order, a_takeover_lets_a_message_finish_its_wait_for_the_mesh)
+{
+    add_remote_subscriber();
+    send_subscription();
+    send_transient_and_retained();
+    rig.manual = false;
+    rig_turn();
+    rig_turn();
+    cr_assert_eq(rig.mesh_count, 1);
+    take_over();
+    rig_turn();
+    cr_assert_not(device->closed);
+    session_mesh_acked(&rig.host, rig.mesh[0].ticket);
+    rig_turn();
+    cr_assert(device->closed);
+    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 1);
+}
+
+Test(order, a_takeover_does_not_wait_long_for_a_frozen_node)
+{
+    add_remote_subscriber();
+    send_transient_and_retained();
+    take_over();
+    pass_time(SUCCESSION_TAKEOVER_WAIT_MS);
+    cr_assert(device->closed);
 }
 
 Test(order, a_burst_after_a_subscribe_is_read_before_the_suback_is_sent)
