@@ -8,13 +8,21 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A batch ends with the record that reaches this size. A connection whose
+/* A batch ends with the write that reaches this size. A connection whose
  * socket is full keeps the rest of one batch. */
 #define TLS_BATCH_BYTES (32U << 10)
 
+/* The most that one SSL_write() yields. A client can negotiate records of 512
+ * bytes (RFC 6066), and with CBC ciphers OpenSSL makes all of them at once. */
+#define TLS_FRAGMENT_MIN 512U
+#define TLS_WRITE_OUTPUT_MAX                                                   \
+    (SSL3_RT_MAX_PLAIN_LENGTH / TLS_FRAGMENT_MIN *                             \
+     (SSL3_RT_HEADER_LENGTH + TLS_FRAGMENT_MIN +                               \
+      SSL3_RT_MAX_ENCRYPTED_OVERHEAD))
+
 struct tls_batch {
     size_t len;
-    uint8_t bytes[TLS_BATCH_BYTES + SSL3_RT_MAX_PACKET_SIZE];
+    uint8_t bytes[TLS_BATCH_BYTES + TLS_WRITE_OUTPUT_MAX];
 };
 
 /* Takes over the output of `ssl` to the socket `fd`, after the handshake.

@@ -83,6 +83,39 @@ Test(modems, large_packets_keep_full_records)
     cr_assert_gt(longest_record_for(20000), 16384);
 }
 
+/* With these ciphers, OpenSSL turns one write into up to 32 short records. */
+static void deliver_in_fragments(const char *cipher)
+{
+    struct tls_client c = client(TLS1_2_VERSION, NULL);
+    SSL_CTX_set_options(c.ctx, SSL_OP_NO_ENCRYPT_THEN_MAC);
+    cr_assert(SSL_CTX_set_cipher_list(c.ctx, cipher));
+    cr_assert(SSL_CTX_set_tlsext_max_fragment_length(
+        c.ctx, TLSEXT_max_fragment_length_512));
+    cr_assert(tls_client_connect(&c) && tls_client_echo(&c, 1));
+    /* The large packet begins at every fill level of a batch. */
+    for (unsigned count = 0; count < 200; count += 4) {
+        struct buf expected = {0};
+        struct buf got = {0};
+        for (unsigned i = 0; i < count; i++) {
+            deliver(150, &expected);
+        }
+        deliver(40000, &expected);
+        cr_assert(tls_client_talk(&c, (struct bytes){0}, &got, expected.len));
+        cr_assert(bytes_equal(buf_bytes(&got), buf_bytes(&expected)));
+        buf_close(&got);
+        buf_close(&expected);
+    }
+    tls_client_close(&c);
+}
+
+Test(modems, a_batch_holds_the_shortest_negotiated_records)
+{
+    struct tls_settings s = tls_server();
+    serve(&s);
+    deliver_in_fragments("ECDHE+AES128+SHA256:!AESGCM");
+    deliver_in_fragments("ECDHE+AES128+SHA1");
+}
+
 Test(modems, a_client_that_is_too_fast_for_a_modem_gets_full_records)
 {
     struct tls_client c = connect_by(TLS1_2_VERSION);
