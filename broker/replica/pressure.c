@@ -36,6 +36,23 @@ void replica_shortage_step(struct replica *r)
     r->shortage.newly_drawn = 0;
 }
 
+void replica_shortage_applied(struct replica *r, struct bytes batch)
+{
+    if (!r->shortage.results[SHORTAGE_DISK].is_open &&
+        !r->shortage.results[SHORTAGE_MEMORY].is_open) {
+        return;
+    }
+    struct reader reader = reader_of(batch);
+    struct command c;
+    while (command_next(&reader, &c) == 1) {
+        if (c.type == COMMAND_STEP && c.publish.step.cancel.len > 0 &&
+            c.publish.step.job == 0) {
+            shortage_note_payment(&r->shortage, result_footprint_of_payment(
+                                                    r->machine, &c.publish));
+        }
+    }
+}
+
 static uint64_t unapplied_bytes(const struct replica *r)
 {
     const struct replica_proposals *all = &r->proposals;

@@ -11,6 +11,8 @@ struct replica;
 
 /* Call in each iteration of the event loop. */
 void replica_shortage_step(struct replica *r);
+/* Call with the commands of each entry that has been applied. */
+void replica_shortage_applied(struct replica *r, struct bytes batch);
 
 /* Ask this first. True if the message is a duplicate that is to be acknowledged
  * without the log, and counts it. At QoS 2 its packet id is not stored, because

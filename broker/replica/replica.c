@@ -96,6 +96,7 @@ static void apply(void *ctx, const struct cluster_entry *e)
                      machine_concerned(r->machine) | r->calls.concerned);
     r->calls.concerned = 0;
     r->log_bytes += e->payload.len;
+    replica_shortage_applied(r, e->payload);
     counter_add(COUNTER_CLUSTER_APPLIED, (uint64_t)n);
     if (p != NULL) {
         replica_proposal_applied(r, p, e->index, (size_t)n);

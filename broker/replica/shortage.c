@@ -60,13 +60,30 @@ static uint64_t growth_by(const struct result_footprint *result,
                : saturating_sub(result->added, result->freed);
 }
 
+void shortage_note_payment(struct shortage_ledger *ledger, uint64_t added)
+{
+    for (enum shortage_resource i = 0; i < SHORTAGE_RESOURCES; i++) {
+        ledger->results[i].paid += added;
+    }
+}
+
 /* Results owe no more than the state has really grown, so freed space refills
- * their allowance. Nor do they owe what payments and time-outs have added. */
+ * their allowance.
+ *
+ * Waiting payments hide that refill, and may be the very jobs that need it. So
+ * their growth is set aside if the earlier results are gone from their queues.
+ * Otherwise, results would take the place of each payment that is consumed. */
 static void refill(struct result_account *account, uint64_t stored,
-                   uint64_t unapplied)
+                   uint64_t unapplied, bool is_awaited)
 {
     if (!account->is_open) {
         *account = (struct result_account){.is_open = true, .baseline = stored};
+    }
+    account->paid =
+        min_u64(account->paid, saturating_sub(stored, account->baseline));
+    if (is_awaited) {
+        account->baseline += account->paid;
+        account->paid = 0;
     }
     account->drawn = min_u64(
         account->drawn, saturating_sub(stored + unapplied, account->baseline));
@@ -98,7 +115,8 @@ static bool admits_result(struct shortage_ledger *ledger,
         if (growth[i] == 0) {
             continue;
         }
-        refill(&ledger->results[i], f->stored[i], f->unapplied);
+        refill(&ledger->results[i], f->stored[i], f->unapplied,
+               result->is_awaited);
         if (!has_room(&ledger->results[i], f, result, i)) {
             return false;
         }

@@ -38,6 +38,7 @@ struct shortage_ledger {
         bool is_open;
         uint64_t baseline; /* `stored` when the first result drew on it */
         uint64_t drawn;
+        uint64_t paid; /* at most so much above `baseline` is of payments */
     } results[SHORTAGE_RESOURCES];
     /* Drawn by results; the caller takes it, to keep track of `unapplied`. */
     uint64_t newly_drawn;
@@ -53,6 +54,8 @@ struct shortage_message {
 bool shortage_admits_message(struct shortage_ledger *ledger,
                              const struct shortage_facts *facts,
                              const struct shortage_message *message);
+/* Call for each payment that is applied, whichever node has admitted it. */
+void shortage_note_payment(struct shortage_ledger *ledger, uint64_t added);
 /* For a new persistent session, which may be a consumer's. */
 bool shortage_admits_session(const struct shortage_facts *facts);
 /* By how much due time-outs may make the backlogs grow on full disks: through

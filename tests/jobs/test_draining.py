@@ -97,6 +97,29 @@ class ResultTest(DrainingCase):
             self.await_drained(node)
 
     @deep_only
+    def test_payments_that_wait_as_jobs_do_not_stop_their_larger_results(self):
+        with cluster_on_disks(3, 256) as c:
+            node, count = c.followers()[0], 80
+            shop = publisher(c.leader())
+            for order in range(count):
+                step(shop, f"$delayed/1h;id={order}/late")
+            self.store_jobs(node, 1, b"job")
+            shortages.leave_of_reserve(c.nodes, 15 / 16)
+            worker, reader = consumer(node, QUEUE), consumer(node, RESULTS)
+
+            def finish_one():
+                wait_until(lambda: self.finish(worker, 1, 2 * JOB), PATIENCE_S, "a result passes")
+                self.assertIsNotNone(reader.message())
+
+            finish_one()
+            for order in range(count):
+                answer = step(shop, "jobs", JOB, dedup_id=order, delayed_cancel=str(order))
+                self.assertEqual(answer.reason, 0)
+            for _ in range(count):
+                finish_one()
+            self.await_drained(node)
+
+    @deep_only
     def test_results_in_flight_count_towards_the_allowance(self):
         with cluster_on_disks(3, 256) as c:
             node = c.followers()[0]

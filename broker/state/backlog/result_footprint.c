@@ -1,6 +1,7 @@
 #include "broker/state/backlog/result_footprint.h"
 
 #include "base/saturating.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/model/machine_internal.h"
 
 #include <assert.h>
@@ -33,6 +34,31 @@ static uint64_t added_bytes(const struct machine *m,
     return records * LANE_RECORD_BYTES + copies * size +
            (p->message.retain ? LANE_RECORD_BYTES + size : 0) +
            (command_step_has_key(&p->step) ? DEDUP_KEY_BYTES : 0);
+}
+
+static bool holds_messages(const struct group *g)
+{
+    return g != NULL && g->durable &&
+           (g->policy.stream || group_unfinished(g) > 0);
+}
+
+static bool is_awaited(const struct machine *m, const struct command_publish *p)
+{
+    if (p->delayed || p->message.retain) {
+        return false;
+    }
+    struct filter_matches matches = {0};
+    filter_index_match(m->subs.index, p->message.topic, &matches);
+    bool awaited = matches.count > 0;
+    for (size_t i = 0; i < matches.count && awaited; i++) {
+        const struct filter *f = filter_node_value(matches.nodes[i]);
+        awaited = f->durable == 0;
+        for (uint32_t k = 0; k < f->group_count && awaited; k++) {
+            awaited = !holds_messages(groups_get(m->groups, f->groups[k]));
+        }
+    }
+    filter_matches_close(&matches);
+    return awaited;
 }
 
 static bool may_outlast(const struct group *other, const struct group *own)
@@ -68,7 +94,8 @@ struct result_footprint result_footprint_of(const struct machine *m,
     assert(p->step.job != 0);
     struct result_footprint out = {.added = added_bytes(m, p),
                                    .stays_in_memory =
-                                       p->delayed || p->message.retain};
+                                       p->delayed || p->message.retain,
+                                   .is_awaited = is_awaited(m, p)};
     const struct group_entry *e = groups_entry(m->groups, p->step.job);
     if (e == NULL) {
         return out;
@@ -83,4 +110,11 @@ struct result_footprint result_footprint_of(const struct machine *m,
         out.freed = is_own ? out.job : LANE_RECORD_BYTES;
     }
     return out;
+}
+
+uint64_t result_footprint_of_payment(const struct machine *m,
+                                     const struct command_publish *p)
+{
+    assert(p->step.cancel.len > 0);
+    return added_bytes(m, p) + ENDED_NAME_BYTES;
 }

@@ -15,10 +15,14 @@ struct result_footprint {
     uint64_t job;   /* 0 if the job is not in memory, or is finished */
     uint64_t freed; /* less than `job` if another receiver may still hold it */
     bool stays_in_memory; /* the result is retained or delayed */
+    bool is_awaited; /* it is stored only in queues that are empty, if at all */
 };
 
 /* Linear in the filters that match either topic, and in the job's groups. */
 struct result_footprint result_footprint_of(const struct machine *m,
                                             const struct command_publish *p);
+/* The same as `added`, for a step that cancels a time-out. */
+uint64_t result_footprint_of_payment(const struct machine *m,
+                                     const struct command_publish *p);
 
 #endif

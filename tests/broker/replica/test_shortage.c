@@ -6,12 +6,18 @@
 #define MIB(n) ((uint64_t)(n) << 20)
 #define MANY   100000U
 
-static const struct result_footprint smaller = {KIB(1), KIB(60), KIB(60),
-                                                false};
-static const struct result_footprint larger = {KIB(65), KIB(1), KIB(1), false};
-static const struct result_footprint shared = {KIB(64), KIB(99), 0, false};
-static const struct result_footprint retained = {KIB(64), KIB(99), KIB(99),
-                                                 true};
+static const struct result_footprint smaller = {
+    .added = KIB(1), .job = KIB(60), .freed = KIB(60)};
+static const struct result_footprint larger = {
+    .added = KIB(65), .job = KIB(1), .freed = KIB(1)};
+static const struct result_footprint awaited = {
+    .added = KIB(65), .job = KIB(1), .freed = KIB(1), .is_awaited = true};
+static const struct result_footprint shared = {.added = KIB(64),
+                                               .job = KIB(99)};
+static const struct result_footprint retained = {.added = KIB(64),
+                                                 .job = KIB(99),
+                                                 .freed = KIB(99),
+                                                 .stays_in_memory = true};
 
 static struct shortage_ledger ledger;
 static struct shortage_facts facts;
@@ -68,6 +74,27 @@ Test(shortage, freed_space_refills_the_allowance_up_to_its_bound)
         apply(i);
         cr_assert_eq(facts.stored[i], MIB(104));
     }
+}
+
+Test(shortage, waiting_payments_do_not_hide_that_results_were_consumed)
+{
+    run_short(SHORTAGE_DISK);
+    cr_assert_eq(results(&awaited), 64);
+    apply(SHORTAGE_DISK);
+    shortage_note_payment(&ledger, MIB(10));
+    facts.stored[SHORTAGE_DISK] += MIB(10);
+    cr_assert_eq(results(&awaited), 0);
+    facts.stored[SHORTAGE_DISK] -= MIB(4);
+    cr_assert_eq(results(&awaited), 64);
+}
+
+Test(shortage, results_that_pile_up_gain_nothing_from_consumed_payments)
+{
+    run_short(SHORTAGE_DISK);
+    cr_assert_eq(results(&awaited), 64);
+    apply(SHORTAGE_DISK);
+    shortage_note_payment(&ledger, MIB(10));
+    cr_assert_eq(results(&larger), 0);
 }
 
 Test(shortage, larger_results_leave_room_for_smaller_ones_and_for_payments)
