@@ -3,7 +3,8 @@
 
     tests/bench/compare.py               the durable path and a choice of other loads, in 12 minutes
     tests/bench/compare.py --only join   the loads whose title contains this text
-    tests/bench/compare.py --all --minutes 30    every load of loads.py
+    tests/bench/compare.py --all --minutes 30    every load of loads.py, and those below
+    tests/bench/compare.py --all --only "small messages"    TLS 1.2 and 1.3, with 150 bytes each
 
 A ratio is the median of the ratios of the pairs of rounds. Noise alone can make a short load look
 5 % worse, so the time that remains goes into more rounds of such loads, and all rounds count. The
@@ -40,6 +41,16 @@ OTHER_LOADS = [
     "shared group of 10, QoS 1", "TLS 1.3, point to point, QoS 1", "5,000 to one, QoS 1",
     "5,000 to a group of 8, QoS 1", "one to 5,000, QoS 1",
     "16 to 5,000 persistent sessions, QoS 1"]
+# In TLS 1.2, the list of groups must also have the curve of the certificate.
+TLS_VERSIONS = {"1.2": ["--tls", "--insecure", "--tls12", "--group", "X25519:P-256"],
+                "1.3": loads.TLS}
+# A fast subscriber soon gets full records in TLS 1.2. Each of a thousand keeps getting short ones.
+TLS_SHAPES = {"point to point, QoS 0": ["--credit", "4000"],
+              "point to point, QoS 1": ["-q", "1", "--credit", "64"],
+              "fan-out 1 to 1,000, QoS 0": ["-S", "1000", "-t", "1", "--credit", "200"]}
+TLS_LOADS = [loads.Load(f"TLS {version}, small messages, {title}",
+                        ["pub-sub", "-s", "150", *shape, *tls])
+             for version, tls in TLS_VERSIONS.items() for title, shape in TLS_SHAPES.items()]
 
 
 class Comparison:
@@ -136,7 +147,7 @@ def comparisons(args):
     yield join(args)
     yield on_cluster("durable group, 3 nodes", backlog.DURABLE_LOADS["group"], 3, args)
     yield on_cluster("durable fan-out to 10, 1 node", backlog.fanout_load(10), 1, args)
-    yield from (on_one_core(load, args) for load in loads.LOADS + loads.DEVICES
+    yield from (on_one_core(load, args) for load in loads.LOADS + loads.DEVICES + TLS_LOADS
                 if args.all or load.title in OTHER_LOADS)
 
 
