@@ -5,6 +5,7 @@
 #include "broker/replica/internal.h"
 
 #include <assert.h>
+#include <event2/event.h>
 
 #define REMOVALS_WAIT_MS 50U
 #define REMOVALS_MAX     256U
@@ -18,12 +19,14 @@ struct call_topic {
 };
 
 struct replica_call {
-    struct list link;       /* in `applied` for one iteration, else `pending` */
+    struct list link;       /* in a list of struct replica_calls */
     struct list topic_link; /* empty until it is subscribed */
     struct replica *replica;
     struct replica_call_options opt; /* its strings are invalid */
     struct filter_node *key, *topic; /* NULL once it has ended */
     uint64_t ambiguous_before;       /* the topic's count, when subscribed */
+    struct replica_ticket ticket;    /* of its barrier */
+    uint64_t spread_by_ms;           /* boot time */
     bool proposing;                  /* a proposal refers to it */
 };
 
@@ -33,6 +36,7 @@ void replica_calls_init(struct replica *r)
     r->calls.topics = filter_index_create(sizeof(struct call_topic));
     list_init(&r->calls.pending);
     list_init(&r->calls.applied);
+    list_init(&r->calls.spreading);
 }
 
 /* ---- keys */
@@ -44,6 +48,9 @@ void replica_calls_set_nodes(struct replica *r, struct bytes key,
 {
     if (key.len > 0) {
         awaited_set(&r->calls.awaited, key, nodes);
+        /* This route matches nothing. A barrier waits until the workers have
+         * it, and so have the key. */
+        replica_route_changed(r, key, nodes, false);
     } else if (r->calls.awaited.count > 0) {
         awaited_close(&r->calls.awaited);
     } else {
@@ -234,17 +241,51 @@ bool replica_calls_offer(struct replica *r, struct message *m, bool logged)
 
 /* ---- all calls */
 
+static void on_woken(evutil_socket_t fd, short what, void *arg)
+{
+    /* The cluster begins the barrier in this iteration. */
+}
+
+/* A responder may reply over another connection, and so on any node. */
+static void begin_spreading(struct replica *r)
+{
+    struct replica_ticket ticket = replica_routes_barrier(r);
+    uint64_t now_ms = clock_boot_ms();
+    LIST_FOREACH_LINK (it, &r->calls.applied) {
+        struct replica_call *call = container_of(it, struct replica_call, link);
+        call->ticket = ticket;
+        call->spread_by_ms = now_ms + call->opt.patience_ms;
+    }
+    list_splice_back(&r->calls.spreading, &r->calls.applied);
+    if (!r->alone) {
+        (void)event_base_once(cluster_base(r->cluster), -1, EV_TIMEOUT,
+                              on_woken, NULL, NULL);
+    }
+}
+
+static void end_spreading(struct replica_call *call)
+{
+    struct call_topic *topic = filter_node_value(call->topic);
+    list_remove(&call->link);
+    list_push_back(&call->replica->calls.pending, &call->link);
+    list_push_back(&topic->subscribed, &call->topic_link);
+    call->ambiguous_before = topic->ambiguous;
+    call->opt.subscribed(call->opt.ctx, call->ticket.index);
+}
+
 void replica_calls_step(struct replica *r)
 {
     struct replica_calls *all = &r->calls;
-    LIST_FOREACH_LINK (it, &all->applied) {
-        struct replica_call *call = container_of(it, struct replica_call, link);
-        struct call_topic *topic = filter_node_value(call->topic);
-        list_push_back(&topic->subscribed, &call->topic_link);
-        call->ambiguous_before = topic->ambiguous;
-        call->opt.subscribed(call->opt.ctx, cluster_applied(r->cluster));
+    if (!list_empty(&all->applied)) {
+        begin_spreading(r);
     }
-    list_splice_back(&all->pending, &all->applied);
+    LIST_FOREACH_SAFE (it, &all->spreading) {
+        struct replica_call *call = container_of(it, struct replica_call, link);
+        if (replica_routes_reached(r, call->ticket) ||
+            clock_boot_ms() >= call->spread_by_ms) {
+            end_spreading(call);
+        }
+    }
     if (all->change_count > 0 && clock_boot_ms() >= all->changes_due_ms) {
         propose_changes(r, NULL, NULL);
     }
@@ -257,6 +298,7 @@ void replica_calls_abort(struct replica *r)
     buf_clear(&all->changes);
     all->change_count = 0;
     list_splice_back(&all->pending, &all->applied);
+    list_splice_back(&all->pending, &all->spreading);
     LIST_FOREACH_SAFE (it, &all->pending) {
         end(container_of(it, struct replica_call, link), NULL);
     }

@@ -15,8 +15,10 @@ struct replica_call;
 struct replica_call_options {
     struct bytes response_topic, correlation;
     bool accepts_uncorrelated; /* a reply without Correlation Data */
-    /* Called at most once: the message may be sent now. A node that has applied
-     * the log up to `index` passes the reply on. */
+    /* How long to wait for nodes that do not know the call's keys yet. */
+    uint32_t patience_ms;
+    /* Called at most once: the message may be sent now. Every node passes the
+     * reply on, or will once it has applied the log up to `index`. */
     void (*subscribed)(void *ctx, uint64_t index);
     /* Called once, and last; the call is then invalid. `reply` is borrowed, or
      * NULL if the call was cancelled or the node was declared down. `ambiguous`
@@ -35,10 +37,13 @@ size_t replica_calls_route_count(const struct replica *r);
 
 /* ---- private to broker/replica */
 struct replica_calls {
-    struct awaited awaited;       /* on all nodes */
-    struct filter_index *by_key;  /* of struct replica_call * */
-    struct filter_index *topics;  /* of struct call_topic */
-    struct list pending, applied; /* of struct replica_call */
+    struct awaited awaited;      /* on all nodes */
+    struct filter_index *by_key; /* of struct replica_call * */
+    struct filter_index *topics; /* of struct call_topic */
+    /* Of struct replica_call: */
+    struct list pending;   /* waits for the log, or for its reply */
+    struct list applied;   /* until the end of this iteration */
+    struct list spreading; /* waits for a barrier */
     /* Removals wait for the next call's command, to save a commit. */
     struct buf changes;
     uint32_t change_count;

@@ -26,6 +26,8 @@ enum call_route {
  * CALL_FOR_QUEUE. */
 enum call_route calls_send(struct session_host *h, struct message *m,
                            uint64_t after, bool may_queue);
+/* At most so many of the filters in the worker's router are keys of calls. */
+size_t calls_route_count(const struct session_host *h);
 
 /* ---- private to broker/session */
 void calls_update(struct session_host *h, const struct exchange_awaited *x);

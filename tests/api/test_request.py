@@ -295,6 +295,27 @@ class FaultTest(Case):
                 self.expect(call, 200)
             device.unsubscribe(prefix + self.topic)
 
+    def test_the_reply_enters_at_a_third_node_that_lags(self):
+        self.start(3, relayed=True)
+        self.node, (self.far, third) = self.cluster.leader(), self.cluster.followers()
+        device, sender = self.device(qos=1), responder(third, "unused")
+        self.addCleanup(sender.close)
+        self.cluster.network.rule(self.node.number, third.number, False, 0.05, [network.CONTROL])
+        for qos in 0, 0, 1, 1:
+            call = self.ask(qos=qos, timeout=20)
+            self.reply(sender, device.message())
+            self.expect(call, 200)
+
+    def test_a_call_does_not_wait_until_a_silent_node_is_declared_down(self):
+        self.start(3, options=["cluster_election_timeout 5000", "cluster_lease 12000"])
+        self.node, (self.far, third) = self.cluster.leader(), self.cluster.followers()
+        device = self.device()
+        third.pause()
+        call = self.ask()
+        self.reply(device, device.message())
+        self.expect(call, 200)
+        self.assertEqual(self.node.log_count(f"node {third.number} is down"), 0)
+
     def test_a_command_expires_on_a_slow_link(self):
         self.start(3, relayed=True)
         devices = self.device(), self.device("$share/doors/")

@@ -85,8 +85,9 @@ class ResponderTest(unittest.TestCase):
                 "topic": "silent", "payload": "", "response_topic": "replies/web", "timeout": 60,
             }).close)
             device.message()
-        _, stats = self.node.api(f"/api/v5/nodes/avocet{self.node.number}@{self.node.host}/stats")
-        self.assertIn(stats["topics.count"], range(1, calls))
+        for node in self.node, self.far:
+            _, stats = node.api(f"/api/v5/nodes/avocet{node.number}@{node.host}/stats")
+            self.assertIn(stats["topics.count"], range(1, calls))
 
 
 if __name__ == "__main__":

@@ -24,6 +24,10 @@
 /* evhttp does not watch a connection while its request is pending. */
 #define REVIEW_MS      250U
 #define QUORUM_POLL_MS 50U
+/* A node that lags or is silent delays a call by at most this part of its
+ * time-out, and this time. A reply that enters there may then be missed. */
+#define PATIENCE_DIVISOR 4U
+#define PATIENCE_MAX_MS  500U
 
 #define CALLER_LEFT_TEXT "the caller has closed its side of the connection"
 
@@ -46,6 +50,7 @@ struct call {
     struct list topic_link;
     struct call_usage usage;
     uint64_t subscribe_by_ms; /* boot time */
+    uint32_t patience_ms;
     bool timed_out;
     bool has_ended; /* the job `outcome` is back */
 
@@ -194,6 +199,7 @@ static void subscribe_run(void *owner, struct job *j)
         .response_topic = buf_bytes(&c->response_topic),
         .correlation = buf_bytes(&c->correlation),
         .accepts_uncorrelated = j->request->role == ROLE_ADMINISTRATOR,
+        .patience_ms = c->patience_ms,
         .subscribed = on_subscribed,
         .ended = on_ended,
         .ctx = c};
@@ -524,6 +530,9 @@ static struct call *call_create(struct request *q,
     c->message = message_create(&parts);
     c->format = opt->format;
     c->has_qos = opt->has_qos;
+    uint64_t part_ms = opt->timeout_ms / PATIENCE_DIVISOR;
+    c->patience_ms =
+        part_ms < PATIENCE_MAX_MS ? (uint32_t)part_ms : PATIENCE_MAX_MS;
     buf_add(&c->response_topic, opt->response_topic.p, opt->response_topic.len);
     buf_add(&c->correlation, opt->correlation.p, opt->correlation.len);
     buf_add(&c->request_id, opt->request_id.p, opt->request_id.len);

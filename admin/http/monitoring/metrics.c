@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/net/worker.h"
 #include "broker/replica/calls.h"
+#include "broker/session/calls.h"
 #include "broker/state/ground/groups/groups.h"
 
 #include <assert.h>
@@ -69,7 +70,9 @@ static void census_run(void *owner, struct job *j)
 {
     struct census_job *c = (struct census_job *)j;
     const struct router *router = worker_sessions(owner)->router;
-    c->filters = router_filters(router);
+    uint64_t filters = router_filters(router);
+    uint64_t keys = calls_route_count(worker_sessions(owner));
+    c->filters = filters > keys ? filters - keys : 0;
     c->subscriptions = router_transients(router);
 }
 

@@ -61,6 +61,11 @@ enum call_route calls_send(struct session_host *h, struct message *m,
     return found ? CALL_SENT : CALL_UNMATCHED;
 }
 
+size_t calls_route_count(const struct session_host *h)
+{
+    return h->alone ? 0 : host_state(h)->awaited.count;
+}
+
 void calls_update(struct session_host *h, const struct exchange_awaited *x)
 {
     struct awaited *table = &host_state(h)->awaited;
