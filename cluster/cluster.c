@@ -436,6 +436,10 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
     cluster_pressure_status(c, out);
     out->verified_ms = c->verified_ms;
     out->progress.snapshot_bytes = snapshots_received_bytes(c->snapshots);
+    /* A snapshot comes from a leader, and can crowd out its heartbeats. */
+    if (snapshots_receiving(c->snapshots)) {
+        out->progress.leader_silence_ms = 0;
+    }
 }
 
 bool cluster_full(const struct cluster *c)

@@ -218,7 +218,7 @@ struct cluster_holdings {
 
 /* How far a node is on its way to a lease. */
 struct cluster_progress {
-    uint64_t leader_silence_ms; /* UINT64_MAX: it has never had a leader */
+    uint64_t leader_silence_ms; /* UINT64_MAX: it has never heard a leader */
     uint64_t entries;        /* rises as entries arrive, apply and are routed */
     uint64_t snapshot_bytes; /* of the snapshot that is arriving */
     bool installing;         /* a snapshot is being loaded */

@@ -40,13 +40,17 @@ static bool caught_up(const struct core *c)
 struct cluster_progress core_follow_progress(const struct core *c)
 {
     bool leads = core_is_leader(c);
-    uint64_t silence_ms = c->followed != 0 ? c->now - c->contact : UINT64_MAX;
+    /* An empty node follows no leader until its snapshot has arrived. */
+    bool contact_is_later = c->followed != 0 && c->contact > c->answered;
+    uint64_t heard = contact_is_later ? c->contact : c->answered;
+    uint64_t silence_ms = heard != 0 ? c->now - heard : UINT64_MAX;
     return (struct cluster_progress){
         .leader_silence_ms = leads ? 0 : silence_ms,
         .entries = consensus_last(c->raft) + c->applied + c->published +
                    c->monitor.received_at,
         .installing = c->installing,
-        .current = leads ? c->ready : caught_up(c)};
+        .current =
+            leads ? c->ready : c->leader_commit_term != 0 && caught_up(c)};
 }
 
 /* ---- asking the leader */
@@ -185,6 +189,7 @@ void core_follow_receive_answer(struct core *c, uint64_t node,
         return;
     }
     check_removed(c, &a);
+    c->answered = a.member ? c->now : c->answered;
     if (a.term != consensus_term(c->raft) || core_is_leader(c)) {
         return;
     }

@@ -86,6 +86,7 @@ struct core {
     struct proposer proposer;
     uint64_t contact;     /* when this node last heard a leader, or was one */
     uint64_t parted;      /* the same, before this term */
+    uint64_t answered;    /* when any leader last called it a member, or 0 */
     uint64_t followed;    /* the last other node that it knew as leader, or 0 */
     uint64_t submit_term; /* leader's term that named a number to go on from */
     uint64_t leader_commit; /* as told in leader_commit_term */

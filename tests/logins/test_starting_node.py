@@ -53,12 +53,14 @@ def throttle(node, bytes_per_s):
             node.cluster.network.throttle(other.number, node.number, bytes_per_s)
 
 
-def restart_behind(node):
+def restart_behind(node, empty=False):
     """The node hears a leader, and needs about a minute for what it has missed."""
     node.terminate()
+    if empty:
+        shutil.rmtree(node.dir + "/data")
     leader = node.cluster.leader(PATIENCE_S)
-    message = {"topic": "ballast", "payload": "x" * 200_000, "qos": 1, "retain": True}
-    for _ in range(60):
+    for number in range(60):
+        message = {"topic": f"ballast/{number}", "payload": "x" * 200_000, "qos": 1, "retain": True}
         leader.api("/api/v5/publish", "POST", message, PATIENCE_S)
     throttle(node, 200_000)
     restart(node)
@@ -197,6 +199,14 @@ class BesideHealthyNodesTest(unittest.TestCase):
             throttle(self.node, 10**9)
         sensor.result().publish("reading", "20")
         self.assertEqual(reader.message().payload, b"20")
+
+    def test_nor_on_an_empty_node_whose_snapshot_fills_the_link(self):
+        restart_behind(self.node, empty=True)
+        wait_until(lambda: self.cluster.leader().log_count("snapshot transfer started"),
+                   PATIENCE_S, "the snapshot is on its way")
+        for _ in range(12):  # longer than a node may be without progress
+            time.sleep(1)
+            self.assertIsNone(answer(self.node, "sensor"))
 
     def test_a_subscriber_that_waits_in_vain_is_closed_once(self):
         def subscriber(client_id, topic="orders", qos=1):
