@@ -58,7 +58,9 @@ struct deferred {
         bool was_full;  /* the previous wait paused the input */
         uint8_t streak; /* waits in a row for one backlog */
         uint8_t floods; /* recent waits that slowed the client down */
-        uint64_t flood_ms;       /* the latest of those */
+        uint32_t waited_message; /* publisher.messages at the last wait */
+        uint64_t first_flood_ms; /* when the first of `floods` began */
+        uint64_t flood_ms;       /* when the latest ended */
         uint64_t commit_ms;      /* of a stored message; 0 after a refusal */
         uint64_t dense_until_ms; /* detours replace waits */
         uint64_t no_detour_until_ms, no_wait_until_ms;

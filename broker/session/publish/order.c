@@ -21,10 +21,12 @@
 #define FLOOD_PACKETS      1024U
 #define FLOOD_PACKETS_FULL 16U
 /* After so many of these waits, without a gap of FLOOD_GAP_MS, a client runs
- * for FLOOD_RATIO times as long as it has waited. */
+ * for FLOOD_RATIO times as long as it has waited. If fewer than FLOOD_SPARSE
+ * messages separate the waits, that begins only after ORDER_STALL_MS. */
 #define FLOOD_WAITS  16U
 #define FLOOD_RATIO  20U
 #define FLOOD_GAP_MS 2000U
+#define FLOOD_SPARSE 16U
 
 /* Begins or continues a wait for a commit, unless commits have stalled. */
 static bool await_commit(struct session *s, enum deferred_wait why)
@@ -139,6 +141,9 @@ static bool await_log(struct session *s)
 static void charge_wait(struct deferred *d, uint64_t now_ms)
 {
     struct deferred_history *history = &d->history;
+    uint32_t messages = (uint32_t)d->session->publisher->messages;
+    bool is_sparse = messages - history->waited_message >= FLOOD_SPARSE;
+    history->waited_message = messages;
     history->was_full = d->full;
     if (d->count < (d->full ? FLOOD_PACKETS_FULL : FLOOD_PACKETS)) {
         return;
@@ -146,9 +151,15 @@ static void charge_wait(struct deferred *d, uint64_t now_ms)
     if (d->since_ms > history->flood_ms + FLOOD_GAP_MS) {
         history->floods = 0;
     }
+    if (history->floods == 0) {
+        history->first_flood_ms = d->since_ms;
+    }
     history->flood_ms = now_ms;
     if (history->floods < FLOOD_WAITS) {
         history->floods++;
+        return;
+    }
+    if (!is_sparse && now_ms < history->first_flood_ms + ORDER_STALL_MS) {
         return;
     }
     uint64_t run_ms = (now_ms - d->since_ms + 1) * FLOOD_RATIO;

@@ -258,6 +258,25 @@ Test(order, detours_between_the_waits_of_a_backlog_do_not_prolong_it)
     cr_assert_eq(device->s->publisher->messages, 150);
 }
 
+Test(order, a_burst_that_pauses_the_input_keeps_its_order_for_a_second)
+{
+    char payload[2048] = {0};
+    memset(payload, 'x', sizeof(payload) - 1);
+    subscribe_grouped_topic();
+    for (int i = 0; i < 250; i++) {
+        publish_with(device, "state", "on", 0, 0, true, NULL);
+        publish(device, "grouped", payload, 0, 0);
+    }
+    const unsigned commit_ms = 10;
+    for (unsigned ms = 0; ms < ORDER_STALL_MS - commit_ms; ms += commit_ms) {
+        pass_time(commit_ms);
+        commit();
+        cr_assert_eq(count_packets(watcher), 1, "after %u ms", ms);
+    }
+    commit_slowly_for(ORDER_STALL_MS);
+    cr_assert_eq(device->s->publisher->messages, 500);
+}
+
 static void take_over(void)
 {
     struct exchange_close *x = mem_zalloc(1, sizeof(*x));
