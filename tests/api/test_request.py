@@ -316,6 +316,15 @@ class FaultTest(Case):
         self.expect(call, 200)
         self.assertEqual(self.node.log_count(f"node {third.number} is down"), 0)
 
+    def test_a_timeout_that_is_shorter_than_a_commit_is_named(self):
+        self.start(3, relayed=True)
+        self.device()
+        for node in self.cluster.nodes:
+            self.cluster.network.delay(node.number, 0.02)
+        status, answer = self.ask(timeout="5ms").result()
+        self.assertEqual(status, 503)
+        self.assertIn("raise timeout", answer["message"])
+
     def test_a_command_expires_on_a_slow_link(self):
         self.start(3, relayed=True)
         devices = self.device(), self.device("$share/doors/")

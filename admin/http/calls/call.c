@@ -473,6 +473,10 @@ static void review(evutil_socket_t fd, short what, void *arg)
         fail(c, "this node is stopping; use another node");
     } else if (has_caller_left(q)) {
         fail(c, CALLER_LEFT_TEXT);
+    } else if (is_over && c->phase != PHASE_WAITING &&
+               atomic_load(replica_lease(q->http->replica)) > now_ms) {
+        fail(c, "timeout ended before the cluster confirmed the call; raise "
+                "timeout, or check the cluster's load and quorum");
     } else if (c->phase == PHASE_SUBSCRIBING &&
                (is_over || now_ms >= c->subscribe_by_ms)) {
         fail(c, job_undecided_cause(q->http));

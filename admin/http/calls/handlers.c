@@ -80,7 +80,7 @@ static const char *check_response_topic(struct bytes topic,
                                         const struct api_limits *limits)
 {
     if (topic.len == 0) {
-        return "response_topic is required, beside topic";
+        return "response_topic is required: the topic on which the reply comes";
     }
     if (topic.len > AWAITED_TOPIC_MAX || topic_name_check(topic) != 0 ||
         topic.p[0] == '$') {
@@ -149,7 +149,7 @@ static const char *parse_times(struct api_message *m, const json_t *body,
     uint64_t expiry_ms = m->command.publish.expiry_s * UNITS_SECOND_MS;
     opt->expiry_ms = expiry_ms < opt->timeout_ms ? expiry_ms : opt->timeout_ms;
     return opt->timeout_ms == 0 || opt->timeout_ms > CALL_TIMEOUT_MAX_MS
-               ? "timeout must be from 1ms to 60s; a number means seconds"
+               ? "timeout must be from 1ms to 60s; an integer means seconds"
                : NULL;
 }
 
