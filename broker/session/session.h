@@ -78,7 +78,8 @@
  *   memory.c         admission when memory is short
  *   audit.c          log lines for refusals
  * containers/  data structures that know no session: the outbox and its
- *              ledger, in-flight ids, pending topics, topic aliases, rates */
+ *              ledger, in-flight ids, pending topics, topic aliases, rates,
+ *              frames that wait for a link */
 #ifndef BROKER_SESSION_SESSION_H
 #define BROKER_SESSION_SESSION_H
 

@@ -9,6 +9,7 @@
 #include "broker/route/awaited.h"
 #include "broker/session/containers/rate.h"
 #include "broker/session/containers/recent.h"
+#include "broker/session/containers/retries.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/session.h"
 
@@ -20,13 +21,6 @@ struct apart {
     bool told;            /* clients were sent away, and the log says so */
     bool removed;         /* the node was removed from the cluster */
     bool hears_leader, catching_up; /* from exchange_nodes, while it starts */
-};
-
-/* A frame to a member elsewhere that its link had no room for. */
-struct mesh_retry {
-    struct list link;
-    struct message *message;
-    uint64_t node, group, member, after, ticket;
 };
 
 struct host_state {
@@ -61,7 +55,7 @@ struct host_state {
     struct ticket *tickets;
     size_t ticket_cap;
     uint64_t ticket_first, ticket_next;
-    struct list retries;
+    struct retries retries;
     struct list lagging;     /* see forward.c */
     uint64_t publishing;     /* conn whose PUBLISH is being routed, or 0 */
     uint64_t forwarding;     /* the same of another worker */

@@ -34,7 +34,6 @@ void session_host_init(struct session_host *h)
     for (int i = 0; i < HOLD_COUNT; i++) {
         list_init(&st->held[i]);
     }
-    list_init(&st->retries);
     list_init(&st->lagging);
     list_init(&st->lags);
     list_init(&st->returning);
@@ -57,13 +56,7 @@ void session_host_close(struct session_host *h)
 {
     struct host_state *st = host_state(h);
     assert(h->by_conn.count == 0); /* sessions were destroyed before */
-    while (!list_empty(&st->retries)) {
-        struct mesh_retry *r =
-            container_of(st->retries.next, struct mesh_retry, link);
-        list_remove(&r->link);
-        message_unref(r->message);
-        mem_free(r);
-    }
+    retries_close(&st->retries);
     if (h->batch != NULL) {
         exchange_free(&h->batch->item);
     }

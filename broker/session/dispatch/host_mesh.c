@@ -115,7 +115,7 @@ void session_mesh_room(void *host)
 {
     struct session_host *h = host;
     publish_retry(h);
-    if (list_empty(&host_state(h)->retries)) {
+    if (host_state(h)->retries.first == NULL) {
         hold_release_all(h, HOLD_MESH);
     }
 }

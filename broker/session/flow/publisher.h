@@ -24,7 +24,7 @@ static inline struct publisher *publish_state(struct session *s)
 INLINED int go_on(struct session *s)
 {
     struct host_state *st = host_state(s->host);
-    if (!list_empty(&st->retries)) {
+    if (retries_have_publisher(&st->retries, s->id)) {
         return hold_session(s, HOLD_MESH, TAKEN_HOLD);
     }
     if (s->publisher->forwarded > FORWARD_BYTES_MAX) {

@@ -612,7 +612,7 @@ bool shared_pass_to(struct session_host *h, struct message *m, uint64_t group,
     const struct way way = {.reach = ANYWHERE};
     /* A link that is full must not collect messages that have a place here. */
     return !delivery_expired(h, m) &&
-           (to->node == h->self_node || list_empty(&host_state(h)->retries)) &&
+           (to->node == h->self_node || host_state(h)->retries.first == NULL) &&
            give_to(h, &p, router_group(h->router, group), to, &way) == GIVEN;
 }
 
@@ -757,36 +757,32 @@ void publish_to_member(struct session_host *h, struct message *m,
                        uint64_t ticket)
 {
     struct host_state *st = host_state(h);
-    if (list_empty(&st->retries) &&
+    if (!retries_precede(&st->retries, m) &&
         mesh_send(h->mesh, SESSION_NODE_BIT(to->node), m, g->id, to->id, after,
                   ticket)) {
         return;
     }
-    struct mesh_retry *retry = mem_alloc(sizeof(*retry));
-    *retry = (struct mesh_retry){.message = message_ref(m),
-                                 .node = to->node,
-                                 .group = g->id,
-                                 .member = to->id,
-                                 .after = after,
-                                 .ticket = ticket};
-    list_push_back(&st->retries, &retry->link);
+    retries_add(&st->retries, &(struct mesh_retry){.message = m,
+                                                   .node = to->node,
+                                                   .group = g->id,
+                                                   .member = to->id,
+                                                   .after = after,
+                                                   .ticket = ticket});
 }
 
 void publish_retry(struct session_host *h)
 {
-    struct host_state *st = host_state(h);
-    while (!list_empty(&st->retries)) {
-        struct mesh_retry *r =
-            container_of(st->retries.next, struct mesh_retry, link);
+    struct retries *retries = &host_state(h)->retries;
+    while (retries->first != NULL) {
+        const struct mesh_retry *r = retries->first;
         if (!mesh_send(h->mesh, SESSION_NODE_BIT(r->node), r->message, r->group,
                        r->member, r->after, r->ticket)) {
             return;
         }
-        list_remove(&r->link);
-        if ((h->live & SESSION_NODE_BIT(r->node)) == 0) {
-            shared_lost(h, r->message, r->group, r->member, false);
+        struct mesh_retry sent = retries_take_first(retries);
+        if ((h->live & SESSION_NODE_BIT(sent.node)) == 0) {
+            shared_lost(h, sent.message, sent.group, sent.member, false);
         }
-        message_unref(r->message);
-        mem_free(r);
+        message_unref(sent.message);
     }
 }

@@ -393,6 +393,38 @@ Test(shared, a_member_on_another_node_gets_it_by_mesh_and_then_the_ack_goes)
     forget();
 }
 
+Test(shared, a_frame_that_waits_for_its_link_delays_no_other_topic)
+{
+    rig.host.alone = false;
+    rig.host.mesh = (struct mesh *)(void *)&rig;
+    rig.host.live = 0x6;
+    atomic_store(&rig.lease, UINT64_MAX);
+    join(NULL, 4, 1, 2, EXCHANGE_CONN(1, 77));
+    give_route(
+        &(struct exchange_route){
+            .kind = EXCHANGE_ROUTE_JOIN, .group = 6, .member = 5, .node = 2},
+        "small");
+    struct client *camera = connected(MQTT_5_0, "camera");
+    struct client *other = connected(MQTT_5_0, "other");
+    rig.mesh_full = true;
+    publish(camera, "t", "first", 1, 1);
+    rig.mesh_full = false; /* as for a small frame */
+    publish(other, "small", "x", 1, 1);
+    cr_assert_not(other->held);
+    cr_assert_eq(rig.mesh_count, 1);
+
+    publish(other, "t", "second", 1, 2);
+    cr_assert(camera->held && other->held);
+    cr_assert_eq(rig.mesh_count, 1);
+    session_mesh_room(&rig.host);
+    rig_turn();
+    cr_assert_not(camera->held || other->held);
+    cr_assert_eq(rig.mesh_count, 3);
+    cr_assert(
+        bytes_equal(message_payload(rig.mesh[1].message), bytes_str("first")));
+    forget();
+}
+
 Test(shared, a_frame_for_a_member_here_goes_to_it_or_to_the_next)
 {
     struct client *a = member("a", 1, 1);
