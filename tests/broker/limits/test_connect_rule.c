@@ -15,9 +15,11 @@ static const struct row {
 } rows[] = {
     {"Clean, MQTT 3", {.mqtt_5 = false}},
     {"Clean, MQTT 5.0", {.mqtt_5 = true}},
-    {"Clean, returning", {.mqtt_5 = true, .expected = true}},
+    {"Clean, MQTT 5.0, returning", {.mqtt_5 = true, .expected = true}},
     {"Clean, disconnected with 0x9C in the last 15 s",
      {.mqtt_5 = true, .expected = true, .blocked = true}},
+    {"The same, if that was for its first packet after CONNECT",
+     {.mqtt_5 = true, .blocked = true}},
     {"Will", {.will = true}},
     {"Persistent session", {.persistent = true}},
     {"Will or persistent session, returning", {.will = true, .expected = true}},
