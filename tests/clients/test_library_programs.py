@@ -72,6 +72,20 @@ class NodeTest(ProgramCase):
         libraries.build_for_node()
         self.run_here("node", libraries.ROOT / "tests/clients/output_check.js")
 
+    def test_a_worker_that_stops_before_the_network_thread_starts_causes_no_warning(self):
+        libraries.build_for_node()
+        self.run_here("node", "-e", """
+            const [library, url] = process.argv.slice(1);
+            process.on('warning', (warning) => { throw warning; });
+            require(library).connect(url).then(async (client) => {
+              const stopped = client.worker('early', () => {});
+              await new Promise(setImmediate);
+              await stopped.stop();
+              await client.work('later', () => {});
+              await client.close();
+            });
+            """, CLIENTS / "node", self.url)
+
     def test_messages_that_arrive_with_the_connack_are_neither_misread_nor_acknowledged(self):
         self.node, = self.enterContext(harness.Cluster(1, options=[
             "plugin auto-subscribe", f"plugin_opt_topic $queue/{self.topic} qos=1"])).nodes

@@ -21,10 +21,12 @@ async function startThread(report: (error: Error) => void): Promise<Thread> {
 /** A bundler can leave out the thread's file, and a function in `tls` cannot be sent to it. */
 async function startRelay(
   port: MessagePort, options: RelayOptions, report: (error: Error) => void,
+  isClosed: () => boolean,
 ): Promise<void> {
   try {
     (await (networkThread ??= startThread(report))).postMessage([port, options], [port]);
   } catch (error) {
+    if (isClosed()) return; // a closed port cannot be transferred
     if (!hasWarned) {
       process.emitWarning('avocet-client cannot use its network thread, so a handler that ' +
         `blocks the event loop can lose its job: ${(error as Error).message}`);
@@ -71,7 +73,7 @@ export class RemoteConnection {
       }
     });
     port1.on('close', () => this.drop(new Error('the network thread has ended')));
-    void startRelay(port2, options, report);
+    void startRelay(port2, options, report, () => this.error !== undefined);
   }
 
   publish(message: Message): Promise<Answer> {
