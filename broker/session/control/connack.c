@@ -105,6 +105,10 @@ static bool send_connack(struct session *s, bool present)
         s->host->level >= JOB_REQUEST_LEVEL) {
         property_put_pair(list, bytes_str(JOB_REQUESTS_PROPERTY),
                           bytes_str("true"));
+        if (s->stayed && !host_may_commit(s->host)) {
+            property_put_pair(list, bytes_str(JOB_QUORUM_PROPERTY),
+                              bytes_str("false"));
+        }
     }
     struct packet_connack p = {.session_present = present,
                                .properties = buf_bytes(list)};

@@ -133,6 +133,8 @@ export class Connection {
   error?: Error;
   /** Whether it has ended because its node cannot serve it. */
   wasRedirected = false;
+  /** Whether its CONNACK said that the node has no quorum. */
+  beganWithoutQuorum = false;
   onMessage?: (message: Received) => void;
   readonly opened: Promise<void>;
   readonly ended: Promise<Error>;
@@ -288,6 +290,7 @@ export class Connection {
     if (!answer.properties['job-requests']) {
       return this.drop(new Error('it lacks feature level 4; upgrade all nodes to Avocet 0.4.0'));
     }
+    this.beganWithoutQuorum = answer.properties['job-quorum'] === 'false';
     this.#window = Math.min(properties?.receiveMaximum ?? Infinity, 1024);
     this.#maxPacketSize = properties?.maximumPacketSize ?? Infinity;
     this.#pinger = setInterval(() => this.#ping(), PING_INTERVAL_MS);

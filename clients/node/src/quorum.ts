@@ -15,7 +15,7 @@ export const NO_QUORUM = 'the node has not confirmed a quorum, without which not
  */
 export class QuorumWatch {
   #latest?: Connection;
-  /** The first connection, or the last with an acknowledgement. */
+  /** The first connection that began with a quorum, or the last with an acknowledgement. */
   #trusted?: Connection;
   /** Its probe is unanswered, or has ended it. */
   #probed?: Connection;
@@ -39,7 +39,7 @@ export class QuorumWatch {
   watch(connection: Connection): void {
     const wasGood = this.#latest && this.#trusted === this.#latest;
     this.#latest = connection;
-    this.#trusted ??= connection;
+    if (!connection.beganWithoutQuorum) this.#trusted ??= connection;
     this.#probed = undefined;
     if (wasGood) this.#probe(connection);
     const timer = setInterval(() => this.#probe(connection), PROBE_INTERVAL_MS).unref();

@@ -195,6 +195,7 @@ class Connection:
         self.error: Exception | None = None  # why it has ended
         self.was_kicked = False  # by an operator
         self.was_redirected = False  # its node cannot serve it
+        self.began_without_quorum = False  # as its CONNACK said
         self.ended = asyncio.Event()
         self.on_message: Callable[[Message], None] = lambda message: None
         self.on_end: Callable[[], None] = lambda: None
@@ -414,6 +415,7 @@ class Connection:
             raise answer.refusal("the login")
         if "job-requests" not in answer.properties:
             raise ConnectionError("it lacks feature level 4; upgrade all nodes to Avocet 0.4.0")
+        self.began_without_quorum = answer.properties.get("job-quorum") == "false"
         self._window: int = min(properties.get("ReceiveMaximum", 1024), 1024)
         self._max_size: int = properties.get("MaximumPacketSize", 1 << 28)
         self._handshake_over.set()

@@ -20,14 +20,16 @@ class QuorumWatch:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
         self._latest: Connection | None = None
-        self._trusted: Connection | None = None  # the first, or the last with an acknowledgement
+        # The first that began with a quorum, or the last with an acknowledgement.
+        self._trusted: Connection | None = None
         self._probed: Connection | None = None  # its probe is unanswered, or has ended it
         self._probed_at = 0.0
         self._refusals = 0  # of probes, in a row
 
     def has_quorum(self, connection: Connection) -> bool:
         """For any thread."""
-        return self._trusted in (None, connection)
+        trusted = self._trusted
+        return not connection.began_without_quorum if trusted is None else trusted is connection
 
     def is_moving(self) -> bool:
         """Whether a probe has just cost the connection. For any thread."""
@@ -41,7 +43,9 @@ class QuorumWatch:
     def watch(self, connection: Connection) -> None:
         """Probes at once only after a good connection. In an outage, a probe can end one."""
         was_good = self._latest is not None and self._trusted is self._latest
-        self._latest, self._trusted, self._probed = connection, self._trusted or connection, None
+        self._latest, self._probed = connection, None
+        if self.has_quorum(connection):
+            self._trusted = connection
         self._loop.call_later(0 if was_good else PROBE_INTERVAL_S, self._probe, connection)
 
     def note(self, answer: Answer) -> None:

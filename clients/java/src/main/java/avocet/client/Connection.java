@@ -58,6 +58,7 @@ final class Connection {
   private int maxPacketSize;
   private boolean kicked;
   private volatile boolean redirected;
+  private volatile boolean beganWithoutQuorum;
 
   Connection(Network network) {
     this.network = network;
@@ -94,6 +95,11 @@ final class Connection {
   /** Completes with the reason. */
   CompletableFuture<Throwable> ended() {
     return ended;
+  }
+
+  /** Returns whether its CONNACK said that the node has no quorum. */
+  boolean beganWithoutQuorum() {
+    return beganWithoutQuorum;
   }
 
   /** Returns whether an operator has closed it. */
@@ -202,7 +208,9 @@ final class Connection {
   }
 
   private void receiveConnack(Mqtt5ConnAck connack) {
-    if (!Answer.of(connack).properties().containsKey("job-requests")) {
+    Map<String, String> properties = Answer.of(connack).properties();
+    beganWithoutQuorum = "false".equals(properties.get("job-quorum"));
+    if (!properties.containsKey("job-requests")) {
       throw new AvocetException("it lacks feature level 4; upgrade all nodes to Avocet 0.4.0");
     }
     Objects.requireNonNull(wire, "this version of hivemq-mqtt-client is not supported");

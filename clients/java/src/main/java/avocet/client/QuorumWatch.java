@@ -21,7 +21,8 @@ final class QuorumWatch {
 
   private final Network network;
   private Connection latest;
-  private volatile Connection trusted; // the first, or the last with an acknowledgement
+  /** The first that began with a quorum, or the last with an acknowledgement. */
+  private volatile Connection trusted;
   private volatile Connection probed; // its probe is unanswered, or has ended it
   private volatile long probedAtNs;
   private int refusals; // of probes, in a row
@@ -31,7 +32,7 @@ final class QuorumWatch {
   }
 
   boolean hasQuorum(Connection connection) {
-    return trusted == null || trusted == connection;
+    return trusted == null ? !connection.beganWithoutQuorum() : trusted == connection;
   }
 
   /** Returns whether a probe has just cost the connection. */
@@ -52,7 +53,7 @@ final class QuorumWatch {
       probe(connection);
     }
     latest = connection;
-    if (trusted == null) {
+    if (hasQuorum(connection)) {
       trusted = connection;
     }
     network.repeatUntil(connection.ended(), PROBE_INTERVAL_MS, () -> probe(connection));
