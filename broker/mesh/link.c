@@ -131,6 +131,10 @@ bool mesh_link_has_room(const struct mesh_link *l, const struct message *msg)
     if (l->bytes == 0 || l->bytes + size + spared <= limit) {
         return true;
     }
+    /* With steady traffic, the link may never be empty enough for it. */
+    if (msg->qos > 0 && size > limit / 2) {
+        return l->bytes <= limit - limit / ROOM_DIVISOR;
+    }
     size_t small_bytes = l->bytes - l->bulk_bytes - l->bulk.flight_bytes;
     return l->bulk.first != NULL &&
            small_bytes + size <= (limit - spared) / RESERVE_DIVISOR &&

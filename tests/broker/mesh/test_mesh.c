@@ -458,6 +458,17 @@ Test(mesh, a_message_larger_than_the_limit_passes_an_empty_link)
     RUN_UNTIL(nodes[1].acked_count == 2);
 }
 
+Test(mesh, steady_small_messages_do_not_keep_out_a_larger_one_than_the_limit)
+{
+    open_pair(20000, 5000);
+    for (uint32_t i = 0; i < 500; i++) {
+        cr_assert(send_sized(&nodes[1], i, 0, 16, 0, 0));
+    }
+    cr_assert(send_sized(&nodes[1], 500, 1, 50000, 0, 1));
+    cr_assert_not(send_sized(&nodes[1], 501, 1, 50000, 0, 2));
+    RUN_UNTIL(nodes[1].acked_count == 1);
+}
+
 static bool send_as(uint64_t origin, const char *topic, uint32_t number,
                     size_t size)
 {
