@@ -28,11 +28,16 @@ struct exchange_batch *batch_create(const struct session_host *h)
     return b;
 }
 
+bool batch_paused(const struct session_host *h)
+{
+    return h->paused != NULL && *h->paused;
+}
+
 bool batch_full(const struct session_host *h)
 {
     size_t gathered = h->batch != NULL ? h->batch->commands.len : 0;
-    bool paused = h->paused != NULL && *h->paused;
-    return paused || h->batch_bytes_in_flight + gathered >= BATCH_BYTES_MAX;
+    return batch_paused(h) ||
+           h->batch_bytes_in_flight + gathered >= BATCH_BYTES_MAX;
 }
 
 void batch_add(struct session_host *h, uint64_t conn, const struct command *c,

@@ -31,6 +31,8 @@ void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
                enum batch_waiter kind, uint32_t slot);
 void batch_add_for(struct session_host *h, const struct command *c,
                    struct exchange_waiter waiter);
+/* A node is behind, so publishers must wait. This implies batch_full(). */
+bool batch_paused(const struct session_host *h);
 bool batch_full(const struct session_host *h);
 /* What is gathered waits for more, even at the end of a turn. */
 bool batch_gathers(const struct session_host *h);

@@ -107,7 +107,7 @@ int publish_log(struct publishing *w, const struct router_match *match,
     if (taken != TAKEN) {
         return taken;
     }
-    if (batch_full(s->host)) {
+    if (!order_log_has_room(s)) {
         return hold_session(s, HOLD_LOG, TAKEN_NOT);
     }
     if (is_pending(w, PENDING_MESH) ||

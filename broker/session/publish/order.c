@@ -83,6 +83,13 @@ static bool may_detour(const struct publishing *w,
            host_may_commit(h);
 }
 
+bool order_log_has_room(const struct session *s)
+{
+    bool is_last_try =
+        s->ending && s->deferring && s->publisher->deferred->draining;
+    return is_last_try ? !batch_paused(s->host) : !batch_full(s->host);
+}
+
 /* A takeover ends every wait. If these messages took the mesh, a stored one
  * after them would have to wait for it, and would be lost. The takeover came
  * through the log, so commits work. A SUBSCRIBE would wait for the detours. */
@@ -92,7 +99,7 @@ static bool detours_for_takeover(const struct session *s)
     bool has_backlog = s->deferring && p->deferred->subscribe_end == 0;
     return s->has_successor && !s->host->alone &&
            (has_backlog || p->in_log[LOGGED_DETOUR] > 0) &&
-           !pending_any(&p->pending, PENDING_MESH) && !batch_full(s->host) &&
+           !pending_any(&p->pending, PENDING_MESH) && order_log_has_room(s) &&
            host_may_commit(s->host);
 }
 

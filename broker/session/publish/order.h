@@ -39,6 +39,10 @@ static inline bool order_is_at_stake(const struct publishing *w)
 enum order_path order_choose(struct publishing *w,
                              const struct router_match *match, bool can_wait);
 
+/* May the message in hand join a batch? The deferred packets of an ending
+ * connection may exceed BATCH_BYTES_MAX, because a hold would drop them. */
+bool order_log_has_room(const struct session *s);
+
 /* Counts a message that enters the log, and returns its exchange_waiter.order.
  */
 enum logged_as order_note_logged(const struct publishing *w, bool is_detour);

@@ -1,6 +1,7 @@
 #include "harness.h"
 
 #include "broker/session/control/succession.h"
+#include "broker/session/flow/batch.h"
 #include "broker/session/publish/order.h"
 
 static struct client *device, *watcher;
@@ -305,6 +306,19 @@ Test(order, a_takeover_loses_no_deferred_message)
     cr_assert_eq(rig.mesh_count, 0);
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
     cr_assert(last_proposed(COMMAND_PUBLISH)->publish.message.retain);
+}
+
+Test(order, a_takeover_loses_none_to_the_limit_for_batches)
+{
+    add_remote_subscriber();
+    send_subscription();
+    send_transient_and_retained();
+    rig.host.batch_bytes_in_flight += BATCH_BYTES_MAX;
+    take_over();
+    rig.host.batch_bytes_in_flight -= BATCH_BYTES_MAX;
+    rig.manual = false;
+    client_gone(device);
+    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
 }
 
 Test(order, a_takeover_lets_a_message_finish_its_wait_for_the_mesh)
