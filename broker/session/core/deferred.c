@@ -85,6 +85,7 @@ bool deferred_append(struct session *s, struct bytes packet)
     if (type == PACKET_PUBLISH) {
         d->publish_follows = true;
         d->has_qos |= (packet.p[0] & 6U) != 0;
+        d->has_retained |= (packet.p[0] & 1U) != 0;
     } else if (type == PACKET_SUBSCRIBE || type == PACKET_UNSUBSCRIBE) {
         d->subscribe_end = d->packets.len;
         d->publish_follows = false;
@@ -163,7 +164,7 @@ void deferred_consume(struct session *s, size_t bytes, uint32_t count)
     if (bytes == d->packets.len) {
         buf_close(&d->packets);
         d->count = d->pings = d->pings_answered = 0;
-        d->has_qos = false;
+        d->has_qos = d->has_retained = false;
     } else if (bytes > 0) {
         buf_consume(&d->packets, bytes);
     }

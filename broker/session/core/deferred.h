@@ -42,9 +42,10 @@ struct deferred {
     /* The first `old_bytes` have spent `old_ms` in waits that have ended. */
     size_t old_bytes;
     uint64_t old_ms;
-    bool has_qos;  /* a PUBLISH at QoS 1 or 2 may be among them */
-    bool ready;    /* the first one is to be tried again */
-    bool draining; /* the packet that is being handled is one of them */
+    bool has_retained; /* a PUBLISH with RETAIN may be among them */
+    bool has_qos;      /* a PUBLISH at QoS 1 or 2 may be among them */
+    bool ready;        /* the first one is to be tried again */
+    bool draining;     /* the packet that is being handled is one of them */
 
     /* The current wait. */
     enum deferred_wait wait;

@@ -92,12 +92,16 @@ bool order_log_has_room(const struct session *s)
 
 /* A takeover ends every wait. If these messages took the mesh, a stored one
  * after them would have to wait for it, and would be lost. The takeover came
- * through the log, so commits work. A SUBSCRIBE would wait for the detours. */
-static bool detours_for_takeover(const struct session *s)
+ * through the log, so commits work. At any other end they may not, so only a
+ * retained message justifies that. A SUBSCRIBE would wait for the detours. */
+static bool detours_at_end(const struct session *s)
 {
     const struct publisher *p = s->publisher;
     bool has_backlog = s->deferring && p->deferred->subscribe_end == 0;
-    return s->has_successor && !s->host->alone &&
+    bool saves_retained = s->ending && has_backlog &&
+                          p->deferred->has_retained &&
+                          !p->deferred->history.stalled;
+    return (s->has_successor || saves_retained) && !s->host->alone &&
            (has_backlog || p->in_log[LOGGED_DETOUR] > 0) &&
            !pending_any(&p->pending, PENDING_MESH) && order_log_has_room(s) &&
            host_may_commit(s->host);
@@ -197,7 +201,7 @@ enum order_path order_choose(struct publishing *w,
     if (!on_topic && !has_ordered_receiver(match)) {
         return ORDER_DIRECT;
     }
-    if (detours_for_takeover(s)) {
+    if (detours_at_end(s)) {
         return ORDER_DETOUR;
     }
     struct deferred *d = w->publisher->deferred;

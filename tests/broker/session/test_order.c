@@ -321,6 +321,17 @@ Test(order, a_takeover_loses_none_to_the_limit_for_batches)
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
 }
 
+Test(order, a_kick_or_a_shutdown_loses_no_deferred_retained_message)
+{
+    add_remote_subscriber();
+    send_subscription();
+    send_transient_and_retained();
+    session_disconnect(device->s, REASON_SERVER_SHUTTING_DOWN);
+    rig.manual = false;
+    client_gone(device);
+    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
+}
+
 Test(order, a_takeover_lets_a_message_finish_its_wait_for_the_mesh)
 {
     add_remote_subscriber();
