@@ -68,23 +68,15 @@ void shortage_note_payment(struct shortage_ledger *ledger, uint64_t added)
 }
 
 /* Results owe no more than the state has really grown, so freed space refills
- * their allowance.
- *
- * Waiting payments hide that refill, and may be the very jobs that need it. So
- * their growth is set aside if the earlier results are gone from their queues.
- * Otherwise, results would take the place of each payment that is consumed. */
+ * their allowance. */
 static void refill(struct result_account *account, uint64_t stored,
-                   uint64_t unapplied, bool is_awaited)
+                   uint64_t unapplied)
 {
     if (!account->is_open) {
         *account = (struct result_account){.is_open = true, .baseline = stored};
     }
     account->paid =
         min_u64(account->paid, saturating_sub(stored, account->baseline));
-    if (is_awaited) {
-        account->baseline += account->paid;
-        account->paid = 0;
-    }
     account->drawn = min_u64(
         account->drawn, saturating_sub(stored + unapplied, account->baseline));
 }
@@ -115,9 +107,16 @@ static bool admits_result(struct shortage_ledger *ledger,
         if (growth[i] == 0) {
             continue;
         }
-        refill(&ledger->results[i], f->stored[i], f->unapplied,
-               result->is_awaited);
-        if (!has_room(&ledger->results[i], f, result, i)) {
+        refill(&ledger->results[i], f->stored[i], f->unapplied);
+        /* Waiting payments hide the refill, and may be the very jobs that need
+         * it. So they do not count for a result whose queues are empty. They
+         * do for others, which would replace each payment that is consumed. */
+        struct result_account account = ledger->results[i];
+        if (result->is_awaited) {
+            account.baseline += account.paid;
+            refill(&account, f->stored[i], f->unapplied);
+        }
+        if (!has_room(&account, f, result, i)) {
             return false;
         }
     }

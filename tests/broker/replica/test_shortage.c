@@ -95,6 +95,10 @@ Test(shortage, results_that_pile_up_gain_nothing_from_consumed_payments)
     apply(SHORTAGE_DISK);
     shortage_note_payment(&ledger, MIB(10));
     cr_assert_eq(results(&larger), 0);
+    const struct shortage_message for_an_empty_queue = {.kind = CLASS_RESULT,
+                                                        .result = &awaited};
+    cr_assert(shortage_admits_message(&ledger, &facts, &for_an_empty_queue));
+    cr_assert_eq(results(&larger), 0);
 }
 
 Test(shortage, larger_results_leave_room_for_smaller_ones_and_for_payments)
