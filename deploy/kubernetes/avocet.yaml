@@ -42,7 +42,7 @@ data:
   # The numbers of voters and of pods.
   size: "3 3\n"
   # These tell the next upgrade's hook whether pods will restart, and whether that is safe.
-  revision: "3a017c3691e30d36e2aed0e64edf8cf1d16486a2eaf690e63b016164337a640e"
+  revision: "5b5a83d519d13857edf499ded2b52a21c23036c0163fd60b0a3bc86d56b0e7ba"
   guarded: "true"
   # The pods whose broker is stopped, one on each line.
   maintenance: ""
