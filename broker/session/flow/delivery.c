@@ -366,7 +366,7 @@ INLINED void give(struct session *s, struct publication *p, struct delivery *d,
     if (d->qos == 0) {
         delivery_qos0(s, p, d);
     } else {
-        window_give(s, p, d, NULL);
+        window_give_plain(s, p, d);
         if (PLANTED(give_twice)) {
             window_give(s, p, d, NULL);
         }
@@ -428,8 +428,22 @@ static void give_carefully(struct publication *p,
     }
 }
 
-/* One filter: no session stands in it twice. */
-static void fanout_one(struct publication *p, const struct router_entry *e)
+INLINED void give_receiver(struct publication *p,
+                           const struct router_receiver *r)
+{
+    uint8_t qos = lower(p->qos, r->qos);
+    if (!takes_as_is(p, r, qos)) {
+        give_carefully(p, r, qos_for(p, r));
+        return;
+    }
+    struct delivery d = delivery_of(p, r, qos);
+    give(session_of(r), p, &d, r->settled);
+}
+
+/* One filter: no session stands in it twice. This and fanout_merged() are out
+ * of line, so that a single receiver does not pay for their stack frames. */
+static __attribute__((noinline)) void fanout_one(struct publication *p,
+                                                 const struct router_entry *e)
 {
     const struct router_receiver *v = router_receivers(e);
     uint32_t n = e->receiver_count;
@@ -440,14 +454,7 @@ static void fanout_one(struct publication *p, const struct router_entry *e)
         if (i + 4 < n) {
             __builtin_prefetch(session_of(&v[i + 4])->out);
         }
-        const struct router_receiver *r = &v[i];
-        uint8_t qos = lower(p->qos, r->qos);
-        if (!takes_as_is(p, r, qos)) {
-            give_carefully(p, r, qos_for(p, r));
-            continue;
-        }
-        struct delivery d = delivery_of(p, r, qos);
-        give(session_of(r), p, &d, r->settled);
+        give_receiver(p, &v[i]);
     }
 }
 
@@ -543,8 +550,9 @@ static void merge_ids(struct host_state *st, const struct publication *p,
     }
 }
 
-static void fanout_merged(struct session_host *h, struct publication *p,
-                          const struct router_match *match)
+static __attribute__((noinline)) void
+fanout_merged(struct session_host *h, struct publication *p,
+              const struct router_match *match)
 {
     struct host_state *st = host_state(h);
     st->mark++;
@@ -571,9 +579,11 @@ static void fanout_merged(struct session_host *h, struct publication *p,
 void delivery_fanout(struct session_host *h, struct publication *p,
                      const struct router_match *match)
 {
-    host_state(h)->one_subscriber =
-        match->only != NULL && match->only->receiver_count == 1;
-    if (match->only != NULL) {
+    bool is_single = match->only != NULL && match->only->receiver_count == 1;
+    host_state(h)->one_subscriber = is_single;
+    if (is_single) {
+        give_receiver(p, router_receivers(match->only));
+    } else if (match->only != NULL) {
         fanout_one(p, match->only);
     } else if (match->receivers) {
         fanout_merged(h, p, match);

@@ -457,19 +457,29 @@ void window_queue_qos0(struct session *s, struct publication *p,
     push_live(s, publication_message(p), d, shared);
 }
 
-void window_give(struct session *s, struct publication *p, struct delivery *d,
-                 struct inflight_shared *shared)
+INLINED void give(struct session *s, struct publication *p, struct delivery *d,
+                  struct inflight_shared *shared)
 {
     assert(d->qos > 0 && (shared == NULL || shared->entry != 0));
-    bool sends = has_room(s) && !is_waiting(s);
-    if (sends && shared == NULL) {
-        send_transient(s, p, d, NULL); /* specialized for the constant */
-    } else if (sends && !host_state(s->host)->draining) {
+    if (has_room(s) && !is_waiting(s) &&
+        (shared == NULL || !host_state(s->host)->draining)) {
         send_transient(s, p, d, shared);
     } else {
         wait_transient(s, p, d, shared);
     }
     shared_room_update(s);
+}
+
+void window_give(struct session *s, struct publication *p, struct delivery *d,
+                 struct inflight_shared *shared)
+{
+    give(s, p, d, shared);
+}
+
+void window_give_plain(struct session *s, struct publication *p,
+                       struct delivery *d)
+{
+    give(s, p, d, NULL); /* specialized for the constant */
 }
 
 /* The client is not authorized to receive a durable delivery. If it may hold

@@ -68,6 +68,9 @@ INLINED bool window_has_common_room(const struct session *s)
  * NULL. */
 void window_give(struct session *s, struct publication *p, struct delivery *d,
                  struct inflight_shared *shared);
+/* The same without `shared`. */
+void window_give_plain(struct session *s, struct publication *p,
+                       struct delivery *d);
 /* A delivery of the machine to a durable session. */
 void window_deliver(struct session *s, struct exchange_delivery *d);
 /* The client is not authorized to receive that delivery. */

@@ -248,7 +248,7 @@ static int decide_topic(struct publishing *w)
 
 /* Idle clients send this to check for a quorum. Unless it extends a job, it
  * must not look like traffic, or like a loss. */
-static bool is_probe(const struct publishing *w)
+INLINED bool is_probe(const struct publishing *w)
 {
     return w->packet.payload.len == 0 &&
            bytes_equal_str(w->packet.topic, JOB_EXTEND_TOPIC);
@@ -339,7 +339,7 @@ static int admit_one_more(struct publishing *w)
 
 /* A probe gets its answer at once, and does not cost an idle client its
  * connection. A client that others count on is disconnected anyway. */
-static bool refuses_probe(const struct publishing *w)
+INLINED bool refuses_probe(const struct publishing *w)
 {
     const struct session *s = w->session;
     return is_probe(w) && s->version == MQTT_5_0 && !s->durable && !s->bound &&
@@ -419,7 +419,7 @@ static bool may_follow_stored(const struct publishing *w)
 }
 
 /* Other messages take the log only for their order; see order.h. */
-static bool takes_log(struct publishing *w, const struct router_match *match)
+INLINED bool takes_log(struct publishing *w, const struct router_match *match)
 {
     const struct packet_publish *p = &w->packet;
     return p->retain || w->is_step || w->topic.kind == TOPIC_DELAYED ||
@@ -640,12 +640,24 @@ static __attribute__((noinline)) int take_in_time(struct session *s,
     return taken;
 }
 
+INLINED int take_now(struct session *s, const struct packet_header *h,
+                     struct bytes body)
+{
+    return s->host->limits.client_messages_rate == 0 ? take(s, h, body)
+                                                     : take_in_time(s, h, body);
+}
+
+/* Out of line, so that publish_take() needs no stack frame. */
+static __attribute__((noinline)) int
+take_after_subscribe(struct session *s, const struct packet_header *h,
+                     struct bytes body)
+{
+    return order_awaits_subscription(s) ? TAKEN_LATER : take_now(s, h, body);
+}
+
 int publish_take(struct session *s, const struct packet_header *h,
                  struct bytes body)
 {
-    if (s->subscribing > 0 && order_awaits_subscription(s)) {
-        return TAKEN_LATER;
-    }
-    return s->host->limits.client_messages_rate == 0 ? take(s, h, body)
-                                                     : take_in_time(s, h, body);
+    return s->subscribing > 0 ? take_after_subscribe(s, h, body)
+                              : take_now(s, h, body);
 }
