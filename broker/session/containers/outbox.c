@@ -329,8 +329,8 @@ static struct iovec *iov_add(struct iovec *iov, const struct iovec *end,
     return iov;
 }
 
-int outbox_iov_pieces(const struct outbox *o, size_t piece_max,
-                      struct iovec *iov, int max)
+static __attribute__((noinline)) int
+fill_iov(const struct outbox *o, size_t piece_max, struct iovec *iov, int max)
 {
     struct iovec *at = iov;
     const struct iovec *end = iov + max;
@@ -348,6 +348,20 @@ int outbox_iov_pieces(const struct outbox *o, size_t piece_max,
                      piece_max);
     }
     return (int)(at - iov);
+}
+
+int outbox_iov_pieces(const struct outbox *o, size_t piece_max,
+                      struct iovec *iov, int max)
+{
+    const struct outbox_segment *s = o->first;
+    if (s == NULL || s->next != NULL || s->cut != NO_CUT || max < 1 ||
+        o->bytes == 0 || o->bytes > piece_max) {
+        return fill_iov(o, piece_max, iov, max);
+    }
+    iov[0] =
+        (struct iovec){.iov_base = (void *)(uintptr_t)(s->bytes + s->start),
+                       .iov_len = o->bytes};
+    return 1;
 }
 
 int outbox_iov(const struct outbox *o, struct iovec *iov, int max)

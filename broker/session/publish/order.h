@@ -29,9 +29,10 @@ bool order_awaits_subscription(struct session *s);
 static inline bool order_is_at_stake(const struct publishing *w)
 {
     const struct publisher *p = w->publisher;
-    return pending_any(&p->pending, PENDING_LOG) || w->session->deferring ||
+    return pending_any(&p->pending, PENDING_LOG) ||
            (p->deferred != NULL &&
-            w->session->host->now_ms < p->deferred->history.dense_until_ms);
+            (w->session->deferring ||
+             w->session->host->now_ms < p->deferred->history.dense_until_ms));
 }
 
 /* The path of a message that need not be stored. `can_wait`: the packet may be

@@ -511,9 +511,12 @@ static int route(struct publishing *w)
         return rc;
     }
     const struct router_match *match = find_route(w);
-    w->is_stored = takes_log(w, match);
-    enum order_path path = w->is_stored ? ORDER_LOG : ORDER_DIRECT;
-    if (!w->is_stored && order_is_at_stake(w)) {
+    enum order_path path = ORDER_DIRECT;
+    if (takes_log(w, match)) {
+        w->is_stored = true;
+        path = ORDER_LOG;
+    } else if (order_is_at_stake(w)) {
+        w->is_stored = false;
         path = order_choose(w, match,
                             !hooked(w->session, SESSION_HOOK_PUBLISH));
         if (path == ORDER_WAIT) {
