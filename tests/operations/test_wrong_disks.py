@@ -31,17 +31,25 @@ def pause(node):
 
 
 class ReadOnlyTest(unittest.TestCase):
+    def check_is_named(self, node, *options):
+        done = subprocess.run(
+            ["unshare", "--mount", "sh", "-ec", 'mount -o bind,ro "$0" "$0"; exec "$@"',
+             volume(node), *node.command(), *options], capture_output=True, text=True, timeout=30)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn("is on a read-only file system", done.stderr)
+        self.assertNotIn("must own", done.stderr)
+
     def test_a_read_only_file_system_is_named(self):
         if subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
             self.skipTest("a mount namespace needs root")
         with Cluster(1) as cluster:
             node, = cluster.nodes
             self.assertEqual(node.terminate(), 0)
-            done = subprocess.run(
-                ["unshare", "--mount", "sh", "-ec", 'mount -o bind,ro "$0" "$0"; exec "$@"',
-                 volume(node), *node.command()], capture_output=True, text=True, timeout=30)
-            self.assertNotEqual(done.returncode, 0)
-            self.assertIn("is on a read-only file system", done.stderr)
+            self.check_is_named(node)
+            self.check_is_named(node, "--compact")
+            shutil.rmtree(volume(node))
+            volume(node).mkdir()
+            self.check_is_named(node)
 
 
 class IdentityTest(unittest.TestCase):
