@@ -173,7 +173,7 @@ int call_any(const struct control *c)
     json_error_t error;
     if (method[strspn(method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ")] != '\0') {
         return control_usage(
-            "invalid method '%s'; use GET, POST, PUT or DELETE", method);
+            "invalid method '%s'; use GET, POST, PUT, PATCH or DELETE", method);
     }
     if (c->words[1][0] != '/') {
         return control_usage("the path must start with '/', as in /topics");

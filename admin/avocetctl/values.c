@@ -86,6 +86,16 @@ static bool parse_time(const char *label, const char *text, uint64_t now_ms,
     return true;
 }
 
+/* Adds the '+' to a duration that has a unit. The caller frees the result. */
+static char *as_future_time(const char *text)
+{
+    char error[UNITS_ERROR_SIZE];
+    uint64_t n = 0;
+    bool is_delay = text[0] != '+' && !text_number(bytes_str(text), &n) &&
+                    units_parse_duration(bytes_str(text), 0, &n, error) == 0;
+    return mem_printf("%s%s", is_delay ? "+" : "", text);
+}
+
 bool values_deadline(json_t *object, const char *name, uint64_t now_ms)
 {
     const char *text = json_string_value(json_object_get(object, name));
@@ -96,7 +106,10 @@ bool values_deadline(json_t *object, const char *name, uint64_t now_ms)
     if (units_is_infinite(bytes_str(text))) {
         return json_object_set_new(object, name, json_string("infinity")) == 0;
     }
-    return parse_time(name, text, now_ms, &ms) &&
+    char *time = as_future_time(text);
+    bool valid = parse_time(name, time, now_ms, &ms);
+    mem_free(time);
+    return valid &&
            json_object_set_new(object, name, json_uint((ms + 999) / 1000)) == 0;
 }
 
@@ -131,11 +144,7 @@ bool values_due_time(struct due_time *out, const char *label, const char *text,
 
 bool values_fire_time(struct due_time *out, const char *text, uint64_t now_ms)
 {
-    char error[UNITS_ERROR_SIZE];
-    uint64_t n = 0;
-    bool is_delay = text[0] != '+' && !text_number(bytes_str(text), &n) &&
-                    units_parse_duration(bytes_str(text), 0, &n, error) == 0;
-    char *time = mem_printf("%s%s", is_delay ? "+" : "", text);
+    char *time = as_future_time(text);
     bool valid = values_due_time(out, "TIME", time, now_ms);
     mem_free(time);
     return valid;

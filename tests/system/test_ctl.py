@@ -96,6 +96,8 @@ class HelpTest(unittest.TestCase):
                 ("delayed cancel 1 --to +1h", "either a MSGID or filters"),
                 ("delayed cancel --from 20300101", "20300101"),
                 ("delayed move 1 900", "900"),
+                ("timeouts set x a 1 1h every=1h until=900", "900"),
+                ("call patch /x", "PATCH"),
                 ("timeouts set x a 1 0", "0"),
                 ("delayed cancel --from 15m", "15m"),
                 ("delayed move 1 1970-01-01", "1970"),
@@ -199,6 +201,14 @@ class NodeTest(unittest.TestCase):
         key = json.loads(self.out("keys", "add", "month", "expired_at=+30d", "--json"))
         self.assertGreater(key["expired_at"],
                            time.strftime("%F", time.gmtime(time.time() + 29 * 86400)))
+
+    def test_the_end_of_a_repetition_needs_no_plus_sign(self):
+        self.addCleanup(self.out, "timeouts", "cancel", "ends")
+        before = time.time()
+        shown = self.out("timeouts", "set", "ends", "ends", "1", "1h", "every=1h", "until=3d")
+        day = re.search(r"delayed_until +(\S+)", shown)[1]
+        self.assertIn(day, [time.strftime("%F", time.gmtime(now + 3 * 86400))
+                            for now in (before, time.time() + 1)])
 
     def test_cancelling_by_name_leaves_the_other_messages(self):
         for name in ("order-1", "order-2"):
