@@ -80,5 +80,26 @@ class PolicyChangesTest(ApiCase):
         self.assertEqual((shown["durable"], shown["strategy"]), (False, "random"))
 
 
+class StalledNodeTest(ApiCase):
+    node_count = 3
+    options = ["cluster_lease 60000"]
+
+    def test_a_change_that_waits_for_a_node_does_not_block_a_ban(self):
+        self.node = self.cluster.leader()
+        stalled = self.cluster.followers()[0]
+        self.call(200, "PUT", group("$queue/a"), {"declared": False})
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            stalled.pause()
+            try:
+                waiting = pool.submit(self.call, 200, "PATCH", group("$queue/a"),
+                                      {"declared": True})
+                wait_until(lambda: self.get(group("$queue/a"))["setting"]["declared"], 60,
+                           "the change is committed")
+                self.call(200, "POST", "/banned", {"as": "clientid", "who": "a"})
+            finally:
+                stalled.resume()
+            waiting.result()
+
+
 if __name__ == "__main__":
     unittest.main()

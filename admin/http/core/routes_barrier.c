@@ -46,6 +46,7 @@ static void wait_until(struct request *q, uint64_t until_ms,
 
 void routes_barrier_wait(struct request *q, void (*then)(struct request *q))
 {
+    turn_pass(q);
     wait_until(q, UINT64_MAX, then);
 }
 
