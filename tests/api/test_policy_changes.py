@@ -71,8 +71,11 @@ class PolicyChangesTest(ApiCase):
         for name, keywords in (("$share/e/e", {}), ("$queue/e", {}), ("$share/e", {}),
                                ("$share/e/f", {"declared": True}),
                                ("$share/e/g", {"durable": True}),
-                               ("$share/e/e", {"declared": False})):
+                               ("$share/e/f", {"declared": False})):
             self.assertEqual(warnings(name, **keywords), [], name)
+        self.assertRegex("".join(warnings("$share/e/e", declared=False)), "stays durable")
+        self.assertTrue(self.get(group("$share/e/e"))["durable"])
+        self.assertEqual(warnings("$share/e/e", declared=False), [])
         member.unsubscribe("$share/e/e")
         wait_until(lambda: not self.get(group("$share/e/e")).get("durable"), 60, "it has ended")
         self.join("$share/e/e")

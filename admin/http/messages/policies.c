@@ -254,31 +254,42 @@ static bool changes_key(struct bytes stored, struct bytes words)
                (b.strategy == SHARE_HASH_CLIENTID);
 }
 
-/* A $queue, a sink, a stream's reader and a group with durable=true are meant
- * to store messages. */
-static void warn_of_declaration(struct request *q, struct bytes stored,
-                                struct bytes words)
+/* A $queue, a sink and a stream's reader are meant to store messages. */
+static bool is_plain_share(struct bytes scope)
 {
-    struct bytes scope = request_parameter(q, 0);
-    const struct share_policy policy = policies_parse(words);
     struct topic_filter f;
-    if (!policy.declared || policy.durable || policies_parse(stored).declared ||
-        json_object_get(q->body, "declared") != NULL ||
-        !starts_with(scope, "$share/") ||
-        starts_with(scope, "$share/" SINK_GROUP_PREFIX) ||
-        topic_filter_parse(&f, scope) != 0 || stream_is_named_by(f.filter)) {
+    return starts_with(scope, "$share/") &&
+           !starts_with(scope, "$share/" SINK_GROUP_PREFIX) &&
+           topic_filter_parse(&f, scope) == 0 && !stream_is_named_by(f.filter);
+}
+
+static void warn_of_declaration(struct request *q,
+                                const struct group_row *group,
+                                struct bytes stored, struct bytes words)
+{
+    const struct share_policy policy = policies_parse(words);
+    if (policy.durable || policy.declared == policies_parse(stored).declared ||
+        !is_plain_share(request_parameter(q, 0))) {
         return;
     }
-    request_warn(q, "this also declares the group, so it stores its messages "
-                    "and never ends, even without consumers; to set only the "
-                    "given keywords, repeat this with declared=false");
+    if (policy.declared && json_object_get(q->body, "declared") == NULL) {
+        request_warn(q,
+                     "this also declares the group, so it stores its messages "
+                     "and never ends, even without consumers; to set only the "
+                     "given keywords, repeat this with declared=false");
+    } else if (!policy.declared && group != NULL && group->durable &&
+               !group->policy.durable && group->members > 0) {
+        request_warn(q, "the group stays durable until it ends; to have it in "
+                        "memory again, stop all its consumers once it is "
+                        "empty, and then start them");
+    }
 }
 
 void policies_warn_of_change(struct request *q, const struct group_row *group,
                              struct bytes stored, struct bytes words)
 {
     warn_of_removed(q, stored, words);
-    warn_of_declaration(q, stored, words);
+    warn_of_declaration(q, group, stored, words);
     if (group != NULL && group->policy.ordered && group->waiting > 0 &&
         changes_key(stored, words)) {
         request_warn(q,
