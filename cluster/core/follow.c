@@ -114,6 +114,16 @@ static bool has_backlog(const struct core *c, uint64_t leader)
     return leader != 0 && c->opt.world.waiting(c->opt.world.ctx, leader) > 0;
 }
 
+/* Adds the core's own reasons to discard a snapshot; see core_install(). */
+static struct store_report own_store_report(const struct core *c)
+{
+    struct store_report r = c->store_reports[c->opt.id];
+    bool installs = c->installing || consensus_durable(c->raft) == UINT64_MAX;
+    r.snapshot_paused = r.snapshot_paused || monitor_is_frozen(c);
+    r.snapshot_ready = !r.snapshot_paused && !installs;
+    return r;
+}
+
 static void ask(struct core *c, enum lease_wish wish)
 {
     /* An isolated node asks like an empty one, and confirms no leader. */
@@ -141,7 +151,7 @@ static void ask(struct core *c, enum lease_wish wish)
         .resources = c->reports[c->opt.id],
         .wish = (uint8_t)wish,
         .health = monitor_report(c),
-        .store = c->store_reports[c->opt.id],
+        .store = own_store_report(c),
     };
     core_meet_claim(c, a.wanted);
     uint64_t leader = isolated ? 0 : consensus_leader(c->raft);

@@ -476,6 +476,11 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
         c->reports[node] = ask.resources;
         monitor_lead_asked(c, node, &ask);
         c->store_reports[node] = ask.store;
+        if (ask.store.snapshot_ready) {
+            /* An old copy asks with term 0, and its state does not count. */
+            consensus_snapshot_ready(c->raft, node,
+                                     ask.term != 0 ? ask.health.applied : 0);
+        }
         core_lead_summarize(c);
         core_lead_settle(c);
         if (ask.wanted != 0) {

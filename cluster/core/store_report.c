@@ -3,6 +3,7 @@
 enum {
     FLAG_SNAPSHOT_NO_SPACE = 1,
     FLAG_SNAPSHOT_PAUSED = 2,
+    FLAG_SNAPSHOT_READY = 4,
 };
 
 void store_report_encode(const struct store_report *r, struct buf *out)
@@ -11,7 +12,8 @@ void store_report_encode(const struct store_report *r, struct buf *out)
     buf_add_u16(out, r->page_percent);
     buf_add_u8(out,
                (uint8_t)((r->snapshot_no_space ? FLAG_SNAPSHOT_NO_SPACE : 0) |
-                         (r->snapshot_paused ? FLAG_SNAPSHOT_PAUSED : 0)));
+                         (r->snapshot_paused ? FLAG_SNAPSHOT_PAUSED : 0) |
+                         (r->snapshot_ready ? FLAG_SNAPSHOT_READY : 0)));
 }
 
 void store_report_decode(struct store_report *r, struct reader *in)
@@ -25,6 +27,7 @@ void store_report_decode(struct store_report *r, struct reader *in)
     uint8_t flags = reader_u8(in);
     r->snapshot_no_space = (flags & FLAG_SNAPSHOT_NO_SPACE) != 0;
     r->snapshot_paused = (flags & FLAG_SNAPSHOT_PAUSED) != 0;
+    r->snapshot_ready = (flags & FLAG_SNAPSHOT_READY) != 0;
 }
 
 void store_summary_encode(const struct cluster_stores *s, struct buf *out)

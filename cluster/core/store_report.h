@@ -13,6 +13,8 @@ struct store_report {
     uint16_t page_percent;
     bool snapshot_no_space; /* the last snapshot for it did not fit */
     bool snapshot_paused;   /* it accepts no snapshot for now */
+    /* It holds no snapshot, and could install one. Never set up to 0.7.0. */
+    bool snapshot_ready;
 };
 
 void store_report_encode(const struct store_report *r, struct buf *out);

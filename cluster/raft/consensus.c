@@ -578,6 +578,7 @@ void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok)
 {
     struct stream *s = &c->streams[node];
     s->sent = true;
+    s->sent_at = c->now;
     s->match_when_sent = consensus_match(c, node);
     s->deadline = c->now + (ok ? STREAM_QUIET_MS : STREAM_RETRY_MS);
     if (ok) {
@@ -585,6 +586,22 @@ void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok)
         s->received =
             s->received >= consensus_first(c) ? s->received : s->at_least;
         s->received_deadline = c->now + LOAD_MS_MAX;
+    }
+}
+
+/* A report soon after the transfer may be older than the snapshot's arrival.
+ * The wait doubles up to STREAM_QUIET_MS, because a peer may discard them all.
+ */
+void consensus_snapshot_ready(struct consensus *c, uint64_t node,
+                              uint64_t applied)
+{
+    struct stream *s = &c->streams[node];
+    uint64_t retry_at = s->sent_at + ((uint64_t)STREAM_RETRY_MS << s->losses);
+    if (applied >= s->at_least) {
+        s->losses = 0;
+    } else if (s->sent && c->now >= retry_at && c->now < s->deadline) {
+        s->deadline = c->now;
+        s->losses++;
     }
 }
 

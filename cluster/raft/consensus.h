@@ -80,6 +80,10 @@ void consensus_link(struct consensus *c, uint64_t node, bool up);
 void consensus_link_closed(struct consensus *c, uint64_t node);
 void consensus_written(struct consensus *c, uint64_t op);
 void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok);
+/* The peer has applied the log up to `applied`, holds no snapshot, and could
+ * install one. If it has lost its last snapshot, it may get another soon. */
+void consensus_snapshot_ready(struct consensus *c, uint64_t node,
+                              uint64_t applied);
 /* The result of core_world.read_log; n is 0 if the entries are gone. */
 void consensus_log_read(struct consensus *c, uint64_t node,
                         const struct core_record *records, size_t n);

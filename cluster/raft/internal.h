@@ -24,6 +24,8 @@ _Static_assert((int)CONSENSUS_COMMAND == (int)RAFT_COMMAND &&
 struct stream {
     uint64_t at_least; /* its index; 0: none, or the peer has caught up since */
     bool sent;
+    unsigned losses; /* snapshots in a row that arrived, but were not loaded */
+    uint64_t sent_at;
     uint64_t match_when_sent;
     uint64_t deadline; /* when sent: nothing came of it */
     uint64_t received; /* `at_least` of the first that the peer got whole: it

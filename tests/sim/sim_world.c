@@ -289,7 +289,8 @@ static void stream_event(struct sim_node *n, struct sim_event *e)
 {
     struct sim *s = n->sim;
     struct sim_link *l = &s->links[n->id][e->peer];
-    if (!l->up) {
+    uint64_t paused = core_stores(n->core)->snapshot_paused;
+    if (!l->up || (paused & CLUSTER_NODE_BIT(e->peer)) != 0) {
         stream_end(n, e->peer, 0);
         return;
     }

@@ -71,6 +71,7 @@ Test(store_report, a_report_survives_encoding_and_may_be_absent)
     store_report_decode(&got, &in);
     cr_assert(got.usable == sent.usable && got.page_percent == 290);
     cr_assert(got.snapshot_paused && !got.snapshot_no_space);
+    cr_assert_not(got.snapshot_ready);
     store_report_decode(&got, &in);
     cr_assert(reader_done(&in) && got.usable == 0);
     buf_close(&b);
