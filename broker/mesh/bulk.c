@@ -1,20 +1,10 @@
 #include "broker/mesh/bulk.h"
 
-#include "base/hash.h"
-
 #include <assert.h>
-
-/* Keys that collide only keep more frames in order. */
-static uint64_t topic_key(const struct message *m)
-{
-    struct bytes topic = message_topic(m);
-    return hash_bytes(topic.p, topic.len);
-}
 
 bool mesh_bulk_precedes(const struct mesh_bulk *b, const struct message *m)
 {
-    return b->fence != NULL || u64map_get(&b->newest, m->origin) != NULL ||
-           u64map_get(&b->newest, topic_key(m)) != NULL;
+    return b->fence != NULL || precedence_blocks(&b->precedence, m);
 }
 
 void mesh_bulk_add(struct mesh_bulk *b, struct mesh_out *out)
@@ -26,8 +16,7 @@ void mesh_bulk_add(struct mesh_bulk *b, struct mesh_out *out)
         b->last->next = out;
     }
     b->last = out;
-    (void)u64map_put(&b->newest, out->message->origin, out);
-    (void)u64map_put(&b->newest, topic_key(out->message), out);
+    precedence_add(&b->precedence, out->message, out);
 }
 
 void mesh_bulk_fence(struct mesh_bulk *b)
@@ -43,15 +32,6 @@ static bool window_is_full(const struct mesh_bulk *b)
                           ? b->window_bytes
                           : MESH_BULK_WINDOW_MIN;
     return b->flight_bytes >= window + b->latest_bytes;
-}
-
-static void forget_key(struct mesh_bulk *b, uint64_t key,
-                       const struct mesh_out *out)
-{
-    if (u64map_get(&b->newest, key) == out) {
-        (void)u64map_remove(&b->newest, key);
-        u64map_shrink(&b->newest);
-    }
 }
 
 struct mesh_out *mesh_bulk_release(struct mesh_bulk *b, uint64_t now_ms)
@@ -74,8 +54,7 @@ struct mesh_out *mesh_bulk_release(struct mesh_bulk *b, uint64_t now_ms)
     }
     b->first = out->next;
     out->next = NULL;
-    forget_key(b, out->message->origin, out);
-    forget_key(b, topic_key(out->message), out);
+    precedence_remove(&b->precedence, out->message, out);
     return out;
 }
 
@@ -107,6 +86,6 @@ void mesh_bulk_note_round_trip(struct mesh_bulk *b, uint32_t round_trip_ms)
 
 void mesh_bulk_close(struct mesh_bulk *b)
 {
-    assert(b->first == NULL && b->flight_bytes == 0 && b->newest.count == 0);
-    u64map_close(&b->newest);
+    assert(b->first == NULL && b->flight_bytes == 0);
+    precedence_close(&b->precedence);
 }

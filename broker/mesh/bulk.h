@@ -11,8 +11,8 @@
 #ifndef BROKER_MESH_BULK_H
 #define BROKER_MESH_BULK_H
 
-#include "base/hashmap.h"
 #include "broker/mesh/frame.h"
+#include "broker/mesh/precedence.h"
 
 #define MESH_BULK_PAYLOAD    (32U << 10) /* bytes; a frame with more is large */
 #define MESH_BULK_WINDOW_MIN (512U << 10) /* bytes */
@@ -33,7 +33,7 @@ struct mesh_out {
 struct mesh_bulk {
     struct mesh_out *first, *last; /* waiting */
     const struct mesh_out *fence;  /* no frame overtakes it; NULL: none */
-    struct u64map newest;      /* publisher or topic -> last waiting frame */
+    struct precedence precedence;
     size_t flight_bytes;       /* released and not acknowledged */
     size_t latest_bytes;       /* of the frame that was released last */
     uint64_t window_bytes;     /* as measured */

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/list.h"
 #include "broker/filter/index.h"
+#include "broker/mqtt/share.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -165,6 +166,11 @@ struct router_choice {
     uint64_t key;   /* of the hash strategies (share_key.h) */
     uint32_t tries; /* so many that were chosen before could not have it */
 };
+/* Whether router_pick() reads the choice's `draw` for this group. */
+static inline bool router_pick_draws(const struct router_group *g)
+{
+    return g->rotor == NULL || g->strategy == SHARE_RANDOM;
+}
 /* Chooses a member of a transient group for one message: the group's strategy
  * over all members of the cluster, passing over members that are offline, whose
  * node is not in `live`, or, on this node, whose window is full (but for

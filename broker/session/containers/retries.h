@@ -6,8 +6,7 @@
 #ifndef BROKER_SESSION_CONTAINERS_RETRIES_H
 #define BROKER_SESSION_CONTAINERS_RETRIES_H
 
-#include "base/hashmap.h"
-#include "broker/mqtt/message.h"
+#include "broker/mesh/precedence.h"
 
 /* The arguments of mesh_send(). */
 struct mesh_retry {
@@ -19,7 +18,7 @@ struct mesh_retry {
 /* Zero-initialized, it is empty. */
 struct retries {
     struct mesh_retry *first, *last;
-    struct u64map newest; /* publisher or topic -> its last frame */
+    struct precedence precedence;
 };
 
 /* Copies `frame`, and references its message. */
@@ -29,7 +28,7 @@ void retries_add(struct retries *r, const struct mesh_retry *frame);
 static inline bool retries_have_publisher(const struct retries *r,
                                           uint64_t origin)
 {
-    return r->first != NULL && u64map_get(&r->newest, origin) != NULL;
+    return r->first != NULL && precedence_has_publisher(&r->precedence, origin);
 }
 
 /* Whether `m` must follow a waiting frame. */

@@ -440,8 +440,7 @@ give_one(struct session_host *h, struct publication *p,
         mistake_note(MISTAKE_QOS0_UNLIMITED, buf_bytes(&g->full));
     }
     enum given result = GONE;
-    bool draws = g->rotor == NULL || g->strategy == SHARE_RANDOM;
-    uint64_t draw = draws ? rand_u64(&h->rand) : 0;
+    uint64_t draw = router_pick_draws(g) ? rand_u64(&h->rand) : 0;
     struct router_choice choice = {
         .live = h->live, .draw = draw, .key = key_of(p, g, way->from)};
     /* A member that has just gone may still be picked: then the next is. */

@@ -20,7 +20,7 @@ struct publishing {
     struct topic_publish topic;
     bool same_topic; /* as the one before */
     bool is_step;
-    bool is_stored;       /* it takes the log whatever came before it */
+    bool is_stored;       /* on the log: for itself, not for its order */
     uint32_t hash;        /* of the real topic */
     struct step step;     /* only if is_step */
     struct bytes address; /* of a step or a misaddressed message, as sent */
