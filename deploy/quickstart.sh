@@ -29,6 +29,10 @@ set -euo pipefail
 say() { printf '%s\n' "$*"; }
 die() { printf 'quickstart: %s\n' "$*" >&2; exit 1; }
 
+case ${1:-} in
+-h | --help | help) exec sed -n '2,/^set /s/^# \{0,1\}//p' "$0" ;;
+esac
+
 offset=${AVOCET_QUICKSTART_OFFSET:-0}
 [[ $offset =~ ^(0|[1-9][0-9]{0,4})$ ]] && [ "$offset" -le 47000 ] ||
     die "AVOCET_QUICKSTART_OFFSET must be a number from 0 to 47000, not '$offset'"
@@ -162,7 +166,7 @@ build() {
     if [ -n "${AVOCET_QUICKSTART_BIN:-}" ]; then
         [ -x "$daemon" ] || die "AVOCET_QUICKSTART_BIN: $daemon is not an executable file"
         "$daemon" --version >/dev/null ||
-            die "$daemon does not run on this system ($(uname -m), $(getconf GNU_LIBC_VERSION 2>&1)). The portable archive needs its own architecture and glibc 2.34 or later"
+            die "$daemon does not run on this system ($(uname -m), $(getconf GNU_LIBC_VERSION 2>&1)); the cause is above. The portable archive needs its own architecture and glibc 2.34 or later"
         return
     fi
     "$root/deploy/dependencies.sh" build
