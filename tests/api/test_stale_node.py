@@ -92,7 +92,8 @@ class StaleNodeTest(unittest.TestCase):
             responses = list(pool.map(lambda each: call(node, *each), changes))
         self.assertEqual({response.status for response in responses}, {503})
         self.assertEqual(responses[-1].body["message"], "failed_to_dispatch")
-        self.assertIn("this node has no quorum", responses[-1].body["reason"])
+        self.assertRegex(responses[-1].body["reason"],
+                         "this node has no quorum.*may still be published")
         end_outage()
         insist(node, "PUT", NAME + "next", TIMEOUT)
         paths = [NAME + "kept", NAME + "late", "/mqtt/retainer/message/late"]

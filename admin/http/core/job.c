@@ -296,13 +296,17 @@ static bool has_lease(const struct http *h, uint64_t now_ms)
     return atomic_load(cluster_lease(replica_cluster(h->replica))) > now_ms;
 }
 
+#define UNDECIDED_ADVICE                                                       \
+    ". The message may still be published, so a retry without a dedup_id can " \
+    "duplicate it"
+
 const char *job_undecided_cause(const struct http *h)
 {
     return has_lease(h, clock_boot_ms())
                ? "the cluster did not confirm the request: it is overloaded, "
-                 "or this node has had no quorum for a time; retry"
+                 "or this node has had no quorum for a time; retry" UNDECIDED_ADVICE
                : "this node has no quorum, or is catching up; retry, or use "
-                 "another node";
+                 "another node" UNDECIDED_ADVICE;
 }
 
 static void review_held(struct request *q, struct job *poll)

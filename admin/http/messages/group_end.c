@@ -253,9 +253,9 @@ static void reply(struct request *q, bool pending)
                      s->jobs[HANDOVER_COPY]);
     }
     if (s->is_declared) {
-        request_warn(
-            q, "any other keywords of its policy stay under the old name; "
-               "remove them with avocetctl groups unset");
+        request_warn(q, "any other keywords of its policy stay, and apply to a "
+                        "new group of this name; remove them with avocetctl "
+                        "groups unset");
     }
     if (s->is_paused) {
         request_warn(q,
