@@ -241,15 +241,22 @@ int control_get_object(const struct control *c, const char *path)
     return rc;
 }
 
+void control_print_change(const struct control *c, const struct api_reply *r)
+{
+    if (!c->json) {
+        puts(r->status == 202 ? "started" : "done");
+    } else if (r->body != NULL) {
+        control_print_json(r->body);
+    }
+}
+
 int control_change(const struct control *c, const char *method,
                    const char *path, json_t *body)
 {
     struct api_reply r;
     int rc = control_call(c, method, path, body, &r);
-    if (rc == DONE && c->json && r.body != NULL) {
-        control_print_json(r.body);
-    } else if (rc == DONE && !c->json) {
-        puts(r.status == 202 ? "started" : "done");
+    if (rc == DONE) {
+        control_print_change(c, &r);
     }
     api_reply_close(&r);
     return rc;

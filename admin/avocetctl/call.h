@@ -72,6 +72,8 @@ int control_look_despite(const struct control *c, const char *path, int status,
 /* For calls whose answer says nothing. */
 int control_change(const struct control *c, const char *method,
                    const char *path, json_t *body);
+/* What control_change() prints after a success. */
+void control_print_change(const struct control *c, const struct api_reply *r);
 void control_print_json(const json_t *body);
 /* The page's rows, or the plain array's. */
 void control_print_rows(const struct control *c, const json_t *body,

@@ -218,14 +218,9 @@ int groups_show(const struct control *c)
     return rc;
 }
 
-/* The words that are not named stay as they are. */
-int groups_set(const struct control *c)
+/* Can undo a concurrent change of the policy. */
+static int read_and_replace(const struct control *c, json_t *policy)
 {
-    json_t *policy = json_object();
-    if (!groups_set_words(policy, c->words + 1, c->count - 1)) {
-        json_decref(policy);
-        return USAGE;
-    }
     struct api_reply r;
     char *path = control_path(GROUPS "/", c->words[0], "");
     int rc = control_look(c, path, &r);
@@ -236,9 +231,46 @@ int groups_set(const struct control *c)
         (void)json_object_update_missing(policy, stored);
         rc = control_change(c, "PUT", path, json_incref(policy));
     }
-    json_decref(policy);
     api_reply_close(&r);
     mem_free(path);
+    return rc;
+}
+
+/* An older cluster or a proxy may refuse the method, with various statuses. If
+ * the request itself is at fault, the PUT is refused too. */
+static bool is_patch_refused(int status)
+{
+    return status == 501 || (status >= 400 && status < 429 && status != 401);
+}
+
+static int merge_policy(const struct control *c, json_t *policy)
+{
+    char error[API_ERROR_SIZE];
+    struct api_reply r;
+    char *path = control_path(GROUPS "/", c->words[0], "?upsert=true");
+    int failed = api_call(&c->api, "PATCH", path, json_incref(policy), &r, error);
+    mem_free(path);
+    if (failed != 0) {
+        (void)control_error("%s", error);
+        return UNREACHABLE;
+    }
+    bool is_refused = is_patch_refused(r.status);
+    int rc = is_refused ? read_and_replace(c, policy) : control_check(c, &r);
+    if (rc == DONE && !is_refused) {
+        control_print_change(c, &r);
+    }
+    api_reply_close(&r);
+    return rc;
+}
+
+/* The words that are not named stay as they are. */
+int groups_set(const struct control *c)
+{
+    json_t *policy = json_object();
+    int rc = groups_set_words(policy, c->words + 1, c->count - 1)
+                 ? merge_policy(c, policy)
+                 : USAGE;
+    json_decref(policy);
     return rc;
 }
 

@@ -6,6 +6,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase
+from ctl import ctl
 from harness import wait_until
 
 
@@ -61,6 +62,17 @@ class PolicyChangesTest(ApiCase):
         with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
             self.assertEqual(set(pool.map(change, nodes * 2, names)), {200})
         self.assertEqual(self.get(group("$share/d"))["setting"], dict.fromkeys(names, 9))
+
+    def test_concurrent_commands_that_create_a_queue_take_effect(self):
+        names = "prefetch", "grace_s", "max_age_s", "max_messages", "max_inflight", "linger_s"
+
+        def change(node, name):
+            return ctl(node, "queues", "set", "$queue/d", name + "=9").stdout
+        nodes = [self.cluster.leader(), *self.cluster.followers()]
+        with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+            self.assertEqual(set(pool.map(change, nodes * 2, names)), {"done\n"})
+        self.assertEqual(self.get(group("$queue/d"))["setting"],
+                         {"declared": True, **dict.fromkeys(names, 9)})
 
     def test_a_declaration_that_was_not_asked_for_has_a_warning(self):
         def warnings(name, **keywords):

@@ -564,14 +564,16 @@ void api_groups_configure(struct request *q)
 static void patch_found(struct request *q, struct job *j)
 {
     struct groups_job *g = (struct groups_job *)j;
-    if (g->id == 0 && g->setting.len == 0 && group_name_is_valid(q)) {
+    bool upserts = bytes_equal_str(query_get(&q->query, "upsert"), "true");
+    if (!upserts && g->id == 0 && g->setting.len == 0 &&
+        group_name_is_valid(q)) {
         request_error(q, 404, "NOT_FOUND",
                       "no shared group or policy named \"%s\"; use PUT to "
                       "create one",
                       PARAMETER_TEXT(q, 0));
         return;
     }
-    if (!policies_merge(q, &g->words, buf_bytes(&g->setting)) ||
+    if (!policies_merge(q, &g->words, buf_bytes(&g->setting), upserts) ||
         !is_supported(q, buf_bytes(&g->words))) {
         return;
     }

@@ -193,7 +193,8 @@ static bool is_removable(struct request *q, const char *name)
     return false;
 }
 
-bool policies_merge(struct request *q, struct buf *out, struct bytes stored)
+bool policies_merge(struct request *q, struct buf *out, struct bytes stored,
+                    bool may_declare)
 {
     json_t *policy = group_words_json(stored);
     (void)json_object_del(policy, "paused");
@@ -207,8 +208,10 @@ bool policies_merge(struct request *q, struct buf *out, struct bytes stored)
         }
     }
     group_policy_strip_defaults(policy, q->http->status.level);
-    /* This scope declares nothing. */
-    is_valid = is_valid && policies_encode(q, out, bytes_str("$share"), policy);
+    /* The scope $share declares nothing. */
+    struct bytes scope =
+        may_declare ? request_parameter(q, 0) : bytes_str("$share");
+    is_valid = is_valid && policies_encode(q, out, scope, policy);
     json_decref(policy);
     return is_valid;
 }

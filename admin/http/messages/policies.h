@@ -19,9 +19,10 @@ void policies_preview(struct request *q, struct bytes words);
 bool policies_encode(struct request *q, struct buf *out, struct bytes scope,
                      const json_t *policy);
 /* Likewise for the `stored` words with the changes in the request's body, where
- * null removes a keyword. It adds no `declared`. A stored `paused` is left out,
- * because SHARE_EDIT_SET keeps it. */
-bool policies_merge(struct request *q, struct buf *out, struct bytes stored);
+ * null removes a keyword. It adds `declared` only if `may_declare`. A stored
+ * `paused` is left out, because SHARE_EDIT_SET keeps it. */
+bool policies_merge(struct request *q, struct buf *out, struct bytes stored,
+                    bool may_declare);
 
 /* The default policy, changed by valid `words`, into which it points. */
 struct share_policy policies_parse(struct bytes words);
