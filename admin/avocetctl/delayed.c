@@ -89,7 +89,18 @@ static int check_name_filter(const struct control *c)
 
 /* ---- commands */
 
-int delayed_list_messages(const struct control *c)
+/* The API lists the name of an API caller's message as OWNER/NAME, but the
+ * commands for time-outs take the two separately. */
+static void strip_owner(json_t *row)
+{
+    const char *id = json_string_value(json_object_get(row, "delayed_id"));
+    const char *slash = id != NULL ? strrchr(id, '/') : NULL;
+    if (slash != NULL) {
+        json_object_set_new(row, "delayed_id", json_string(slash + 1));
+    }
+}
+
+static int print_page(const struct control *c, bool strips_owners)
 {
     static const struct column columns[] = {{"MSGID", "msgid"},
                                             {"TOPIC", "topic"},
@@ -102,6 +113,23 @@ int delayed_list_messages(const struct control *c)
                                             {"PUBLISHER", "from_clientid"},
                                             {"OWNER", "owner"},
                                             {"PAYLOAD", "payload"}};
+    struct api_reply r;
+    char *path = control_list_path(c, MESSAGES);
+    int rc = control_get_page(c, path, &r);
+    const json_t *rows = json_object_get(r.body, "data");
+    for (size_t i = 0; strips_owners && i < json_array_size(rows); i++) {
+        strip_owner(json_array_get(rows, i));
+    }
+    if (rc == DONE) {
+        control_print_rows(c, r.body, columns, COUNT(columns));
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
+}
+
+static int list_messages(const struct control *c, bool strips_owners)
+{
     struct filters f;
     int rc = USAGE;
     if (filters_init(&f, c)) {
@@ -111,11 +139,21 @@ int delayed_list_messages(const struct control *c)
         all.count = f.count;
         rc = c->name_count > 0 ? check_name_filter(c) : DONE;
         if (rc == DONE) {
-            rc = control_list(&all, MESSAGES, columns, COUNT(columns));
+            rc = print_page(&all, strips_owners);
         }
     }
     filters_close(&f);
     return rc;
+}
+
+int delayed_list_messages(const struct control *c)
+{
+    return list_messages(c, false);
+}
+
+int timeouts_list(const struct control *c)
+{
+    return list_messages(c, !c->json);
 }
 
 /* The path of the message that the first word names; it wants a node: the one
@@ -517,6 +555,8 @@ static json_t *timeout_schedule(const struct control *c)
         (void)json_object_del(body, "until");
     }
     if (json_object_get(body, "every") != NULL) { /* the node parses it */
+        values_warn_of_months(
+            json_string_value(json_object_get(body, "every")));
         json_object_set(body, "every_s", json_object_get(body, "every"));
         (void)json_object_del(body, "every");
     }

@@ -10,6 +10,7 @@ int delayed_cancel(const struct control *c);
 int delayed_reschedule(const struct control *c);
 
 /* Named time-outs: delayed messages that are addressed by name. */
+int timeouts_list(const struct control *c);
 int timeouts_set(const struct control *c);
 int timeouts_show(const struct control *c);
 int timeouts_move(const struct control *c);

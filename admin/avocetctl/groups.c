@@ -84,6 +84,9 @@ static json_t *setting_value(struct bytes name, const char *text)
         (void)control_usage("%.*s: %s", (int)name.len, name.p, error);
         return NULL;
     }
+    if (unit != UNIT_BYTES) {
+        values_warn_of_months(text);
+    }
     return json_sprintf("%llu", (unsigned long long)n);
 }
 

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/units.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -68,6 +69,20 @@ bool values_number(json_t *object, const char *from, const char *to)
     return true;
 }
 
+void values_warn_of_months(const char *duration)
+{
+    for (const char *m = strchr(duration, 'M'); m != NULL;
+         m = strchr(m + 1, 'M')) {
+        if (m > duration && !isalpha((uint8_t)m[-1]) &&
+            !isalpha((uint8_t)m[1])) {
+            (void)control_error("warning: M in '%s' means minutes; for months, "
+                                "give days, such as 30d",
+                                duration);
+            return;
+        }
+    }
+}
+
 /* Like units_parse_time(), but "+90" means 90 seconds from now. */
 static bool parse_time(const char *label, const char *text, uint64_t now_ms,
                        uint64_t *out_ms)
@@ -83,6 +98,7 @@ static bool parse_time(const char *label, const char *text, uint64_t now_ms,
         (void)control_usage("%s: %s", label, error);
         return false;
     }
+    values_warn_of_months(text);
     return true;
 }
 

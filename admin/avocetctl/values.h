@@ -17,6 +17,9 @@ bool values_number(json_t *object, const char *from, const char *to);
  * base/units.h accepts to UNIX seconds (rounded up) or "infinity". A duration
  * with a unit and no sign, such as "3d", counts from now. */
 bool values_deadline(json_t *object, const char *name, uint64_t now_ms);
+/* Warns on standard error if a valid duration has the unit M, which other
+ * programs read as months. */
+void values_warn_of_months(const char *duration);
 /* Prompts for a password and stores it as `name`. Returns an exit code. */
 int values_password(json_t *object, const char *name);
 

@@ -153,6 +153,13 @@ class HttpTest(unittest.TestCase):
         self.assertIn("does not support --name", done.stderr)
         self.assertEqual([r.method for r in node.seen], ["GET"])
 
+    def test_a_node_without_patch_gets_the_whole_policy(self):
+        node = self.serve(lambda request: (200, {"setting": {"fair": True, "paused": True}}))
+        done = ctl(node, "queues", "set", "$queue/a", "prefetch=2")
+        self.assertEqual((done.stdout, done.stderr), ("done\n", ""))
+        self.assertEqual((node.seen[-1].method, json.loads(node.seen[-1].body)),
+                         ("PUT", {"prefetch": "2", "fair": True}))
+
 
 class NodeTest(unittest.TestCase):
     @classmethod
@@ -209,6 +216,30 @@ class NodeTest(unittest.TestCase):
         day = re.search(r"delayed_until +(\S+)", shown)[1]
         self.assertIn(day, [time.strftime("%F", time.gmtime(now + 3 * 86400))
                             for now in (before, time.time() + 1)])
+
+    def test_a_unit_that_may_mean_months_has_a_warning(self):
+        self.addCleanup(self.out, "timeouts", "cancel", "months")
+        timeout = "timeouts", "set", "months", "months", "1"
+        for words in (("queues", "set", "$queue/months", "max_age_s=1M"), (*timeout, "2M"),
+                      (*timeout, "1h", "every=3 M")):
+            self.assertIn("means minutes", ctl(self.node, *words).stderr)
+        for words in (("queues", "set", "$queue/months", "max_bytes=1M", "max_age_s=1m"),
+                      (*timeout, "2MIN"), (*timeout, "1h500MS")):
+            self.assertEqual(ctl(self.node, *words).stderr, "")
+
+    def test_a_listed_time_out_can_be_cancelled_by_its_name_and_owner(self):
+        self.out("timeouts", "set", "listed", "a/listed", "1", "1h")
+        self.assertIn(" user:admin/listed ", self.out("delayed", "list", "--topic", "a/listed"))
+        self.assertRegex(self.out("timeouts", "list", "--topic", "a/listed"),
+                         " listed .* user:admin ")
+        self.out("timeouts", "cancel", "listed", "--owner", "user:admin")
+
+    def test_a_job_that_is_not_stored_for_its_qos_has_a_hint(self):
+        self.out("queues", "set", "$queue/hint", "prefetch=1")
+        done = ctl(self.node, "publish", "hint", "1")
+        self.assertEqual(done.stdout, "published: no matching subscribers\n")
+        self.assertIn("--qos 1", done.stderr)
+        self.assertEqual(ctl(self.node, "publish", "hint", "1", "--qos", "1").stderr, "")
 
     def test_cancelling_by_name_leaves_the_other_messages(self):
         for name in ("order-1", "order-2"):

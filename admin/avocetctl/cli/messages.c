@@ -124,7 +124,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "timeouts list",
         .options = OPTIONS_PAGING | DELAYED_FILTERS,
-        .run = delayed_list_messages,
+        .run = timeouts_list,
         .summary = "List pending time-outs, the next one due first",
         .details =
             "Delayed messages without a name are listed too.\n" HELP_TIME,
@@ -143,10 +143,11 @@ const struct ctl_command commands_messages[] = {
             "Setting the same NAME again replaces the message, which restarts "
             "the time-out. With every=DURATION, it repeats. If PAYLOAD is '-', "
             "it is read from standard input.\n"
-            "Each API user and API key has its own names; 'timeouts list' "
-            "shows "
-            "them as user:USER/NAME or key:KEY/NAME. With --username, an "
-            "administrator works on the names of an MQTT user.\n"
+            "Each API user and API key has its own names, and 'timeouts list' "
+            "shows the owner of each. With --username, an administrator works "
+            "on the names of an MQTT user.\n"
+            "In the output, due_at is when it fires, and publish_at when it "
+            "was set.\n"
             "The command stops if another owner has this NAME and TOPIC, and "
             "you have not, or if this owner has already settled "
             "or cancelled it. Select a pending time-out with --owner, or add a "
@@ -267,6 +268,9 @@ const struct ctl_command commands_messages[] = {
             "A policy for one group declares it: the group stores its messages "
             "and never ends. To keep a $share group in memory, add "
             "declared=false.\n"
+            "A job is delivered again if it is not acknowledged within "
+            "ack_timeout_s. It becomes a dead letter after max_deliveries "
+            "attempts, or if its consumer rejects it, unless on_reject=retry.\n"
             "The settings are those of shared_group in avocet.conf(5), such as "
             "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
             "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
@@ -394,7 +398,8 @@ const struct ctl_command commands_messages[] = {
         .run = dead_letters_replay,
         .summary = "Return dead letters to their queue",
         .details =
-            "Select them by ID, with filters, or with --all.\n"
+            "Select them by ID, with filters, or with --all. A replayed job "
+            "gets a new id.\n"
             "The queue must have a consumer, or be declared with 'queues set'. "
             "Messages that do not fit into the queue stay dead letters. "
             "Messages under $delayed and $misaddressed are published again. A "
