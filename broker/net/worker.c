@@ -158,6 +158,14 @@ static void poll_once(struct worker *w, int flags)
     }
 }
 
+static void take_pending(struct worker *w)
+{
+    w->connections.busy = false;
+    connections_resume(&w->connections);
+    /* on_item() says whether it was busy */
+    (void)inbox_drain_some(w->inbox, INBOX_US);
+}
+
 /* Goes on while input comes, so that what is written goes out in few large
  * writes; but not for longer than gather_us. Input comes from connections and
  * links: what else the base has is looked at once. */
@@ -165,10 +173,7 @@ static void gather(struct worker *w)
 {
     uint64_t until = 0;
     do {
-        w->connections.busy = false;
-        connections_resume(&w->connections);
-        /* on_item() says whether it was busy */
-        (void)inbox_drain_some(w->inbox, INBOX_US);
+        take_pending(w);
         if (until == 0 || w->host.mesh != NULL) {
             poll_once(w, EVLOOP_ONCE | EVLOOP_NONBLOCK);
         } else {
@@ -309,26 +314,29 @@ static bool pace(struct worker *w)
     return true;
 }
 
-static void wait(struct worker *w)
+/* Returns whether it has handled the input that was ready. */
+static bool wait(struct worker *w)
 {
     w->connections.awake = false;
     if (connections_pending(&w->connections) || pace(w)) {
-        return;
+        return false;
     }
     bool spinning = w->opt.busy_poll_us > 0;
     if (spinning) {
         w->slept_at_us = clock_mono_us();
         if (w->spins && spin(w)) {
-            return;
+            return true;
         }
     }
-    if (inbox_sleep(w->inbox)) {
+    bool sleeps = inbox_sleep(w->inbox);
+    if (sleeps) {
         poll_once(w, EVLOOP_ONCE);
         inbox_awake(w->inbox);
     }
     if (spinning) {
         w->spins = clock_mono_us() - w->slept_at_us < w->opt.busy_poll_us;
     }
+    return sleeps;
 }
 
 /* The messages of a transient group exist only in memory, and its members pass
@@ -393,9 +401,13 @@ static void run(void *arg)
     }
     inbox_awake(w->inbox);
     while (!may_end(w)) {
-        wait(w);
+        bool has_polled = wait(w);
         connections_wake(&w->connections);
-        gather(w);
+        if (has_polled && w->opt.gather_interval_us == 0) {
+            take_pending(w);
+        } else {
+            gather(w);
+        }
         if (w->draining) {
             continue_stop(w);
         }

@@ -194,10 +194,9 @@ def across_zones(options):
 def devices(options):
     yield ["Traffic", "CPU", "Median latency", "Mosquitto: CPU", "Mosquitto: median latency"]
     for load in loads.DEVICES:
-        if load.options is None:
-            found = mosquitto.measure(load, ["avocet", "mosquitto"], options)
-            yield [load.title, *(duration(statistics.median(found[unit][broker]))
-                                 for broker in (0, 1) for _, unit in (loads.CPU, loads.P50))]
+        found = mosquitto.measure(load, ["avocet", "mosquitto"], options)
+        yield [load.title, *(duration(statistics.median(found[unit][broker]))
+                             for broker in (0, 1) for _, unit in (loads.CPU, loads.P50))]
 
 
 def consumer(options):

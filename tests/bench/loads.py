@@ -27,7 +27,7 @@ def busy_poll(broker):
 
 
 def no_gathering(broker):
-    return ["gather_interval 0"] if broker.name in ("avocet", "released") else []
+    return ["gather_interval 0"] if broker.name in ("avocet", "released", "base") else []
 
 
 # `options`: returns the configuration lines that differ from the defaults.
