@@ -352,7 +352,14 @@ coverage() {
 echo "$tier tier, seed $seed; stages: ${stages[*]}"
 expect "the $tier tier runs to its end" false
 say "packages"
-if [ "$tier" = first ]; then deploy/dependencies.sh test; else deploy/dependencies.sh ci; fi
+deploy/dependencies.sh test
+# The other packages take minutes on one core, and the simulator needs none of them.
+if [ "$tier" = second ] && wanted sim && build dev; then
+    left_out build/dev >"$out/left-out"
+    in_background sim simulation
+    previous=
+fi
+[ "$tier" = first ] || deploy/dependencies.sh ci
 
 if [ "$tier" = first ] && wanted unit && wanted process; then
     if build dev {admin,plugins,deploy}/all process_test_programs; then
@@ -381,11 +388,8 @@ fi
 for preset in tsan planted; do
     if wanted $preset; then in_background $preset build $preset; fi
 done
-last_build=$previous
 if wanted static; then in_background static static_checks; fi
-# The first checks use only one core. In the second tier, the simulator gets the other.
-[ "$tier" != second ] || previous=$last_build
-if wanted sim; then in_background sim simulation; fi
+if wanted sim && [ -z "${pids[sim]:-}" ]; then in_background sim simulation; fi
 
 # The stages process, unit and abuse do not repeat the tests that have run with coverage.
 not_again=

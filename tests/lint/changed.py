@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """changed.py COMMIT: prints the C files on standard input that clang-tidy must check again.
 
-Those are the files that have changed since COMMIT, and those that include a changed header
-directly. If none of the files does, the search continues through the headers that include it.
+Those are the files that have changed since COMMIT. clang-tidy sees a header only through a file that
+includes it, so each changed header adds one: the file that implements it, or else the nearest.
 All files are selected if the checks have changed, or if the history lacks the commit."""
 import collections
 import os
@@ -49,7 +49,15 @@ def select(sources, commit):
     if any(file.endswith(".clang-tidy") for file in changed):
         return sources
     includers = read_includers()
-    return set().union(*(nearest_sources(file, sources, includers) for file in changed))
+    selected = changed & sources
+    for header in sorted(file for file in changed if file.endswith(".h")):
+        nearest = nearest_sources(header, sources, includers)
+        own = header[:-1] + "c"
+        if own in nearest:
+            selected.add(own)
+        elif nearest and not nearest & selected:
+            selected.add(min(nearest))
+    return selected
 
 
 if __name__ == "__main__":
