@@ -29,10 +29,6 @@ set -euo pipefail
 say() { printf '%s\n' "$*"; }
 die() { printf 'quickstart: %s\n' "$*" >&2; exit 1; }
 
-case ${1:-} in
--h | --help | help) exec sed -n '2,/^set /s/^# \{0,1\}//p' "$0" ;;
-esac
-
 offset=${AVOCET_QUICKSTART_OFFSET:-0}
 [[ $offset =~ ^(0|[1-9][0-9]{0,4})$ ]] && [ "$offset" -le 47000 ] ||
     die "AVOCET_QUICKSTART_OFFSET must be a number from 0 to 47000, not '$offset'"
