@@ -251,7 +251,8 @@ static int merge_policy(const struct control *c, json_t *policy)
     char error[API_ERROR_SIZE];
     struct api_reply r;
     char *path = control_path(GROUPS "/", c->words[0], "?upsert=true");
-    int failed = api_call(&c->api, "PATCH", path, json_incref(policy), &r, error);
+    int failed =
+        api_call(&c->api, "PATCH", path, json_incref(policy), &r, error);
     mem_free(path);
     if (failed != 0) {
         (void)control_error("%s", error);

@@ -1,7 +1,8 @@
 /* A worker: one thread, one event loop, its connections and their sessions.
  * A turn: wait; read each ready connection once (shared 256 KiB buffer) and
- * feed its session; gather until input is dry (at most 200 us); post batches;
- * write deliveries, then acknowledgements, one writev per connection.
+ * feed its session; unless gather_interval_us is 0, gather until input is dry
+ * (at most 200 us); post batches; write deliveries, then acknowledgements, one
+ * writev per connection.
  * Handshakes are left to a second thread, its opener. */
 #ifndef BROKER_NET_WORKER_H
 #define BROKER_NET_WORKER_H

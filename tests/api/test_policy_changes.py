@@ -74,6 +74,11 @@ class PolicyChangesTest(ApiCase):
         self.assertEqual(self.get(group("$queue/d"))["setting"],
                          {"declared": True, **dict.fromkeys(names, 9)})
 
+    def test_the_command_warns_of_a_declaration_on_a_follower(self):
+        done = ctl(self.node, "queues", "set", "$share/f/f", "strategy=random")
+        self.assertIn("declared=false", done.stderr)
+        self.assertTrue(self.get(group("$share/f/f"))["durable"])
+
     def test_a_declaration_that_was_not_asked_for_has_a_warning(self):
         def warnings(name, **keywords):
             return self.call(200, "PUT", group(name), {"strategy": "random", **keywords}).warnings

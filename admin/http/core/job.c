@@ -304,7 +304,8 @@ const char *job_undecided_cause(const struct http *h)
 {
     return has_lease(h, clock_boot_ms())
                ? "the cluster did not confirm the request: it is overloaded, "
-                 "or this node has had no quorum for a time; retry" UNDECIDED_ADVICE
+                 "or this node has had no quorum for a time; "
+                 "retry" UNDECIDED_ADVICE
                : "this node has no quorum, or is catching up; retry, or use "
                  "another node" UNDECIDED_ADVICE;
 }
