@@ -12,7 +12,7 @@
 #define BROKER_MESH_BULK_H
 
 #include "broker/mesh/frame.h"
-#include "broker/mesh/precedence.h"
+#include "broker/mqtt/precedence.h"
 
 #define MESH_BULK_PAYLOAD    (32U << 10) /* bytes; a frame with more is large */
 #define MESH_BULK_WINDOW_MIN (512U << 10) /* bytes */

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """changed.py COMMIT: prints the C files on standard input that clang-tidy must check again.
 
-Those are the files that have changed since COMMIT. clang-tidy sees a header only through a file that
-includes it, so each changed header adds one: the file that implements it, or else the nearest.
+Those are the files that have changed since COMMIT. clang-tidy sees a header only through a file
+that includes it, so each changed header adds one: the file that implements it, or else the nearest.
 All files are selected if the checks have changed, or if the history lacks the commit."""
 import collections
 import os

@@ -6,7 +6,7 @@
 #ifndef BROKER_SESSION_CONTAINERS_RETRIES_H
 #define BROKER_SESSION_CONTAINERS_RETRIES_H
 
-#include "broker/mesh/precedence.h"
+#include "broker/mqtt/precedence.h"
 
 /* The arguments of mesh_send(). */
 struct mesh_retry {

@@ -3,8 +3,8 @@
  *
  * A frame is any pointer that is unique while it waits. Frames leave in the
  * order in which they were added. Pure. Owner: that of the queue. */
-#ifndef BROKER_MESH_PRECEDENCE_H
-#define BROKER_MESH_PRECEDENCE_H
+#ifndef BROKER_MQTT_PRECEDENCE_H
+#define BROKER_MQTT_PRECEDENCE_H
 
 #include "base/hashmap.h"
 #include "broker/mqtt/message.h"

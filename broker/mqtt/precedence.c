@@ -1,4 +1,4 @@
-#include "broker/mesh/precedence.h"
+#include "broker/mqtt/precedence.h"
 
 #include "base/hash.h"
 
