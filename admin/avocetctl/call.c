@@ -100,26 +100,32 @@ static const char *continues_at(const struct api_reply *r)
                : NULL;
 }
 
+int control_send(const struct control *c, const char *method, const char *path,
+                 json_t *body, struct api_reply *out)
+{
+    char error[API_ERROR_SIZE] = {0};
+    if (api_call(&c->api, method, path, body, out, error) != 0) {
+        (void)control_error("%s", error);
+        return UNREACHABLE;
+    }
+    return DONE;
+}
+
 /* `fine`: a status that is no failure, though it looks like one. */
 static int call(const struct control *c, const char *method, const char *path,
                 json_t *body, struct api_reply *out, int fine)
 {
-    char error[API_ERROR_SIZE] = {0};
-    int failed = api_call(&c->api, method, path, body, out, error);
+    int rc = control_send(c, method, path, body, out);
     bool may_repeat = strcmp(method, "DELETE") == 0 && !strchr(path, '?');
-    while (failed == 0 && may_repeat && continues_at(out) != NULL) {
+    while (rc == DONE && may_repeat && continues_at(out) != NULL) {
         char *first = mem_printf("%s?cursor=", path);
         char *next = control_path(first, continues_at(out), "");
         api_reply_close(out);
-        failed = api_call(&c->api, method, next, NULL, out, error);
+        rc = control_send(c, method, next, NULL, out);
         mem_free(next);
         mem_free(first);
     }
-    if (failed != 0) {
-        (void)control_error("%s", error);
-        return UNREACHABLE;
-    }
-    return out->status == fine ? DONE : control_check(c, out);
+    return rc != DONE || out->status == fine ? rc : control_check(c, out);
 }
 
 int control_call(const struct control *c, const char *method, const char *path,
@@ -206,26 +212,31 @@ static int get_rest(const struct control *c, const char *path, json_t *body)
     return rc;
 }
 
-int control_get_page(const struct control *c, const char *path,
-                     struct api_reply *r)
+/* Gets a page, also if it comes in parts. */
+static int print_page(const struct control *c, const char *path,
+                      const struct column *columns, size_t count,
+                      control_edit_fn *edit)
 {
-    int rc = control_call(c, "GET", path, NULL, r);
-    while (rc == DONE && cut_at(r->body) != NULL) {
-        rc = get_rest(c, path, r->body);
+    struct api_reply r;
+    int rc = control_call(c, "GET", path, NULL, &r);
+    while (rc == DONE && cut_at(r.body) != NULL) {
+        rc = get_rest(c, path, r.body);
     }
+    if (rc == DONE) {
+        const json_t *rows = json_object_get(r.body, "data");
+        for (size_t i = 0; edit != NULL && i < json_array_size(rows); i++) {
+            edit(json_array_get(rows, i));
+        }
+        control_print_rows(c, r.body, columns, count);
+    }
+    api_reply_close(&r);
     return rc;
 }
 
 int control_get_rows(const struct control *c, const char *path,
                      const struct column *columns, size_t count)
 {
-    struct api_reply r;
-    int rc = control_get_page(c, path, &r);
-    if (rc == DONE) {
-        control_print_rows(c, r.body, columns, count);
-    }
-    api_reply_close(&r);
-    return rc;
+    return print_page(c, path, columns, count, NULL);
 }
 
 int control_get_object(const struct control *c, const char *path)
@@ -306,11 +317,18 @@ char *control_list_path(const struct control *c, const char *list)
 int control_list(const struct control *c, const char *what,
                  const struct column *columns, size_t count)
 {
+    return control_list_edited(c, what, columns, count, NULL);
+}
+
+int control_list_edited(const struct control *c, const char *what,
+                        const struct column *columns, size_t count,
+                        control_edit_fn *edit)
+{
     char *path = control_list_path(c, what);
     if (path == NULL) {
         return control_usage("a filter must have the form NAME=VALUE");
     }
-    int rc = control_get_rows(c, path, columns, count);
+    int rc = print_page(c, path, columns, count, edit);
     mem_free(path);
     return rc;
 }

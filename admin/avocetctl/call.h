@@ -59,6 +59,10 @@ void control_set_command(const char *name);
 /* Prints the warnings of a reply, and its error if the status is 300 or above.
  * Returns DONE or FAILED. */
 int control_check(const struct control *c, const struct api_reply *r);
+/* Returns DONE for a reply with any status, or else UNREACHABLE after a
+ * message. Takes the reference to `body`. */
+int control_send(const struct control *c, const char *method, const char *path,
+                 json_t *body, struct api_reply *out);
 /* A status below 300 is success. Takes the reference to `body`. A DELETE
  * without a query is repeated while it gets status 503 with a cursor. */
 int control_call(const struct control *c, const char *method, const char *path,
@@ -79,15 +83,17 @@ void control_print_json(const json_t *body);
 void control_print_rows(const struct control *c, const json_t *body,
                         const struct column *columns, size_t count);
 int control_get_object(const struct control *c, const char *path);
-/* Gets a page, also if it comes in parts. The caller closes `r`. */
-int control_get_page(const struct control *c, const char *path,
-                     struct api_reply *r);
 /* Prints the rows of a page, or of a plain array. */
 int control_get_rows(const struct control *c, const char *path,
                      const struct column *columns, size_t count);
 /* The same of a list with page, limit and the words FILTER=VALUE. */
 int control_list(const struct control *c, const char *what,
                  const struct column *columns, size_t count);
+/* The same, but `edit` (may be NULL) first changes each row of the page. */
+typedef void control_edit_fn(json_t *row);
+int control_list_edited(const struct control *c, const char *what,
+                        const struct column *columns, size_t count,
+                        control_edit_fn *edit);
 /* Prints how to get the next page, if there is one. */
 void control_print_more(const json_t *meta);
 /* The path that control_list() requests, which the caller frees. NULL if a word

@@ -71,11 +71,9 @@ static bool filters_init(struct filters *f, const struct control *c)
  * message whatever its name. Later releases reject them. */
 static int check_name_filter(const struct control *c)
 {
-    char error[API_ERROR_SIZE];
     struct api_reply r;
-    if (api_call(&c->api, "GET", MESSAGES "?limit=1&unknown_filter=1", NULL, &r,
-                 error) != 0) {
-        (void)control_error("%s", error);
+    if (control_send(c, "GET", MESSAGES "?limit=1&unknown_filter=1", NULL,
+                     &r) != DONE) {
         return UNREACHABLE;
     }
     int rc = r.status == 400 ? DONE : control_check(c, &r);
@@ -100,7 +98,7 @@ static void strip_owner(json_t *row)
     }
 }
 
-static int print_page(const struct control *c, bool strips_owners)
+static int list_messages(const struct control *c, control_edit_fn *edit)
 {
     static const struct column columns[] = {{"MSGID", "msgid"},
                                             {"TOPIC", "topic"},
@@ -113,23 +111,6 @@ static int print_page(const struct control *c, bool strips_owners)
                                             {"PUBLISHER", "from_clientid"},
                                             {"OWNER", "owner"},
                                             {"PAYLOAD", "payload"}};
-    struct api_reply r;
-    char *path = control_list_path(c, MESSAGES);
-    int rc = control_get_page(c, path, &r);
-    const json_t *rows = json_object_get(r.body, "data");
-    for (size_t i = 0; strips_owners && i < json_array_size(rows); i++) {
-        strip_owner(json_array_get(rows, i));
-    }
-    if (rc == DONE) {
-        control_print_rows(c, r.body, columns, COUNT(columns));
-    }
-    api_reply_close(&r);
-    mem_free(path);
-    return rc;
-}
-
-static int list_messages(const struct control *c, bool strips_owners)
-{
     struct filters f;
     int rc = USAGE;
     if (filters_init(&f, c)) {
@@ -139,7 +120,8 @@ static int list_messages(const struct control *c, bool strips_owners)
         all.count = f.count;
         rc = c->name_count > 0 ? check_name_filter(c) : DONE;
         if (rc == DONE) {
-            rc = print_page(&all, strips_owners);
+            rc = control_list_edited(&all, MESSAGES, columns, COUNT(columns),
+                                     edit);
         }
     }
     filters_close(&f);
@@ -148,12 +130,12 @@ static int list_messages(const struct control *c, bool strips_owners)
 
 int delayed_list_messages(const struct control *c)
 {
-    return list_messages(c, false);
+    return list_messages(c, NULL);
 }
 
 int timeouts_list(const struct control *c)
 {
-    return list_messages(c, !c->json);
+    return list_messages(c, c->json ? NULL : strip_owner);
 }
 
 /* The path of the message that the first word names; it wants a node: the one
@@ -387,15 +369,13 @@ static bool has_text(const json_t *object, const char *name, const char *text)
  * read the history. The caller releases it. */
 static int find_last_record(const struct control *c, json_t **last)
 {
-    char error[API_ERROR_SIZE];
     char *first =
         control_path("/history?limit=1000&delayed_id=", c->words[0], "");
     char *path = mem_strdup(first);
     int rc = DONE;
     while (path != NULL) {
         struct api_reply r;
-        if (api_call(&c->api, "GET", path, NULL, &r, error) != 0) {
-            (void)control_error("%s", error);
+        if (control_send(c, "GET", path, NULL, &r) != DONE) {
             rc = UNREACHABLE;
         } else if (r.status >= 500) {
             rc = control_check(c, &r);

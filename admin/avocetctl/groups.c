@@ -123,22 +123,8 @@ int groups_list(const struct control *c)
                                              "dead_letters_stored"},
                                             {"PAUSED", "paused"},
                                             {"WAIT REASON", "wait_reason"}};
-    char *path = control_list_path(c, GROUPS);
-    if (path == NULL) {
-        return control_usage("a filter must have the form NAME=VALUE");
-    }
-    struct api_reply r;
-    int rc = control_get_page(c, path, &r);
-    if (rc == DONE) {
-        const json_t *rows = json_object_get(r.body, "data");
-        for (size_t i = 0; !c->json && i < json_array_size(rows); i++) {
-            hide_unknown_counts(json_array_get(rows, i));
-        }
-        control_print_rows(c, r.body, columns, COUNT(columns));
-    }
-    api_reply_close(&r);
-    mem_free(path);
-    return rc;
+    return control_list_edited(c, GROUPS, columns, COUNT(columns),
+                               c->json ? NULL : hide_unknown_counts);
 }
 
 int groups_unset(const struct control *c)
@@ -248,19 +234,19 @@ static bool is_patch_refused(int status)
 
 static int merge_policy(const struct control *c, json_t *policy)
 {
-    char error[API_ERROR_SIZE];
     struct api_reply r;
     char *path = control_path(GROUPS "/", c->words[0], "?upsert=true");
-    int failed =
-        api_call(&c->api, "PATCH", path, json_incref(policy), &r, error);
+    int rc = control_send(c, "PATCH", path, json_incref(policy), &r);
     mem_free(path);
-    if (failed != 0) {
-        (void)control_error("%s", error);
-        return UNREACHABLE;
+    if (rc != DONE) {
+        return rc;
     }
-    bool is_refused = is_patch_refused(r.status);
-    int rc = is_refused ? read_and_replace(c, policy) : control_check(c, &r);
-    if (rc == DONE && !is_refused) {
+    if (is_patch_refused(r.status)) {
+        api_reply_close(&r);
+        return read_and_replace(c, policy);
+    }
+    rc = control_check(c, &r);
+    if (rc == DONE) {
         control_print_change(c, &r);
     }
     api_reply_close(&r);
