@@ -20,7 +20,8 @@
     X(ERR_DENIED, -14, "not allowed")                                          \
     X(ERR_INCOMPLETE, -15, "more input is needed")                             \
     X(ERR_UNKNOWN, -16, "outcome unknown")                                     \
-    X(ERR_SYNTAX, -17, "syntax error")
+    X(ERR_SYNTAX, -17, "syntax error")                                         \
+    X(ERR_READONLY, -18, "it is on a read-only file system")
 
 enum error {
 #define ERROR_ENUM(name, value, text) name = (value),

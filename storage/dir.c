@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 int dir_error(int err)
@@ -23,27 +22,11 @@ int dir_error(int err)
         return ERR_NOSPACE;
     case EACCES:
     case EPERM:
-    case EROFS:
         return ERR_DENIED;
+    case EROFS:
+        return ERR_READONLY;
     default:
         return ERR_IO;
-    }
-}
-
-void dir_explain_unwritable(const char *path, int rc, char *error)
-{
-    struct statvfs fs;
-    if (statvfs(path, &fs) == 0 && (fs.f_flag & ST_RDONLY) != 0) {
-        snprintf(error, 256,
-                 "%.100s is on a read-only file system; check its mount "
-                 "options, the service's ReadWritePaths, and the kernel log "
-                 "for disk errors",
-                 path);
-    } else {
-        snprintf(error, 256,
-                 "%.120s cannot be changed: %s; check the disk, and that the "
-                 "user that avocetd runs as owns the directory",
-                 path, error_text(rc));
     }
 }
 

@@ -30,8 +30,5 @@ int dir_sync_parent(const char *path);
 
 /* The code for an errno. */
 int dir_error(int err);
-/* Writes the cause and the remedy to `error` (256 bytes), after a change in the
- * directory has failed with `rc`. */
-void dir_explain_unwritable(const char *path, int rc, char *error);
 
 #endif

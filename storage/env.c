@@ -220,6 +220,9 @@ const char *env_advice(int rc)
     case ERR_DENIED:
         return "the user that avocetd runs as must own the directory and have "
                "write permission";
+    case ERR_READONLY:
+        return "check the mount options, the service's ReadWritePaths, and "
+               "the kernel log";
     default:
         return "check the disk";
     }

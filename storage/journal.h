@@ -41,7 +41,7 @@ int journal_create(struct journal **out, const struct journal_file *file,
 /* Loads the entries of `generation`, which start at `first_index`, and makes
  * them durable. The journal accepts appends after journal_restart().
  * ERR_CORRUPT, also if the file is missing or has a later generation;
- * ERR_DENIED, ERR_IO. */
+ * ERR_DENIED, ERR_READONLY, ERR_IO. */
 int journal_open(struct journal **out, const struct journal_file *file,
                  uint64_t generation, uint64_t first_index, bool sync);
 bool journal_exists(const struct journal_file *file);

@@ -558,15 +558,13 @@ static int serve(const struct config *cfg, const char *path)
     struct broker *b = NULL;
     struct config *last = NULL;
     struct watchdog *watchdog = NULL;
-    int rc = broker_open(&b, cfg, error);
-    if (rc != 0) {
-        daemon_explain_denial(cfg->data_dir, rc, error);
+    if (broker_open(&b, cfg, error) != 0) {
         log_error("avocetd", "%s", error);
         return 1;
     }
     certificates_read(cfg); /* perhaps only root can read the files */
     struct serving serving = {.broker = b};
-    rc = daemon_become_user(cfg->user, cfg->data_dir, cfg->log_file);
+    int rc = daemon_become_user(cfg->user, cfg->data_dir, cfg->log_file);
     if (rc == 0) {
         broker_on_shared(b, on_shared);
         broker_start(b);

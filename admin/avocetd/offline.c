@@ -356,7 +356,6 @@ int daemon_offline(const struct config *cfg, const struct offline_order *order)
     char error[256] = "";
     hash_init();
     int rc = tasks[order->task](cfg, order, error);
-    daemon_explain_denial(cfg->data_dir, rc, error);
     if (rc != 0 && error[0] != '\0') {
         fprintf(stderr, "avocetd: %s\n", error);
     }

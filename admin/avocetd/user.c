@@ -2,7 +2,6 @@
 
 #include "base/error.h"
 #include "cluster/offline/offline.h"
-#include "storage/dir.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -141,12 +140,4 @@ int daemon_become_owner(const char *dir)
         return ERR_DENIED;
     }
     return daemon_switch_user(pw);
-}
-
-void daemon_explain_denial(const char *data_dir, int rc, char *error)
-{
-    if (rc == ERR_DENIED && strstr(error, data_dir) != NULL &&
-        access(data_dir, W_OK) != 0 && errno == EROFS) {
-        dir_explain_unwritable(data_dir, rc, error);
-    }
 }

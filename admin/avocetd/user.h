@@ -21,8 +21,4 @@ int daemon_return_stores(const char *data_dir, const char *dir);
 /* If root runs it, switches to the owner of `dir`, if that exists. */
 int daemon_become_owner(const char *dir);
 
-/* The stores blame the directory's owner for every ERR_DENIED. This corrects
- * such an `error` (256 bytes) if `data_dir` is on a read-only file system. */
-void daemon_explain_denial(const char *data_dir, int rc, char *error);
-
 #endif

@@ -17,7 +17,6 @@
 #include "broker/replica/tenants.h"
 #include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
-#include "storage/dir.h"
 #include "storage/snapshot.h"
 #include "storage/verify.h"
 
@@ -569,7 +568,8 @@ static int open_state(struct replica *r, const struct replica_options *opt,
     r->staging = mem_printf("%s/staging", opt->data_dir);
     int rc = snapshot_recover(r->staging, path);
     if (rc != 0) {
-        dir_explain_unwritable(opt->data_dir, rc, error);
+        snprintf(error, 256, "%.100s cannot be changed: %s; %s", opt->data_dir,
+                 error_text(rc), env_advice(rc));
         mem_free(path);
         return rc;
     }

@@ -10,9 +10,9 @@ Test(error, zero_is_ok)
 
 Test(error, every_code_has_its_own_text)
 {
-    for (int a = 0; a >= ERR_SYNTAX; a--) {
+    for (int a = 0; a >= ERR_READONLY; a--) {
         cr_assert_str_neq(error_text(a), "unknown error", "code %d", a);
-        for (int b = a - 1; b >= ERR_SYNTAX; b--) {
+        for (int b = a - 1; b >= ERR_READONLY; b--) {
             cr_assert_str_neq(error_text(a), error_text(b));
         }
     }

@@ -88,4 +88,5 @@ Test(dir, a_full_disk_has_its_own_code)
     cr_assert_eq(dir_error(ENOSPC), ERR_NOSPACE);
     cr_assert_eq(dir_error(EDQUOT), ERR_NOSPACE);
     cr_assert_eq(dir_error(EACCES), ERR_DENIED);
+    cr_assert_eq(dir_error(EROFS), ERR_READONLY);
 }
