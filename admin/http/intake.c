@@ -282,6 +282,23 @@ static void redirect_to_directory(struct evhttp_request *client)
     mem_free(location);
 }
 
+/* Takes tens of milliseconds, and most nodes are never asked for it. Generated
+ * clients use the first server, so the public URLs precede. */
+static void describe(struct http *h)
+{
+    json_t *document = openapi_document(h->routes, h->route_count);
+    for (size_t i = 0; i < h->proxies.url_count; i++) {
+        const struct public_url *url = &h->proxies.urls[i];
+        json_array_insert_new(
+            json_object_get(document, "servers"), i,
+            json_pack("{s:s++}", "url", url->origin, url->prefix, "/api/v5"));
+    }
+    char *text = json_dumps(document, JSON_COMPACT);
+    buf_add_str(&h->description, text);
+    mem_free(text);
+    json_decref(document);
+}
+
 /* Returns true after answering a request that is refused or is for a file. */
 static bool answer_at_once(struct http *h, struct evhttp_request *client)
 {
@@ -293,6 +310,9 @@ static bool answer_at_once(struct http *h, struct evhttp_request *client)
     if (path[0] == '\0' && full_path_of(client)[0] != '\0') {
         redirect_to_directory(client);
         return true;
+    }
+    if (h->description.len == 0 && openapi_is_document(path)) {
+        describe(h);
     }
     /* The files are public. They are served to any origin, so that the page can
      * show why its requests are refused. */

@@ -122,23 +122,6 @@ static void take_tls(struct http *h, struct tls_item *t)
     mem_free(t);
 }
 
-/* Generated clients use the first server, so the public URLs precede. */
-static void describe(struct http *h)
-{
-    json_t *document = openapi_document(http_routes, http_route_count);
-    for (size_t i = 0; i < h->proxies.url_count; i++) {
-        const struct public_url *url = &h->proxies.urls[i];
-        json_array_insert_new(
-            json_object_get(document, "servers"), i,
-            json_pack("{s:s++}", "url", url->origin, url->prefix, "/api/v5"));
-    }
-    char *text = json_dumps(document, JSON_COMPACT);
-    buf_clear(&h->description);
-    buf_add_str(&h->description, text);
-    mem_free(text);
-    json_decref(document);
-}
-
 static bool has_same_urls(const struct proxies *a, const struct proxies *b)
 {
     bool same = a->url_count == b->url_count;
@@ -181,7 +164,7 @@ static void take_config(struct http *h, struct config_news *c)
     bool is_described = has_same_urls(&h->proxies, &c->proxies);
     h->proxies = c->proxies;
     if (!is_described) {
-        describe(h); /* expensive, and no request is served meanwhile */
+        buf_close(&h->description);
     }
     h->alarm_options = c->alarm_options;
     h->anonymous_metrics = c->anonymous_metrics;
@@ -451,7 +434,6 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     hash_password(&h->own.record, opt->password);
     h->own.fingerprint = fingerprint_of(h, opt->password);
     h->hasher = hasher_start();
-    describe(h);
     h->spec = openapi_source();
     h->archive = archive_open(h);
     h->agent = agent_create(h);

@@ -48,6 +48,12 @@ static const struct file *file_find(const char *path)
     return NULL;
 }
 
+bool openapi_is_document(const char *path)
+{
+    const struct file *f = file_find(path);
+    return f != NULL && f->from == NULL;
+}
+
 bool openapi_answer(struct evhttp_request *client, const char *path,
                     struct bytes document)
 {

@@ -15,6 +15,9 @@ json_t *openapi_source(void);
 /* The document of these routes; the caller frees it. */
 json_t *openapi_document(const struct route *routes, size_t count);
 
+/* Whether openapi_answer() needs `document` for this path. */
+bool openapi_is_document(const char *path);
+
 /* Answers GET for the document and for the page to try it on: /api-docs. Open
  * to everybody. `document` is the former's text. False: it is another path. */
 bool openapi_answer(struct evhttp_request *client, const char *path,

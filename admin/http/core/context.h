@@ -85,7 +85,7 @@ struct http {
     void (*on_answer)(struct request *q, int status);
     const struct route *routes; /* the API's route table */
     size_t route_count;
-    struct buf description; /* openapi_document() */
+    struct buf description; /* openapi_document(); empty until requested */
     json_t *spec; /* openapi_source(), which requests are validated against */
     uint64_t unenforced_log_ms; /* boot time before which it is not logged */
     struct ssl_ctx_st *tls;     /* NULL: plain HTTP */
