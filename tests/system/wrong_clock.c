@@ -3,6 +3,7 @@
  * this machine writes them). The file is mapped: the clock jumps when it is
  * written. */
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -27,15 +28,20 @@ static __attribute__((constructor)) void open_clock(void)
     wrong_ms = p;
 }
 
+static void add_ms(struct timespec *t, int64_t ms)
+{
+    ms += t->tv_nsec / 1000000;
+    int64_t whole = ms / 1000 - (ms % 1000 < 0);
+    t->tv_sec += whole;
+    t->tv_nsec = (ms - whole * 1000) * 1000000 + t->tv_nsec % 1000000;
+}
+
 int clock_gettime(clockid_t id, struct timespec *out)
 {
     int rc = (int)syscall(SYS_clock_gettime, id, out);
     if (rc == 0 && wrong_ms != NULL &&
         (id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE)) {
-        int64_t ms = *wrong_ms + out->tv_nsec / 1000000;
-        int64_t whole = ms / 1000 - (ms % 1000 < 0);
-        out->tv_sec += whole;
-        out->tv_nsec = (ms - whole * 1000) * 1000000 + out->tv_nsec % 1000000;
+        add_ms(out, *wrong_ms);
     }
     return rc;
 }
@@ -57,4 +63,22 @@ time_t time(time_t *out)
         *out = now.tv_sec;
     }
     return now.tv_sec;
+}
+
+/* The kernel compares a deadline with the real clock, so jemalloc's thread
+ * would spin while the wall clock is behind. A condition variable does not
+ * reveal its clock; the deadline is taken to belong to the nearer one. */
+int pthread_cond_timedwait(pthread_cond_t *restrict cond,
+                           pthread_mutex_t *restrict mutex,
+                           const struct timespec *restrict deadline)
+{
+    struct timespec monotonic = {0};
+    (void)clock_gettime(CLOCK_MONOTONIC, &monotonic); /* cannot fail */
+    if (labs(deadline->tv_sec - monotonic.tv_sec) <
+        labs(deadline->tv_sec - time(NULL))) {
+        return pthread_cond_clockwait(cond, mutex, CLOCK_MONOTONIC, deadline);
+    }
+    struct timespec real = *deadline;
+    add_ms(&real, wrong_ms != NULL ? -*wrong_ms : 0);
+    return pthread_cond_clockwait(cond, mutex, CLOCK_REALTIME, &real);
 }
