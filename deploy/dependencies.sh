@@ -25,7 +25,7 @@ build_packages=(cmake make gcc pkg-config "${libraries[@]}"
     openssl mosquitto-clients curl ca-certificates tzdata python3)
 package_packages=(dpkg-dev file)
 release_packages=(python3-pip nodejs default-jdk-headless maven)
-test_packages=(ninja-build lld libcriterion-dev libjwt-dev procps python3-jsonschema
+test_packages=(ninja-build ccache lld libcriterion-dev libjwt-dev procps python3-jsonschema
     python3-paho-mqtt python3-requests nodejs)
 ci_packages=("${package_packages[@]}" git iproute2 e2fsprogs mount python3-yaml shellcheck systemd
     systemd-container man-db valgrind python3-psycopg python3-pip python3-venv libpaho-mqtt-dev

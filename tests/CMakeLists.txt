@@ -111,8 +111,6 @@ function(unit_test file)
     target_link_options(${target} PRIVATE -Wl,--undefined=mbedtls_x509_crt_parse_file
       -Wl,--export-dynamic-symbol=mbedtls_x509_crt_parse_file)
   endif()
-  target_compile_definitions(${target} PRIVATE
-    VECTORS_DIR="${PROJECT_SOURCE_DIR}/tests/vectors")
   add_test(NAME ${target} COMMAND ${target})
   set(runs ${target})
   # See broker/state/levels/fixture_level.h.
@@ -153,6 +151,9 @@ if(NOT SANITIZE MATCHES "thread")
     unit_test(${file})
   endforeach()
   target_link_libraries(base_test_budget_holes PRIVATE ${allocator})
+  # Only for those that use it: with an absolute path, checkouts cannot share the compiler cache.
+  set_property(TARGET broker_config_test_example broker_mqtt_test_vectors APPEND PROPERTY
+    COMPILE_DEFINITIONS VECTORS_DIR="${PROJECT_SOURCE_DIR}/tests/vectors")
   target_compile_definitions(admin_test_policy_keywords PRIVATE SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   target_compile_definitions(broker_limits_test_connect_rule PRIVATE
     SOURCE_DIR="${PROJECT_SOURCE_DIR}")
@@ -203,7 +204,7 @@ endforeach()
 
 # Whole-process and cluster tests: real daemons, real clients. Most of their time
 # they wait, so several run side by side; RUN_SERIAL have those that fill the
-# machine or measure time. tests/run.sh gives ctest four slots for each core, and
+# machine or measure time. tests/run.sh gives ctest five slots for each core, and
 # PROCESSORS is the number of slots that a test takes.
 # With -v, a file prints why it skips a test, and tests/run.sh lists that.
 # Sets `out` to the NAME of every `folder`/test_NAME.py.
@@ -490,9 +491,12 @@ if(TARGET avocetd AND PYTHON3)
     system_clean_sessions system_cluster system_delayed system_groups
     system_resources system_storage deploy_chart deploy_files interop_failover
     interop_libraries interop_mosquitto_twin system_self_service deploy_fixtures
-    deploy_rollback PROPERTIES COST 50)
+    deploy_rollback system_shop system_group_kinds system_queue_life system_groups_in_memory
+    interop_migration PROPERTIES COST 50)
   set_tests_properties(dashboard deploy_upgrade conformance_tcp conformance_tls
     conformance_ws conformance_wss conformance_unix PROPERTIES COST 200)
+  set_tests_properties(dashboard_trouble dashboard_proxy dashboard_queues dashboard_tasks
+    PROPERTIES COST 250)
 
   # The process tests that the stage asan runs.
   add_label(asan conformance_tcp system_rights abuse_transports)

@@ -93,7 +93,7 @@ export AVOCET_TEST_TIER=$tier AVOCET_TEST_SEED=$seed
 
 cores=$(nproc)
 # ctest's slots. A test that mostly waits takes one; tests/CMakeLists.txt gives others more.
-slots=$((4 * cores))
+slots=$((5 * cores))
 $resumes || rm -rf "$out"
 rm -f "$out"/{built,finished}-*
 mkdir -p "$out/steps"
@@ -308,7 +308,7 @@ thread_sanitizer() {
     mkdir -p "$out/races"
     local options="log_path='$out/races/report' suppressions='$PWD/tests/race/tsan.supp'"
     local -x TSAN_OPTIONS="$options second_deadlock_stack=1 ${TSAN_OPTIONS:-}"
-    suite "ThreadSanitizer" tsan -L '^(race|system|abuse)$' -j $((slots / 2))
+    suite "ThreadSanitizer" tsan -L '^(race|system|abuse)$' -j $((2 * cores))
     expect "no reports from ThreadSanitizer" has_no_race_reports
 }
 
@@ -336,6 +336,14 @@ containers() {
     for name in QuickstartTest FirstTierTest; do
         step "containers: the README's $name" \
             tests/containers/run --downloads tests/containers/test_readme.py $name || true
+    done
+}
+
+build_releases() {
+    local release releases=(0.7.0)
+    [ "$tier" != deep ] || releases+=(0.6.0 0.5.0 0.4.0 0.3.0 0.2.0)
+    for release in "${releases[@]}"; do
+        step "build: release $release" tests/deploy/released.sh "$release" || true
     done
 }
 
@@ -370,17 +378,12 @@ elif wanted static unit process abuse chaos sim upgrade compatibility archive; t
 fi
 if is_built dev; then left_out build/dev >"$out/left-out"; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
-if [ "$tier" != first ] && wanted process; then
-    step "build: release 0.7.0" tests/deploy/released.sh 0.7.0 || true
-fi
-if [ "$tier" = deep ] && wanted process upgrade compatibility archive; then
-    for release in 0.6.0 0.5.0 0.4.0 0.3.0 0.2.0; do
-        step "build: release $release" tests/deploy/released.sh $release || true
-    done
-fi
 if wanted coverage; then build coverage || true; fi
 
 # In the order in which the results are needed.
+if [ "$tier" != first ] && wanted process upgrade compatibility archive; then
+    in_background releases build_releases
+fi
 if wanted asan; then in_background asan build asan; fi
 if wanted upgrade; then
     in_background upgrade step "build: release 0.1.0" tests/deploy/released.sh 0.1.0
@@ -390,6 +393,13 @@ for preset in tsan planted; do
 done
 if wanted static; then in_background static static_checks; fi
 if wanted sim && [ -z "${pids[sim]:-}" ]; then in_background sim simulation; fi
+
+# These run one test at a time, which leaves most of a core to the background.
+if wanted abuse && ! is_built coverage; then
+    suite "hostile clients" dev -j "$slots" -L '^abuse$'
+fi
+if wanted chaos; then suite "fault campaign" dev -L '^chaos$'; fi
+if [ -n "${pids[releases]:-}" ]; then finish releases; fi
 
 # The stages process, unit and abuse do not repeat the tests that have run with coverage.
 not_again=
@@ -402,11 +412,9 @@ if wanted process; then
         -LE '^(unit|fuzz|abuse|chaos|sim|upgrade)$'
 fi
 if [ -n "${pids[units]:-}" ]; then finish units; fi
-if ! is_built coverage; then
-    if wanted unit; then suite "unit tests" dev -j $((2 * cores)) -L '^(unit|fuzz)$'; fi
-    if wanted abuse; then suite "hostile clients" dev -j "$slots" -L '^abuse$'; fi
+if wanted unit && ! is_built coverage; then
+    suite "unit tests" dev -j $((2 * cores)) -L '^(unit|fuzz)$'
 fi
-if wanted chaos; then suite "fault campaign" dev -L '^chaos$'; fi
 if wanted asan; then
     finish asan
     address_sanitizer

@@ -23,4 +23,11 @@ jobs:
           fetch-depth: 0 # the upgrade tests build the earlier releases
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/ccache
+          key: ccache-${{ github.sha }}
+          restore-keys: ccache-
       - run: bash .ci/run
+        env:
+          CCACHE_MAXSIZE: 500M

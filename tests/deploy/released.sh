@@ -80,6 +80,7 @@ if ! is_built; then
     PKG_CONFIG_PATH=${PKG_CONFIG_PATH:-}:$(deploy/libraft.sh prefix)/lib/pkgconfig
     export PKG_CONFIG_PATH
     cmake -S "$cache/source" -B "$cache/$type" -G Ninja -DTESTS=OFF \
+        -DCMAKE_C_COMPILER_LAUNCHER="$PWD/cmake/ccache.sh" \
         -DCMAKE_BUILD_TYPE="$type" -DCMAKE_C_FLAGS_DEBUG=-g1 >"$cache/$type.log" 2>&1 &&
         cmake --build "$cache/$type" -j "$(nproc)" --target "${targets[@]}" \
             >>"$cache/$type.log" 2>&1 &&
