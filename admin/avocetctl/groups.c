@@ -14,6 +14,10 @@
 
 #define GROUPS "/shared_groups"
 
+/* As long as a node holds a PUT during an election. */
+#define PATCH_RETRY_MS 5000U
+#define PATCH_PAUSE_MS 200U
+
 /* The API counts only stored messages, so 0 says nothing of a group in memory.
  */
 static void hide_unknown_counts(json_t *group)
@@ -232,12 +236,27 @@ static bool is_patch_refused(int status)
     return status == 501 || (status >= 400 && status < 429 && status != 401);
 }
 
+/* Only the leader handles a PATCH, so it gets status 503 during an election.
+ * Repeating it is harmless. */
+static int send_patch(const struct control *c, json_t *policy,
+                      struct api_reply *r)
+{
+    char *path = control_path(GROUPS "/", c->words[0], "?upsert=true");
+    int rc = control_send(c, "PATCH", path, json_incref(policy), r);
+    const uint64_t end_ms = clock_boot_ms() + PATCH_RETRY_MS;
+    while (rc == DONE && r->status == 503 && clock_boot_ms() < end_ms) {
+        api_reply_close(r);
+        (void)usleep(PATCH_PAUSE_MS * 1000);
+        rc = control_send(c, "PATCH", path, json_incref(policy), r);
+    }
+    mem_free(path);
+    return rc;
+}
+
 static int merge_policy(const struct control *c, json_t *policy)
 {
     struct api_reply r;
-    char *path = control_path(GROUPS "/", c->words[0], "?upsert=true");
-    int rc = control_send(c, "PATCH", path, json_incref(policy), &r);
-    mem_free(path);
+    int rc = send_patch(c, policy, &r);
     if (rc != DONE) {
         return rc;
     }

@@ -100,6 +100,18 @@ class PolicyChangesTest(ApiCase):
         self.assertEqual((shown["durable"], shown["strategy"]), (False, "random"))
 
 
+class SilentLeaderTest(ApiCase):
+    node_count = 3
+
+    def test_the_command_outlasts_an_election(self):
+        leader, self.node = self.cluster.leader(), self.cluster.followers()[0]
+        ctl(self.node, "groups", "set", "$queue/a", "grace_s=9")
+        leader.pause()
+        self.assertEqual(ctl(self.node, "groups", "set", "$queue/a", "prefetch=2").stdout, "done\n")
+        self.assertEqual(self.get(group("$queue/a"))["setting"],
+                         {"declared": True, "grace_s": 9, "prefetch": 2})
+
+
 class StalledNodeTest(ApiCase):
     node_count = 3
     options = ["cluster_lease 60000"]
