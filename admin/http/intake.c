@@ -55,7 +55,7 @@ static void answer_one_late(struct request *q)
         json_t *answer = api_message_answer(ERR_UNKNOWN, 0, 0, &http);
         api_step_mark_undecided(answer, q->body);
         json_object_set_new(answer, "reason",
-                            json_string(job_undecided_cause(q->http)));
+                            job_undecided_publish_reason(q->http));
         request_reply(q, http, answer);
     } else {
         request_error(q, 503, "SERVICE_UNAVAILABLE",

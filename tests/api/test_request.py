@@ -339,7 +339,9 @@ class FaultTest(Case):
         for node in self.cluster.nodes[1:]:
             node.pause()
         for _ in range(2):  # with a lease, and without
-            self.expect(self.ask(), 503, refused=True)
+            call = self.ask()
+            self.expect(call, 503, refused=True)
+            self.assertNotIn("may still be published", str(call.result()))
         for node in self.cluster.nodes[1:]:
             node.resume()
         for node in self.cluster.nodes:

@@ -296,18 +296,20 @@ static bool has_lease(const struct http *h, uint64_t now_ms)
     return atomic_load(cluster_lease(replica_cluster(h->replica))) > now_ms;
 }
 
-#define UNDECIDED_ADVICE                                                       \
-    ". The message may still be published, so a retry without a dedup_id can " \
-    "duplicate it"
-
 const char *job_undecided_cause(const struct http *h)
 {
     return has_lease(h, clock_boot_ms())
                ? "the cluster did not confirm the request: it is overloaded, "
-                 "or this node has had no quorum for a time; "
-                 "retry" UNDECIDED_ADVICE
+                 "or this node has had no quorum for a time; retry"
                : "this node has no quorum, or is catching up; retry, or use "
-                 "another node" UNDECIDED_ADVICE;
+                 "another node";
+}
+
+json_t *job_undecided_publish_reason(const struct http *h)
+{
+    return json_sprintf("%s. The message may still be published, so a retry "
+                        "without a dedup_id can duplicate it",
+                        job_undecided_cause(h));
 }
 
 static void review_held(struct request *q, struct job *poll)

@@ -87,6 +87,8 @@ struct submit {
 bool job_may_submit(const struct http *h, size_t n, size_t bytes);
 /* Explains to a caller why a submitted command has no result. Static. */
 const char *job_undecided_cause(const struct http *h);
+/* The same for a message, with the risk of a retry. A new reference. */
+json_t *job_undecided_publish_reason(const struct http *h);
 /* `done` gets the struct submit as its job. A node without a lease holds the
  * command, and drops it at the request's deadline. */
 void job_submit(struct request *q, const struct command *c, size_t number,

@@ -473,7 +473,7 @@ static void published(struct request *q, struct job *j)
     if (s->ignored || s->status != 0) {
         api_step_mark_undecided(answer, message_of(q, s->number));
         json_object_set_new(answer, "reason",
-                            json_string(job_undecided_cause(q->http)));
+                            job_undecided_publish_reason(q->http));
     } else if (http == 503) {
         refusal_mark(answer);
         if (s->routed) {
