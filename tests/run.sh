@@ -171,6 +171,12 @@ left_out() {
     done
 }
 
+# A suite in the background may be reading the file.
+save_left_out() {
+    left_out build/dev >"$out/left-out.new"
+    mv "$out/left-out.new" "$out/left-out"
+}
+
 # suite NAME PRESET CTEST_OPTION...: runs ctest, without the tests in $excluded.
 suite() {
     local name=$1 preset=$2 home attempt=1 passed
@@ -363,7 +369,7 @@ say "packages"
 deploy/dependencies.sh test
 # The other packages take minutes on one core, and the simulator needs none of them.
 if [ "$tier" = second ] && wanted sim && build dev; then
-    left_out build/dev >"$out/left-out"
+    save_left_out
     in_background sim simulation
     previous=
 fi
@@ -376,7 +382,7 @@ if [ "$tier" = first ] && wanted unit && wanted process; then
 elif wanted static unit process abuse chaos sim upgrade compatibility archive; then
     build dev || true
 fi
-if is_built dev; then left_out build/dev >"$out/left-out"; fi
+if is_built dev; then save_left_out; fi
 if wanted static process; then step "build: Node.js library" tests/clients/build.sh || true; fi
 if wanted coverage; then build coverage || true; fi
 
