@@ -339,9 +339,8 @@ class FaultTest(Case):
         for node in self.cluster.nodes[1:]:
             node.pause()
         for _ in range(2):  # with a lease, and without
-            call = self.ask()
-            self.expect(call, 503, refused=True)
-            self.assertNotIn("may still be published", str(call.result()))
+            answer = self.expect(self.ask(), 503, refused=True)
+            self.assertNotIn("may still be published", answer["message"])
         for node in self.cluster.nodes[1:]:
             node.resume()
         for node in self.cluster.nodes:
