@@ -16,6 +16,7 @@ struct sim_node;
 struct sim_machine {
     const char *name;
     size_t entry_bytes_max; /* of a proposal */
+    size_t mesh_bytes_max;  /* of a link; 0: so little that links are full */
     /* An empty state. `node` is for the sim_node_*() calls below. */
     void *(*create)(struct sim_node *node);
     /* A state from what save() wrote. */

@@ -317,9 +317,10 @@ static void hello_end(void *hello)
 
 static struct mesh *new_mesh(struct session_host *h)
 {
+    size_t bytes_max = sim_current->opt.machine->mesh_bytes_max;
     const struct mesh_options opt = {
         .worker = h->worker,
-        .link_bytes_max = MESH_BYTES,
+        .link_bytes_max = bytes_max != 0 ? bytes_max : MESH_BYTES,
         .unreachable_ms = UNREACHABLE_MS,
         .dialer = {.begin = hello_begin,
                    .step = hello_step,
