@@ -52,6 +52,28 @@ class FullBacklogTest(FullCase):
         self.assertEqual(payloads[backlog:], [b"%d" % i for i in range(1, 300)])
 
 
+class LoweredLimitTest(FullCase):
+    options = ("max_queue_disk 8000000", "tenant_share 100")
+
+    def test_dead_letters_stay_and_the_alarm_names_them(self):
+        shop = self.connect()
+        self.call(200, "POST", "/streams", {"name": "s", "topic_filter": self.topic,
+                                            "limits": {"max_shard_message_bytes": "16KiB"}})
+        for _ in range(40):
+            step(shop, "$delayed/1ms/unmatched", bytes(20000))
+        wait_until(lambda: self.get("/mqtt/delayed/messages")["data"] == [], PATIENCE_S, "firing")
+        self.call(200, "PUT", "/configs", {"max_queue_disk": 400000})
+        closer = self.member()
+        step(shop, "$delayed/1ms/" + self.topic, "late")
+        held, = wait_until(lambda: [a for a in self.get("/alarms")["data"]
+                                    if a["name"] == "delayed_held"], PATIENCE_S, "the alarm")
+        self.assertIn("avocetctl dead-letters list", held["message"])
+        letters, = self.get("/dead_letters")["data"]
+        self.assertGreater(letters["count"], 30, "only growth, as of the history, displaces any")
+        self.call(200, "DELETE", "/mqtt/delayed/unmatched")
+        self.assertEqual(closer.message().payload, b"late")
+
+
 class FullDiskTest(FullCase):
     node_count = 3
     options = ("storage_map_size 24000000", "shared_group $queue/paid declared=true")

@@ -86,6 +86,9 @@ def end_trouble(world):
 
 
 def fire_delayed(world):
+    if world.disk_limit_is_too_low:  # the dead letters above it stay, and time-outs wait
+        world.api.call("POST /configs_reset/{option}", "max_queue_disk", allow=(404,))
+
     def remaining():
         rows = world.api.rows(timeouts.MESSAGES)
         for row in rows:

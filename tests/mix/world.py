@@ -55,6 +55,7 @@ class World:
         self.timeouts = []
         self.finished_jobs = set()
         self.tight_options = []  # those that this run may change
+        self.disk_limit_is_too_low = False  # it was last set below what was stored
         self.hot_area = None  # it gets more messages, because a backlog there is full or paused
         self.stopped = set()  # nodes
         self.paths = self.api.get("/openapi.json")["paths"]

@@ -77,6 +77,9 @@ void letters_restart_review(struct machine *m);
 /* The lanes have grown by up to so many bytes that are no new messages. These
  * displace no dead letter, unless offline sessions would soon miss messages. */
 void letters_spare(struct machine *m, uint64_t growth_bytes);
+/* Bytes of dead letters that could be deleted if this were queue_disk_max.
+ * Linear in the number of lists. */
+uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max);
 /* For how long the named lane keeps a letter; 0: for ever. */
 uint64_t letters_max_age_ms(const struct machine *m, const struct lane *lane);
 /* From what lane->bytes on it deletes its oldest letters; 0: never. */

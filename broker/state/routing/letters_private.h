@@ -41,9 +41,6 @@ void letters_review_space(struct machine *m, uint64_t now_ms);
 /* Bytes of messages beyond the lane's bounds; 0 for a lane that is not named.
  */
 uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane);
-/* Bytes of dead letters that could be deleted if this were queue_disk_max.
- * Linear in the number of lists. */
-uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max);
 /* Records with a time_ms up to this one are to be trimmed now. */
 uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
                            uint64_t now_ms);

@@ -28,7 +28,11 @@ OPTIONS = {
 
 def set_option(world, name):
     world.model.limits.add(name)
-    world.api.call("PUT /configs", body={name: world.pick(OPTIONS[name])})
+    value = world.pick(OPTIONS[name])
+    world.api.call("PUT /configs", body={name: value})
+    if name == "max_queue_disk":
+        world.disk_limit_is_too_low = any(node.get("backlog_disk_bytes", 0) >= value
+                                          for node in world.api.get("/nodes"))
 
 
 @action(6, "PUT /configs", "POST /configs_reset/{option}")

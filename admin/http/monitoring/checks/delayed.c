@@ -6,6 +6,7 @@
 #include "broker/state/model/backlog.h"
 #include "broker/state/quota/refusals.h"
 #include "broker/state/routing/holds.h"
+#include "broker/state/routing/letters.h"
 
 #include <inttypes.h>
 
@@ -96,6 +97,11 @@ static void sample_holds(struct findings *out, struct machine *m)
         finding_advise(f, "start its consumer, %s",
                        is_full ? "or free or add disk space"
                                : "purge a backlog, or raise max_queue_disk");
+        if (!is_full && letters_bytes_at_risk(m, backlog_disk_max(m)) > 0) {
+            finding_advise(f, "dead letters use that room too, so replay or "
+                              "delete them; list them with");
+            finding_command(f, "avocetctl dead-letters list");
+        }
     } else {
         sample_lines(out, m, count);
     }
