@@ -84,6 +84,10 @@ void router_group_join(struct router_group *g,
     size_t at = router_group_position(g, route->member);
     if (is_member(g, at, route->member)) {
         share_room_unref(g->members[at].room);
+    } else if (g->members == NULL) {
+        /* Every worker has this array, and many groups have one member. */
+        g->members = mem_alloc(sizeof *g->members);
+        g->member_count = g->member_cap = 1;
     } else {
         g->members = mem_grow(g->members, &g->member_cap, g->member_count + 1,
                               sizeof *g->members);

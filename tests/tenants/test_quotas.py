@@ -20,6 +20,8 @@ SMALL_DISK = (f"max_queue_disk {DISK}", "max_queue_head_messages 1")
 class SmallNodeTest(TeamsCase):
     def check(self, loop, option, bound):
         self.start_teams(option)
+        wait_until(lambda: self.node.rss_kb("RssAnon") < 12 << 10, PATIENCE_S,
+                   "the node has returned the 19 MiB in which it hashed a password")
         before = self.node.rss_kb("RssAnon")
         self.exhaust(getattr(self.runaway, loop), SHARE + bound)
         self.shop.order()
