@@ -93,6 +93,7 @@ static void silence_leader(struct sim *s)
     uint64_t incarnation = old->incarnation;
     uint64_t term = old->core->term;
     uint64_t due_ms = old->core->opt.lease_ms;
+    uint64_t earlier_stalls_us = s->log_stalls_us;
     uint64_t ms = 0;
     old->paused = sim_below(s, 2) == 0;
     set_silent(s, old->id, true);
@@ -100,7 +101,8 @@ static void silence_leader(struct sim *s)
         if (ms > due_ms && ms < RECOVERY_MS && !commits_after(s, term)) {
             due_ms = ms; /* the election takes longer than the lease */
         }
-        if (ms > due_ms + DOWN_SLACK_MS) {
+        uint64_t stalled_ms = (s->log_stalls_us - earlier_stalls_us) / SIM_MS;
+        if (ms > due_ms + DOWN_SLACK_MS + stalled_ms) {
             sim_fail("a silent leader is still live after %d ms", (int)ms);
         }
         advance_ms(s, STEP_MS);
