@@ -106,6 +106,9 @@ class RestoreTest(PackageCase):
         # Without an API on loopback, the node cannot tell avocetctl that it is a member.
         b.run(f"sed -i s/0.0.0.0/{address_of('b')}/ /etc/avocet/conf.d/api.conf\n"
               "systemctl restart avocet")
+        # Until b is back, a answers from its old lease, which it may yet lose.
+        b.run("curl -fsS --retry 60 --retry-delay 1 --retry-all-errors "
+              "--cacert /etc/avocet/api-ca.crt https://b.test:18083/status")
         self.assert_voters(a, "a.test", "b.test")
         a.run(AWAIT_SERVING)
         self.assertIn("no quorum without", as_user(b, REJOIN + " --yes --timeout 20s", status=1))
