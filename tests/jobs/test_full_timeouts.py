@@ -69,7 +69,7 @@ class LoweredLimitTest(FullCase):
                                     if a["name"] == "delayed_held"], PATIENCE_S, "the alarm")
         self.assertIn("avocetctl dead-letters list", held["message"])
         letters, = self.get("/dead_letters")["data"]
-        self.assertGreater(letters["count"], 30, "only growth, as of the history, displaces any")
+        self.assertEqual(letters["count"], 40)
         self.call(200, "DELETE", "/mqtt/delayed/unmatched")
         self.assertEqual(closer.message().payload, b"late")
 

@@ -185,6 +185,7 @@ struct machine {
     uint64_t letters_scan_ms, letters_threshold;
     uint64_t letters_cap, spared_letters_cap;
     uint64_t letters_heads_max; /* max_queue_memory at the last review */
+    uint64_t letters_scale;     /* queue_disk_scale at the last review */
     uint64_t letters_ceiling;   /* the threshold may rise to this; or 0 */
     struct letter_flood { /* see routing/letter_flood.h */
         uint32_t tenant;

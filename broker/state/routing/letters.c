@@ -249,6 +249,16 @@ static uint64_t review_heads(struct machine *m)
     return ceiling;
 }
 
+/* Pages are measured only from a tenth of the bound on, so a lowered bound can
+ * cause the first measurement. The lanes then seem larger, but have not grown.
+ */
+static bool is_first_measurement(struct machine *m)
+{
+    uint64_t before = m->letters_scale;
+    m->letters_scale = backlog_page_bytes(m, 100);
+    return before == BACKLOG_SCALE_MIN && m->letters_scale > before;
+}
+
 /* Sets the size of all lanes beyond which dead letters are trimmed. A bound
  * that an operator has lowered deletes nothing at once: this size then follows
  * the lanes down. A new leader starts in the same way. */
@@ -257,7 +267,7 @@ static void review_threshold(struct machine *m)
     uint64_t bound = backlog_disk_max(m);
     uint64_t used = quota_disk_use(m->quotas);
     uint64_t share = bound == 0 ? UINT64_MAX : bound / 100 * LETTERS_DISK_SHARE;
-    uint64_t before = m->letters_threshold;
+    uint64_t before = is_first_measurement(m) ? 0 : m->letters_threshold;
     /* Trimming rounds up. If the size followed that too, each new dead letter
      * would displace more than one. */
     bool stays = before != 0 && before - before / THRESHOLD_STEP_DIVISOR < used;

@@ -229,6 +229,22 @@ Test(disk_bound, a_bound_that_falls_deletes_no_dead_letter)
     cr_assert(count > 185 && count <= 200, "new ones displace old: %u", count);
 }
 
+Test(disk_bound, the_measurement_after_a_fall_deletes_no_dead_letter)
+{
+    f->at.level = MACHINE_LEVEL_MAX;
+    start_rejecting("declared=true");
+    reject_jobs(1, 200);
+    set_number("queue_disk_max", 1000);
+    pass_seconds(5);
+    set_number("queue_disk_scale", 150);
+    pass_seconds(5);
+    cr_assert_eq(read_letters(GROUP), 200);
+    set_number("queue_disk_scale", 200);
+    pass_seconds(5);
+    cr_assert_lt(read_letters(GROUP), 160,
+                 "later, the pages have really grown");
+}
+
 /* The dead letters take a little less than their share. */
 static unsigned approach_the_share(void)
 {
