@@ -83,6 +83,15 @@ class RuleTest(TeamsCase):
             env=dict(os.environ, AVOCET_ADMIN_PASSWORD=PASSWORD), timeout=PATIENCE_S)
         self.assertRegex(table.splitlines()[1], r"^b +user .* backlog_bytes: \d+ % of")
 
+    def test_a_share_without_room_is_shown_as_full(self):
+        self.start_teams(*SMALL_DISK)
+        for queue in "one", "two":
+            self.declare("$queue/" + queue)
+            self.assertIsNone(send(self.runaway.client, [queue] * 20, 16_000))
+        self.api("/configs", "PUT", {"max_queue_disk": 100_000})
+        row, = self.api("/tenant_usage?name=%24queue%2Fone")["data"]
+        self.assertEqual((row["bound"]["backlog_bytes"], row["percent"]), (0, 100))
+
     def test_the_largest_backlog_of_one_user_pays_first(self):
         self.start(*SMALL_DISK)
         runaway = Runaway(self.node)

@@ -31,7 +31,8 @@ static struct tenant_usage_row measure(struct tenant_usage *u,
     struct tenant_usage_row row = {.id = id};
     for (enum quota_bound b = QUOTA_SESSIONS; b < QUOTA_BOUNDS; b++) {
         const struct quota_gauge g = quota_measure(u->quotas, id, b, &u->node);
-        double fill = (double)g.use / (double)(g.bound > 0 ? g.bound : 1);
+        /* Any use fills a bound of 0. */
+        double fill = g.bound > 0 ? (double)g.use / (double)g.bound : g.use > 0;
         row.gauges[b] = g;
         if (fill > row.fill) {
             row.fill = fill;
