@@ -71,8 +71,8 @@ static int publish(const struct control *c, json_t *message)
     } else if (rc == DONE && r.status == 202) {
         puts("published: no matching subscribers");
         if (is_plain_qos0) {
-            (void)control_error("the message had QoS 0, which a queue does not "
-                                "store; to add a job, use --qos 1");
+            (void)control_error("if this was meant as a job, use --qos 1: a "
+                                "queue does not store messages with QoS 0");
         }
     } else if (rc == DONE) {
         printf("published: %s\n",
