@@ -122,16 +122,6 @@ static void take_tls(struct http *h, struct tls_item *t)
     mem_free(t);
 }
 
-static bool has_same_urls(const struct proxies *a, const struct proxies *b)
-{
-    bool same = a->url_count == b->url_count;
-    for (size_t i = 0; same && i < a->url_count; i++) {
-        same = strcmp(a->urls[i].origin, b->urls[i].origin) == 0 &&
-               strcmp(a->urls[i].prefix, b->urls[i].prefix) == 0;
-    }
-    return same;
-}
-
 static bool proxies_of(const struct config *cfg, struct proxies *out,
                        char *error)
 {
@@ -161,11 +151,8 @@ static void take_config(struct http *h, struct config_news *c)
     buf_close(&h->options);
     h->options = c->options;
     h->limits = c->limits;
-    bool is_described = has_same_urls(&h->proxies, &c->proxies);
     h->proxies = c->proxies;
-    if (!is_described) {
-        buf_close(&h->description);
-    }
+    buf_close(&h->description); /* it names the public URLs */
     h->alarm_options = c->alarm_options;
     h->anonymous_metrics = c->anonymous_metrics;
     connections_set_limit(h->connections, c->max_connections);

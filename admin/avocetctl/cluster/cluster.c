@@ -8,9 +8,7 @@
 int ctl_status(const struct control *c)
 {
     struct api_reply r;
-    char error[API_ERROR_SIZE] = {0};
-    if (api_call(&c->api, "GET", "/status?format=json", NULL, &r, error) != 0) {
-        (void)control_error("%s", error);
+    if (control_send(c, "GET", "/status?format=json", NULL, &r) != DONE) {
         return UNREACHABLE;
     }
     if (c->json) {
