@@ -3,6 +3,12 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "cluster/core/internal.h"
+
+#include <assert.h>
+
+/* Where a greeting (cluster/core/meet.c) says that its sender is blank. */
+#define GREETING_BLANK_OFFSET (CORE_HEAD_BYTES + 36)
 
 struct sim_barrier {
     uint64_t cookie, index;
@@ -36,6 +42,17 @@ void sim_check_origin(struct sim_node *n)
         sim_fail("node %llu is in a second cluster", (unsigned long long)n->id);
     }
     s->origin = s->origin != 0 ? s->origin : st.origin;
+}
+
+/* The leader takes the vote of a node that greets as blank. A node that has
+ * applied entries, and has found no fault in its data, must keep its vote. */
+void sim_check_greeting(const struct sim_node *n, struct bytes frame)
+{
+    assert(frame.len > GREETING_BLANK_OFFSET);
+    if (frame.p[GREETING_BLANK_OFFSET] != 0 && n->last_index > 0 &&
+        n->disk.fault == CLUSTER_DATA_INTACT) {
+        sim_fail("node %d has intact data, but greets as blank", (int)n->id);
+    }
 }
 
 static struct sim_applied *applied_at(struct sim *s, uint64_t index)

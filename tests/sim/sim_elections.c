@@ -11,8 +11,10 @@
 /* Until a new leader has committed an entry. */
 #define RECOVERY_MS    5000U
 #define RECOVERY_SYNCS 30U
-/* For a tick, a lease request and a commit, with the rare delays of 80 ms. */
-#define DOWN_SLACK_MS   350U
+/* For a tick and a lease request, with the rare delays of 80 ms. */
+#define DOWN_SLACK_MS 300U
+/* For a commit, which two of the disks' rare stalls of 400 ms may delay. */
+#define COMMIT_MS       1000U
 #define DISTANCE_MAX_MS 200U /* one way */
 
 static bool commits_after(struct sim *s, uint64_t term)
@@ -84,6 +86,15 @@ static void set_silent(struct sim *s, uint64_t id, bool silent)
     }
 }
 
+/* Whether the leader has at least proposed that this incarnation is down. */
+static bool is_proposed_down(struct sim *s, uint64_t id, uint64_t incarnation)
+{
+    const struct sim_node *leader = sim_leader(s);
+    return s->closed[id] >= incarnation ||
+           (leader != NULL &&
+            (leader->core->downs & CLUSTER_NODE_BIT(id)) != 0);
+}
+
 /* sim_check_lease() fails the run if the leader is declared down too early. One
  * that is cut off soon resigns, but one whose cluster thread hangs leaves its
  * workers the whole lease. */
@@ -93,21 +104,27 @@ static void silence_leader(struct sim *s)
     uint64_t incarnation = old->incarnation;
     uint64_t term = old->core->term;
     uint64_t due_ms = old->core->opt.lease_ms;
-    uint64_t earlier_stalls_us = s->log_stalls_us;
     uint64_t ms = 0;
     old->paused = sim_below(s, 2) == 0;
     set_silent(s, old->id, true);
-    for (; s->closed[old->id] < incarnation && !s->failed; ms += STEP_MS) {
+    while (!is_proposed_down(s, old->id, incarnation) && !s->failed) {
         if (ms > due_ms && ms < RECOVERY_MS && !commits_after(s, term)) {
             due_ms = ms; /* the election takes longer than the lease */
         }
-        uint64_t stalled_ms = (s->log_stalls_us - earlier_stalls_us) / SIM_MS;
-        if (ms > due_ms + DOWN_SLACK_MS + stalled_ms) {
+        if (ms > due_ms + DOWN_SLACK_MS) {
             sim_fail("a silent leader is still live after %d ms", (int)ms);
         }
         advance_ms(s, STEP_MS);
+        ms += STEP_MS;
     }
-    sim_trace(s, "a silent leader was down after %d ms", (int)ms);
+    sim_trace(s, "a silent leader was proposed down after %d ms", (int)ms);
+    for (ms = 0; s->closed[old->id] < incarnation && !s->failed;
+         ms += STEP_MS) {
+        if (ms > COMMIT_MS) {
+            sim_fail("the end of a silent leader is not committed");
+        }
+        advance_ms(s, STEP_MS);
+    }
     set_silent(s, old->id, false);
     sim_schedule(s, 1,
                  (struct sim_event){

@@ -106,9 +106,7 @@ static void disk_begin(struct sim_node *n)
     }
     uint64_t delay = 50 + sim_below(n->sim, n->sim->disk_max);
     if (sim_below(n->sim, 200) == 0) {
-        uint64_t stall_us = sim_below(n->sim, 400 * SIM_MS);
-        n->sim->log_stalls_us += stall_us;
-        delay += stall_us;
+        delay += sim_below(n->sim, 400 * SIM_MS);
     }
     /* A vote goes to LMDB, which syncs twice. */
     bool has_vote = false;
@@ -256,6 +254,10 @@ static void world_send(void *ctx, uint64_t to, struct bytes frame)
     struct sim_node *n = ctx;
     struct sim *s = n->sim;
     struct sim_link *l = &s->links[n->id][to];
+    bool greets = frame.p[CORE_HEAD_BYTES - 1] == CORE_FRAME_MEET;
+    if (greets) {
+        sim_check_greeting(n, frame);
+    }
     bool lost = s->lossy && !s->calm && sim_below(s, 100) == 0;
     if (!l->up || l->cut || lost) {
         return;
@@ -268,7 +270,7 @@ static void world_send(void *ctx, uint64_t to, struct bytes frame)
     if (!s->reorder || s->calm) {
         at = at > l->last_at ? at : l->last_at + 1;
         l->last_at = at;
-    } else if (frame.p[CORE_HEAD_BYTES - 1] == CORE_FRAME_MEET) {
+    } else if (greets) {
         /* The core relies on a real link's order for these: a peer's last
          * greeting decides whether Raft messages pass. */
         at = at > l->greeted_at ? at : l->greeted_at + 1;

@@ -157,7 +157,6 @@ struct sim {
     bool reorder, lossy, calm;
     bool storm; /* processes die all the time, disks are slow */
     uint64_t delay_max, disk_max, cut_max, cache_bytes;
-    uint64_t log_stalls_us; /* the sum of the rare long writes to a log */
     uint64_t mesh_delay_max; /* us; 0: delay_max */
     unsigned faults; /* kinds that may happen, bit per kind */
     /* Of faults that came later: a seed without them runs as it always did. */
@@ -286,6 +285,7 @@ void sim_check_applied(struct sim_node *n, const struct cluster_entry *e);
 void sim_check_state(struct sim_node *n, uint64_t index);
 void sim_check_closed(struct sim *s, uint64_t node, uint64_t incarnation);
 void sim_check_origin(struct sim_node *n);
+void sim_check_greeting(const struct sim_node *n, struct bytes frame);
 void sim_check_lease(struct sim_node *n);
 void sim_check_barrier_wait(struct sim_node *n, uint64_t index, uint64_t cookie,
                             uint64_t *id);
