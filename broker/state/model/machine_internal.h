@@ -182,11 +182,19 @@ struct machine {
     struct ticket tickets[TICKETS_MAX];
     bool streams_need_review; /* see streams_review_space() */
     /* See letters_review_space(). */
-    uint64_t letters_scan_ms, letters_threshold;
+    uint64_t letters_scan_ms;
     uint64_t letters_cap, spared_letters_cap;
-    uint64_t letters_heads_max; /* max_queue_memory at the last review */
-    uint64_t letters_scale;     /* queue_disk_scale at the last review */
-    uint64_t letters_ceiling;   /* the threshold may rise to this; or 0 */
+    struct letter_threshold { /* see routing/letter_threshold.h */
+        uint64_t page_bytes;  /* the threshold; 0 before the first review */
+        uint64_t ceiling;     /* it may rise to this for the heads; or 0 */
+        /* At the last review: the dead letters' share, max_queue_memory and
+         * queue_disk_scale. */
+        uint64_t share, heads_max, scale;
+        /* The lanes' estimated bytes when the bound fell; 0 once they grow. */
+        uint64_t bytes_at_fall;
+        bool is_high;             /* so high that other messages may suffer */
+        uint64_t inherited_bytes; /* of dead letters, when it became so high */
+    } letter_threshold;
     struct letter_flood { /* see routing/letter_flood.h */
         uint32_t tenant;
         uint64_t lead_bytes;

@@ -13,6 +13,7 @@
 #include "broker/state/quota/disk.h"
 #include "broker/state/routing/bridge_letters.h"
 #include "broker/state/routing/letter_flood.h"
+#include "broker/state/routing/letter_threshold.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -22,10 +23,6 @@
  * publisher must not be able to fill a small bound between two scans. */
 #define SPACE_SCAN_MS      5u
 #define SPACE_LANES_PER_MS 100u
-
-#define THRESHOLD_STEP_DIVISOR 16u
-/* Trimming must begin in time to protect the backlogs of offline sessions. */
-#define SPARED_PERCENT_MAX ((LETTERS_DISK_SHARE + BACKLOG_UNUSED_PERCENT) / 2)
 
 const char *letter_reason_name(enum letter_reason reason)
 {
@@ -232,73 +229,11 @@ static struct share_policy policy_of(const struct machine *m,
     return policy;
 }
 
-/* When the limit of the heads falls, they move to disk, which must not displace
- * dead letters. Returns the size to which the threshold may rise for them. */
-static uint64_t review_heads(struct machine *m)
-{
-    uint64_t max = backlog_memory_max(m);
-    if (max < m->letters_heads_max) {
-        m->letters_ceiling = max_u64(m->letters_ceiling, m->letters_threshold) +
-                             backlog_page_bytes(m, m->letters_heads_max);
-    }
-    m->letters_heads_max = max;
-    uint64_t ceiling = m->letters_ceiling;
-    if (ceiling != 0 && !backlog_wants_shelving(m)) {
-        m->letters_ceiling = 0;
-    }
-    return ceiling;
-}
-
-/* Pages are measured only from a tenth of the bound on, so a lowered bound can
- * cause the first measurement. The lanes then seem larger, but have not grown.
- */
-static bool is_first_measurement(struct machine *m)
-{
-    uint64_t before = m->letters_scale;
-    m->letters_scale = backlog_page_bytes(m, 100);
-    return before == BACKLOG_SCALE_MIN && m->letters_scale > before;
-}
-
-/* Sets the size of all lanes beyond which dead letters are trimmed. A bound
- * that an operator has lowered deletes nothing at once: this size then follows
- * the lanes down. A new leader starts in the same way. */
-static void review_threshold(struct machine *m)
-{
-    uint64_t bound = backlog_disk_max(m);
-    uint64_t used = quota_disk_use(m->quotas);
-    uint64_t share = bound == 0 ? UINT64_MAX : bound / 100 * LETTERS_DISK_SHARE;
-    uint64_t before = is_first_measurement(m) ? 0 : m->letters_threshold;
-    /* Trimming rounds up. If the size followed that too, each new dead letter
-     * would displace more than one. */
-    bool stays = before != 0 && before - before / THRESHOLD_STEP_DIVISOR < used;
-    uint64_t kept =
-        max_u64(stays ? before : used, min_u64(used, review_heads(m)));
-    m->letters_threshold = share > kept ? share : kept;
-}
-
 void letters_restart_review(struct machine *m)
 {
-    m->letters_threshold = 0;
+    letter_threshold_restart(m);
     m->letters_cap = 0;
     m->spared_letters_cap = 0;
-}
-
-void letters_spare(struct machine *m, uint64_t growth_bytes)
-{
-    uint64_t used = quota_disk_use(m->quotas);
-    uint64_t max =
-        min_u64(used, backlog_disk_max(m) / 100 * SPARED_PERCENT_MAX);
-    uint64_t before = m->letters_threshold;
-    if (before != 0 && before < max) {
-        m->letters_threshold += min_u64(growth_bytes, max - before);
-    }
-}
-
-/* Bytes of pages that all lanes have beyond that threshold. */
-static uint64_t disk_excess(const struct machine *m)
-{
-    uint64_t used = quota_disk_use(m->quotas);
-    return used > m->letters_threshold ? used - m->letters_threshold : 0;
 }
 
 static uint64_t pages_of(const struct machine *m, const struct lane *lane)
@@ -372,13 +307,17 @@ static uint64_t share_space(struct machine *m, bool spared, uint64_t *excess)
 
 void letters_review_space(struct machine *m, uint64_t now_ms)
 {
-    review_threshold(m);
+    bool needs_scan = letter_threshold_review(m);
     size_t count = lanes_named_count(m->lanes);
-    uint64_t excess = count == 0 ? 0 : disk_excess(m);
-    if (excess == 0 || now_ms < m->letters_scan_ms) {
+    if (!needs_scan || count == 0 || now_ms < m->letters_scan_ms) {
         return;
     }
     m->letters_scan_ms = now_ms + SPACE_SCAN_MS + count / SPACE_LANES_PER_MS;
+    letter_threshold_limit_growth(m);
+    uint64_t excess = letter_threshold_excess(m);
+    if (excess == 0) {
+        return;
+    }
     m->letters_cap = share_space(m, false, &excess);
     m->spared_letters_cap = share_space(m, true, &excess);
 }
@@ -388,7 +327,7 @@ static uint64_t excess_of_space(const struct machine *m,
 {
     uint64_t pages = pages_of(m, lane);
     uint64_t cap = is_spared(m, lane) ? m->spared_letters_cap : m->letters_cap;
-    if (cap == 0 || pages <= cap || disk_excess(m) == 0) {
+    if (cap == 0 || pages <= cap || letter_threshold_excess(m) == 0) {
         return 0;
     }
     uint64_t each = (pages + lane->count - 1) / lane->count;
@@ -409,18 +348,13 @@ uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane)
 
 uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max)
 {
-    uint64_t total = 0;
-    struct ordered_pos pos = ordered_first();
-    const struct lane *lane = NULL;
-    while ((lane = lanes_named_next(m->lanes, &pos)) != NULL) {
-        total += pages_of(m, lane);
-    }
+    uint64_t total = backlog_page_bytes(m, letters_disk_bytes(m));
     uint64_t percent = disk_max / 100;
     uint64_t by_space = min_u64(
         saturating_sub(quota_disk_use(m->quotas), percent * LETTERS_DISK_SHARE),
         saturating_sub(total, percent * LETTERS_DISK_FLOOR));
     struct bytes name = bytes_str(LETTERS_MISADDRESSED);
-    lane = lanes_find(m->lanes, name);
+    const struct lane *lane = lanes_find(m->lanes, name);
     return max_u64(by_space,
                    saturating_sub(lane != NULL ? lane->bytes : 0,
                                   groupless_max_bytes(disk_max, name)));

@@ -229,20 +229,46 @@ Test(disk_bound, a_bound_that_falls_deletes_no_dead_letter)
     cr_assert(count > 185 && count <= 200, "new ones displace old: %u", count);
 }
 
-Test(disk_bound, the_measurement_after_a_fall_deletes_no_dead_letter)
+Test(disk_bound, the_measurements_after_a_fall_delete_no_dead_letter)
 {
     f->at.level = MACHINE_LEVEL_MAX;
     start_rejecting("declared=true");
     reject_jobs(1, 200);
     set_number("queue_disk_max", 1000);
+    static const unsigned scales[] = {100, 150, 145, 200};
+    for (size_t i = 0; i < sizeof scales / sizeof *scales; i++) {
+        set_number("queue_disk_scale", scales[i]);
+        pass_seconds(5);
+        cr_assert_eq(read_letters(GROUP), 200, "at %u %%", scales[i]);
+    }
+}
+
+Test(disk_bound, a_bound_that_falls_keeps_the_dead_letters_at_their_floor)
+{
+    start_rejecting("declared=true");
+    reject_jobs(1, 1000);
+    set_number("queue_head_max", 1);
+    abandon("offline");
+    while (disk_percent() < LETTERS_DISK_SHARE + 5) {
+        cr_assert_eq(publish_sized("offline", 900), REASON_SUCCESS);
+        pass_seconds(1);
+    }
+    unsigned count = read_letters(GROUP);
+    set_number("queue_disk_max", 50000);
     pass_seconds(5);
-    set_number("queue_disk_scale", 150);
+    cr_assert_eq(read_letters(GROUP), count);
+}
+
+Test(disk_bound, pages_that_grow_later_displace_dead_letters)
+{
+    f->at.level = MACHINE_LEVEL_MAX;
+    start_rejecting("declared=true");
+    reject_jobs(1, 100);
+    set_number("queue_disk_max", 90000);
+    reject_jobs(101, 1000);
+    set_number("queue_disk_scale", 135);
     pass_seconds(5);
-    cr_assert_eq(read_letters(GROUP), 200);
-    set_number("queue_disk_scale", 200);
-    pass_seconds(5);
-    cr_assert_lt(read_letters(GROUP), 160,
-                 "later, the pages have really grown");
+    cr_assert_leq(disk_percent(), LETTERS_DISK_SHARE);
 }
 
 /* The dead letters take a little less than their share. */

@@ -1,0 +1,132 @@
+#include "broker/state/routing/letter_threshold.h"
+
+#include "base/saturating.h"
+#include "broker/state/ground/store/lanes_named.h"
+#include "broker/state/model/backlog_outlook.h"
+#include "broker/state/model/backlog_private.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/letters.h"
+
+#define STEP_DIVISOR 16U
+/* Trimming must begin in time to protect the backlogs of offline sessions. */
+#define SPARED_PERCENT_MAX ((LETTERS_DISK_SHARE + BACKLOG_UNUSED_PERCENT) / 2)
+
+static uint64_t percent_of_bound(const struct machine *m, uint64_t percent)
+{
+    uint64_t bound = backlog_disk_max(m);
+    return bound == 0 ? UINT64_MAX : bound / 100 * percent;
+}
+
+uint64_t letters_disk_bytes(const struct machine *m)
+{
+    uint64_t total = 0;
+    struct ordered_pos pos = ordered_first();
+    const struct lane *lane = NULL;
+    while ((lane = lanes_named_next(m->lanes, &pos)) != NULL) {
+        total += lane_disk_bytes(lane);
+    }
+    return total;
+}
+
+void letter_threshold_restart(struct machine *m)
+{
+    const struct letter_threshold *t = &m->letter_threshold;
+    m->letter_threshold = (struct letter_threshold){.ceiling = t->ceiling,
+                                                    .heads_max = t->heads_max};
+}
+
+/* When the limit of the heads falls, they move to disk, which must not displace
+ * dead letters. Returns the size to which the threshold may rise for them. */
+static uint64_t review_heads(struct machine *m)
+{
+    struct letter_threshold *t = &m->letter_threshold;
+    uint64_t max = backlog_memory_max(m);
+    if (max < t->heads_max) {
+        t->ceiling = max_u64(t->ceiling, t->page_bytes) +
+                     backlog_page_bytes(m, t->heads_max);
+    }
+    t->heads_max = max;
+    uint64_t ceiling = t->ceiling;
+    if (ceiling != 0 && !backlog_wants_shelving(m)) {
+        t->ceiling = 0;
+    }
+    return ceiling;
+}
+
+/* After a fall of the bound, the pages are measured again, or for the first
+ * time. Until the lanes grow, a new scale is no new data, so the threshold
+ * changes with it. */
+static void review_bound(struct machine *m)
+{
+    struct letter_threshold *t = &m->letter_threshold;
+    uint64_t share = percent_of_bound(m, LETTERS_DISK_SHARE);
+    uint64_t scale = backlog_page_bytes(m, 100);
+    uint64_t bytes = lanes_totals(m->lanes)->disk_bytes;
+    uint64_t then = t->bytes_at_fall;
+    if (share < t->share) {
+        letter_threshold_restart(m);
+        t->bytes_at_fall = bytes;
+    } else if (share > t->share || bytes > then + then / STEP_DIVISOR) {
+        t->bytes_at_fall = 0;
+    } else if (then != 0) {
+        t->bytes_at_fall = min_u64(then, bytes);
+        if (scale != t->scale) {
+            t->page_bytes = (t->page_bytes / t->scale + 1) * scale;
+        }
+    }
+    t->share = share;
+    t->scale = scale;
+}
+
+bool letter_threshold_review(struct machine *m)
+{
+    struct letter_threshold *t = &m->letter_threshold;
+    review_bound(m);
+    uint64_t used = quota_disk_use(m->quotas);
+    uint64_t before = t->page_bytes;
+    /* Trimming rounds up. If the size followed that too, each new dead letter
+     * would displace more than one. */
+    bool stays = before != 0 && before - before / STEP_DIVISOR < used;
+    uint64_t kept =
+        max_u64(stays ? before : used, min_u64(used, review_heads(m)));
+    t->page_bytes = max_u64(t->share, kept);
+    bool is_high = t->page_bytes > percent_of_bound(m, SPARED_PERCENT_MAX);
+    if (is_high && !t->is_high) {
+        t->inherited_bytes = letters_disk_bytes(m);
+    }
+    t->is_high = is_high;
+    return is_high || used > t->page_bytes;
+}
+
+/* Otherwise a backlog that fills the bound could turn into dead letters, which
+ * would block publishers and time-outs until they expire. */
+void letter_threshold_limit_growth(struct machine *m)
+{
+    struct letter_threshold *t = &m->letter_threshold;
+    if (!t->is_high) {
+        return;
+    }
+    uint64_t growth = saturating_sub(letters_disk_bytes(m), t->inherited_bytes);
+    if (growth > 0) {
+        uint64_t without = saturating_sub(quota_disk_use(m->quotas),
+                                          backlog_page_bytes(m, growth));
+        uint64_t least = percent_of_bound(m, SPARED_PERCENT_MAX);
+        t->page_bytes = min_u64(t->page_bytes, max_u64(without, least));
+    }
+}
+
+void letters_spare(struct machine *m, uint64_t growth_bytes)
+{
+    struct letter_threshold *t = &m->letter_threshold;
+    uint64_t max = min_u64(quota_disk_use(m->quotas),
+                           percent_of_bound(m, SPARED_PERCENT_MAX));
+    if (t->page_bytes != 0 && t->page_bytes < max) {
+        t->page_bytes += min_u64(growth_bytes, max - t->page_bytes);
+    }
+}
+
+uint64_t letter_threshold_excess(const struct machine *m)
+{
+    return saturating_sub(quota_disk_use(m->quotas),
+                          m->letter_threshold.page_bytes);
+}

@@ -1,0 +1,33 @@
+/* The size of all lanes together, in bytes of pages, beyond which the leader
+ * trims dead letters. It is normally LETTERS_DISK_SHARE percent of
+ * queue_disk_max.
+ *
+ * A bound that an operator has lowered deletes nothing at once: the threshold
+ * starts at the present size, and follows the lanes down. A new leader starts
+ * in the same way. This keeps the dead letters that exist then. It gives new
+ * ones no room that other messages need.
+ *
+ * Nothing here is replicated. Owner: the machine's thread. */
+#ifndef BROKER_STATE_ROUTING_LETTER_THRESHOLD_H
+#define BROKER_STATE_ROUTING_LETTER_THRESHOLD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct machine;
+
+/* The next review is a new leader's first. */
+void letter_threshold_restart(struct machine *m);
+/* Updates the threshold, usually in constant time. False if there is certainly
+ * nothing to trim. */
+bool letter_threshold_review(struct machine *m);
+/* After a review: lowers a high threshold by what the dead letters have grown.
+ * Linear in the number of lists. */
+void letter_threshold_limit_growth(struct machine *m);
+/* Bytes of pages that the lanes have beyond the threshold. */
+uint64_t letter_threshold_excess(const struct machine *m);
+
+/* The estimated size of all dead letters. Linear in the number of lists. */
+uint64_t letters_disk_bytes(const struct machine *m);
+
+#endif
