@@ -190,9 +190,8 @@ struct machine {
         /* At the last review: the dead letters' share, max_queue_memory and
          * queue_disk_scale. */
         uint64_t share, heads_max, scale;
-        /* The lanes' estimated bytes when the bound fell; 0 once they grow. */
-        uint64_t bytes_at_fall;
-        bool is_high;             /* so high that other messages may suffer */
+        uint64_t rescales_until_ms; /* set when the bound falls */
+        bool is_high;               /* so high that other messages may suffer */
         uint64_t inherited_bytes; /* of dead letters, when it became so high */
     } letter_threshold;
     struct letter_flood { /* see routing/letter_flood.h */

@@ -8,6 +8,8 @@
 #include "broker/state/routing/letters.h"
 
 #define STEP_DIVISOR 16U
+/* Long enough for the checkpoints that follow a fall of the bound. */
+#define RESCALE_MS 300000U
 /* Trimming must begin in time to protect the backlogs of offline sessions. */
 #define SPARED_PERCENT_MAX ((LETTERS_DISK_SHARE + BACKLOG_UNUSED_PERCENT) / 2)
 
@@ -37,12 +39,13 @@ void letter_threshold_restart(struct machine *m)
 
 /* When the limit of the heads falls, they move to disk, which must not displace
  * dead letters. Returns the size to which the threshold may rise for them. */
-static uint64_t review_heads(struct machine *m)
+static uint64_t review_heads(struct machine *m, uint64_t used)
 {
     struct letter_threshold *t = &m->letter_threshold;
     uint64_t max = backlog_memory_max(m);
     if (max < t->heads_max) {
-        t->ceiling = max_u64(t->ceiling, t->page_bytes) +
+        uint64_t threshold = t->page_bytes != 0 ? t->page_bytes : used;
+        t->ceiling = max_u64(t->ceiling, threshold) +
                      backlog_page_bytes(m, t->heads_max);
     }
     t->heads_max = max;
@@ -54,41 +57,33 @@ static uint64_t review_heads(struct machine *m)
 }
 
 /* After a fall of the bound, the pages are measured again, or for the first
- * time. Until the lanes grow, a new scale is no new data, so the threshold
- * changes with it. */
-static void review_bound(struct machine *m)
+ * time. A new scale is then no new data, so the threshold changes with it. */
+static void review_bound(struct machine *m, uint64_t now_ms)
 {
     struct letter_threshold *t = &m->letter_threshold;
     uint64_t share = percent_of_bound(m, LETTERS_DISK_SHARE);
     uint64_t scale = backlog_page_bytes(m, 100);
-    uint64_t bytes = lanes_totals(m->lanes)->disk_bytes;
-    uint64_t then = t->bytes_at_fall;
     if (share < t->share) {
         letter_threshold_restart(m);
-        t->bytes_at_fall = bytes;
-    } else if (share > t->share || bytes > then + then / STEP_DIVISOR) {
-        t->bytes_at_fall = 0;
-    } else if (then != 0) {
-        t->bytes_at_fall = min_u64(then, bytes);
-        if (scale != t->scale) {
-            t->page_bytes = (t->page_bytes / t->scale + 1) * scale;
-        }
+        t->rescales_until_ms = now_ms + RESCALE_MS;
+    } else if (now_ms < t->rescales_until_ms && scale != t->scale) {
+        t->page_bytes = (t->page_bytes / t->scale + 1) * scale;
     }
     t->share = share;
     t->scale = scale;
 }
 
-bool letter_threshold_review(struct machine *m)
+bool letter_threshold_review(struct machine *m, uint64_t now_ms)
 {
     struct letter_threshold *t = &m->letter_threshold;
-    review_bound(m);
+    review_bound(m, now_ms);
     uint64_t used = quota_disk_use(m->quotas);
     uint64_t before = t->page_bytes;
     /* Trimming rounds up. If the size followed that too, each new dead letter
      * would displace more than one. */
     bool stays = before != 0 && before - before / STEP_DIVISOR < used;
     uint64_t kept =
-        max_u64(stays ? before : used, min_u64(used, review_heads(m)));
+        max_u64(stays ? before : used, min_u64(used, review_heads(m, used)));
     t->page_bytes = max_u64(t->share, kept);
     bool is_high = t->page_bytes > percent_of_bound(m, SPARED_PERCENT_MAX);
     if (is_high && !t->is_high) {

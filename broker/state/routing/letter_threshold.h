@@ -20,7 +20,7 @@ struct machine;
 void letter_threshold_restart(struct machine *m);
 /* Updates the threshold, usually in constant time. False if there is certainly
  * nothing to trim. */
-bool letter_threshold_review(struct machine *m);
+bool letter_threshold_review(struct machine *m, uint64_t now_ms);
 /* After a review: lowers a high threshold by what the dead letters have grown.
  * Linear in the number of lists. */
 void letter_threshold_limit_growth(struct machine *m);

@@ -307,7 +307,7 @@ static uint64_t share_space(struct machine *m, bool spared, uint64_t *excess)
 
 void letters_review_space(struct machine *m, uint64_t now_ms)
 {
-    bool needs_scan = letter_threshold_review(m);
+    bool needs_scan = letter_threshold_review(m, now_ms);
     size_t count = lanes_named_count(m->lanes);
     if (!needs_scan || count == 0 || now_ms < m->letters_scan_ms) {
         return;
@@ -315,11 +315,9 @@ void letters_review_space(struct machine *m, uint64_t now_ms)
     m->letters_scan_ms = now_ms + SPACE_SCAN_MS + count / SPACE_LANES_PER_MS;
     letter_threshold_limit_growth(m);
     uint64_t excess = letter_threshold_excess(m);
-    if (excess == 0) {
-        return;
-    }
-    m->letters_cap = share_space(m, false, &excess);
-    m->spared_letters_cap = share_space(m, true, &excess);
+    bool trims = excess > 0;
+    m->letters_cap = trims ? share_space(m, false, &excess) : 0;
+    m->spared_letters_cap = trims ? share_space(m, true, &excess) : 0;
 }
 
 static uint64_t excess_of_space(const struct machine *m,

@@ -38,6 +38,19 @@ static uint8_t publish_sized(const char *topic, int size)
     return result.reason;
 }
 
+/* Moves the session's messages from memory to disk. */
+static void shelve(const char *client)
+{
+    struct machine_session s;
+    cr_assert(machine_session_get(f->m[0], bytes_str(client), &s));
+    struct buf queues = {0};
+    buf_add_uvarint(&queues, s.id);
+    const struct command c = {.type = COMMAND_SHELVE,
+                              .shelve.queues = buf_bytes(&queues)};
+    cr_assert_not(fixture_apply(f, 1, &c).ignored);
+    buf_close(&queues);
+}
+
 /* Writes a checkpoint, and proposes the scale as the leader does. */
 static uint64_t measure(void)
 {
@@ -235,6 +248,8 @@ Test(disk_bound, the_measurements_after_a_fall_delete_no_dead_letter)
     start_rejecting("declared=true");
     reject_jobs(1, 200);
     set_number("queue_disk_max", 1000);
+    pass_seconds(1);
+    set_number("queue_disk_max", 2000);
     static const unsigned scales[] = {100, 150, 145, 200};
     for (size_t i = 0; i < sizeof scales / sizeof *scales; i++) {
         set_number("queue_disk_scale", scales[i]);
@@ -259,6 +274,40 @@ Test(disk_bound, a_bound_that_falls_keeps_the_dead_letters_at_their_floor)
     cr_assert_eq(read_letters(GROUP), count);
 }
 
+Test(disk_bound, a_bound_that_falls_forgets_the_caps_of_earlier_trimming)
+{
+    start_rejecting("declared=true");
+    set_number("queue_disk_max", 10000);
+    reject_jobs(1, 200);
+    set_number("queue_disk_max", 100000);
+    reject_jobs(201, 600);
+    unsigned count = read_letters(GROUP);
+    set_number("queue_disk_max", 20000);
+    pass_seconds(1);
+    reject_jobs(601, 601);
+    cr_assert_geq(read_letters(GROUP), count - 2);
+}
+
+Test(disk_bound, both_bounds_can_fall_together)
+{
+    f->at.level = MACHINE_LEVEL_MAX;
+    set_number("queue_memory_max", 30000);
+    start_rejecting("declared=true");
+    reject_jobs(1, 500);
+    abandon("offline");
+    for (unsigned n = 0; n < 10; n++) {
+        cr_assert_eq(publish_sized("offline", 900), REASON_SUCCESS);
+    }
+    pass_seconds(1);
+    set_number("queue_disk_max", 70000);
+    set_number("queue_memory_max", 1000);
+    pass_seconds(1);
+    shelve("offline");
+    cr_assert_gt(disk_percent(), BACKLOG_UNUSED_PERCENT);
+    pass_seconds(5);
+    cr_assert_eq(read_letters(GROUP), 500);
+}
+
 Test(disk_bound, pages_that_grow_later_displace_dead_letters)
 {
     f->at.level = MACHINE_LEVEL_MAX;
@@ -266,6 +315,7 @@ Test(disk_bound, pages_that_grow_later_displace_dead_letters)
     reject_jobs(1, 100);
     set_number("queue_disk_max", 90000);
     reject_jobs(101, 1000);
+    pass_seconds(300);
     set_number("queue_disk_scale", 135);
     pass_seconds(5);
     cr_assert_leq(disk_percent(), LETTERS_DISK_SHARE);
@@ -318,14 +368,7 @@ static unsigned cost_of_shelving(unsigned messages)
         cr_assert_eq(publish_sized("offline", 900), REASON_SUCCESS);
     }
     cr_assert_lt(disk_percent(), LETTERS_DISK_SHARE);
-    struct machine_session s;
-    cr_assert(machine_session_get(f->m[0], bytes_str("offline"), &s));
-    struct buf queues = {0};
-    buf_add_uvarint(&queues, s.id);
-    const struct command c = {.type = COMMAND_SHELVE,
-                              .shelve.queues = buf_bytes(&queues)};
-    cr_assert_not(fixture_apply(f, 1, &c).ignored);
-    buf_close(&queues);
+    shelve("offline");
     cr_assert_gt(disk_percent(), LETTERS_DISK_SHARE);
     pass_seconds(5);
     return count - read_letters(GROUP);
