@@ -97,6 +97,12 @@ class ConflictTest(ConflictCase):
     @tier.deep_only
     def test_changes_in_turn_are_not_repeated(self):
         self.connect(V5)
+        # Later, such quick changes count as crossed. So they must begin while the bridge catches
+        # up, and not after the set-up, which takes seconds on a busy machine.
+        self.link.cut()
+        self.await_status(self.node, connected=False)
+        self.link.heal()
+        self.await_status(self.node, connected=True)
         for i in range(1, 6):
             self.here.publish("v/a", f"here {i}", 1, retain=True)
             self.await_status(self.node, sent=i)
