@@ -20,9 +20,10 @@ class ClientLog(unittest.TestCase):
         cls.addClassCleanup(directory.cleanup)
         passwords = os.path.join(directory.name, "passwords")
         acl = os.path.join(directory.name, "acl")
+        # On a busy machine, 15 Argon2id hashes outlast the rate limit's interval.
         subprocess.run(
             [os.path.join(os.path.dirname(AVOCETD), "avocetctl"), "passwd",
-             "-c", passwords, "alice"],
+             "--scram", "-c", passwords, "alice"],
             input=b"right\n", check=True, capture_output=True, timeout=30)
         with open(acl, "w") as f:
             f.write("user alice\ntopic open/#\ntopic read $SYS/#\n")
