@@ -7,7 +7,7 @@
 #include "broker/state/ground/ended.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/settings.h"
-#include "broker/state/routing/letters.h"
+#include "broker/state/routing/letter_threshold.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -45,9 +45,9 @@ void replica_bounds_step(struct replica *r)
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
     b->is_full &= refusal == CLUSTER_REFUSES_DISK;
     if (!replica_leads(r)) {
-        letters_restart_review(r->machine);
+        letter_threshold_restart(r->machine);
     } else if (refusal != CLUSTER_ACCEPTS) {
-        letters_spare(r->machine, UINT64_MAX);
+        letter_threshold_spare(r->machine, UINT64_MAX);
     }
 }
 

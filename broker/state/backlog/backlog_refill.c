@@ -19,6 +19,7 @@
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/incoming.h"
 #include "broker/state/routing/letter_flood.h"
+#include "broker/state/routing/letter_threshold.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/stalls/observer.h"
 #include "broker/state/stalls/stalls.h"
@@ -727,5 +728,5 @@ void machine_do_shelve(struct machine *m, const struct command_shelve *c,
             shelve_group(&w, groups_named(m->groups, reader_blob(&r)));
         }
     }
-    letters_spare(m, saturating_sub(quota_disk_use(m->quotas), used));
+    letter_threshold_spare(m, saturating_sub(quota_disk_use(m->quotas), used));
 }

@@ -1,7 +1,6 @@
 #include "broker/state/routing/letter_threshold.h"
 
 #include "base/saturating.h"
-#include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/backlog_outlook.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
@@ -19,22 +18,13 @@ static uint64_t percent_of_bound(const struct machine *m, uint64_t percent)
     return bound == 0 ? UINT64_MAX : bound / 100 * percent;
 }
 
-uint64_t letters_disk_bytes(const struct machine *m)
-{
-    uint64_t total = 0;
-    struct ordered_pos pos = ordered_first();
-    const struct lane *lane = NULL;
-    while ((lane = lanes_named_next(m->lanes, &pos)) != NULL) {
-        total += lane_disk_bytes(lane);
-    }
-    return total;
-}
-
 void letter_threshold_restart(struct machine *m)
 {
     const struct letter_threshold *t = &m->letter_threshold;
     m->letter_threshold = (struct letter_threshold){.ceiling = t->ceiling,
                                                     .heads_max = t->heads_max};
+    m->letters_cap = 0;
+    m->spared_letters_cap = 0;
 }
 
 /* When the limit of the heads falls, they move to disk, which must not displace
@@ -110,7 +100,7 @@ void letter_threshold_limit_growth(struct machine *m)
     }
 }
 
-void letters_spare(struct machine *m, uint64_t growth_bytes)
+void letter_threshold_spare(struct machine *m, uint64_t growth_bytes)
 {
     struct letter_threshold *t = &m->letter_threshold;
     uint64_t max = min_u64(quota_disk_use(m->quotas),

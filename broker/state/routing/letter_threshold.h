@@ -16,7 +16,8 @@
 
 struct machine;
 
-/* The next review is a new leader's first. */
+/* The next review is a new leader's first, and nothing is trimmed before it.
+ * Call it on a follower, whose threshold would be stale if it led. */
 void letter_threshold_restart(struct machine *m);
 /* Updates the threshold, usually in constant time. False if there is certainly
  * nothing to trim. */
@@ -24,10 +25,10 @@ bool letter_threshold_review(struct machine *m, uint64_t now_ms);
 /* After a review: lowers a high threshold by what the dead letters have grown.
  * Linear in the number of lists. */
 void letter_threshold_limit_growth(struct machine *m);
+/* The lanes have grown by up to so many bytes that are no new messages. These
+ * displace no dead letter, unless offline sessions would soon miss messages. */
+void letter_threshold_spare(struct machine *m, uint64_t growth_bytes);
 /* Bytes of pages that the lanes have beyond the threshold. */
 uint64_t letter_threshold_excess(const struct machine *m);
-
-/* The estimated size of all dead letters. Linear in the number of lists. */
-uint64_t letters_disk_bytes(const struct machine *m);
 
 #endif

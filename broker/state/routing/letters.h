@@ -71,12 +71,8 @@ const char *letter_reason_name(enum letter_reason reason);
  * the item. False if it is malformed. */
 bool letter_decode(struct letter *out, uint32_t lane,
                    const struct lane_item *item);
-/* These two change only the leader's decisions, and no replicated state. */
-/* Call it on a follower, whose size for trimming would be stale if it led. */
-void letters_restart_review(struct machine *m);
-/* The lanes have grown by up to so many bytes that are no new messages. These
- * displace no dead letter, unless offline sessions would soon miss messages. */
-void letters_spare(struct machine *m, uint64_t growth_bytes);
+/* The estimated size of all dead letters. Linear in the number of lists. */
+uint64_t letters_disk_bytes(const struct machine *m);
 /* Bytes of dead letters that could be deleted if this were queue_disk_max.
  * Linear in the number of lists. */
 uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max);

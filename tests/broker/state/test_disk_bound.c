@@ -1,5 +1,6 @@
 /* queue_disk_max in real pages, and the share of dead letters in it. */
 #include "broker/state/model/backlog_outlook.h"
+#include "broker/state/routing/letter_threshold.h"
 #include "tests/broker/state/queue_world.h"
 
 #define SESSIONS 20u
@@ -339,7 +340,7 @@ static void reject_in_shortage(unsigned from, unsigned to)
     for (unsigned job = from; job <= to; job++) {
         publish_jobs(job, job, 1);
         do {
-            letters_spare(f->m[1], UINT64_MAX);
+            letter_threshold_spare(f->m[1], UINT64_MAX);
         } while (fixture_refill_once(f) || react_once());
         f->at.stamp_ms += 1000;
     }
