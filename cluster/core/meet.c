@@ -1,46 +1,10 @@
 #include "base/log.h"
+#include "cluster/core/greeting.h"
 #include "cluster/core/internal.h"
 
 #define EMPTY_BUT_KNOWN                                                        \
     "this node's data directory is empty, but the cluster knows it as a "      \
     "member; waiting for a snapshot from the leader"
-
-/* What a node says of itself, and of the other, when a link comes up. */
-struct greeting {
-    uint64_t own;   /* the latest incarnation that its disk knows of */
-    uint64_t yours; /* the latest of the other's that it has seen */
-    uint64_t term;
-    uint64_t match; /* as the leader of that term: what the other had durable */
-    bool blank;     /* it has no log and state that count */
-    struct formation_greeting formation;
-    struct data_report data;
-};
-
-static void greeting_encode(const struct greeting *g, struct buf *out)
-{
-    buf_add_u64(out, g->own);
-    buf_add_u64(out, g->yours);
-    buf_add_u64(out, g->term);
-    buf_add_u64(out, g->match);
-    buf_add_u32(out, 0); /* 0.3.0 exits if it finds its origin here */
-    buf_add_u8(out, g->blank);
-    formation_greeting_encode(&g->formation, out);
-    data_report_encode(&g->data, out);
-}
-
-static bool greeting_decode(struct greeting *g, struct reader *in)
-{
-    g->own = reader_u64(in);
-    g->yours = reader_u64(in);
-    g->term = reader_u64(in);
-    g->match = reader_u64(in);
-    (void)reader_u32(in);
-    g->blank = reader_u8(in) != 0;
-    formation_greeting_decode(&g->formation, in);
-    data_report_decode(&g->data, in);
-    g->data.used = g->data.used || g->yours != 0;
-    return !in->failed;
-}
 
 uint64_t core_first_unapplied(const struct core *c)
 {

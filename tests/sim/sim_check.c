@@ -3,12 +3,10 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "cluster/core/greeting.h"
 #include "cluster/core/internal.h"
 
 #include <assert.h>
-
-/* Where a greeting (cluster/core/meet.c) says that its sender is blank. */
-#define GREETING_BLANK_OFFSET (CORE_HEAD_BYTES + 36)
 
 struct sim_barrier {
     uint64_t cookie, index;
@@ -48,9 +46,14 @@ void sim_check_origin(struct sim_node *n)
  * applied entries, and has found no fault in its data, must keep its vote. */
 void sim_check_greeting(const struct sim_node *n, struct bytes frame)
 {
-    assert(frame.len > GREETING_BLANK_OFFSET);
-    if (frame.p[GREETING_BLANK_OFFSET] != 0 && n->last_index > 0 &&
-        n->disk.fault == CLUSTER_DATA_INTACT) {
+    assert(frame.len > CORE_HEAD_BYTES);
+    struct reader in = reader_of(
+        bytes_of(frame.p + CORE_HEAD_BYTES, frame.len - CORE_HEAD_BYTES));
+    struct greeting g;
+    if (!greeting_decode(&g, &in)) {
+        sim_fail("node %d sends a truncated greeting", (int)n->id);
+    } else if (g.blank && n->last_index > 0 &&
+               n->disk.fault == CLUSTER_DATA_INTACT) {
         sim_fail("node %d has intact data, but greets as blank", (int)n->id);
     }
 }
