@@ -13,8 +13,8 @@
 #define RECOVERY_SYNCS 30U
 /* For a tick and a lease request, with the rare delays of 80 ms. */
 #define DOWN_SLACK_MS 300U
-/* For a commit, which two of the disks' rare stalls of 400 ms may delay. */
-#define COMMIT_MS       1000U
+/* For these and the commit, apart from the rare stalls of the disks. */
+#define COMMIT_SLACK_MS 350U
 #define DISTANCE_MAX_MS 200U /* one way */
 
 static bool commits_after(struct sim *s, uint64_t term)
@@ -104,27 +104,25 @@ static void silence_leader(struct sim *s)
     uint64_t incarnation = old->incarnation;
     uint64_t term = old->core->term;
     uint64_t due_ms = old->core->opt.lease_ms;
+    uint64_t earlier_stalls_us = s->log_stalls_us;
     uint64_t ms = 0;
     old->paused = sim_below(s, 2) == 0;
     set_silent(s, old->id, true);
-    while (!is_proposed_down(s, old->id, incarnation) && !s->failed) {
+    for (; s->closed[old->id] < incarnation && !s->failed; ms += STEP_MS) {
         if (ms > due_ms && ms < RECOVERY_MS && !commits_after(s, term)) {
             due_ms = ms; /* the election takes longer than the lease */
         }
-        if (ms > due_ms + DOWN_SLACK_MS) {
+        if (ms > due_ms + DOWN_SLACK_MS &&
+            !is_proposed_down(s, old->id, incarnation)) {
             sim_fail("a silent leader is still live after %d ms", (int)ms);
         }
-        advance_ms(s, STEP_MS);
-        ms += STEP_MS;
-    }
-    sim_trace(s, "a silent leader was proposed down after %d ms", (int)ms);
-    for (ms = 0; s->closed[old->id] < incarnation && !s->failed;
-         ms += STEP_MS) {
-        if (ms > COMMIT_MS) {
+        uint64_t stalled_ms = (s->log_stalls_us - earlier_stalls_us) / SIM_MS;
+        if (ms > due_ms + COMMIT_SLACK_MS + stalled_ms) {
             sim_fail("the end of a silent leader is not committed");
         }
         advance_ms(s, STEP_MS);
     }
+    sim_trace(s, "a silent leader was down after %d ms", (int)ms);
     set_silent(s, old->id, false);
     sim_schedule(s, 1,
                  (struct sim_event){

@@ -106,7 +106,9 @@ static void disk_begin(struct sim_node *n)
     }
     uint64_t delay = 50 + sim_below(n->sim, n->sim->disk_max);
     if (sim_below(n->sim, 200) == 0) {
-        delay += sim_below(n->sim, 400 * SIM_MS);
+        uint64_t stall_us = sim_below(n->sim, 400 * SIM_MS);
+        n->sim->log_stalls_us += stall_us;
+        delay += stall_us;
     }
     /* A vote goes to LMDB, which syncs twice. */
     bool has_vote = false;

@@ -157,6 +157,7 @@ struct sim {
     bool reorder, lossy, calm;
     bool storm; /* processes die all the time, disks are slow */
     uint64_t delay_max, disk_max, cut_max, cache_bytes;
+    uint64_t log_stalls_us;  /* the sum of the rare long writes to a log */
     uint64_t mesh_delay_max; /* us; 0: delay_max */
     unsigned faults; /* kinds that may happen, bit per kind */
     /* Of faults that came later: a seed without them runs as it always did. */
