@@ -1,8 +1,10 @@
 #include "broker/replica/backlog.h"
 
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/prefetch.h"
@@ -21,6 +23,9 @@
 #define PAGES_BEHIND_MAX      (80u << 20)
 #define PAGES_MEMORY_DIVISOR  3u
 #define PAGES_LOAD_CHECKPOINT 40u
+/* No deletion frees that memory. So on a small node, the limits of rows and of
+ * pages are at most this part of its memory limit. */
+#define BUDGET_DIVISOR 8u
 /* A checkpoint writes a copy of each of those pages, also to delete a row, and
  * LMDB reuses the original two checkpoints later. One that does not fit can
  * never succeed, so the limit is at most this part of the free space. */
@@ -98,13 +103,27 @@ static uint64_t page_space(const struct replica *r)
     return bytes > PAGES_SPACE_MIN ? bytes : PAGES_SPACE_MIN;
 }
 
+static uint64_t within_budget(uint64_t bytes)
+{
+    return min_u64(bytes, budget_limit() / BUDGET_DIVISOR);
+}
+
+/* In percent of the limit. Two generations are in memory at a time, one of them
+ * in three copies. */
+static uint64_t row_load(const struct replica *r)
+{
+    bool is_small = backlog_memory_max(r->machine) < BACKLOG_MEMORY_DEFAULT / 2;
+    uint64_t max = within_budget(is_small ? DIRTY_CHECKPOINT : DIRTY_BEHIND);
+    return rows_dirty_bytes(machine_rows(r->machine)) * 100 / max;
+}
+
 /* In percent of the limit. */
 static uint64_t page_load(const struct replica *r)
 {
     uint64_t max = backlog_memory_max(r->machine) / PAGES_MEMORY_DIVISOR;
     max = max > PAGES_BEHIND_MIN ? max : PAGES_BEHIND_MIN;
     max = max < PAGES_BEHIND_MAX ? max : PAGES_BEHIND_MAX;
-    max = max < page_space(r) ? max : page_space(r);
+    max = min_u64(within_budget(max), page_space(r));
     return rows_dirty_page_bytes(machine_rows(r->machine)) * 100 / max;
 }
 
@@ -150,7 +169,8 @@ static void pace_repack(const struct replica *r)
 void replica_backlog_step(struct replica *r)
 {
     uint64_t now_ms = clock_boot_ms();
-    if (pace_sweeps(r, now_ms) || page_load(r) >= PAGES_LOAD_CHECKPOINT) {
+    if (pace_sweeps(r, now_ms) || row_load(r) >= REPLICA_LOAD_BUSY ||
+        page_load(r) >= PAGES_LOAD_CHECKPOINT) {
         checkpoint_ask(r->checkpoint);
     }
     pace_repack(r);
@@ -161,16 +181,9 @@ void replica_backlog_step(struct replica *r)
 
 bool replica_backlog_needs_checkpoint(struct replica *r)
 {
-    return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_CHECKPOINT ||
+    return rows_dirty_bytes(machine_rows(r->machine)) >=
+               within_budget(DIRTY_CHECKPOINT) ||
            page_load(r) >= PAGES_LOAD_CHECKPOINT;
-}
-
-/* Two generations are in memory at a time, one of them in three copies. */
-static uint64_t dirty_max(const struct replica *r)
-{
-    return backlog_memory_max(r->machine) < BACKLOG_MEMORY_DEFAULT / 2
-               ? DIRTY_CHECKPOINT
-               : DIRTY_BEHIND;
 }
 
 unsigned replica_backlog_load(struct replica *r)
@@ -180,10 +193,10 @@ unsigned replica_backlog_load(struct replica *r)
     uint64_t cached = totals->memory_bytes > totals->pinned_bytes
                           ? totals->memory_bytes - totals->pinned_bytes
                           : 0;
-    const uint64_t loads[] = {
-        rows_dirty_bytes(machine_rows(r->machine)) * 100 / dirty_max(r),
-        page_load(r), lanes_buffer_excess(lanes) * 100 / BUFFERED_BEHIND,
-        cached * 100 / CACHED_BEHIND};
+    const uint64_t loads[] = {row_load(r), page_load(r),
+                              lanes_buffer_excess(lanes) * 100 /
+                                  BUFFERED_BEHIND,
+                              cached * 100 / CACHED_BEHIND};
     uint64_t load = 0;
     for (size_t i = 0; i < sizeof loads / sizeof *loads; i++) {
         load = loads[i] > load ? loads[i] : load;

@@ -184,6 +184,16 @@ class MemoryTest(Remedies, unittest.TestCase):
     options = ["memory_limit 32MiB", "max_queue_memory 1GB"]
     test_streams_delete = test_dead_letters_delete = None  # these are stored on disk only
 
+    def test_checkpoints_leave_the_memory_to_the_data(self):
+        """LMDB keeps the memory of its largest transaction, which no remedy frees."""
+        for first in range(0, 100_000, WINDOW):
+            topics = ["$delayed/900;id=%d/close" % n for n in range(first, first + WINDOW)]
+            self.assertEqual(self.send(topics, False), WINDOW, "after %d time-outs" % first)
+        metrics = self.node.api("/api/v5/prometheus/stats")[1]
+        count, size = (int(re.search(r"(?m)^avocet_checkpoint_%s (\d+)" % name, metrics)[1])
+                       for name in ("count", "bytes"))
+        self.assertLess(size / count, (32 << 20) / 8)
+
 
 if __name__ == "__main__":
     unittest.main()
