@@ -14,8 +14,8 @@
 #include "broker/state/model/backlog.h"
 
 /* Bytes of changed rows that no checkpoint has begun to write. */
-#define DIRTY_CHECKPOINT (16u << 20)
-#define DIRTY_BEHIND     (32u << 20)
+#define DIRTY_BEHIND       (32u << 20)
+#define DIRTY_BEHIND_SMALL (16u << 20) /* with little memory for backlogs */
 /* Bytes of the stored pages that those rows are on. LMDB keeps the memory of
  * its largest transaction, so the limit follows the memory bound of the
  * backlogs. A checkpoint begins before the node counts as busy. */
@@ -113,7 +113,7 @@ static uint64_t within_budget(uint64_t bytes)
 static uint64_t row_load(const struct replica *r)
 {
     bool is_small = backlog_memory_max(r->machine) < BACKLOG_MEMORY_DEFAULT / 2;
-    uint64_t max = within_budget(is_small ? DIRTY_CHECKPOINT : DIRTY_BEHIND);
+    uint64_t max = within_budget(is_small ? DIRTY_BEHIND_SMALL : DIRTY_BEHIND);
     return rows_dirty_bytes(machine_rows(r->machine)) * 100 / max;
 }
 
@@ -169,8 +169,7 @@ static void pace_repack(const struct replica *r)
 void replica_backlog_step(struct replica *r)
 {
     uint64_t now_ms = clock_boot_ms();
-    if (pace_sweeps(r, now_ms) || row_load(r) >= REPLICA_LOAD_BUSY ||
-        page_load(r) >= PAGES_LOAD_CHECKPOINT) {
+    if (pace_sweeps(r, now_ms) || replica_backlog_needs_checkpoint(r)) {
         checkpoint_ask(r->checkpoint);
     }
     pace_repack(r);
@@ -181,8 +180,7 @@ void replica_backlog_step(struct replica *r)
 
 bool replica_backlog_needs_checkpoint(struct replica *r)
 {
-    return rows_dirty_bytes(machine_rows(r->machine)) >=
-               within_budget(DIRTY_CHECKPOINT) ||
+    return row_load(r) >= REPLICA_LOAD_BUSY ||
            page_load(r) >= PAGES_LOAD_CHECKPOINT;
 }
 

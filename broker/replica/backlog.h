@@ -39,7 +39,8 @@ void replica_backlog_measure(struct replica *r);
 void replica_backlog_step(struct replica *r);
 /* The leader's duty, once in a turn. */
 void replica_backlog_lead(struct replica *r, uint64_t now_ms);
-/* Rows that wait for a checkpoint are so many that it must not be put off. */
+/* Rows that wait for a checkpoint are so many that it must not be put off.
+ * Otherwise the node would stay busy, which holds up broadcasts. */
 bool replica_backlog_needs_checkpoint(struct replica *r);
 /* How much waits for a checkpoint, in percent of its limit. Fan-outs stop
  * first, then publishers, and at last this node stops applying. */

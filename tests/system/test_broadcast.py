@@ -1,9 +1,12 @@
 """A message for many persistent sessions slows its publisher, and no other client."""
+import base64
+import http.client
+import os
 import unittest
 
 import fleet
 import mqtt
-from harness import Cluster, is_sanitized, wait_until
+from harness import PASSWORD, Cluster, is_sanitized, wait_until
 from tier import deep_only
 
 SESSIONS = range(9000)  # more than any message is copied to at once
@@ -74,6 +77,32 @@ class BroadcastTest(unittest.TestCase):
         client = mqtt.Client(self.cluster.leader().mqtt, "asker", version=5, timeout=60)
         self.assertEqual(client.publish("fleet/all", b"x", 1).reason, 0)
         self.expect([b"x"])
+
+
+class BackupTest(unittest.TestCase):
+    def test_a_slow_backup_does_not_hold_up_broadcasts(self):
+        """A backup puts checkpoints off, but a node that waits for one copies no broadcast."""
+        if is_sanitized():
+            self.skipTest("the sanitizer uses most of the memory")
+        stored_bytes = 25_000_000  # more than the buffers of a download hold
+        with Cluster(1, options=["memory_limit 96MiB"]) as cluster:
+            node = cluster.nodes[0]
+            publisher = mqtt.Client(node.mqtt, "publisher", version=5, timeout=20)
+            fleet.subscribe_and_leave(node.mqtt, [len(SESSIONS)], "files")
+            for _ in range(stored_bytes // 250_000):
+                self.assertEqual(publisher.publish("files", os.urandom(250_000), 1).reason, 0)
+            fleet.subscribe_and_leave(node.mqtt, SESSIONS, "fleet/#")
+            download = http.client.HTTPConnection("127.0.0.1", node.http, timeout=60)
+            self.addCleanup(download.close)
+            login = base64.b64encode(("admin:" + PASSWORD).encode()).decode()
+            download.request("POST", "/api/v5/data/export", None,
+                             {"Authorization": "Basic " + login})
+            backup = download.getresponse()
+            size = 0
+            for payload in payloads(40):
+                size += len(backup.read(100_000))
+                self.assertEqual(publisher.publish("fleet/all", payload, 1).reason, 0)
+            self.assertGreater(size + len(backup.read()), stored_bytes, "the backup was cancelled")
 
 
 @deep_only
