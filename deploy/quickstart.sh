@@ -364,9 +364,10 @@ demo() {
     say ""
     say "1. A payment races its time-out of 5 seconds: an order is paid or closed, never both."
     key=$(secret)
-    # A new session, because an earlier one can hold other orders.
+    # A new session, because an earlier one can hold other orders. It ends with the connection, or it
+    # would collect the orders of the guides and raise an alarm when it expires.
     mosquitto_sub -V 5 -p "$(mqtt_port 2)" -i "shop-$key" -c -x 60 -q 1 -t 'orders/+/+' \
-        -W 15 -C 2 -v >"$tmp/order" &
+        -D disconnect session-expiry-interval 0 -W 15 -C 2 -v >"$tmp/order" &
     sub_a=$!
     sleep 1
     mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-11/orders/11/close' -m 'not paid in time'

@@ -53,8 +53,9 @@ class CommandTest(unittest.TestCase):
         example, expected = blocks(PAGES[0], "sh")[0]
         other_order = "mosquitto_pub -p 1883 -q 1 -t orders/1/paid -m stale\n"
         status, output = run_commands(other_order.join(
-            [example, example, "deploy/quickstart.sh demo\n"]))
+            [example, example, "deploy/quickstart.sh demo\navocetctl clients list\n"]))
         self.assertEqual(status, 0, output)
+        self.assertNotRegex(output, r"shop-\w{8}", "the demo left its session behind")
         for line in expected.splitlines():
             self.assertEqual(output.splitlines().count(line), 2, output)
 
