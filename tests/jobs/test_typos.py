@@ -162,6 +162,7 @@ class TypoTest(UndeliveredCase):
     def test_a_refusal_names_the_wrong_part_of_a_delayed_topic(self):
         shop = self.connect()
         for topic, cause in (("$delayed/-5ms/jobs", "invalid delay"),
+                             ("$delayed/99999999999/jobs", "10 digits"),
                              ("$delayed/3661d/jobs", "ten years"),
                              ("$delayed/5;id=/jobs", "invalid id"),
                              (f"$delayed/5;id={'x' * 65}/jobs", "1 to 64 bytes"),

@@ -180,6 +180,9 @@ static void print_table(const struct control *c, json_t *records, bool more)
     if (json_array_size(records) == 0) {
         (void)puts("No records match. The history covers named delayed "
                    "messages, and groups with history=true, for up to 7 days.");
+        (void)fputs("Records can be missing if max_queue_disk is small or "
+                    "nearly used up.\n",
+                    stderr);
         return;
     }
     for (size_t i = 0; i < json_array_size(records); i++) {

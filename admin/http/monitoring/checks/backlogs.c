@@ -77,7 +77,9 @@ static void put_marks(struct buf *text, const struct backlog_checks *c,
                "miss new messages, and a queue without consumers from %u %%",
                BACKLOG_UNUSED_PERCENT, BACKLOG_DORMANT_PERCENT);
     if (has_letters_at_risk(c, b)) {
-        buf_printf(text, "; from %u %%, the oldest dead letters are deleted",
+        buf_printf(text,
+                   "; from %u %%, the oldest dead letters are deleted "
+                   "to make room",
                    LETTERS_DISK_SHARE);
     }
     buf_add_str(text, "; at the limit, publishers are refused and time-outs "

@@ -302,10 +302,10 @@ void letter_alarms_sample(struct findings *out, const struct letter_sample *s,
             findings_add(out, ALARM_LETTERS_AT_RISK, NO_SUBJECT,
                          "backlogs and dead letters use %" PRIu64
                          " %% of max_queue_disk, and from %u %% on the oldest "
-                         "dead letters are deleted",
+                         "dead letters are deleted to make room for new data",
                          status.disk_bytes / percent, LETTERS_DISK_SHARE);
-        finding_advise(f,
-                       "replay them, or raise max_queue_disk; list them with");
+        finding_advise(f, "raise max_queue_disk, or correct the cause and then "
+                          "replay them; list them with");
         finding_command(f, "avocetctl dead-letters list");
     }
 }

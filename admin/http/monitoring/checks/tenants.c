@@ -77,6 +77,8 @@ void tenant_alarms_sample(struct findings *out, const struct machine *m,
         finding_set_label(f, flooder);
         finding_advise(
             f, "check it for a loop, or export the history with a sink");
+        finding_advise(f, "if max_queue_disk is below 20 GiB, raise it, "
+                          "because the history gets a twentieth of it");
     }
 }
 
