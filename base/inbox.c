@@ -213,6 +213,11 @@ bool inbox_drain_some(struct inbox *in, uint64_t max_us)
     return drain(in, clock_mono_us() + max_us);
 }
 
+bool inbox_is_behind(const struct inbox *in)
+{
+    return in->rest != NULL;
+}
+
 bool inbox_drain(struct inbox *in)
 {
     bool any = drain(in, UINT64_MAX);

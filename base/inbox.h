@@ -49,6 +49,8 @@ bool inbox_drain(struct inbox *in);
 /* The same, but what is left after `max_us` waits for the next drain. Between
  * inbox_awake() and inbox_sleep() only. */
 bool inbox_drain_some(struct inbox *in, uint64_t max_us);
+/* Did the last drain leave items for lack of time? */
+bool inbox_is_behind(const struct inbox *in);
 
 /* Owner with an event base: says that it is about to sleep; returns false (and
  * does not mark) if something is there. An owner that calls inbox_awake() must

@@ -136,6 +136,9 @@ void connections_end_sessions(struct connections *cs);
 /* Writes: deliveries, last marked first; then acknowledgements. Deliveries to
  * many connections are spread over several turns, large ones separately. */
 void connections_flush(struct connections *cs);
+/* Other work is waiting. If large payloads have had their short slice of this
+ * turn, further ones are postponed, and the result is true. */
+bool connections_defer_bulk(struct connections *cs);
 /* Frees what is dead. */
 void connections_reap(struct connections *cs);
 /* True if the next turn must not wait. */

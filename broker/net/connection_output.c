@@ -183,6 +183,15 @@ static bool should_postpone_bulk(const struct connection *c)
            has_memory_for_bulk(c->set);
 }
 
+bool connections_defer_bulk(struct connections *cs)
+{
+    if (cs->bulk_us < BULK_SLICE_US || !has_memory_for_bulk(cs)) {
+        return false;
+    }
+    cs->bulk_behind = true;
+    return true;
+}
+
 static void postpone_bulk(struct connection *c)
 {
     if (c->out.postponed_max != 0) {

@@ -164,6 +164,11 @@ static void take_pending(struct worker *w)
     connections_resume(&w->connections);
     /* on_item() says whether it was busy */
     (void)inbox_drain_some(w->inbox, INBOX_US);
+    /* Otherwise each item would wait for the large writes of all earlier ones.
+     */
+    if (inbox_is_behind(w->inbox) && connections_defer_bulk(&w->connections)) {
+        (void)inbox_drain_some(w->inbox, INBOX_US);
+    }
 }
 
 /* Goes on while input comes, so that what is written goes out in few large

@@ -201,10 +201,12 @@ Test(inbox, what_takes_too_long_waits_for_the_next_drain)
     }
     cr_assert(inbox_drain_some(r.in, 0));
     cr_assert_eq(r.n, 1);
+    cr_assert(inbox_is_behind(r.in));
     post(r.in, 4);
     cr_assert_not(inbox_sleep(r.in), "something is left");
     while (inbox_drain_some(r.in, 0)) {
     }
+    cr_assert_not(inbox_is_behind(r.in));
     assert_seen(&r, 4, (const int[]){1, 2, 3, 4});
     cr_assert(inbox_sleep(r.in));
     close_base(&r);
