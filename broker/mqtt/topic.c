@@ -326,7 +326,7 @@ static const char *parse_delay(struct bytes s, struct topic_publish *out)
     size_t len = end != NULL ? (size_t)(end - s.p) : s.len;
     if (!schedule_parse_duration(bytes_of(s.p, len), &out->delay)) {
         return "invalid delay; use whole seconds or units without a sign, "
-               "such as 900 or 15m, or 1500ms, and at most 10 digits";
+               "such as 900 or 15m, or 1500ms; seconds have at most 10 digits";
     }
     bool has_unit = s.p[len - 1] > '9';
     out->absolute = !has_unit && out->delay >= TOPIC_DELAY_ABSOLUTE_FROM * 1000;
