@@ -1,8 +1,11 @@
+#include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_rate.h"
 #include "broker/replica/internal.h"
 
 #include <assert.h>
+
+#define ROUTES_OVERDUE_MS 250U
 
 /* ---- one filter: what the machine says and what the own workers have */
 
@@ -169,6 +172,7 @@ static void epoch_open(struct replica *r, unsigned waiting)
         (struct replica_epoch){
             .epoch = r->routes.epoch,
             .before = r->routes.flushed,
+            .sent_ms = clock_boot_ms(),
             .waiting = waiting,
         };
 }
@@ -228,6 +232,13 @@ void replica_routes_answered(struct replica *r, struct exchange_routes *x)
     }
     exchange_free(&x->item);
     publish(r);
+}
+
+bool replica_routes_overdue(const struct replica *r)
+{
+    return r->routes.epoch_count > 0 &&
+           clock_boot_ms() >= r->routes.epochs[r->routes.epoch_first].sent_ms +
+                                  ROUTES_OVERDUE_MS;
 }
 
 /* ---- shared groups */

@@ -29,6 +29,7 @@ struct replica_routes {
     struct replica_epoch {
         uint64_t epoch;
         uint64_t before;  /* index of the last entry that it does not cover */
+        uint64_t sent_ms; /* boot clock */
         unsigned waiting; /* workers that have not answered */
     } * epochs;           /* ring of those outstanding, in order */
     size_t epoch_first, epoch_count, epoch_cap;
@@ -53,6 +54,9 @@ uint64_t replica_workers_for(struct replica *r, struct bytes topic);
 /* End of turn: puts changes into the routes items; opens an epoch. */
 void replica_routes_flush(struct replica *r);
 void replica_routes_answered(struct replica *r, struct exchange_routes *x);
+/* True while a worker seems blocked, because it has not acknowledged routes for
+ * a quarter of a second. */
+bool replica_routes_overdue(const struct replica *r);
 /* A new machine: forget what the old one said. */
 void replica_routes_reset(struct replica *r);
 /* Proposes the interest of all filters anew (new incarnation). */

@@ -271,14 +271,15 @@ void replica_subscribe_applied(struct replica *r, struct subscribing *s,
             }
         }
     }
+    /* What changed for the routers goes out at the end of this turn. */
+    s->epoch = r->routes.epoch + 1;
     if (s->x->awaited) {
         s->x->awaited = false;
+        buf_add_u64(&r->subscriptions.applied, s->epoch);
         buf_add_u64(&r->subscriptions.applied, s->x->conn);
         buf_add_u64(&r->subscriptions.applied, index);
     }
     replica_replay_applied(r, s);
-    /* What changed for the routers goes out at the end of this turn. */
-    s->epoch = r->routes.epoch + 1;
     if (r->alone || s->x->quiet || PLANTED(suback_early)) {
         subscribing_known(r, s);
         return;
@@ -318,24 +319,29 @@ static void subscribing_answer(struct replica *r, struct subscribing *s)
     subscribing_free(s);
 }
 
-static bool is_routed(const struct replica *r, const struct subscribing *s)
+static bool is_routed(const struct replica *r, uint64_t epoch)
 {
     return r->routes.epoch_done >=
-           (s->epoch < r->routes.epoch ? s->epoch : r->routes.epoch);
+           (epoch < r->routes.epoch ? epoch : r->routes.epoch);
 }
 
-/* As answers, these follow the routes of all workers. */
+/* The answer to a client's next message may arrive at any worker, which can
+ * read it before the routes in its inbox. A blocked worker is not awaited. */
 static void announce_applied(struct replica *r)
 {
-    struct reader applied = reader_of(buf_bytes(&r->subscriptions.applied));
-    while (reader_left(&applied) > 0) {
+    struct buf *list = &r->subscriptions.applied;
+    struct reader applied = reader_of(buf_bytes(list));
+    size_t left = list->len;
+    while (left > 0 &&
+           (is_routed(r, reader_u64(&applied)) || replica_routes_overdue(r))) {
         struct exchange_subscribed *x = mem_zalloc(1, sizeof(*x));
         x->item.type = EXCHANGE_SUBSCRIBED;
         x->conn = reader_u64(&applied);
         x->index = reader_u64(&applied);
         replica_answer(r, EXCHANGE_CONN_WORKER(x->conn), &x->item);
+        left = reader_left(&applied);
     }
-    buf_clear(&r->subscriptions.applied);
+    buf_consume(list, list->len - left);
 }
 
 void replica_subscribe_step(struct replica *r)
@@ -345,7 +351,7 @@ void replica_subscribe_step(struct replica *r)
     while (!list_empty(&r->subscriptions.routing)) {
         struct subscribing *s = container_of(r->subscriptions.routing.next,
                                              struct subscribing, link);
-        if (!is_routed(r, s)) {
+        if (!is_routed(r, s->epoch)) {
             break; /* those behind came later */
         }
         subscribing_answer(r, s);

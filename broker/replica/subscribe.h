@@ -26,7 +26,7 @@ struct replica_subscriptions {
     struct list reads, obsolete_reads; /* see catch_up.h */
     struct u64map barriers;            /* cookie -> struct subscribing */
     uint64_t barrier_cookie;
-    struct buf applied; /* conn and log index for each exchange_subscribed */
+    struct buf applied; /* epoch, conn and index of each exchange_subscribed */
     struct replica_replays *replays;
 };
 

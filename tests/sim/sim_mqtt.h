@@ -258,6 +258,7 @@ struct mq_worker {
     size_t conn_n, conn_cap;
     bool ended;
     uint64_t stopped_until; /* us, in the midst of a turn; 0: it is not */
+    uint64_t asleep_until;  /* us, before a turn; 0: it is not */
 };
 
 struct mq_node {

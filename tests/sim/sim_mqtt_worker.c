@@ -225,14 +225,38 @@ static void forget_closed(struct mq_worker *w)
     w->conn_n = kept;
 }
 
-static void gather(struct mq_worker *w)
+static void read_sockets(struct mq_worker *w)
 {
-    w->host.now_ms = clock_boot_ms();
-    (void)inbox_drain(w->inbox);
     sim_loop();
     for (size_t i = 0; i < w->conn_n; i++) {
         read_some(w->conns[i], sim_current);
     }
+}
+
+static void gather(struct mq_worker *w)
+{
+    w->host.now_ms = clock_boot_ms();
+    if (w->asleep_until != 0) {
+        w->asleep_until = 0;
+        read_sockets(w);
+    }
+    (void)inbox_drain(w->inbox);
+    read_sockets(w);
+}
+
+/* Meanwhile, input can arrive that was sent after the items in its inbox. */
+static bool wakes_late(struct mq_worker *w)
+{
+    struct sim *s = sim_current;
+    if (s->opt.machine->has_late_workers && !s->calm && w->stopped_until == 0 &&
+        w->asleep_until == 0 && sim_below(s, 8) == 0) {
+        w->asleep_until = s->now + 1 + sim_below(s, 20 * SIM_MS);
+    }
+    if (s->now >= w->asleep_until) {
+        return false;
+    }
+    sim_wake_at(s->running, s->thread, w->asleep_until);
+    return true;
 }
 
 /* Once in a while other threads run before it tells anybody what came of it. */
@@ -255,7 +279,7 @@ static bool is_stopped(struct mq_worker *w)
 
 void mq_worker_turn(struct mq_worker *w)
 {
-    if (is_stopped(w)) {
+    if (wakes_late(w) || is_stopped(w)) {
         return;
     }
     end_closing(w);

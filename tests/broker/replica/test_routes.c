@@ -3,6 +3,7 @@
 
 #include "base/rand.h"
 #include "broker/config/switch.h"
+#include "broker/net/worker.h"
 #include "broker/replica/internal.h"
 
 #include <stdatomic.h>
@@ -156,5 +157,59 @@ Test(replica_routes, a_barrier_waits_for_the_workers_of_its_own_node)
     cr_assert_not(is_reached(&b, begin_barrier));
     while (!is_reached(&b, check_barrier)) {
         (void)sched_yield(); /* bounded by the suite's timeout */
+    }
+}
+
+struct blocking {
+    struct exchange_call call;
+    atomic_bool began, may_end;
+};
+
+static void block_worker(void *owner, struct exchange_call *call)
+{
+    struct blocking *b = (struct blocking *)call;
+    atomic_store(&b->began, true);
+    while (!atomic_load(&b->may_end)) {
+        (void)usleep(1000); /* bounded by the suite's timeout */
+    }
+}
+
+/* The blocked worker could read the answer before it has the route. */
+Test(replica_routes, a_message_after_subscribe_waits_briefly_for_all_workers)
+{
+    static const char subscribe_and_publish[] = "\x82\x07\0\1\0\0\1a\0"
+                                                "\x30\x04\0\1a\0";
+    static struct blocking b = {
+        .call = {.item.type = EXCHANGE_CALL, .fn = block_worker}};
+    enum { CLIENTS = 32 }; /* the kernel spreads them over the workers */
+    struct mqtt_client clients[CLIENTS];
+    config.worker_threads = 2;
+    broker_up();
+    broker_await();
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        connect_as(&clients[i], "", false);
+    }
+    inbox_post(worker_inbox(broker_worker(broker, 1)), &b.call.item);
+    while (!atomic_load(&b.began)) {
+        (void)sched_yield();
+    }
+
+    uint64_t began_ms = clock_boot_ms();
+    const size_t size = sizeof subscribe_and_publish - 1;
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        cr_assert_eq(write(clients[i].fd, subscribe_and_publish, size),
+                     (ssize_t)size);
+    }
+    struct mqtt_packet m;
+    int found = 0;
+    for (unsigned i = 0; i < 10000 && found == 0; i++) {
+        found = mqtt_client_message(&clients[i % CLIENTS], &m, 1);
+    }
+    uint64_t waited_ms = clock_boot_ms() - began_ms;
+    atomic_store(&b.may_end, true);
+    cr_assert_eq(found, 1);
+    cr_assert_geq(waited_ms, 250);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        mqtt_client_close(&clients[i]);
     }
 }

@@ -52,7 +52,9 @@ struct actor *actor_connect(struct order_run *run, struct actor_options options)
 {
     assert(run->actor_count < ORDER_ACTORS);
     struct sim *s = run->sim;
-    struct sim_node *n = &s->nodes[1 + sim_below(s, s->opt.nodes)];
+    struct sim_node *n = options.beside != NULL
+                             ? options.beside->conn->node->node
+                             : &s->nodes[1 + sim_below(s, s->opt.nodes)];
     unsigned worker = (unsigned)sim_below(s, MQ_WORKERS);
     struct actor *a = &run->actors[run->actor_count++];
     *a = (struct actor){

@@ -18,6 +18,8 @@ struct actor_options {
     const char *name;
     bool persistent;
     const char *will; /* its topic, or NULL */
+    /* It connects to the node of this one. NULL: to any node. */
+    const struct actor *beside;
 };
 
 /* One connection. */

@@ -81,6 +81,7 @@ const struct sim_machine sim_order = {
     .name = "order",
     .entry_bytes_max = 2 * (size_t)LANE_READ_BYTES,
     .mesh_bytes_max = 1 << 20, /* a full link may drop messages at QoS 0 */
+    .has_late_workers = true,
     .create = default_node_create,
     .load = default_node_load,
     .destroy = node_destroy,

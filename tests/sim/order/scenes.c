@@ -4,6 +4,9 @@
 #include <stdio.h>
 
 #define BURST 24U
+/* The default of max_inflight_messages. QoS 0 passes messages that wait for
+ * room in the window. */
+#define WINDOW 20U
 
 static bool one_in(struct order_run *run, uint64_t count)
 {
@@ -53,6 +56,20 @@ static void request(struct order_run *run)
     actor_subscribe(device, "", "reply", any_qos(run));
     maybe_pause(run);
     ask(device, service, "A-new");
+}
+
+/* The service answers over a second connection, as it may on a single node. */
+static void relayed_request(struct order_run *run)
+{
+    struct actor *service = subscribed(client(run, "service", false), "ask");
+    struct actor *device = client(run, "device", one_in(run, 3));
+    struct actor *sender = actor_connect(
+        run, (struct actor_options){.name = "sender", .beside = device});
+    actor_subscribe(device, "", "reply", any_qos(run));
+    actor_await(service, actor_publish(device, "ask", any_qos(run), false),
+                "A-new");
+    actor_await(device, actor_publish(sender, "reply", any_qos(run), false),
+                "A-new");
 }
 
 static void resumed_request(struct order_run *run)
@@ -145,7 +162,9 @@ static void burst(struct order_run *run)
     }
     for (unsigned i = 0; i < BURST; i++) {
         for (unsigned later = i + 1; later < BURST; later++) {
-            if (stored[i] ? qos[i] == qos[later] : !stored[later]) {
+            bool may_pass = i >= WINDOW && qos[i] > 0 && qos[later] == 0;
+            if (stored[i] ? qos[i] == qos[later]
+                          : !stored[later] && !may_pass) {
                 actor_await_pair(watcher, i, later,
                                  stored[i] ? "C-stored" : "C-transient");
             }
@@ -179,8 +198,8 @@ static void last_words(struct order_run *run)
 void order_play_scene(struct order_run *run)
 {
     static void (*const scenes[])(struct order_run *) = {
-        request,      resumed_request, own_job,   snapshot,
-        newer_values, burst,           last_words};
+        request,  relayed_request, resumed_request, own_job,
+        snapshot, newer_values,    burst,           last_words};
     run->message_count = run->actor_count = 0;
     scenes[sim_below(run->sim, sizeof scenes / sizeof *scenes)](run);
     for (unsigned i = 0; i < run->actor_count; i++) {
