@@ -49,8 +49,11 @@ void replica_calls_set_nodes(struct replica *r, struct bytes key,
     if (key.len > 0) {
         awaited_set(&r->calls.awaited, key, nodes);
         /* This route matches nothing. A barrier waits until the workers have
-         * it, and so have the key. */
+         * its epoch, and so have the key. */
         replica_route_changed(r, key, nodes, false);
+        if (nodes != 0) {
+            replica_routes_include_all(r);
+        }
     } else if (r->calls.awaited.count > 0) {
         awaited_close(&r->calls.awaited);
     } else {

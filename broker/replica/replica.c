@@ -101,6 +101,10 @@ static void apply(void *ctx, const struct cluster_entry *e)
         replica_proposal_applied(r, p, e->index, (size_t)n);
     }
     replica_fanouts_answer(r, e->index);
+    /* The answer to a later entry's message may need these routes. */
+    if (r->incarnation != 0) {
+        replica_routes_post(r);
+    }
 }
 
 /* Bounds memory while a log is replayed, and if the leader's pacing is late.
@@ -209,8 +213,10 @@ static void barrier_done(void *ctx, uint64_t cookie, bool ok)
 
 struct replica_ticket replica_routes_barrier(struct replica *r)
 {
+    replica_routes_post(r);
     struct replica_ticket ticket = {.cookie = TICKET_BIT | ++r->tickets,
-                                    .index = cluster_applied(r->cluster)};
+                                    .index = cluster_applied(r->cluster),
+                                    .epoch = r->routes.epoch};
     if (r->alone) {
         r->ticket_reached = ticket.cookie;
     } else if (r->incarnation != 0) {
@@ -224,7 +230,8 @@ bool replica_routes_reached(const struct replica *r,
 {
     /* A single node has no cluster barrier that waits for its workers. */
     return r->ticket_reached >= ticket.cookie &&
-           r->routes.published >= ticket.index;
+           r->routes.published >= ticket.index &&
+           r->routes.epoch_done >= ticket.epoch;
 }
 
 static void checkpoint_wanted(void *ctx)

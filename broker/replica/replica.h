@@ -90,6 +90,7 @@ void replica_on_turn(struct replica *r, void (*fn)(void *ctx), void *ctx);
 struct replica_ticket {
     uint64_t cookie; /* never 0 */
     uint64_t index;  /* of the last applied entry */
+    uint64_t epoch;  /* of the last routes for this node's workers */
 };
 /* Returns a ticket. Once replica_routes_reached() is true for it, every live
  * node routes by what this node has applied now. That may never happen if this

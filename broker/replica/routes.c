@@ -1,11 +1,8 @@
-#include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_rate.h"
 #include "broker/replica/internal.h"
 
 #include <assert.h>
-
-#define ROUTES_OVERDUE_MS 250U
 
 /* ---- one filter: what the machine says and what the own workers have */
 
@@ -172,7 +169,6 @@ static void epoch_open(struct replica *r, unsigned waiting)
         (struct replica_epoch){
             .epoch = r->routes.epoch,
             .before = r->routes.flushed,
-            .sent_ms = clock_boot_ms(),
             .waiting = waiting,
         };
 }
@@ -190,7 +186,7 @@ static void publish(struct replica *r)
     }
 }
 
-void replica_routes_flush(struct replica *r)
+void replica_routes_post(struct replica *r)
 {
     for (size_t i = 0; i < r->routes.changed_count; i++) {
         put_filter(r, &r->routes.changed[i]);
@@ -210,20 +206,22 @@ void replica_routes_flush(struct replica *r)
         }
         epoch_open(r, waiting);
     }
+}
+
+void replica_routes_flush(struct replica *r)
+{
+    replica_routes_post(r);
     r->routes.flushed = cluster_applied(r->cluster);
     publish(r);
 }
 
 void replica_routes_answered(struct replica *r, struct exchange_routes *x)
 {
-    for (size_t i = 0; i < r->routes.epoch_count; i++) {
-        struct replica_epoch *e = &r->routes.epochs[r->routes.epoch_first + i];
-        if (e->epoch == x->epoch) {
-            assert(e->waiting > 0);
-            e->waiting--;
-            break;
-        }
-    }
+    uint64_t i = x->epoch - r->routes.epoch_done - 1;
+    assert(i < r->routes.epoch_count);
+    struct replica_epoch *e = &r->routes.epochs[r->routes.epoch_first + i];
+    assert(e->epoch == x->epoch && e->waiting > 0);
+    e->waiting--;
     while (r->routes.epoch_count > 0 &&
            r->routes.epochs[r->routes.epoch_first].waiting == 0) {
         r->routes.epoch_done = r->routes.epochs[r->routes.epoch_first].epoch;
@@ -234,11 +232,11 @@ void replica_routes_answered(struct replica *r, struct exchange_routes *x)
     publish(r);
 }
 
-bool replica_routes_overdue(const struct replica *r)
+void replica_routes_include_all(struct replica *r)
 {
-    return r->routes.epoch_count > 0 &&
-           clock_boot_ms() >= r->routes.epochs[r->routes.epoch_first].sent_ms +
-                                  ROUTES_OVERDUE_MS;
+    for (unsigned w = 0; w < r->workers; w++) {
+        (void)routes_item(r, w);
+    }
 }
 
 /* ---- shared groups */

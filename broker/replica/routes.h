@@ -29,7 +29,6 @@ struct replica_routes {
     struct replica_epoch {
         uint64_t epoch;
         uint64_t before;  /* index of the last entry that it does not cover */
-        uint64_t sent_ms; /* boot clock */
         unsigned waiting; /* workers that have not answered */
     } * epochs;           /* ring of those outstanding, in order */
     size_t epoch_first, epoch_count, epoch_cap;
@@ -51,12 +50,15 @@ void replica_group_changed(struct replica *r, const struct group *g,
                            const struct group_member *m, bool joined);
 /* Workers of this node with plain subscriptions that match. */
 uint64_t replica_workers_for(struct replica *r, struct bytes topic);
-/* End of turn: puts changes into the routes items; opens an epoch. */
+/* Puts the changes into the routes items, and opens an epoch if there are any.
+ * Not in the midst of an entry, whose routes may be incomplete. */
+void replica_routes_post(struct replica *r);
+/* End of turn: the same, and the epochs then cover all applied entries. */
 void replica_routes_flush(struct replica *r);
 void replica_routes_answered(struct replica *r, struct exchange_routes *x);
-/* True while a worker seems blocked, because it has not acknowledged routes for
- * a quarter of a second. */
-bool replica_routes_overdue(const struct replica *r);
+/* The next epoch includes all workers, so that they also confirm the items that
+ * were posted to them before. */
+void replica_routes_include_all(struct replica *r);
 /* A new machine: forget what the old one said. */
 void replica_routes_reset(struct replica *r);
 /* Proposes the interest of all filters anew (new incarnation). */

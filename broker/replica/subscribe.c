@@ -326,14 +326,13 @@ static bool is_routed(const struct replica *r, uint64_t epoch)
 }
 
 /* The answer to a client's next message may arrive at any worker, which can
- * read it before the routes in its inbox. A blocked worker is not awaited. */
+ * read it before the routes in its inbox. */
 static void announce_applied(struct replica *r)
 {
     struct buf *list = &r->subscriptions.applied;
     struct reader applied = reader_of(buf_bytes(list));
     size_t left = list->len;
-    while (left > 0 &&
-           (is_routed(r, reader_u64(&applied)) || replica_routes_overdue(r))) {
+    while (left > 0 && is_routed(r, reader_u64(&applied))) {
         struct exchange_subscribed *x = mem_zalloc(1, sizeof(*x));
         x->item.type = EXCHANGE_SUBSCRIBED;
         x->conn = reader_u64(&applied);

@@ -175,8 +175,8 @@ struct exchange_subscribe {
     uint32_t count;
 };
 
-/* This node has applied a subscription, and all its workers have the routes,
- * unless one is blocked. Other nodes may not have applied it yet. */
+/* This node has applied a subscription, and all its workers have the routes.
+ * Other nodes may not have applied it yet. */
 struct exchange_subscribed {
     struct inbox_item item;
     uint64_t conn;

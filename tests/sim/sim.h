@@ -17,8 +17,8 @@ struct sim_machine {
     const char *name;
     size_t entry_bytes_max; /* of a proposal */
     size_t mesh_bytes_max;  /* of a link; 0: so little that links are full */
-    /* Workers sometimes wake up late, and then read their sockets before their
-     * inbox. */
+    /* Workers sometimes leave items in their inbox or wake up late, and then
+     * read their sockets first. */
     bool has_late_workers;
     /* An empty state. `node` is for the sim_node_*() calls below. */
     void *(*create)(struct sim_node *node);

@@ -177,6 +177,18 @@ bool inbox_drain(struct inbox *in)
     return any;
 }
 
+bool sim_inbox_step(struct inbox *in)
+{
+    struct inbox_item *item = in->first;
+    if (item != NULL) {
+        in->first = item->next;
+        in->last = in->first != NULL ? in->last : &in->first;
+        item->next = NULL;
+        in->fn(in->ctx, item);
+    }
+    return in->first != NULL;
+}
+
 bool inbox_sleep(struct inbox *in)
 {
     return in->first == NULL;

@@ -233,6 +233,33 @@ static void read_sockets(struct mq_worker *w)
     }
 }
 
+static bool may_be_late(const struct sim *s)
+{
+    return s->opt.machine->has_late_workers && !s->calm;
+}
+
+static void oversleep(struct mq_worker *w)
+{
+    struct sim *s = sim_current;
+    w->asleep_until = s->now + 1 + sim_below(s, 20 * SIM_MS);
+    sim_wake(s->running, s->thread);
+}
+
+/* The time for the inbox can end after any item. */
+static void take_items(struct mq_worker *w)
+{
+    if (!may_be_late(sim_current)) {
+        (void)inbox_drain(w->inbox);
+        return;
+    }
+    while (sim_inbox_step(w->inbox)) {
+        if (sim_below(sim_current, 3) == 0) {
+            oversleep(w);
+            return;
+        }
+    }
+}
+
 static void gather(struct mq_worker *w)
 {
     w->host.now_ms = clock_boot_ms();
@@ -240,7 +267,7 @@ static void gather(struct mq_worker *w)
         w->asleep_until = 0;
         read_sockets(w);
     }
-    (void)inbox_drain(w->inbox);
+    take_items(w);
     read_sockets(w);
 }
 
@@ -248,9 +275,11 @@ static void gather(struct mq_worker *w)
 static bool wakes_late(struct mq_worker *w)
 {
     struct sim *s = sim_current;
-    if (s->opt.machine->has_late_workers && !s->calm && w->stopped_until == 0 &&
-        w->asleep_until == 0 && sim_below(s, 8) == 0) {
-        w->asleep_until = s->now + 1 + sim_below(s, 20 * SIM_MS);
+    if (w->stopped_until != 0) {
+        return false; /* it is in the midst of a turn */
+    }
+    if (may_be_late(s) && w->asleep_until == 0 && sim_below(s, 8) == 0) {
+        oversleep(w);
     }
     if (s->now >= w->asleep_until) {
         return false;

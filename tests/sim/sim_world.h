@@ -216,6 +216,8 @@ void sim_loop(void);
 void sim_rest(void);
 /* The cluster thread runs again, after it was stopped in a turn. */
 void sim_post_late(struct sim_node *n);
+/* Handles the oldest item, if any. True if more are left. */
+bool sim_inbox_step(struct inbox *in);
 
 /* ---- sim_socket.c */
 enum { SIM_FD = 1 << 20 }; /* the first descriptor of ours */

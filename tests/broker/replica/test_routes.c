@@ -160,6 +160,29 @@ Test(replica_routes, a_barrier_waits_for_the_workers_of_its_own_node)
     }
 }
 
+/* On a single node, the key has no log entry, and no worker routes by it. */
+static void begin_call(void *owner, struct exchange_call *call)
+{
+    struct replica *r = owner;
+    struct awaited_key key;
+    awaited_key_init(&key, bytes_str("reply"), (struct bytes){0});
+    replica_calls_set_nodes(r, awaited_key_bytes(&key),
+                            CLUSTER_NODE_BIT(r->self));
+    ((struct barrier_check *)call)->ticket = replica_routes_barrier(r);
+    check_barrier(owner, call);
+}
+
+Test(replica_routes, a_barrier_waits_until_the_workers_have_the_key_of_a_call)
+{
+    struct barrier_check b = {.done = false};
+    broker_up();
+    broker_await();
+    cr_assert_not(is_reached(&b, begin_call));
+    while (!is_reached(&b, check_barrier)) {
+        (void)sched_yield(); /* bounded by the suite's timeout */
+    }
+}
+
 struct blocking {
     struct exchange_call call;
     atomic_bool began, may_end;
@@ -175,7 +198,7 @@ static void block_worker(void *owner, struct exchange_call *call)
 }
 
 /* The blocked worker could read the answer before it has the route. */
-Test(replica_routes, a_message_after_subscribe_waits_briefly_for_all_workers)
+Test(replica_routes, a_message_after_subscribe_waits_for_all_workers)
 {
     static const char subscribe_and_publish[] = "\x82\x07\0\1\0\0\1a\0"
                                                 "\x30\x04\0\1a\0";
@@ -208,7 +231,7 @@ Test(replica_routes, a_message_after_subscribe_waits_briefly_for_all_workers)
     uint64_t waited_ms = clock_boot_ms() - began_ms;
     atomic_store(&b.may_end, true);
     cr_assert_eq(found, 1);
-    cr_assert_geq(waited_ms, 250);
+    cr_assert_geq(waited_ms, 900, "it gives up after ORDER_STALL_MS");
     for (unsigned i = 0; i < CLIENTS; i++) {
         mqtt_client_close(&clients[i]);
     }
