@@ -41,8 +41,8 @@ void replica_calls_init(struct replica *r)
 
 /* ---- keys */
 
-/* Unlike a route, a key reaches each worker before the messages that follow it
- * in the log, and before any worker learns that its entry is applied. */
+/* A key reaches each worker before the messages that follow it in the log, and
+ * before any worker learns that its entry is applied. */
 void replica_calls_set_nodes(struct replica *r, struct bytes key,
                              uint64_t nodes)
 {
@@ -282,12 +282,21 @@ void replica_calls_step(struct replica *r)
     if (!list_empty(&all->applied)) {
         begin_spreading(r);
     }
+    uint64_t wait_ms = UINT64_MAX;
     LIST_FOREACH_SAFE (it, &all->spreading) {
         struct replica_call *call = container_of(it, struct replica_call, link);
+        uint64_t now_ms = clock_boot_ms();
         if (replica_routes_reached(r, call->ticket) ||
-            clock_boot_ms() >= call->spread_by_ms) {
+            now_ms >= call->spread_by_ms) {
             end_spreading(call);
+        } else if (call->spread_by_ms - now_ms < wait_ms) {
+            wait_ms = call->spread_by_ms - now_ms;
         }
+    }
+    if (wait_ms != UINT64_MAX) {
+        struct timeval wait = {.tv_sec = (time_t)(wait_ms / 1000),
+                               .tv_usec = (suseconds_t)(wait_ms % 1000 * 1000)};
+        (void)event_add(all->timer, &wait);
     }
     if (all->change_count > 0 && clock_boot_ms() >= all->changes_due_ms) {
         propose_changes(r, NULL, NULL);

@@ -44,6 +44,7 @@ struct replica_calls {
     struct list pending;   /* waits for the log, or for its reply */
     struct list applied;   /* until the end of this iteration */
     struct list spreading; /* waits for a barrier */
+    struct event *timer;   /* ends the sleep when such a wait is over */
     /* Removals wait for the next call's command, to save a commit. */
     struct buf changes;
     uint32_t change_count;

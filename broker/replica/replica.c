@@ -79,6 +79,10 @@ static void apply(void *ctx, const struct cluster_entry *e)
             mem_grow(r->proposals.results, &r->proposals.results_cap, p->count,
                      sizeof(*r->proposals.results));
     }
+    /* The answer to this entry's messages may need the earlier routes. */
+    if (r->incarnation != 0) {
+        replica_routes_post(r);
+    }
     crash_begin_entry(e->index);
     machine_observe(r->machine, &crash_observer);
     int n = machine_apply(r->machine, &at, e->payload,
@@ -101,10 +105,6 @@ static void apply(void *ctx, const struct cluster_entry *e)
         replica_proposal_applied(r, p, e->index, (size_t)n);
     }
     replica_fanouts_answer(r, e->index);
-    /* The answer to a later entry's message may need these routes. */
-    if (r->incarnation != 0) {
-        replica_routes_post(r);
-    }
 }
 
 /* Bounds memory while a log is replayed, and if the leader's pacing is late.
@@ -664,6 +664,7 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     struct event_base *base = cluster_base(r->cluster);
     r->inbox = inbox_create(base, receive, r);
     r->timer = event_new(base, -1, 0, on_timer, r);
+    r->calls.timer = event_new(base, -1, 0, on_timer, r);
     r->bridges = replica_bridges_create(r);
     r->ticket_sync = ticket_sync_create(r->cluster, r->self, opt->ticket_keys);
     struct checkpoint_events ce = checkpoint_event_table;
@@ -767,6 +768,7 @@ void replica_destroy(struct replica *r)
     }
     if (r->cluster != NULL) {
         event_free(r->timer);
+        event_free(r->calls.timer);
         ticket_sync_destroy(r->ticket_sync);
         inbox_destroy(r->inbox); /* what was in it is proposed … */
         replica_proposals_drop(r);

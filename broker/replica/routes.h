@@ -14,7 +14,7 @@ struct replica_route {
     uint64_t workers; /* of this node that have subscriptions */
     uint64_t nodes;   /* from the machine, self included */
     bool durable;     /* from the machine */
-    bool changed;     /* on the list of changes of this turn */
+    bool changed;     /* on the list of changes for the next epoch */
 };
 
 struct replica_routes {

@@ -271,7 +271,7 @@ void replica_subscribe_applied(struct replica *r, struct subscribing *s,
             }
         }
     }
-    /* What changed for the routers goes out at the end of this turn. */
+    /* What changed for the routers goes out in the next epoch. */
     s->epoch = r->routes.epoch + 1;
     if (s->x->awaited) {
         s->x->awaited = false;

@@ -114,6 +114,7 @@ void deferred_subscribed(struct session *s, uint64_t index)
     }
     if (p != NULL && p->deferred != NULL) {
         p->deferred->history.stalled = false;
+        p->deferred->history.unrouted = false;
         deferred_wake(s);
     }
 }

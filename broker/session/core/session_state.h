@@ -303,7 +303,7 @@ struct session {
     uint16_t port;
     uint32_t expiry_s;   /* of the session, as CONNECT left it */
     uint32_t requested;  /* bytes of SUBSCRIBE and UNSUBSCRIBE under way */
-    uint32_t subscribing; /* of those, how many this node has yet to apply */
+    uint32_t subscribing; /* of those, how many some worker may not know */
     uint16_t room_count; /* of groups it is a member of: extra->rooms */
     uint8_t hold;        /* enum session_hold */
     uint8_t reason;      /* why it ends, for the registry */

@@ -44,8 +44,15 @@ static bool await_commit(struct session *s, enum deferred_wait why)
 
 bool order_awaits_subscription(struct session *s)
 {
-    (void)publish_state(s);
-    return host_may_commit(s->host) && await_commit(s, DEFERRED_SUBSCRIPTION);
+    struct deferred *d = publish_state(s)->deferred;
+    if (!host_may_commit(s->host) || (d != NULL && d->history.unrouted)) {
+        return false;
+    }
+    bool waits = await_commit(s, DEFERRED_SUBSCRIPTION);
+    if (!waits && d != NULL) {
+        d->history.unrouted = d->wait == DEFERRED_SUBSCRIPTION;
+    }
+    return waits;
 }
 
 /* The consumers of a group have no common order. */

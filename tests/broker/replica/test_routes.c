@@ -197,41 +197,62 @@ static void block_worker(void *owner, struct exchange_call *call)
     }
 }
 
-/* The blocked worker could read the answer before it has the route. */
-Test(replica_routes, a_message_after_subscribe_waits_for_all_workers)
+enum { CLIENTS = 32 }; /* the kernel spreads them over the workers */
+
+static struct blocking blocking = {
+    .call = {.item.type = EXCHANGE_CALL, .fn = block_worker}};
+
+static void connect_and_block_a_worker(struct mqtt_client clients[CLIENTS])
 {
-    static const char subscribe_and_publish[] = "\x82\x07\0\1\0\0\1a\0"
-                                                "\x30\x04\0\1a\0";
-    static struct blocking b = {
-        .call = {.item.type = EXCHANGE_CALL, .fn = block_worker}};
-    enum { CLIENTS = 32 }; /* the kernel spreads them over the workers */
-    struct mqtt_client clients[CLIENTS];
     config.worker_threads = 2;
     broker_up();
     broker_await();
     for (unsigned i = 0; i < CLIENTS; i++) {
         connect_as(&clients[i], "", false);
     }
-    inbox_post(worker_inbox(broker_worker(broker, 1)), &b.call.item);
-    while (!atomic_load(&b.began)) {
+    inbox_post(worker_inbox(broker_worker(broker, 1)), &blocking.call.item);
+    while (!atomic_load(&blocking.began)) {
         (void)sched_yield();
     }
+}
 
-    uint64_t began_ms = clock_boot_ms();
-    const size_t size = sizeof subscribe_and_publish - 1;
+/* Returns a client of the other worker, once it has its message. */
+static struct mqtt_client *subscribe_and_publish(struct mqtt_client *clients)
+{
+    static const char packets[] = "\x82\x07\0\1\0\0\1a\0"
+                                  "\x30\x04\0\1a\0";
+    const size_t size = sizeof packets - 1;
     for (unsigned i = 0; i < CLIENTS; i++) {
-        cr_assert_eq(write(clients[i].fd, subscribe_and_publish, size),
-                     (ssize_t)size);
+        cr_assert_eq(write(clients[i].fd, packets, size), (ssize_t)size);
     }
     struct mqtt_packet m;
-    int found = 0;
-    for (unsigned i = 0; i < 10000 && found == 0; i++) {
-        found = mqtt_client_message(&clients[i % CLIENTS], &m, 1);
+    for (unsigned i = 0; i < 10000; i++) {
+        if (mqtt_client_message(&clients[i % CLIENTS], &m, 1) == 1) {
+            return &clients[i % CLIENTS];
+        }
     }
-    uint64_t waited_ms = clock_boot_ms() - began_ms;
-    atomic_store(&b.may_end, true);
-    cr_assert_eq(found, 1);
-    cr_assert_geq(waited_ms, 900, "it gives up after ORDER_STALL_MS");
+    return NULL;
+}
+
+/* The blocked worker could read the answer before it has the route. */
+Test(replica_routes, a_message_after_subscribe_waits_once_for_a_blocked_worker)
+{
+    enum { STORED = 20 };
+    struct mqtt_client clients[CLIENTS];
+    connect_and_block_a_worker(clients);
+    uint64_t began_ms = clock_boot_ms();
+    struct mqtt_client *c = subscribe_and_publish(clients);
+    uint64_t first_ms = clock_boot_ms();
+    unsigned acknowledged = 0;
+    for (unsigned i = 0; c != NULL && i < STORED; i++) {
+        acknowledged += mqtt_client_publish(c, "b", "x", 1, true) >= 0;
+    }
+    uint64_t last_ms = clock_boot_ms();
+    atomic_store(&blocking.may_end, true);
+
+    cr_assert_eq(acknowledged, STORED);
+    cr_assert_geq(first_ms - began_ms, 900, "it did not wait");
+    cr_assert_lt(last_ms - first_ms, STORED * 500, "each one waited again");
     for (unsigned i = 0; i < CLIENTS; i++) {
         mqtt_client_close(&clients[i]);
     }
