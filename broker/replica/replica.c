@@ -198,42 +198,6 @@ static void role_changed(void *ctx, enum cluster_role role, uint64_t leader,
     }
 }
 
-/* Marks the cookies of replica_routes_barrier(). */
-#define TICKET_BIT (UINT64_C(1) << 62)
-
-static void barrier_done(void *ctx, uint64_t cookie, bool ok)
-{
-    struct replica *r = ctx;
-    if ((cookie & TICKET_BIT) == 0) {
-        replica_subscribe_barrier(r, cookie, ok);
-    } else if (ok && cookie > r->ticket_reached) {
-        r->ticket_reached = cookie;
-    }
-}
-
-struct replica_ticket replica_routes_barrier(struct replica *r)
-{
-    replica_routes_post(r);
-    struct replica_ticket ticket = {.cookie = TICKET_BIT | ++r->tickets,
-                                    .index = cluster_applied(r->cluster),
-                                    .epoch = r->routes.epoch};
-    if (r->alone) {
-        r->ticket_reached = ticket.cookie;
-    } else if (r->incarnation != 0) {
-        cluster_barrier(r->cluster, ticket.index, ticket.cookie);
-    }
-    return ticket;
-}
-
-bool replica_routes_reached(const struct replica *r,
-                            struct replica_ticket ticket)
-{
-    /* A single node has no cluster barrier that waits for its workers. */
-    return r->ticket_reached >= ticket.cookie &&
-           r->routes.published >= ticket.index &&
-           r->routes.epoch_done >= ticket.epoch;
-}
-
 static void checkpoint_wanted(void *ctx)
 {
     struct replica *r = ctx;
@@ -531,7 +495,7 @@ static const struct cluster_events event_table = {
     .incarnation_closed = incarnation_closed,
     .proposal_lost = proposal_lost,
     .role = role_changed,
-    .barrier_done = barrier_done,
+    .barrier_done = replica_barrier_done,
     .checkpoint_wanted = checkpoint_wanted,
     .install = install,
     .mesh_accept = mesh_accept_peer,

@@ -59,6 +59,8 @@ void replica_routes_answered(struct replica *r, struct exchange_routes *x);
 /* The next epoch includes all workers, so that they also confirm the items that
  * were posted to them before. */
 void replica_routes_include_all(struct replica *r);
+/* For cluster_events.barrier_done; `ctx` is the replica. */
+void replica_barrier_done(void *ctx, uint64_t cookie, bool ok);
 /* A new machine: forget what the old one said. */
 void replica_routes_reset(struct replica *r);
 /* Proposes the interest of all filters anew (new incarnation). */
