@@ -55,13 +55,13 @@ struct deferred {
 
     /* What publish/order.c remembers between waits. */
     struct deferred_history {
-        bool stalled;   /* a wait timed out, and nothing has committed since */
+        bool stalled; /* a wait timed out, and nothing has committed since */
         /* The wait for a subscription was given up. A message's commit does
          * not end that, because the cause may be a blocked worker. */
         bool unrouted;
-        bool was_full;  /* the previous wait paused the input */
-        uint8_t streak; /* waits in a row for one backlog */
-        uint8_t floods; /* recent waits that slowed the client down */
+        bool was_full;           /* the previous wait paused the input */
+        uint8_t streak;          /* waits in a row for one backlog */
+        uint8_t floods;          /* recent waits that slowed the client down */
         uint32_t waited_message; /* publisher.messages at the last wait */
         uint64_t first_flood_ms; /* when the first of `floods` began */
         uint64_t flood_ms;       /* when the latest ended */
