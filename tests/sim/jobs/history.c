@@ -47,6 +47,12 @@ static bool check_record(void *ctx, const struct lane_item *item)
     const struct job *job = &tally->jobs->jobs[number];
     bool agrees = number != 0 && tally->ends[number] == 0;
     if (record.outcome == HISTORY_ACKNOWLEDGED) {
+        /* The sessions of a node that was declared down can end before its
+         * last acknowledgements are applied. Their names are then unknown. */
+        if (consumer == 0 && bytes_equal(record.reason, bytes_str("late")) &&
+            tally->jobs->scenario.trouble >= TROUBLE_NODES) {
+            consumer = UINT32_MAX;
+        }
         agrees &= job->letters == 0 && (job->acknowledged_by & consumer) != 0;
         tally->ends[number]++;
     } else if (record.outcome == HISTORY_DEAD_LETTER) {
