@@ -121,6 +121,9 @@ static void on_arrived(struct cluster *c, struct gate_arrival *a)
         break;
     case HELLO_SNAPSHOT:
         snapshots_receive(c->snapshots, &a->channel, intro->from, rest);
+        /* It may need the space of the ballast file before the next
+         * measurement. */
+        c->pressure.measure_ms = 0;
         break;
     case HELLO_MESH:
         c->events->mesh_accept(c->events_ctx, &a->channel, intro->from,
