@@ -33,6 +33,8 @@ BACKUP_BYTES_PER_S = 500_000
 BACKGROUND = ("W1", "W2", "W3", "W5")  # their history is checked as in any round
 BACKGROUND_PACE = 0.15
 WATCH_S = 10  # a long episode goes on until the healed nodes must answer in time too
+# Subscriptions may wait for most of a short episode. W5 then reads what was written meanwhile.
+SHORT_WATCH_S = 3
 RETURN_S = 100  # then the episode is given up; the checker applies the real limit
 
 
@@ -270,8 +272,8 @@ class Episode(Round):
             if fault is not restart:
                 self.wait_for_return()
             running.result()
-        if self.described["faults"] and self.seconds > FULL_SIZE_S:
-            time.sleep(WATCH_S)
+        if self.described["faults"]:
+            time.sleep(WATCH_S if self.seconds > FULL_SIZE_S else SHORT_WATCH_S)
 
     def inject(self, fault, nodes, majority, seconds, prolong=lambda: None):
         begin = now()
