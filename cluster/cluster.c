@@ -215,8 +215,7 @@ static void arm_timer(struct cluster *c)
     }
     wait = earlier(wait, cluster_round_wait_ms(c));
     wait = earlier(wait, 60000); /* fits time_t */
-    struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
-                         .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
+    struct timeval tv = clock_timeval(wait);
     if (event_add(c->timer, &tv) != 0) {
         fatal("cluster", "cannot arm a timer");
     }

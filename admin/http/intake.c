@@ -33,8 +33,7 @@ static void arm_deadline(struct http *h)
         }
         uint64_t now = clock_boot_ms();
         uint64_t wait = q->deadline_ms > now ? q->deadline_ms - now : 1;
-        struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
-                             .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
+        struct timeval tv = clock_timeval(wait);
         (void)event_add(h->deadline, &tv);
         return;
     }

@@ -79,8 +79,7 @@ struct mesh *mesh_create(const struct mesh_options *opt)
     if (period_ms < TICK_MIN_MS) {
         period_ms = TICK_MIN_MS;
     }
-    struct timeval period = {.tv_sec = period_ms / 1000,
-                             .tv_usec = (int)(period_ms % 1000) * 1000};
+    struct timeval period = clock_timeval(period_ms);
     m->tick = event_new(opt->base, -1, EV_PERSIST, on_tick, m);
     if (m->tick == NULL || event_add(m->tick, &period) != 0) {
         fatal("mesh", "cannot add an event to the event base");

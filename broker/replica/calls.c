@@ -282,10 +282,10 @@ void replica_calls_step(struct replica *r)
     if (!list_empty(&all->applied)) {
         begin_spreading(r);
     }
+    uint64_t now_ms = clock_boot_ms();
     uint64_t wait_ms = UINT64_MAX;
     LIST_FOREACH_SAFE (it, &all->spreading) {
         struct replica_call *call = container_of(it, struct replica_call, link);
-        uint64_t now_ms = clock_boot_ms();
         if (replica_routes_reached(r, call->ticket) ||
             now_ms >= call->spread_by_ms) {
             end_spreading(call);
@@ -294,11 +294,10 @@ void replica_calls_step(struct replica *r)
         }
     }
     if (wait_ms != UINT64_MAX) {
-        struct timeval wait = {.tv_sec = (time_t)(wait_ms / 1000),
-                               .tv_usec = (suseconds_t)(wait_ms % 1000 * 1000)};
+        struct timeval wait = clock_timeval(wait_ms);
         (void)event_add(all->timer, &wait);
     }
-    if (all->change_count > 0 && clock_boot_ms() >= all->changes_due_ms) {
+    if (all->change_count > 0 && now_ms >= all->changes_due_ms) {
         propose_changes(r, NULL, NULL);
     }
 }

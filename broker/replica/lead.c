@@ -1,3 +1,4 @@
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
@@ -300,8 +301,7 @@ static void arm_timer(struct replica *r, uint64_t now_ms)
         delayed_holds_count(delayed_holds(machine_delayed(r->machine))) > 0;
     uint64_t wait_max = holds ? MACHINE_HOLD_REVIEW_MS : 1000;
     wait = wait < wait_max ? wait : wait_max;
-    struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
-                         .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
+    struct timeval tv = clock_timeval(wait);
     event_add(r->timer, &tv);
 }
 

@@ -259,8 +259,7 @@ static struct event *new_event(struct gate *g, int fd, short what,
 
 static void add_event(struct event *e, unsigned wait_ms)
 {
-    struct timeval wait = {.tv_sec = (time_t)(wait_ms / 1000),
-                           .tv_usec = (suseconds_t)(wait_ms % 1000 * 1000)};
+    struct timeval wait = clock_timeval(wait_ms);
     if (event_add(e, wait_ms == 0 ? NULL : &wait) != 0) {
         fatal("cluster", "cannot add an event to the event base");
     }
