@@ -232,6 +232,12 @@ void replica_routes_answered(struct replica *r, struct exchange_routes *x)
     publish(r);
 }
 
+bool replica_routes_confirmed(const struct replica *r, uint64_t epoch)
+{
+    return r->routes.epoch_done >=
+           (epoch < r->routes.epoch ? epoch : r->routes.epoch);
+}
+
 void replica_routes_include_all(struct replica *r)
 {
     for (unsigned w = 0; w < r->workers; w++) {
@@ -274,7 +280,7 @@ bool replica_routes_reached(const struct replica *r,
     /* A single node has no cluster barrier that waits for its workers. */
     return r->ticket_reached >= ticket.cookie &&
            r->routes.published >= ticket.index &&
-           r->routes.epoch_done >= ticket.epoch;
+           replica_routes_confirmed(r, ticket.epoch);
 }
 
 /* ---- shared groups */

@@ -56,6 +56,9 @@ void replica_routes_post(struct replica *r);
 /* End of turn: the same, and the epochs then cover all applied entries. */
 void replica_routes_flush(struct replica *r);
 void replica_routes_answered(struct replica *r, struct exchange_routes *x);
+/* Whether the workers have confirmed all epochs up to this one. An epoch that
+ * is not open yet is not waited for, so post the changes first. */
+bool replica_routes_confirmed(const struct replica *r, uint64_t epoch);
 /* The next epoch includes all workers, so that they also confirm the items that
  * were posted to them before. */
 void replica_routes_include_all(struct replica *r);

@@ -319,12 +319,6 @@ static void subscribing_answer(struct replica *r, struct subscribing *s)
     subscribing_free(s);
 }
 
-static bool is_routed(const struct replica *r, uint64_t epoch)
-{
-    return r->routes.epoch_done >=
-           (epoch < r->routes.epoch ? epoch : r->routes.epoch);
-}
-
 /* The answer to a client's next message may arrive at any worker, which can
  * read it before the routes in its inbox. */
 static void announce_applied(struct replica *r)
@@ -332,7 +326,7 @@ static void announce_applied(struct replica *r)
     struct buf *list = &r->subscriptions.applied;
     struct reader applied = reader_of(buf_bytes(list));
     size_t left = list->len;
-    while (left > 0 && is_routed(r, reader_u64(&applied))) {
+    while (left > 0 && replica_routes_confirmed(r, reader_u64(&applied))) {
         struct exchange_subscribed *x = mem_zalloc(1, sizeof(*x));
         x->item.type = EXCHANGE_SUBSCRIBED;
         x->conn = reader_u64(&applied);
@@ -350,7 +344,7 @@ void replica_subscribe_step(struct replica *r)
     while (!list_empty(&r->subscriptions.routing)) {
         struct subscribing *s = container_of(r->subscriptions.routing.next,
                                              struct subscribing, link);
-        if (!is_routed(r, s->epoch)) {
+        if (!replica_routes_confirmed(r, s->epoch)) {
             break; /* those behind came later */
         }
         subscribing_answer(r, s);
