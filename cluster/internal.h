@@ -111,7 +111,8 @@ void cluster_enter(struct cluster *c);
 void cluster_enter_now(struct cluster *c);
 
 /* ---- pressure.c */
-/* The state file was opened, written or replaced. `state` may be NULL. */
+/* The disks are measured again at the next step. Pass `state` if the state file
+ * was opened, written or replaced, and otherwise NULL. */
 void cluster_measure_state(struct cluster *c, struct tables *state);
 void cluster_pressure_step(struct cluster *c, uint64_t now_ms);
 void cluster_pressure_status(const struct cluster *c,

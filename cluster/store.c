@@ -49,7 +49,7 @@ void cluster_store_step(struct cluster *c, uint64_t now_ms)
 void cluster_set_page_percent(struct cluster *c, uint16_t percent)
 {
     c->pressure.page_percent = percent;
-    c->pressure.measure_ms = 0;
+    cluster_measure_state(c, NULL);
 }
 
 const struct cluster_stores *cluster_stores(const struct cluster *c)

@@ -123,7 +123,7 @@ static void on_arrived(struct cluster *c, struct gate_arrival *a)
         snapshots_receive(c->snapshots, &a->channel, intro->from, rest);
         /* It may need the space of the ballast file before the next
          * measurement. */
-        c->pressure.measure_ms = 0;
+        cluster_measure_state(c, NULL);
         break;
     case HELLO_MESH:
         c->events->mesh_accept(c->events_ctx, &a->channel, intro->from,
