@@ -33,6 +33,7 @@ enum {
     MQ_NODES = 64,
     MQ_NAMES = 4, /* [0] is no name */
     MQ_WORKERS = SIM_THREADS - 1,
+    MQ_INFLIGHT = 20, /* max_inflight_messages */
 };
 
 /* ---- messages, by number from 1; the payload is the number */

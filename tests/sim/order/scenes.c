@@ -4,9 +4,6 @@
 #include <stdio.h>
 
 #define BURST 24U
-/* The default of max_inflight_messages. QoS 0 passes messages that wait for
- * room in the window. */
-#define WINDOW 20U
 
 static bool one_in(struct order_run *run, uint64_t count)
 {
@@ -39,12 +36,14 @@ static struct actor *subscribed(struct actor *a, const char *filter)
     return a;
 }
 
-static void ask(struct actor *device, struct actor *service, const char *rule)
+/* `service` gets the request, and `sender` publishes the reply. */
+static void ask(struct actor *device, struct actor *service,
+                struct actor *sender, const char *rule)
 {
     struct order_run *run = device->run;
     actor_await(service, actor_publish(device, "ask", any_qos(run), false),
                 rule);
-    actor_await(device, actor_publish(service, "reply", any_qos(run), false),
+    actor_await(device, actor_publish(sender, "reply", any_qos(run), false),
                 rule);
 }
 
@@ -55,7 +54,7 @@ static void request(struct order_run *run)
     struct actor *device = client(run, "device", one_in(run, 3));
     actor_subscribe(device, "", "reply", any_qos(run));
     maybe_pause(run);
-    ask(device, service, "A-new");
+    ask(device, service, service, "A-new");
 }
 
 /* The service answers over a second connection, as it may on a single node. */
@@ -66,10 +65,7 @@ static void relayed_request(struct order_run *run)
     struct actor *sender = actor_connect(
         run, (struct actor_options){.name = "sender", .beside = device});
     actor_subscribe(device, "", "reply", any_qos(run));
-    actor_await(service, actor_publish(device, "ask", any_qos(run), false),
-                "A-new");
-    actor_await(device, actor_publish(sender, "reply", any_qos(run), false),
-                "A-new");
+    ask(device, service, sender, "A-new");
 }
 
 static void resumed_request(struct order_run *run)
@@ -81,7 +77,7 @@ static void resumed_request(struct order_run *run)
         actor_hang_up(old);
         maybe_pause(run);
     }
-    ask(client(run, "device", true), service, "A-resumed");
+    ask(client(run, "device", true), service, service, "A-resumed");
 }
 
 static void own_job(struct order_run *run)
@@ -162,7 +158,8 @@ static void burst(struct order_run *run)
     }
     for (unsigned i = 0; i < BURST; i++) {
         for (unsigned later = i + 1; later < BURST; later++) {
-            bool may_pass = i >= WINDOW && qos[i] > 0 && qos[later] == 0;
+            /* QoS 0 passes messages that wait for room in the window. */
+            bool may_pass = i >= MQ_INFLIGHT && qos[i] > 0 && qos[later] == 0;
             if (stored[i] ? qos[i] == qos[later]
                           : !stored[later] && !may_pass) {
                 actor_await_pair(watcher, i, later,
