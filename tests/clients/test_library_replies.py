@@ -28,10 +28,7 @@ class Replies:
         if response_topic:
             properties += b"\x08" + mqtt.text(response_topic)
         count = len(self.client.seen(ended=self.topic))
-        self.caller.publish(self.topic, json.dumps([steps]), qos, wait=False, properties=properties)
-        # The reply can precede the PUBACK.
-        while qos and (packet := self.caller.receive()).kind != mqtt.PUBACK:
-            self.caller.early.append(packet)
+        self.caller.publish(self.topic, json.dumps([steps]), qos=qos, properties=properties)
         return self.client.expect(count + 1, ended=self.topic)["results"]
 
     def assert_reply(self, topic, correlation=None):

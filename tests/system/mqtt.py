@@ -92,7 +92,7 @@ class Client:
         self.timeout = timeout
         self.buffer = b""
         self.next_id = 0
-        self.early = []  # packets that came before a SUBACK
+        self.early = []  # packets that came before a SUBACK or the answer to a PUBLISH
         self.sock = socket.create_connection((host, port), timeout)
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if not connect:
@@ -180,6 +180,14 @@ class Client:
         assert p.kind == kind, "%r instead of type %d" % (p, kind)
         return p
 
+    def acknowledgement(self, kind):
+        """As expect(), but messages that precede the packet are kept for message()."""
+        while (p := self.receive()) is not None and p.kind == PUBLISH:
+            self.early.append(p)
+        assert p is not None, "no packet of type %d came" % kind
+        assert p.kind == kind, "%r instead of type %d" % (p, kind)
+        return p
+
     def new_id(self):
         self.next_id = self.next_id % 65535 + 1
         return self.next_id
@@ -198,12 +206,12 @@ class Client:
         if not wait or not qos:
             return id
         if qos == 1:
-            p = self.expect(PUBACK)
+            p = self.acknowledgement(PUBACK)
         else:
-            p = self.expect(PUBREC)
+            p = self.acknowledgement(PUBREC)
             if p.reason < 0x80:
                 self.ack(PUBREL, id)
-                p = self.expect(PUBCOMP)
+                p = self.acknowledgement(PUBCOMP)
         assert p.id == id
         return p
 
