@@ -117,6 +117,7 @@ class OneNodeTest(PresenceCase):
         self.connect(self.node, "other").disconnect()
         self.expect({"other": ["up@1", "normal@1"]})
         forger.ping()
+        self.assertEqual(forger.take_early(), [])
         will = {"topic": topic, "payload": "{}"}
         self.assertEqual(self.connect(self.node, "heir", version=5, will=will).connack.reason,
                          TOPIC_NAME_INVALID)

@@ -120,6 +120,7 @@ class DefaultsTest(QueueCase):
                 for packet_id in stale:
                     new.ack(mqtt.PUBACK, packet_id)
                 new.publish(self.topic + "/barrier", "", 1, retain=True)
+                self.assertEqual(new.take_early(), [])
                 ignored += self.get(self.path)["unfinished"] == 4
                 for packet_id in fresh - stale:
                     new.ack(mqtt.PUBACK, packet_id)

@@ -187,6 +187,7 @@ class WorkerTest(unittest.TestCase):
         self.wait_finished(group)
         self.assertEqual(other.runs, [b"long"])
         self.assertEqual(holder.publish("$job/extend", job_id, 1).reason, 0x10)
+        self.assertEqual(holder.take_early(), [])
 
 
 if __name__ == "__main__":
