@@ -137,6 +137,11 @@ static void publish_applied(struct sim_node *n)
 {
     struct sim *s = n->sim;
     uint64_t applied = core_applied(n->core);
+    /* A loaded state is published with the next entry. Without load, none may
+     * follow. */
+    if (n->cluster == NULL && s->calm) {
+        core_published(n->core, n->published);
+    }
     if (n->cluster == NULL && applied > n->published) {
         if (sim_below(s, 10) > 0) {
             publish(n, applied);
