@@ -89,11 +89,25 @@ static void note_message(struct streams_run *run, struct bytes payload,
         (struct logged_message){.payload = reader_u64(&r), .ts = ts};
 }
 
+/* A new leader may apply entries that its predecessor has counted already. */
+static void note_evictions(struct streams_run *run, const struct mq_node *n,
+                           uint64_t index)
+{
+    uint64_t count = evicted_in(run) - run->evicted;
+    run->evicted += count;
+    if (count > 0 && index > run->evicting_index) {
+        run->evicting_index = index;
+    } else if (cluster_is_leader(replica_cluster(n->replica))) {
+        run->recounted += count;
+    }
+}
+
 /* A node publishes only when it has the stream, so that stores each message. */
 static void after_entry(void *m, const struct cluster_entry *e)
 {
     struct streams_run *run = run_of(m);
     struct stream_info stream;
+    note_evictions(run, m, e->index);
     if (e->index <= run->index) {
         return;
     }
@@ -232,9 +246,10 @@ static void verdict(const void *m)
     readers_verdict(run);
     stops_verdict(&run->stops, m);
     /* Only a leader counts, so a change of leader may leave some out. */
-    if (evicted_in(run) > (run->evicts ? run->first : 0)) {
+    uint64_t evicted = evicted_in(run) - run->recounted;
+    if (evicted > (run->evicts ? run->first : 0)) {
         sim_fail("S5: %" PRIu64 " of %" PRIu64 " deleted messages are evicted",
-                 evicted_in(run), run->first);
+                 evicted, run->first);
     }
 }
 

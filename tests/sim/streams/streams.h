@@ -47,6 +47,9 @@ struct sim_stops {
 struct streams_run {
     bool evicts;             /* its share of the disk is lower than its limit */
     uint64_t evicted_before; /* the counter at the start of the run */
+    uint64_t evicted;        /* in this run, up to the last applied entry */
+    uint64_t evicting_index; /* of the last entry that raised the counter */
+    uint64_t recounted;      /* of `evicted`, by the next leader */
     bool has_stops;
     struct sim_stops stops;
     bool trims; /* the stream's limit is so low that readers are overtaken */
