@@ -170,6 +170,7 @@ static void apply_config(struct core *c, const struct log_entry *raw,
         core_origin_set(c, consensus_origin(raw->payload));
     }
     consensus_config_applied(c->raft, index);
+    core_change_applied(c);
     bool member =
         (consensus_members(c->raft) & CLUSTER_NODE_BIT(c->opt.id)) != 0;
     c->removed_told = c->removed_told && !member;

@@ -299,15 +299,33 @@ enum lease_wish core_change_wish(struct core *c)
     return c->wish;
 }
 
-/* If it fails, the node asks again. */
-void core_change_wished(struct core *c, uint64_t node, enum lease_wish wish)
+/* The node may be promoted again before its next request to the leader. */
+void core_change_applied(struct core *c)
+{
+    struct consensus_config config;
+    if (c->wish == LEASE_WISH_NONE ||
+        consensus_config_decode(buf_bytes(&c->config), &config) != 0) {
+        return;
+    }
+    size_t at = server_find(&config, c->opt.id);
+    if (at == config.n || !config.servers[at].voter) {
+        c->wish = LEASE_WISH_NONE;
+    }
+}
+
+/* If it fails, the node asks again. One that has not applied the current
+ * configuration may be asking for a demotion that has since been undone. */
+void core_change_wished(struct core *c, uint64_t node,
+                        const struct lease_ask *ask)
 {
     if ((consensus_voters(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
         return;
     }
-    if (wish == LEASE_WISH_REMOVE) {
+    bool is_current =
+        !ask->health.present || ask->health.applied >= c->config_index;
+    if (ask->wish == LEASE_WISH_REMOVE) {
         (void)core_member_remove(c, node);
-    } else if (wish == LEASE_WISH_DEMOTE) {
+    } else if (ask->wish == LEASE_WISH_DEMOTE && is_current) {
         (void)core_member_set_voter(c, node, false);
     }
 }

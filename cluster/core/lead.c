@@ -486,7 +486,7 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
         if (ask.wanted != 0) {
             propose_up(c, node, ask.wanted);
         }
-        core_change_wished(c, node, (enum lease_wish)ask.wish);
+        core_change_wished(c, node, &ask);
         if (ask.wish == LEASE_WISH_DOWN && ask.incarnation != 0 &&
             ask.incarnation == roster_open(&c->roster, node)) {
             lessor_returned(&c->lessor, node);

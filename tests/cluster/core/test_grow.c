@@ -291,6 +291,29 @@ Test(grow, a_node_serves_throughout_demotion_and_promotion)
     assert_all_serve();
 }
 
+/* A leader asks its successor to demote it, with each request for a lease. */
+Test(grow, a_former_leader_stays_promoted_right_after_its_demotion)
+{
+    start_with_replicas(0);
+    for (uint64_t round = 0; round < 20; round++) {
+        uint64_t id = leader_id();
+        cr_assert_eq(core_member_set_voter(nodes[id].core, id, false), 0);
+        bool promotes = false;
+        for (unsigned ms = 0; !promotes && ms < 3000; ms++) {
+            run(1);
+            for (uint64_t other = 1; other <= NODES; other++) {
+                struct core *c = nodes[other].core;
+                promotes |=
+                    (consensus_voters(c->raft) & CLUSTER_NODE_BIT(id)) == 0 &&
+                    core_member_set_voter(c, id, true) == 0;
+            }
+        }
+        cr_assert(promotes);
+        run(3000 + 11 * round);
+        cr_assert(member_of(id).voter, "round %d", (int)round);
+    }
+}
+
 Test(grow, replicas_need_machine_level_2)
 {
     for (uint64_t id = 1; id <= NODES; id++) {
