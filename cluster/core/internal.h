@@ -185,7 +185,7 @@ int core_transfer_among(struct core *c, uint64_t voters);
 /* A former leader asks to be removed or demoted. */
 void core_change_wished(struct core *c, uint64_t node,
                         const struct lease_ask *ask);
-/* After a configuration was applied: ends a wish that it fulfils. */
+/* After a configuration was applied or installed: ends a fulfilled wish. */
 void core_change_applied(struct core *c);
 /* What this node has to ask of the leader now. */
 enum lease_wish core_change_wish(struct core *c);

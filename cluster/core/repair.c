@@ -218,6 +218,7 @@ void core_installed(struct core *c)
         consensus_installed(c->raft);
     }
     core_position_restore(c, &p);
+    core_change_applied(c);
     c->checkpoint_asked = false;
     c->installing = false;
     /* A fault that was found meanwhile may concern more than was replaced. */
