@@ -97,7 +97,9 @@ static void note_evictions(struct streams_run *run, const struct mq_node *n,
     run->evicted += count;
     if (count > 0 && index > run->evicting_index) {
         run->evicting_index = index;
-    } else if (cluster_is_leader(replica_cluster(n->replica))) {
+        run->evicting_node = n->node->id;
+    } else if (cluster_is_leader(replica_cluster(n->replica)) &&
+               n->node->incarnation != 0 && n->node->id != run->evicting_node) {
         run->recounted += count;
     }
 }

@@ -49,6 +49,7 @@ struct streams_run {
     uint64_t evicted_before; /* the counter at the start of the run */
     uint64_t evicted;        /* in this run, up to the last applied entry */
     uint64_t evicting_index; /* of the last entry that raised the counter */
+    uint64_t evicting_node;  /* the node that applied it then */
     uint64_t recounted;      /* of `evicted`, by the next leader */
     bool has_stops;
     struct sim_stops stops;
