@@ -129,7 +129,7 @@ INSTRUCTIONS = [
     ("point to point, QoS 0", 40000, 1, 150),
     ("point to point, QoS 1, window 64", 30000, 1, 1150),
     ("point to point, QoS 2 (5.0), window 64", 5000, 1, 2300),
-    ("fan-out 1 to 100, QoS 0", 2000, 100, 15),
+    ("fan-out 1 to 100, QoS 0", 20000, 100, 15),
     ("fan-in 100 to 1, QoS 1", 30000, 1, 1200),
     ("shared group of 10, QoS 1", 30000, 1, 2300),
 ]
