@@ -44,8 +44,12 @@ case $release in
     commit=a619ac25db5e7299d3e0506fdc75a59a3c0d5155
     targets=(admin/all plugins/all)
     ;;
+0.8.0)
+    commit=a3e06bfe80e6787c5e372a6bf4b6eeaff648c330
+    targets=(admin/all plugins/all)
+    ;;
 *)
-    echo "unknown release '$release'; use 0.7.0, 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0" >&2
+    echo "unknown release '$release'; use 0.8.0, 0.7.0, 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0" >&2
     exit 2
     ;;
 esac
