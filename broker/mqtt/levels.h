@@ -10,7 +10,7 @@
 /* The level of version 0.1.0, and of every new state. */
 #define FIRST_LEVEL 1U
 /* The highest level that this version offers. */
-#define MACHINE_LEVEL_MAX 8U
+#define MACHINE_LEVEL_MAX 9U
 
 /* ---- level 2: version 0.2.0 */
 
@@ -240,5 +240,10 @@
 #define REQUEST_LEVEL 8U
 /* A dead letter keeps the time at which its job was due. */
 #define LETTER_DUE_LEVEL 8U
+
+/* ---- level 9: version 0.9.0 */
+
+/* The state has format 10, whose rows may have the fields of this level. */
+#define STATE_FORMAT_10_LEVEL 9U
 
 #endif

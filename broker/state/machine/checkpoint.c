@@ -120,7 +120,8 @@ uint32_t checkpoint_format_level(uint32_t format)
         [6] = STATE_FORMAT_6_LEVEL,
         [7] = STATE_FORMAT_7_LEVEL,
         [8] = STATE_FORMAT_8_LEVEL,
-        [9] = STATE_FORMAT_9_LEVEL};
+        [9] = STATE_FORMAT_9_LEVEL,
+        [10] = STATE_FORMAT_10_LEVEL};
     assert(format >= CHECKPOINT_FORMAT && format <= CHECKPOINT_FORMAT_MAX);
     return levels[format];
 }
