@@ -2,7 +2,8 @@
 """The longest waits of unrelated clients during heavy operations and node faults.
 
     tests/bench/bystanders.py                    this build
-    tests/bench/bystanders.py --released --save  beside the previous release, into the manual
+    tests/bench/bystanders.py --released         beside the previous release
+    tests/bench/bystanders.py --save             this build, into the manual
     tests/bench/bystanders.py --base AVOCETD --only leader
 
 Each row has three new nodes with one worker each. AVOCETD names this build."""
@@ -286,8 +287,8 @@ def main():
     parser.add_argument("--scale", type=float, default=1, help="factor for the size of the loads")
     parser.add_argument("--save", action="store_true", help="write the table into the manual")
     args = parser.parse_args()
-    if args.save and (args.only or args.scale != 1 or not args.released):
-        parser.error("--save needs --released, and all rows at full scale")
+    if args.save and (args.only or args.scale != 1 or args.released or args.base):
+        parser.error("--save needs all rows at full scale, and no other build")
     rows = []
     for row in table(brokers.released_program(args.base) if args.released else args.base,
                      args.scale, args.only):

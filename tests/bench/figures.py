@@ -107,7 +107,7 @@ def stolen(result):
 
 
 def order_timeouts(options):
-    yield ["System", "Scheduled/s", "CPU", "Written", "Paid/s", "CPU", "Written",
+    yield ["System", "In flight", "Scheduled/s", "CPU", "Written", "Paid/s", "CPU", "Written",
            "Median lateness", "p99"]
     for title, name, nodes in (("MQTT, three nodes", "mqtt", 3), ("HTTPS, three nodes", "https", 3),
                                ("HTTPS in bulk, three nodes", "bulk", 3),
@@ -117,7 +117,9 @@ def order_timeouts(options):
         result = brokers.medians([orders.measure(name, load) for _ in range(options.rounds)])
         cells = [show(result[step + key]) for step in ("schedule", "pay")
                  for key, show in (("_per_s", rounded), ("_cpu", duration), ("_bytes", size))]
-        yield [title, *cells, duration(1000 * result["late_p50"]),
+        in_flight = {"mqtt": "1,600 calls", "https": f"{load.connections} calls",
+                     "bulk": "16 calls of 100 messages"}[name]
+        yield [title, in_flight, *cells, duration(1000 * result["late_p50"]),
                duration(1000 * result["late_p99"]) + stolen(result)]
 
 
@@ -243,7 +245,7 @@ def backlogs(options):
 
 
 def bystander_waits(options):
-    return bystanders.table(brokers.released_program(), options.scale)
+    return bystanders.table(None, options.scale)
 
 
 def failover_waits(options):
