@@ -29,7 +29,7 @@ class ReadmeCase(EngineCase):
             f"#!/bin/sh\nPATH='{os.environ['PATH']}' exec podman \"$@\"\n")
         (self.path / "podman").chmod(0o755)
         shutil.rmtree(CHECKOUT / "build", ignore_errors=True)
-        self.quickstart, self.tests = block("bash").splitlines()
+        self.quickstart, self.tests = block("bash"), block("bash", 1)
 
     def without_apt(self, commands):
         return shell(f"PATH={self.path}\n{commands}", timeout_s=BUILD_S)

@@ -81,6 +81,10 @@ class StructureTest(unittest.TestCase):
         readme = PAGES[0].read_text()
         self.assertLessEqual(len(readme.splitlines()), 100)
 
+    def test_copying_the_quickstart_does_not_start_the_tests(self):
+        self.assertEqual([code.split("#")[0].split() for code, _ in blocks(PAGES[0], "bash")],
+                         [["deploy/quickstart.sh"], ["tests/run.sh"]])
+
 
 class FiguresTest(unittest.TestCase):
     """`tests/bench/run --save` writes the tables of the performance page and of the README."""

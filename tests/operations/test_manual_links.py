@@ -9,6 +9,7 @@ from manual import BLOCK, ROOT
 DOCS = ROOT / "docs"
 FOLDERS = "admin base broker clients cluster cmake deploy docs plugins storage tests .ci".split()
 LINK = re.compile(r"\]\((?!https?:)([^)]+)\)")
+ANCHOR = re.compile(r'<a id="([\w-]+)">')
 # A path from the root of the repository, of the installed manual, or of docs/.
 MENTION = re.compile(r"(?:\bdocs/|/doc/avocet/|"
                      r"(?<![\w/.-])(?=(?:start|guides|operations|reference)/))"
@@ -24,8 +25,9 @@ def sources():
 
 @functools.cache
 def anchors(page):
-    headings = re.findall(r"^#+ (.*)$", BLOCK.sub("", page.read_text()), re.M)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+    text = BLOCK.sub("", page.read_text())
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+            for heading in re.findall(r"^#+ (.*)$", text, re.M)} | set(ANCHOR.findall(text))
 
 
 def resolve(page, link):
@@ -51,6 +53,12 @@ class LinkTest(unittest.TestCase):
         broken = [f"{path.relative_to(ROOT)}: {link}" for path, link in mentions
                   if not exists(*resolve(DOCS / "index", link))]
         self.assertFalse(broken, "\n" + "\n".join(broken))
+
+    def test_links_to_the_former_sections_of_the_guarantees_still_work(self):
+        self.assertLessEqual(
+            {"every-way-to-lose-an-acknowledged-message", "when-a-queue-or-the-disk-is-full",
+             "a-full-disk", "a-full-backlog", "the-limit-of-all-backlogs", "make-room",
+             "time-outs-on-a-full-cluster", "clocks"}, anchors(DOCS / "start/guarantees.md"))
 
     def test_every_page_can_be_reached_from_the_readme(self):
         pages = set(DOCS.rglob("*.md"))

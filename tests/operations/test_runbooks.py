@@ -15,7 +15,7 @@ from webserver import WebServer
 
 PAGE = ROOT / "docs/operations/troubleshooting.md"
 JOBS = "$queue/jobs"
-CONFIRM_PURGE = {"groups purge": "groups purge --yes"}
+CONFIRM_PURGE = {"queues purge": "queues purge --yes"}
 CONFIRM_REJOIN = {"--rejoin": "--rejoin --yes"}
 
 
