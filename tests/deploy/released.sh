@@ -4,7 +4,7 @@
 #
 #   tests/deploy/released.sh [RELEASE [TYPE]]
 #
-#   RELEASE    0.7.0 (the default), 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0
+#   RELEASE    0.8.0 (the default), 0.7.0, 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0
 #   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks;
 #              "commit" builds nothing, and prints the release's commit
 #
@@ -13,7 +13,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-release=${1:-0.7.0}
+release=${1:-0.8.0}
 type=${2:-Debug}
 case $release in
 0.1.0)
@@ -49,7 +49,7 @@ case $release in
     targets=(admin/all plugins/all)
     ;;
 *)
-    echo "unknown release '$release'; use 0.8.0, 0.7.0, 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0" >&2
+    echo "unknown release '$release'; use one from 0.1.0 to 0.8.0" >&2
     exit 2
     ;;
 esac

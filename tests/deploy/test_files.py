@@ -288,8 +288,9 @@ class ScriptTest(Files):
                     {"DEBIAN_FRONTEND": "noninteractive"}):
             self.assertIn("add 'cluster_feature_level 3'", preinst("upgrade", "0.3.0", **how))
         self.assertIn("0.3.0 does not start with", preinst("upgrade", "0.3.0", cancelled=True))
-        for words in (["install"], ["upgrade", "0.8.0"], ["abort-upgrade", "0.3.0"]):
+        for words in (["install"], ["upgrade", "0.9.0"], ["abort-upgrade", "0.3.0"]):
             self.assertEqual(preinst(*words), "")
+        self.assertIn("add 'cluster_feature_level 8'", preinst("upgrade", "0.8.0", cancelled=True))
         self.assertIn("add 'cluster_feature_level 7'", preinst("upgrade", "0.7.0", cancelled=True))
         self.assertIn("add 'cluster_feature_level 6'", preinst("upgrade", "0.6.0", cancelled=True))
         self.assertIn("add 'cluster_feature_level 5'", preinst("upgrade", "0.5.0", cancelled=True))

@@ -15,13 +15,14 @@ from webserver import WebServer
 from testlib import bridge_case, nginx
 from testlib.step_case import pairs, user_properties
 from testlib.stored_state import (
-    BLOCKED, CRON, CRON_ZONE, DELETED_QUEUE, DEPOT_QUEUE, DISK_GROUP, DOWNLINK_SUCCESSOR,
-    FAILED_GROUP, FAIR_GROUP, GROUP, KEPT_QUEUE, KEY_GROUP, LETTER_GROUP, MOVED_QUEUE, ON_DISK,
-    ON_DISK_FIRST, PRICE, PRICED_QUEUE, PROPERTIES, QUEUE_HEAD, RELEASED_QUEUE, RETAINED,
-    RETRIED_PACKET_ID, RETRY_GROUP, SINK_MESSAGES, SINK_SECRET, STREAM, STREAM_READ,
-    SUBSCRIPTION_ID, SUCCESSOR, SWITCHED_GROUP, TEAM_QUEUE, TRACE, TRACED_QUEUE, WAITING_GROUP,
-    WAITING_QUEUE, bridge_to, call, cluster_counter, control, group_path, pay, pay_price, payloads,
-    persistent, publish_all, renew, retained_text, settle, team_member, worker_with_token)
+    ASKED_QUEUE, BLOCKED, CRON, CRON_ZONE, DELETED_QUEUE, DEPOT_QUEUE, DISK_GROUP,
+    DOWNLINK_SUCCESSOR, FAILED_GROUP, FAIR_GROUP, GROUP, KEPT_QUEUE, KEY_GROUP, LETTER_GROUP,
+    MOVED_QUEUE, ON_DISK, ON_DISK_FIRST, OVERDUE_QUEUE, PRICE, PRICED_QUEUE, PROPERTIES,
+    QUEUE_HEAD, RELEASED_QUEUE, RETAINED, RETRIED_PACKET_ID, RETRY_GROUP, SINK_MESSAGES,
+    SINK_SECRET, STREAM, STREAM_READ, SUBSCRIPTION_ID, SUCCESSOR, SWITCHED_GROUP, TEAM_QUEUE,
+    TRACE, TRACED_QUEUE, WAITING_GROUP, WAITING_QUEUE, bridge_to, call, cluster_counter, control,
+    group_path, pay, pay_price, payloads, persistent, publish_all, renew, retained_text, settle,
+    team_member, worker_with_token)
 from testlib.uplink import ScriptedBroker
 
 
@@ -68,6 +69,9 @@ class Checks(unittest.TestCase):
             self.assert_group_rule(node)
             self.assert_group_has(node, KEPT_QUEUE, payloads(b"left"))
             self.assert_limit_request(node)
+        if feature_level >= 8:
+            self.assert_due_letter(node)
+            self.assert_group_has(node, ASKED_QUEUE, [b"lasting"])
 
     def get(self, node, path, **options):
         status, body = node.api("/api/v5/" + path, **options)
@@ -394,4 +398,12 @@ class Checks(unittest.TestCase):
         worker = self.resume(node, "limited")
         job, = self.assert_receives(worker, [b"limited"])
         self.assertEqual(user_properties(job)["job-max-deliveries"], "7")
+        worker.disconnect()
+
+    def assert_due_letter(self, node):
+        worker = mqtt.Client(node.mqtt, version=5)
+        worker.subscribe(OVERDUE_QUEUE, 1)
+        call(node, "POST", group_path(OVERDUE_QUEUE) + "/dead_letters/replay", {})
+        job, = self.assert_receives(worker, [b"overdue"])
+        self.assertEqual(user_properties(job)["job-due"], retained_text(node, "sample/due"))
         worker.disconnect()

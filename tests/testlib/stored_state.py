@@ -48,6 +48,7 @@ SWITCHED_GROUP, RELEASED_QUEUE = "$share/switched/switch", "$queue/released"
 DEPOT_QUEUE, PRICED_QUEUE = "$queue/depot/picks", "$queue/priced"
 DOWNLINK_QUEUE, DOWNLINK_SUCCESSOR = "$queue/downlink/#", "$queue/downlink/+"
 KEPT_QUEUE, LIMITED_QUEUE = "$queue/kept", "$queue/limited"
+OVERDUE_QUEUE, ASKED_QUEUE = "$queue/overdue", "$queue/asked"
 PRICE = 19.99
 TRACE = "\n".join("at frame %d" % i for i in range(100))
 # The history and deduplication keys expire. So from level 3 on, a fixture is written at this UNIX
@@ -521,6 +522,28 @@ def populate_limit_request(node):
     publish_all(node, "limited", [b"limited"])
 
 
+def populate_due_letter(node):
+    """The dead letter of a time-out. A retained message carries its due time to the checks."""
+    control(node, "groups", "set", OVERDUE_QUEUE, "job_properties=true",
+            "dead_letter_max_age_s=%d" % FOREVER)
+    worker = mqtt.Client(node.mqtt, version=5)
+    worker.subscribe(OVERDUE_QUEUE, 1)
+    publish_all(node, "$delayed/1/overdue", [b"overdue"])
+    job = user_properties(worker.message(ack=False))
+    assert step(worker, "$job/fail/" + job["job-id"], "too late").reason == 0
+    worker.disconnect()
+    publish_all(node, "sample/due", [job["job-due"]], retain=True)
+
+
+def let_request_expire(node):
+    """A command whose log entry has a deadline."""
+    control(node, "groups", "set", ASKED_QUEUE, "declared=true")
+    status, answer = node.api("/api/v5/request", "POST", {
+        "topic": "asked", "payload": "expired", "response_topic": "replies/asked", "timeout": "2s"})
+    assert status == 504, answer
+    publish_all(node, "asked", [b"lasting"])
+
+
 # By the feature level that they need. The fixtures hold the last steps in the Raft log only.
 FIRST_STEPS = {
     1: [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups],
@@ -532,10 +555,11 @@ FIRST_STEPS = {
         populate_trace_and_claim],
     6: [populate_tenant_topics, populate_incoming],
     7: [populate_group_rule, populate_kept_end, populate_limit_request],
+    8: [populate_due_letter],
 }
 LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk], 3: [pay_another_order],
               4: [settle_another_name], 5: [delete_queue],
-              6: [switch_to_durable, release_job, pay_with_decimal]}
+              6: [switch_to_durable, release_job, pay_with_decimal], 8: [let_request_expire]}
 
 
 def run_steps(steps_by_level, node, feature_level):
