@@ -109,6 +109,22 @@ class UnionTest(unittest.TestCase):
         priced = record("Priced", id=int, currency=Literal["EUR"])
         self.check(Closed, priced, priced(1, "USD"))
 
+    def test_a_literal_with_several_values_loses_to_an_earlier_class_that_uses_more_keys(self):
+        invoice = record("Invoice", id=int, currency=str, total=Decimal)
+        reminder = record("Reminder", id=int, currency=Literal["EUR", "USD"] | None)
+        large, small = invoice(1, "EUR", Decimal(5)), reminder(1, "EUR")
+        for value in large, small:
+            self.assertEqual(read(invoice | reminder, value), value)
+            self.assertEqual(read(list[invoice] | list[reminder], [value]), [value])
+            first, second = record("First", item=invoice), record("Second", item=reminder)
+            self.assertEqual(read(first | second, {"item": value}).item, value)
+        self.assertEqual(read(reminder | invoice, large), small)
+        self.assertEqual(read(record("Plain", id=int, currency=str) | reminder, large), small)
+        self.assertEqual(read(invoice | reminder, {"id": 1, "currency": "EUR", "total": "?"}),
+                         small)
+        tagged = record("Tagged", id=int, currency=Literal["EUR"] | None)
+        self.assertEqual(read(invoice | tagged, large), tagged(1, "EUR"))
+
     def test_incomplete_data_does_not_become_a_class_with_another_literal(self):
         kind = record("A", kind=Literal["a"]) | record("B", kind=Literal["b"], total=int)
         with self.assertRaisesRegex(PermanentError, "missing.*total"):

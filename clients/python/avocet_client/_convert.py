@@ -7,7 +7,7 @@ import typing
 from datetime import date, time
 from decimal import Decimal
 from types import NoneType
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from ._typed import UNIONS, field_types, has_decimal, unalias, union_members
@@ -55,6 +55,19 @@ def _declares_text(kind: Any, value: Any) -> bool:
     return isinstance(value, str) and getattr(kind, "__supertype__", kind) is str  # of a NewType
 
 
+class _Reading(NamedTuple):
+    """What one member of a union makes of a value."""
+    converted: Any
+    error: Exception | None
+    names_read: int
+    models_retried: int
+
+    @property
+    def is_exact(self) -> bool:
+        """Only such a rival wins, so that data keeps the class that all releases have given it."""
+        return self.error is None and not self.names_read and not self.models_retried
+
+
 class _Converter:
     """For one payload."""
 
@@ -62,6 +75,7 @@ class _Converter:
         self._is_json = is_json
         self._ranking = Ranking()
         self._names_read = 0  # of enumerations, in place of their values
+        self._models_retried = 0
         self._digits: dict[int, tuple[str, float]] = {}  # by the id of the float, which it keeps
 
     def parse_float(self, text: str) -> float:
@@ -110,6 +124,7 @@ class _Converter:
         except ValueError as error:
             if not self._is_json:
                 raise
+            self._models_retried += 1
             try:  # a strict Pydantic model reads a string as a time or a Decimal only from JSON
                 return kind.model_validate_json(json.dumps(value))
             except (AttributeError, TypeError):
@@ -121,26 +136,46 @@ class _Converter:
         members = [each for each in arguments if each is not NoneType]
         if len(members) == 1:
             return self.convert(value, members[0])
+        readings: dict[int, _Reading] = {}
+
+        def reading(index: int) -> _Reading:
+            if index not in readings:
+                readings[index] = self._read_member(value, members[index])
+            return readings[index]
+
         errors = []
-        for kind in self._ranking.order(value, members):
+        for index, rivals in self._ranking.order(value, members):
+            kind = members[index]
             if typing.get_origin(kind) is typing.Literal:
                 if found := matching_literals(value, typing.get_args(kind)):
                     return found[0]
-            try:
-                names_before = self._names_read
-                converted = self.convert(value, kind)
-                if self._names_read > names_before:
-                    if texts := [each for each in members if _declares_text(each, value)]:
-                        self._names_read = names_before
-                        return self.convert(value, texts[0])
-            except Exception as error:
+            if any(reading(rival).is_exact for rival in rivals):
+                continue
+            converted, error, names, retries = reading(index)
+            texts = [each for each in members if _declares_text(each, value)] if names else []
+            if texts:
+                converted, error, names, retries = self._read_member(value, texts[0])
+            if error is not None:
                 errors.append(error)
-            else:  # a type that is not checked accepts anything, so it counts only as the last
-                if converted is not value or kind is members[-1]:
-                    return converted
+            # A type that is not checked accepts anything, so it counts only as the last.
+            elif texts or converted is not value or kind is members[-1]:
+                self._names_read += names
+                self._models_retried += retries
+                return converted
         if errors:
             raise errors[0]
         return value
+
+    def _read_member(self, value: Any, kind: Any) -> _Reading:
+        """Leaves the counters as they were, because the union may choose another member."""
+        names, retries = self._names_read, self._models_retried
+        try:
+            return _Reading(self.convert(value, kind), None, self._names_read - names,
+                            self._models_retried - retries)
+        except Exception as error:
+            return _Reading(None, error, 0, 0)
+        finally:
+            self._names_read, self._models_retried = names, retries
 
     def _generic(self, value: Any, origin: Any, arguments: tuple[Any, ...]) -> Any:
         if not arguments:

@@ -66,10 +66,15 @@ def _key_types(kind: Any) -> dict[str, Any] | None:
 class _Fit:
     """The sets have the keys of one object. `cost` also covers everything inside that object."""
     matched: set[str] = dataclasses.field(default_factory=set)  # by a Literal field
+    tags: set[str] = dataclasses.field(default_factory=set)  # matched by a Literal of one value
     mismatched: set[str] = dataclasses.field(default_factory=set)
     accepted: set[str] = dataclasses.field(default_factory=set)  # by a field of any type
     unused: set[str] = dataclasses.field(default_factory=set)
     cost: tuple[int, ...] = 0, 0, 0  # matches (negated), unused keys, mismatches
+    all_tags: int = 0  # also those inside the object
+
+    def leftover(self) -> tuple[int, int]:
+        return len(self.unused), self.cost[1]
 
 
 class Ranking:
@@ -79,9 +84,11 @@ class Ranking:
         # An entry keeps its value and its type alive, so that their ids stay unique.
         self._known: dict[tuple[int, int], tuple[_Fit | None, Any, Any]] = {}
 
-    def order(self, value: Any, members: list[Any]) -> list[Any]:
-        """The members to try, best first.
+    def order(self, value: Any, members: list[Any]) -> list[tuple[int, list[int]]]:
+        """The indexes of the members to try, best first. Each comes with those of its rivals.
 
+        A Literal with several values, such as a currency, is weak evidence. A class that leads only
+        by such matches loses to a rival: an earlier class that leaves fewer keys unused.
         A member without fields, such as dict[str, Any], follows those before it in the union.
         A class is left out if its Literal field has the value of another class.
         """
@@ -102,12 +109,20 @@ class Ranking:
             fit = entry[1]
             return len(fit.mismatched & accepted), -len(fit.matched), len(fit.unused), *fit.cost
 
+        def rank_by_tags(fit: _Fit) -> tuple[int, ...]:
+            return len(fit.mismatched & accepted), -len(fit.tags), len(fit.unused), -fit.all_tags
+
         fits = [(index, fit) for index, fit in fits if not fit.mismatched & matched] or fits
-        order = [index for index, _ in sorted(fits, key=rank)]
+        fits.sort(key=rank)
+        rivals = {index: [other for other, rival in fits[place + 1:]
+                          if other < index and rival.leftover() < fit.leftover()
+                          and rank_by_tags(rival) <= rank_by_tags(fit)]
+                  for place, (index, fit) in enumerate(fits) if -fit.cost[0] > fit.all_tags}
+        order = [index for index, _ in fits]
         for index in unranked:
             earlier = (place for place, other in enumerate(order) if other < index)
             order.insert(max(earlier, default=-1) + 1, index)
-        return [members[index] for index in order]
+        return [(index, rivals.get(index, [])) for index in order]
 
     def _fit(self, value: Any, kind: Any) -> _Fit | None:
         """None if the type has nothing to compare with the value."""
@@ -137,14 +152,15 @@ class Ranking:
         elif (fields := _key_types(origin or kind)) is not None:
             own = _compare_keys(value, fields)
             parts = [(value[key], fields[key]) for key in own.accepted]
-        costs = [own.cost] if own else []
+        fits = [own] if own else []
         for item, item_type in parts:
             if inner := self._fit(item, item_type):
-                costs.append(inner.cost)
-        if not costs:
+                fits.append(inner)
+        if not fits:
             return None
         total = own or _Fit()
-        total.cost = tuple(sum(column) for column in zip(*costs))
+        total.cost = tuple(sum(column) for column in zip(*(fit.cost for fit in fits)))
+        total.all_tags = sum(fit.all_tags for fit in fits)
         return total
 
 
@@ -159,5 +175,8 @@ def _compare_keys(value: Mapping[str, Any], fields: dict[str, Any]) -> _Fit:
             fit.accepted.add(key)
             if literals and item is not None:
                 fit.matched.add(key)
+                if len(literals) - literals.count(None) == 1:
+                    fit.tags.add(key)
     fit.cost = -len(fit.matched), len(fit.unused), len(fit.mismatched)
+    fit.all_tags = len(fit.tags)
     return fit
