@@ -49,6 +49,14 @@ class ContextTest(LibraryCase):
     def test_flask_and_quart(self):
         self.check("flask_jobs.py")
 
+    def test_flask_with_sqlalchemy_2_0(self):
+        self.check("flask_jobs.py", pypi.program(
+            "python", WEB / "requirements-sqlalchemy-2.0.txt", "pypi-sqlalchemy-2.0"))
+
+    def test_django_test_cases(self):
+        for python in None, pypi.program("python"):  # with both versions of asgiref
+            self.check("django_test_case_jobs.py", python)
+
     def test_peewee(self):
         self.check("peewee_jobs.py")
 

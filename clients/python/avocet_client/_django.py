@@ -2,11 +2,13 @@
 
 Otherwise a thread would keep a broken connection for ever. Without Django, nothing happens.
 """
+import asyncio
 import contextlib
 import importlib
 import sys
 import threading
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import Future
 from contextvars import ContextVar
 from typing import Any
 
@@ -67,10 +69,34 @@ def connections(is_shared: bool) -> Iterator[None]:
         close_old_connections()
 
 
+def is_in_test_case(loop: asyncio.AbstractEventLoop) -> Future[bool] | None:
+    """Whether the loop runs an async test inside the transaction of a TestCase. None means no.
+
+    Only the thread that waits for that loop can tell, because the connections are its own.
+    """
+    def check() -> bool:
+        return any(getattr(block, "_from_testcase", False) for each in db.connections.all()
+                   for block in getattr(each, "atomic_blocks", ()))
+
+    if "django.test.testcases" not in sys.modules or not (db := _database_module()):
+        return None
+    with contextlib.suppress(AttributeError, KeyError, RuntimeError):  # no thread waits for it
+        executor = sys.modules["asgiref.sync"].AsyncToSync.loop_thread_executors[loop]
+        answer: Future[bool] = executor.submit(check)
+        return answer
+    return None
+
+
 @contextlib.asynccontextmanager
-async def async_connections(is_shared: bool) -> AsyncIterator[None]:
-    """As under ASGI, the job's queries get a thread, and thus connections, of their own."""
-    if not (db := _database_module()):
+async def async_connections(is_shared: bool, in_test: Future[bool] | None) -> AsyncIterator[None]:
+    """As under ASGI, the job's queries get a thread, and thus connections, of their own.
+
+    In a TestCase they run on the test's thread instead, since no other can see its rows.
+    """
+    is_in_test = False
+    if in_test is not None:
+        is_in_test = await asyncio.shield(asyncio.wrap_future(in_test))
+    if is_in_test or not (db := _database_module()):
         yield
         return
     asgiref = importlib.import_module("asgiref.sync")

@@ -8,7 +8,6 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from functools import partial
 from typing import Any
 
-from . import _django
 from ._inheritance import Inheritance
 from ._job import Job
 from ._threads import Mailbox, Pool, resolve
@@ -104,7 +103,7 @@ class Invocation:
         if inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the handler must not be a generator")
         if inspect.isawaitable(result):
-            scope = _django.async_connections(self._inheritance.is_shared)
+            scope = self._inheritance.query_scope()
             error = asyncio.run_coroutine_threadsafe(
                 self._await(lambda job: result, None, scope), self._loop).result()
             if error is not None:

@@ -51,10 +51,11 @@ class Inheritance:
     """Each job of a worker runs in a copy of `context`, and in one of the two scopes."""
 
     def __init__(self, context: Context, concurrency: int, is_shared: bool,
-                 warn: Callable[[str], None]) -> None:
+                 loop: asyncio.AbstractEventLoop, warn: Callable[[str], None]) -> None:
         self.context = context if is_shared else _without_connections(context)
         self.is_shared = is_shared
         self._may_borrow = concurrency == 1
+        self._in_test = _django.is_in_test_case(loop) if self._may_borrow else None
         self._app_variables = {variable: _flask.PlainValues() for variable in context
                                if variable.name in (_flask.FLASK, _flask.QUART) and not is_shared}
         self._warn = warn
@@ -68,9 +69,13 @@ class Inheritance:
                 stack.enter_context(own.flask() if own.is_flask else own.quart_on_thread(loop))
             yield
 
+    def query_scope(self) -> contextlib.AbstractAsyncContextManager[None]:
+        """The part of task_scope() that a coroutine needs if a plain handler has returned it."""
+        return _django.async_connections(self.is_shared, self._in_test)
+
     @contextlib.asynccontextmanager
     async def task_scope(self) -> AsyncIterator[None]:
-        async with _django.async_connections(self.is_shared), contextlib.AsyncExitStack() as stack:
+        async with self.query_scope(), contextlib.AsyncExitStack() as stack:
             for own in self._own_app_contexts(stack):
                 if own.is_flask:
                     stack.enter_context(own.flask())

@@ -23,8 +23,11 @@ class _Usage:
         listen(session, "after_transaction_create", lambda *_: self._note(is_write=False))
         listen(session, "before_attach", lambda *_: self._note(is_write=True))
         listen(session, "before_flush", lambda *_: self._note(is_write=True))
-        listen(session, "do_orm_execute", self._on_execute)
         listen(session, "after_transaction_end", self._on_end)
+        # A session asks this method where each statement goes. A listener of do_orm_execute would
+        # break yield_per with selectinload, in SQLAlchemy 2.0.23 to 2.0.49.
+        self._get_bind = session.get_bind
+        session.get_bind = self._on_get_bind
 
     def start_job(self, session: Any) -> None:
         if self._job_has_written or session.new or session.dirty or session.deleted:
@@ -40,9 +43,12 @@ class _Usage:
         elif is_write:
             self.has_other_writes = True
 
-    def _on_execute(self, state: Any) -> None:
-        text = getattr(state.statement, "text", "").lstrip()
-        self._note(is_write=not state.is_select and text[:6].lower() != "select")
+    def _on_get_bind(self, *arguments: Any, **options: Any) -> Any:
+        if (statement := options.get("clause")) is not None:
+            is_select = getattr(statement, "is_select", False)
+            text = getattr(statement, "text", "").lstrip()
+            self._note(is_write=not is_select and text[:6].lower() != "select")
+        return self._get_bind(*arguments, **options)
 
     def _on_end(self, session: Any, transaction: Any) -> None:
         if transaction.parent is None:

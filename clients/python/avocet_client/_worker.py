@@ -90,7 +90,7 @@ class Consumer:
         self._handler = handler
         self._log = settings.log
         self._inheritance = Inheritance(
-            context, options.concurrency, options.share_connections,
+            context, options.concurrency, options.share_connections, handler_loop,
             functools.partial(self._log.write, logging.WARNING, "%s %s", self._name))
         self._context = self._inheritance.context
         self._data_type: Any = Any

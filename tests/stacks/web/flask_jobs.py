@@ -10,6 +10,7 @@ import flask
 import quart
 from flask import g
 from flask_sqlalchemy import SQLAlchemy
+from sqlalchemy.orm import selectinload
 
 from concurrent_jobs import FOLDER, PATIENCE_S, AsyncCase, BlockingCase
 
@@ -18,6 +19,12 @@ db = SQLAlchemy()
 
 class Order(db.Model):
     id = db.Column(db.Integer, primary_key=True)
+    lines = db.relationship("Line")
+
+
+class Line(db.Model):
+    id = db.Column(db.Integer, primary_key=True)
+    order_id = db.Column(db.ForeignKey(Order.id))
 
 
 class FlaskTest(BlockingCase):
@@ -107,6 +114,45 @@ class FlaskTest(BlockingCase):
         self.work(handle, 5)
         db.session.commit()
         self.assertEqual(self.rows(), [1, 3, 9])
+        self.assertEqual(sum("does not roll back" in line for line in self.logged), 1)
+
+    def test_a_single_job_streams_rows_with_their_relations(self):
+        def handle(n):
+            query = db.select(Order).options(selectinload(Order.lines))
+            orders = db.session.scalars(query.execution_options(yield_per=2))
+            return sum(len(order.lines) for order in orders)
+
+        db.session.add_all(Order(lines=[Line(), Line()]) for _ in range(5))
+        db.session.commit()
+        self.assertEqual(self.work(handle, 2), [10, 10])
+
+    def test_core_statements_count_as_reads_or_writes(self):
+        def handle(n):
+            if n % 2:
+                db.session.execute(Order.__table__.insert().values(id=n))
+                raise ValueError
+            db.session.commit()
+            db.session.scalar(statement)  # leaves a transaction open
+
+        insert = "INSERT INTO line DEFAULT VALUES RETURNING id"
+        for statement, rows in ((Order.__table__.select(), []), (db.text(" SELECT 1"), []),
+                                (Line.__table__.insert().returning(Line.__table__.c.id), [1]),
+                                (db.text(insert), [1])):
+            with self.subTest(str(statement)):
+                self.logged.clear()
+                self.work(handle, 3)
+                self.assertEqual(self.rows(), rows)
+                self.assertEqual(sum("not roll back" in line for line in self.logged), len(rows))
+                Order.query.delete()
+                db.session.commit()
+
+    def test_a_failed_statement_in_a_transaction_that_is_older_than_work_is_noticed(self):
+        def handle(n):
+            db.session.execute(db.text('INSERT INTO "order" VALUES (1)'))
+            raise ValueError
+
+        Order.query.count()
+        self.work(handle, 1)
         self.assertEqual(sum("does not roll back" in line for line in self.logged), 1)
 
     def test_two_workers_do_not_use_one_session_at_once(self):
