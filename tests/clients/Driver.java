@@ -342,7 +342,15 @@ final class Driver {
         case "password" -> options.required("username");
         case "credentials" -> builder.credentials(
             () -> new Credentials("shop", Files.readString(Path.of(value.asText()))));
-        case "tls" -> builder.tls(trust(value.get("ca").asText()), keys(value));
+        case "tls" -> {
+          if (value.isTextual()) {
+            builder.tls(Path.of(value.asText()));
+          } else if (value.has("cert")) {
+            builder.tls(trust(value.get("ca").asText()), keys(value));
+          } else {
+            builder.tls(TrustManagerFactory.getInstance("PKIX"), null); // without init()
+          }
+        }
         case "timeout" -> builder.timeout(duration(value));
         case "keep_alive" -> builder.keepAlive(duration(value));
         case "max_pending_bytes" -> builder.maxPendingBytes(value.asLong());

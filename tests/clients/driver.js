@@ -118,7 +118,9 @@ async function call(method, args, given) {
     options[name.replace(/_(.)/g, (_, letter) => letter.toUpperCase())] = value;
   }
   if (options.at) options.at = new Date(options.at);
-  for (const name in options.tls) options.tls[name] = fs.readFileSync(options.tls[name]);
+  if (options.tls && options.tls.cert) {
+    for (const name in options.tls) options.tls[name] = fs.readFileSync(options.tls[name]);
+  }
   if (given.around) options.around = around;
   if (given.encode) {
     options.encode = data => "v2" + JSON.stringify(data);

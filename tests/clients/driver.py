@@ -201,7 +201,7 @@ def call(method, arguments, options):
     global client
     if "at" in options:
         options["at"] = datetime.datetime.fromisoformat(options["at"])
-    if files := options.get("tls"):
+    if isinstance(files := options.get("tls"), dict):
         options["tls"] = ssl.create_default_context(cafile=files["ca"])
         options["tls"].load_cert_chain(files["cert"], files["key"])
     if "around" in options:

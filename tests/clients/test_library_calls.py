@@ -145,6 +145,24 @@ class Calls:
         self.check_failover(lambda node: node.cluster.network.isolate(node.number), relayed=True,
                             options=["refuse_without_quorum true"])
 
+    def test_tls_is_a_path_and_a_mistake_in_it_fails_at_once(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        certificates = Certificates(folder, Certificates.EC)
+        port, = harness.free_ports(1)
+        self.enterContext(harness.Cluster(1, options=[
+            f"listener {port} 127.0.0.1", *certificates.listener()]))
+        client, url = self.driver(), f"mqtts://127.0.0.1:{port}"
+        ca = certificates.of_client()["ca"]
+        for path in folder + "/missing.crt", __file__:
+            self.assert_error(client.answer("connect", url, tls=path), BAD_ARGUMENT, path)
+        for wrong in 5, [ca]:
+            self.assert_error(client.answer("connect", url, tls=wrong), BAD_ARGUMENT, "tls")
+        if self.library == NODE:
+            for wrong in {"ca": ca}, {"ca": 5}:
+                self.assert_error(client.answer("connect", url, tls=wrong), BAD_ARGUMENT, "tls")
+        client.call("connect", url, tls=ca)
+        self.assertEqual(client.call("cancel", "name", self.topic), "unknown")
+
     @tier.deep_only
     def test_tls_and_logins(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())

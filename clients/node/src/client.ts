@@ -9,6 +9,7 @@ import type { Handler, Hook } from './job';
 import type { Settings } from './link';
 import { Publisher } from './publisher';
 import { isInOnError, reporter } from './reporter';
+import { tlsOptions } from './trust';
 import {
   checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkTopic, type Codec,
   type Credentials, type Duration, integer, milliseconds, type Properties, text, toPayload,
@@ -22,8 +23,8 @@ export interface ConnectOptions extends Codec {
   /** Replaces `username` and `password`. It is called before each connection attempt. */
   credentials?: () => Credentials | Promise<Credentials>;
   around?: Hook;
-  /** For mqtts:// and wss://, such as `ca`, `cert` and `key`. */
-  tls?: ConnectionOptions;
+  /** For mqtts:// and wss://: the path of a CA file, or options such as `ca`, `cert` and `key`. */
+  tls?: ConnectionOptions | string | URL;
   /** How long a call is repeated: at most 60 s, and half of `duplicate_window`. Default: '30s'. */
   timeout?: Duration;
   /** A process that is silent for longer can lose its jobs to other workers. Default: '30s'. */
@@ -165,7 +166,7 @@ export async function connect(
   const keepalive = Math.ceil(milliseconds('keepAlive', keepAlive, 5000, 65_535_000) / 1000);
   const settings = {
     urls: [urls].flat().map((url) => parseUrl(url, tls !== undefined)),
-    mqtt: { ...tls as IClientOptions, username, password, keepalive },
+    mqtt: { ...tlsOptions(tls) as IClientOptions, username, password, keepalive },
     ...checkFunctions({ credentials, around }),
     codec: checkCodec(options),
     timeoutMs: milliseconds('timeout', timeout, 1, 60_000),

@@ -12,7 +12,7 @@ import time
 from collections.abc import AsyncIterable, Callable, Coroutine, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast
 from urllib.parse import unquote, urlsplit
 
 from ._batch import Batch, EnqueueItem, ScheduleItem
@@ -49,6 +49,20 @@ def _after_fork() -> None:
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)
+
+
+def _tls_context(tls: object) -> ssl.SSLContext | None:
+    if not tls or hasattr(tls, "wrap_socket"):  # gevent and others have a class of their own
+        return cast("ssl.SSLContext | None", tls or None)
+    if not isinstance(tls, (str, os.PathLike)):
+        raise TypeError("tls must be the path of a CA file or an ssl.SSLContext, not "
+                        + type(tls).__name__)
+    if "-----BEGIN" in (path := os.fsdecode(tls)):  # not quoted: it may hold a key
+        raise ValueError("tls must be the path of a CA file, not its content")
+    try:
+        return ssl.create_default_context(cafile=path)
+    except OSError as error:
+        raise ValueError(f"tls: cannot read CA certificates from {path!r}: {error}") from error
 
 
 def _parse_url(text: str, username: str | None, password: str | None,
@@ -89,13 +103,15 @@ class _Base:
     _is_async = False
 
     def __init__(self, urls: str | Iterable[str], *, username: str | None = None,
-                 password: str | None = None, tls: ssl.SSLContext | None = None,
+                 password: str | None = None,
+                 tls: ssl.SSLContext | str | os.PathLike[str] | None = None,
                  timeout: Duration = 30, keep_alive: Duration = 30,
                  max_pending_bytes: int = 64 << 20, credentials: Credentials | None = None,
                  around: Hook | None = None, encode: Encoder = encode_json,
                  decode: Decoder = json.loads) -> None:
         """Connects to one of the nodes on its first use in each process, and fails over.
 
+        tls: the path of a file with the trusted CAs (PEM), or a context. It needs mqtts:// URLs.
         timeout: how long a call is repeated; at most 60 s, and half of `duplicate_window`.
         keep_alive: a process that is blocked for longer can lose its jobs to other workers.
         max_pending_bytes: bounds the unanswered calls. Each counts as its message and 1 KiB.
@@ -103,7 +119,8 @@ class _Base:
         around: gets each job, and returns a context manager in which the handler runs.
         encode, decode: replace JSON. Bytes are always sent unchanged.
         """
-        addresses = [_parse_url(url, username, password, tls)
+        context = _tls_context(tls)
+        addresses = [_parse_url(url, username, password, context)
                      for url in ([urls] if isinstance(urls, str) else urls)]
         if not addresses:
             raise ValueError("a client needs at least one URL")

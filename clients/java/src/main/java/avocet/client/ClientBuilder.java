@@ -1,10 +1,18 @@
 package avocet.client;
 
 import com.hivemq.client.mqtt.MqttClientSslConfig;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateException;
+import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -40,6 +48,26 @@ public final class ClientBuilder {
         "give only one of login(), credentials() and a username in the URLs");
     credentials = Objects.requireNonNull(callback, "credentials");
     return this;
+  }
+
+  /** Trusts the CAs in a PEM file, in place of the JVM's. It reads the file now. */
+  public ClientBuilder tls(Path caFile) {
+    try (var pem = Files.newInputStream(caFile)) {
+      KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
+      store.load(null, null);
+      for (var ca : CertificateFactory.getInstance("X.509").generateCertificates(pem)) {
+        store.setCertificateEntry("ca-" + store.size(), ca);
+      }
+      if (store.size() == 0) {
+        throw new CertificateException("the file is empty");
+      }
+      var factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+      factory.init(store);
+      return tls(factory, keys);
+    } catch (IOException | GeneralSecurityException e) {
+      throw new IllegalArgumentException(
+          "tls: cannot read CA certificates from '" + caFile + "': " + e, e);
+    }
   }
 
   /** Sets the trusted CAs (null: the JVM's) and the client's certificate (null: none). */
@@ -105,6 +133,12 @@ public final class ClientBuilder {
   }
 
   private Settings settings() {
+    try {
+      Optional.ofNullable(trust).ifPresent(TrustManagerFactory::getTrustManagers);
+      Optional.ofNullable(keys).ifPresent(KeyManagerFactory::getKeyManagers);
+    } catch (IllegalStateException e) {
+      throw new IllegalArgumentException("tls: call init() on each factory first", e);
+    }
     MqttClientSslConfig tls = MqttClientSslConfig.builder()
         .trustManagerFactory(trust)
         .keyManagerFactory(keys)
