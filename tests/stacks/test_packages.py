@@ -58,8 +58,6 @@ class JavaTest(ProgramCase):
     def test_spring_boot_3_with_a_worker_that_no_bean_stops(self):
         def change(example):
             for file, old, new in (("pom.xml", r"(?<=<version>)4[.\d]+", SPRING_BOOT_3),
-                                   ("src/main/java/shop/OrderWorker.java", "@Bean",
-                                    '@Bean(destroyMethod = "")'),
                                    ("src/main/java/shop/ShopApplication.java", "@Bean",
                                     '@Bean(destroyMethod = "")')):
                 text, count = re.subn(old, new, (example / file).read_text())

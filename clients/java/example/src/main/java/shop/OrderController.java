@@ -1,6 +1,5 @@
 package shop;
 
-import avocet.client.Worker;
 import avocet.client.WorkerStatus;
 import org.springframework.dao.DuplicateKeyException;
 import org.springframework.http.HttpStatus;
@@ -15,9 +14,9 @@ import org.springframework.web.server.ResponseStatusException;
 @RestController
 class OrderController {
   private final Orders orders;
-  private final Worker worker;
+  private final OrderWorker worker;
 
-  OrderController(Orders orders, Worker worker) {
+  OrderController(Orders orders, OrderWorker worker) {
     this.orders = orders;
     this.worker = worker;
   }
@@ -49,8 +48,8 @@ class OrderController {
 
   @GetMapping("/health")
   ResponseEntity<WorkerStatus> health() {
-    WorkerStatus status = worker.status();
-    boolean works = status.state() == WorkerStatus.State.WORKING;
+    WorkerStatus status = worker.status().orElse(null);
+    boolean works = status != null && status.state() == WorkerStatus.State.WORKING;
     return new ResponseEntity<>(status, works ? HttpStatus.OK : HttpStatus.SERVICE_UNAVAILABLE);
   }
 }

@@ -189,7 +189,11 @@ public final class AsyncClient {
     if (closing != null || failure != null) {
       throw new UnavailableException(Objects.requireNonNullElse(failure, Link.CLOSED));
     }
-    var worker = new Consumer(settings, network, options, handler, () -> IN_HANDLER_OF.set(this));
+    Runnable warnIfEarly = Startup.watch();
+    var worker = new Consumer(settings, network, options, handler, () -> {
+      IN_HANDLER_OF.set(this);
+      warnIfEarly.run();
+    });
     worker.start(background);
     workers.add(worker);
     stopTimeoutMs = Math.max(stopTimeoutMs, options.stopTimeoutMs);

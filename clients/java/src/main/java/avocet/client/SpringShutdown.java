@@ -6,10 +6,12 @@ import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.context.event.ContextClosedEvent;
+import org.springframework.context.event.ContextRefreshedEvent;
 
 /**
  * Stops the workers of every client bean before Spring destroys any bean, such as the database
- * pool that their handlers need. Spring Boot finds this class by itself.
+ * pool that their handlers need. It also lets the library warn of a job that starts before the
+ * context has. Spring Boot finds this class by itself.
  */
 public final class SpringShutdown
     implements ApplicationContextInitializer<ConfigurableApplicationContext> {
@@ -19,6 +21,19 @@ public final class SpringShutdown
     context.addApplicationListener(stopper);
     context.addBeanFactoryPostProcessor(
         beans -> beans.registerSingleton(Stopper.class.getName(), stopper));
+    var startup = new Startup();
+    context.addBeanFactoryPostProcessor(beans -> startup.begin(context::isActive));
+    context.addApplicationListener(new StartListener(context, startup));
+  }
+
+  private record StartListener(ConfigurableApplicationContext context, Startup startup)
+      implements ApplicationListener<ContextRefreshedEvent> {
+    @Override
+    public void onApplicationEvent(ContextRefreshedEvent event) {
+      if (event.getApplicationContext() == context) { // not a child, such as Actuator's
+        startup.end();
+      }
+    }
   }
 
   private static final class Stopper
