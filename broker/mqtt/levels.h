@@ -245,5 +245,7 @@
 
 /* The state has format 10, whose rows may have the fields of this level. */
 #define STATE_FORMAT_10_LEVEL 9U
+/* A request that its own node reports as unmatched reaches no other node. */
+#define UNMATCHED_REQUEST_LEVEL 9U
 
 #endif

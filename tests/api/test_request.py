@@ -271,6 +271,34 @@ class LimitTest(Case):
             self.expect(call, 503, refused=None)
 
 
+class UnmatchedTest(Case):
+    """The responder's node applies a command later than the caller's node has answered it."""
+
+    def setUp(self):
+        super().setUp()
+        self.start(3, relayed=True)
+        self.node, self.far = self.cluster.leader(), self.cluster.followers()[0]
+
+    def test_a_device_subscribes_after_the_404(self):
+        device = responder(self.far, "unused")
+        self.addCleanup(device.close)
+        self.cluster.network.rule(self.node.number, self.far.number, False, 0.2, [network.CONTROL])
+        self.expect(self.ask(qos=1), 404)
+        device.subscribe(self.topic, 1)
+        self.ask(qos=1, payload="next")
+        self.assertEqual(device.message().payload, b"next")
+
+    def test_a_device_on_a_node_that_is_declared_down(self):
+        device = self.device(qos=0)
+        self.far.pause()
+        self.addCleanup(self.far.resume)
+        wait_until(lambda: self.node.log_count(f"node {self.far.number} is down"), 30, "it is down")
+        self.expect(self.ask(qos=1), 404)
+        self.far.resume()
+        wait_until(lambda: self.ask(payload="next", timeout=1).result()[0] == 504, 60, "it is back")
+        self.assertEqual(device.message().payload, b"next")
+
+
 @tier.deep_only
 class FaultTest(Case):
     def test_an_unfinished_upgrade(self):

@@ -105,6 +105,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         context.login = holder_login(p->step.api, p->step.owner);
     }
     context.conditional = command_step_has_condition(&p->step);
+    context.is_request = has_deadline(m, p);
     context.keep_unmatched = is_kept_if_unmatched(m, p);
     context.settles =
         p->step.cancel.len > 0 && machine_level(m) >= TIMEOUT_STATE_LEVEL;

@@ -311,6 +311,17 @@ static bool uses_reserve(const struct plan *plan)
     return plan->context->completes_job || plan->context->settles;
 }
 
+/* A node can have subscribers that the state does not know of: their SUBSCRIBE
+ * is later in the log, or their node is down. Only those on the proposer's node
+ * count for the result. The API reports a fan-out as matched. */
+static bool is_reported_unmatched_elsewhere(const struct routing *r,
+                                            const struct plan *plan)
+{
+    return plan->context->is_request && !r->matched && !r->streamed &&
+           !plan->deferred && !machine_is_self(r->m, r->m->at.node) &&
+           machine_level(r->m) >= UNMATCHED_REQUEST_LEVEL;
+}
+
 static struct route_result route(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
@@ -334,7 +345,8 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     }
     uint64_t now_on_disk = lanes_totals(m->lanes)->queued;
     charge(m, plan, now_on_disk > on_disk ? now_on_disk - on_disk : 0);
-    bool local = m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
+    bool local = !is_reported_unmatched_elsewhere(r, plan) &&
+                 m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
     bool received = r->matched || r->streamed || local;
     struct route_result result = {.reason = r->reason,
                                   .routed = true,

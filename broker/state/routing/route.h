@@ -28,6 +28,9 @@ struct route_context {
     bool completes_job; /* with `step` */
     bool settles;       /* it cancels a time-out, and may use the reserve */
     bool conditional;   /* with `step`: it has job-ack or delayed-cancel */
+    /* Of POST /request, whose caller is told "has not run" if it is unmatched.
+     */
+    bool is_request;
     /* A will or a delayed message gets its publisher's names only now, if it
      * reaches a sink. */
     bool adds_publisher;

@@ -384,6 +384,26 @@ TEST_BOTH_SIDES(queue_levels, a_seek_to_a_deleted_message_reports_a_gap,
     cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_OVERTAKEN), has_level);
 }
 
+/* How often the first machine offers a request of `proposer` to its clients. */
+static size_t offers_of_request(uint64_t proposer)
+{
+    const struct command request = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.message = {.topic = bytes_str("t/a"), .qos = 1},
+                    .deadline_ms = f->at.stamp_ms + 2500}};
+    (void)fixture_apply(f, proposer, &request);
+    return effects_of(f, EFFECT_PUBLISH);
+}
+
+TEST_BOTH_SIDES(queue_levels, an_unmatched_request_stays_on_its_node,
+                UNMATCHED_REQUEST_LEVEL)
+{
+    cr_assert_eq(offers_of_request(1), 1);
+    cr_assert_eq(offers_of_request(2), !has_level);
+    set_policy("declared=true");
+    cr_assert_eq(offers_of_request(2), 1);
+}
+
 /* No node proposes a deadline below its level, so there is no other side. */
 Test(queue_levels, a_request_expires_at_its_deadline)
 {
