@@ -216,6 +216,52 @@ class LaggingNode(Base):
         first = client.message()
         self.assertEqual((first.payload, first.retain), (b"new", True))
 
+    def lag(self, **options):
+        """Returns a publisher on the leader, a client on a follower, and a function after whose
+        call the follower's log is 200 ms behind."""
+        leader, follower = self.cluster.leader(), self.cluster.followers()[0]
+        self.addCleanup(self.cluster.network.heal)
+        self.cluster.network.heal()
+        return self.client(leader), self.client(follower, **options), lambda: (
+            self.cluster.network.rule(leader.number, follower.number, False, 0.2, (CONTROL,)))
+
+    def subscribe_after(self, updates, filters, older=None, qos=1, **options):
+        """Publishes (topic, payload) as retained values, which are all acknowledged before the
+        SUBSCRIBE packets. Returns what the client then gets: (topic, payload, retain)."""
+        prefix = f"values{next(NUMBERS)}/"
+        publisher, client, fall_behind = self.lag(**options)
+        if older:
+            client.subscribe(prefix + older, qos)
+        fall_behind()
+        publish_all(publisher, ((prefix + t, p) for t, p in updates), retain=True)
+        client.send(b"".join(subscribe_packet(client, [prefix + f], qos) for f in filters))
+        for _ in filters:
+            client.suback()
+        client.subscribe(prefix + "end/end")
+        publisher.publish(prefix + "end/end", b"end", 1, retain=True)
+        return [(m.topic.removeprefix(prefix), m.payload, m.retain) for m in before(client, b"end")]
+
+    def test_a_value_that_was_replaced_before_the_subscribe_is_not_sent(self):
+        updates = [("a", b"old"), ("b", b"only"), ("a", b"older"), ("a", b"new")]
+        for clean, qos in (True, 0), (True, 1), (False, 0), (False, 1):
+            with self.subTest(clean=clean, qos=qos):
+                self.assertCountEqual(self.subscribe_after(updates, ["+"], qos=qos, clean=clean),
+                                      [("a", b"new", True), ("b", b"only", True)])
+
+    def test_a_value_that_was_deleted_before_the_subscribe_is_not_sent(self):
+        updates = [("gone", b"old"), ("back", b"old"), ("gone", b""), ("back", b""),
+                   ("back", b"new")]
+        got = self.subscribe_after(updates, ["+"])
+        self.assertEqual([m for m in got if m != ("gone", b"", False)], [("back", b"new", True)])
+
+    def test_each_new_subscription_gets_only_the_current_value(self):
+        got = self.subscribe_after([("a", b"old"), ("a", b"new")], ["a", "+"])
+        self.assertEqual(got, [("a", b"new", True)] * 2)
+
+    def test_an_older_subscription_still_gets_the_replaced_value(self):
+        got = self.subscribe_after([("a", b"old"), ("a", b"new")], ["a"], older="+")
+        self.assertEqual(got, [("a", b"old", False), ("a", b"new", False), ("a", b"new", True)])
+
     @tier.deep_only
     def test_an_older_subscription_does_not_wait_for_a_frozen_follower(self):
         values, topics = self.retain(3)

@@ -357,12 +357,9 @@ static void count_passed_over(const struct publication *p,
     }
 }
 
-INLINED void give(struct session *s, struct publication *p, struct delivery *d,
-                  bool settled)
+INLINED void give_now(struct session *s, struct publication *p,
+                      struct delivery *d)
 {
-    if (s->replaying && replay_holds(s, p, d, settled)) {
-        return;
-    }
     if (d->qos == 0) {
         delivery_qos0(s, p, d);
     } else {
@@ -376,20 +373,43 @@ INLINED void give(struct session *s, struct publication *p, struct delivery *d,
 void delivery_give(struct session *s, struct publication *p, struct delivery *d,
                    bool settled)
 {
-    give(s, p, d, settled);
+    if (!s->replaying || !replay_holds(s, p, d, settled)) {
+        give_now(s, p, d);
+    }
 }
 
 /* This node may apply a retained message after its publisher has got the PUBACK
  * from another. So until this node has applied the subscription, the message
  * may be the older of the two. */
+INLINED bool may_precede(const struct publication *p,
+                         const struct router_receiver *r)
+{
+    return p->retain && !r->settled && !r->applied && p->logged &&
+           r->retain_handling != 2 && p->origin != session_of(r)->id;
+}
+
 INLINED bool sets_retain(const struct publication *p,
                          const struct router_receiver *r)
 {
-    return p->retain &&
-           (r->retain_as_published ||
-            (!r->settled && !r->applied && p->logged &&
-             r->retain_handling != 2 && p->payload.len > 0 &&
-             p->origin != session_of(r)->id));
+    return p->retain && (r->retain_as_published ||
+                         (may_precede(p, r) && p->payload.len > 0));
+}
+
+static __attribute__((noinline)) bool is_held(struct publication *p,
+                                              const struct router_receiver *r,
+                                              const struct delivery *d)
+{
+    return may_precede(p, r) ? replay_holds_candidate(session_of(r), p, d, r)
+                             : replay_holds(session_of(r), p, d, r->settled);
+}
+
+INLINED void give(struct publication *p, const struct router_receiver *r,
+                  struct delivery *d)
+{
+    struct session *s = session_of(r);
+    if (!s->replaying || !is_held(p, r, d)) {
+        give_now(s, p, d);
+    }
 }
 
 INLINED struct delivery delivery_of(const struct publication *p,
@@ -424,7 +444,7 @@ static void give_carefully(struct publication *p,
     }
     struct delivery d = delivery_of(p, r, qos);
     if (may_have(session_of(r), p, &d)) {
-        give(session_of(r), p, &d, r->settled);
+        give(p, r, &d);
     }
 }
 
@@ -437,7 +457,7 @@ INLINED void give_receiver(struct publication *p,
         return;
     }
     struct delivery d = delivery_of(p, r, qos);
-    give(session_of(r), p, &d, r->settled);
+    give(p, r, &d);
 }
 
 /* One filter: no session stands in it twice. This and fanout_merged() are out
@@ -506,6 +526,9 @@ static void merge(struct host_state *st, const struct publication *p,
         for (uint32_t k = 0; k < e->receiver_count; k++) {
             const struct router_receiver *r = &v[k];
             uint8_t qos = qos_for(p, r);
+            if (may_precede(p, r)) {
+                continue; /* see give_candidates() */
+            }
             if (passed_over(p, r, qos)) {
                 count_passed_over(p, r);
                 if (p->logged && r->durable && r->settled && qos > 0 &&
@@ -541,11 +564,28 @@ static void merge_ids(struct host_state *st, const struct publication *p,
         const struct router_receiver *v = router_receivers(e);
         for (uint32_t k = 0; k < e->receiver_count; k++) {
             const struct router_receiver *r = &v[k];
-            if (r->subscription_id == 0 || passed_over(p, r, qos_for(p, r))) {
+            if (r->subscription_id == 0 || may_precede(p, r) ||
+                passed_over(p, r, qos_for(p, r))) {
                 continue;
             }
             struct fanout_target *t = target_of(st, session_of(r));
             st->ids[t->id_at + t->id_count++] = r->subscription_id;
+        }
+    }
+}
+
+/* A retained message that may precede a subscription is that subscription's
+ * retained value. So it gets a copy of its own, as from a replay. */
+static void give_candidates(struct publication *p,
+                            const struct router_match *match)
+{
+    for (size_t i = 0; i < match->count; i++) {
+        const struct router_entry *e = match->entries[i];
+        const struct router_receiver *v = router_receivers(e);
+        for (uint32_t k = 0; k < e->receiver_count; k++) {
+            if (may_precede(p, &v[k])) {
+                give_carefully(p, &v[k], qos_for(p, &v[k]));
+            }
         }
     }
 }
@@ -571,8 +611,14 @@ fanout_merged(struct session_host *h, struct publication *p,
             .retain = t->retain,
         };
         if (may_have(t->session, p, &d)) {
-            give(t->session, p, &d, t->settled);
+            if (!t->session->replaying ||
+                !replay_holds(t->session, p, &d, t->settled)) {
+                give_now(t->session, p, &d);
+            }
         }
+    }
+    if (p->retain) {
+        give_candidates(p, match);
     }
 }
 

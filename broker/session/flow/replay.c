@@ -25,7 +25,8 @@ struct held {
     uint64_t serial; /* it follows the replays up to this one */
     uint64_t since_ms;
     uint64_t lookup; /* the number of the lookup for its topic; 0: none yet */
-    bool is_value;   /* it stands for a value that the slices leave out */
+    uint64_t candidate; /* its key in replays.candidates; 0: it is none */
+    bool is_value;      /* it stands for a value that the slices leave out */
 };
 
 /* Exists from a SUBSCRIBE until its SUBACK and the end of its replay. */
@@ -43,8 +44,9 @@ struct replays {
     struct exchange_replay_status status;
     bool awaits_slice;
 
-    struct list held;      /* oldest first */
-    struct u64map updates; /* message with RETAIN -> its struct held */
+    struct list held;         /* oldest first */
+    struct u64map updates;    /* message with RETAIN -> its struct held */
+    struct u64map candidates; /* filter and topic -> the latest struct held */
     size_t bytes;
     uint32_t acknowledged, stored, replaced; /* kinds of held messages */
     uint64_t hurry_ms;                       /* 0: no reason to hurry */
@@ -91,6 +93,12 @@ static bool is_complete(const struct replays *r, uint64_t serial)
            (r->status.oldest == 0 || serial < r->status.oldest);
 }
 
+/* A candidate may be replaced until this node has applied its subscription. */
+static bool is_undecided(const struct replays *r, const struct held *h)
+{
+    return h->candidate != 0 && r->applied < h->serial && r->unanswered > 0;
+}
+
 /* ---- the held messages */
 
 static size_t cost_of(const struct window_item *item)
@@ -133,6 +141,9 @@ static struct window_item take_item(struct replays *r, struct held *h)
     if (u64map_get(&r->updates, (uintptr_t)item.message) == h) {
         (void)u64map_remove(&r->updates, (uintptr_t)item.message);
     }
+    if (h->candidate != 0 && u64map_get(&r->candidates, h->candidate) == h) {
+        (void)u64map_remove(&r->candidates, h->candidate);
+    }
     r->bytes -= cost_of(&item);
     r->acknowledged -= item.qos > 0;
     r->stored -= item.kind == INFLIGHT_DURABLE;
@@ -160,7 +171,8 @@ static void release(struct replays *r, bool all)
     LIST_FOREACH_SAFE (it, &r->held) {
         struct held *h = held_of(it);
         bool looked_up = h->lookup != 0 && h->lookup <= r->lookups_done;
-        if (!all && !looked_up && !is_complete(r, h->serial)) {
+        if (!all && !looked_up &&
+            (!is_complete(r, h->serial) || is_undecided(r, h))) {
             break;
         }
         struct window_item item = take_item(r, h);
@@ -187,7 +199,9 @@ static void release_values(struct replays *r)
         struct held *h = held_of(it);
         struct bytes topic = message_topic(h->item.message);
         uint64_t key = hash_bytes(topic.p, topic.len) | 1U;
-        if (h->is_value && u64map_get(&waiting, key) == NULL) {
+        r->has_new_values |= is_undecided(r, h);
+        if (h->is_value && !is_undecided(r, h) &&
+            u64map_get(&waiting, key) == NULL) {
             struct window_item item = take_item(r, h);
             window_take_item(r->session, &item);
         } else {
@@ -295,6 +309,26 @@ static bool is_admitted(struct session *s, const struct message *m, uint8_t qos)
     return overflow != OVERFLOW_DROP;
 }
 
+/* NULL if the client's queue has no room for it. */
+static struct held *hold_live(struct replays *r, struct publication *p,
+                              const struct delivery *d, bool settled)
+{
+    struct message *m = publication_message(p);
+    if (!is_admitted(r->session, m, d->qos)) {
+        return NULL;
+    }
+    struct window_item item = window_live_item(m, d);
+    /* On a lagging node, a value from before the SUBSCRIBE comes live. */
+    item.initial = d->retain;
+    hold(r, &item, settled);
+    struct held *h = held_of(r->held.prev);
+    if (d->retain && !settled && r->applied < r->serial) {
+        mark_value(r, h);
+    }
+    backpressure_note(r->session);
+    return h;
+}
+
 bool replay_holds(struct session *s, struct publication *p,
                   const struct delivery *d, bool settled)
 {
@@ -303,16 +337,41 @@ bool replay_holds(struct session *s, struct publication *p,
     if (!must_wait(r, p->origin, settled)) {
         return false;
     }
-    struct message *m = publication_message(p);
-    if (is_admitted(s, m, d->qos)) {
-        struct window_item item = window_live_item(m, d);
-        /* On a lagging node, a value from before the SUBSCRIBE comes live. */
-        item.initial = d->retain;
-        hold(r, &item, settled);
-        if (d->retain && !settled && r->applied < r->serial) {
-            mark_value(r, held_of(r->held.prev));
-        }
-        backpressure_note(s);
+    (void)hold_live(r, p, d, settled);
+    return true;
+}
+
+static uint64_t candidate_key(const struct session *s,
+                              const struct router_receiver *to,
+                              struct bytes topic)
+{
+    struct bytes filter;
+    (void)router_subscription(s->host->router, &s->subscriptions, to->number,
+                              &filter);
+    return (hash_u64(hash_bytes(filter.p, filter.len)) ^
+            hash_bytes(topic.p, topic.len)) |
+           1U;
+}
+
+bool replay_holds_candidate(struct session *s, struct publication *p,
+                            const struct delivery *d,
+                            const struct router_receiver *to)
+{
+    assert(s->replaying);
+    struct replays *r = replays_of(s);
+    if (s->own_bridge) {
+        return false; /* a bridge compares retained values by itself */
+    }
+    uint64_t key = candidate_key(s, to, p->topic);
+    struct held *older = u64map_get(&r->candidates, key);
+    if (older != NULL &&
+        bytes_equal(message_topic(older->item.message), p->topic)) {
+        message_unref(take_item(r, older).message);
+    }
+    struct held *h = hold_live(r, p, d, false);
+    if (h != NULL) {
+        h->candidate = key;
+        (void)u64map_put(&r->candidates, key, h);
     }
     return true;
 }
@@ -483,6 +542,7 @@ static void destroy(struct replays *r)
     assert(list_empty(&r->held) && r->bytes == 0);
     ledger_subtract(&s->host->pool.ledger, r->status.bytes);
     u64map_close(&r->updates);
+    u64map_close(&r->candidates);
     mem_free(r);
     (void)u64map_remove(&host_state(s->host)->replays, s->conn);
     u64map_shrink(&host_state(s->host)->replays);

@@ -49,6 +49,12 @@ void replay_continue(struct session *s);
 bool replay_holds(struct session *s, struct publication *p,
                   const struct delivery *d, bool settled);
 bool replay_holds_stored(struct session *s, struct exchange_delivery *x);
+/* Like replay_holds(), for a retained message or its deletion that may be older
+ * than the subscription `to`, which this node has not applied yet. It is held
+ * until then, and the topic's next candidate for `to` replaces it. */
+bool replay_holds_candidate(struct session *s, struct publication *p,
+                            const struct delivery *d,
+                            const struct router_receiver *to);
 /* The memory of the held messages. */
 size_t replay_held_bytes(const struct session *s);
 
