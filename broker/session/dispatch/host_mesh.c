@@ -111,11 +111,24 @@ void session_mesh_lost(void *host, struct message *m, uint64_t group,
     }
 }
 
+/* A publisher whose message was not taken tries again. One that has a frame
+ * waiting for another link stays paused. */
 void session_mesh_room(void *host)
 {
     struct session_host *h = host;
+    struct host_state *st = host_state(h);
     publish_retry(h);
-    if (host_state(h)->retries.first == NULL) {
-        hold_release_all(h, HOLD_MESH);
+    struct list paused;
+    list_init(&paused);
+    list_splice_back(&paused, &st->held[HOLD_MESH]);
+    while (!list_empty(&paused)) {
+        struct session *s =
+            container_of(paused.next, struct session, hold_link);
+        if (retries_have_publisher(&st->retries, s->id)) {
+            list_remove(&s->hold_link);
+            list_push_back(&st->held[HOLD_MESH], &s->hold_link);
+        } else {
+            hold_release(s);
+        }
     }
 }

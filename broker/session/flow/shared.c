@@ -612,7 +612,7 @@ bool shared_pass_to(struct session_host *h, struct message *m, uint64_t group,
     const struct way way = {.reach = ANYWHERE};
     /* A link that is full must not collect messages that have a place here. */
     return !delivery_expired(h, m) &&
-           (to->node == h->self_node || host_state(h)->retries.first == NULL) &&
+           retries_first(&host_state(h)->retries, to->node) == NULL &&
            give_to(h, &p, router_group(h->router, group), to, &way) == GIVEN;
 }
 
@@ -757,7 +757,7 @@ void publish_to_member(struct session_host *h, struct message *m,
                        uint64_t ticket)
 {
     struct host_state *st = host_state(h);
-    if (!retries_precede(&st->retries, m) &&
+    if (!retries_precede(&st->retries, to->node, m) &&
         mesh_send(h->mesh, SESSION_NODE_BIT(to->node), m, g->id, to->id, after,
                   ticket)) {
         return;
@@ -770,19 +770,27 @@ void publish_to_member(struct session_host *h, struct message *m,
                                                    .ticket = ticket});
 }
 
-void publish_retry(struct session_host *h)
+static void retry_link(struct session_host *h, uint64_t node)
 {
     struct retries *retries = &host_state(h)->retries;
-    while (retries->first != NULL) {
-        const struct mesh_retry *r = retries->first;
+    const struct mesh_retry *r;
+    while ((r = retries_first(retries, node)) != NULL) {
         if (!mesh_send(h->mesh, SESSION_NODE_BIT(r->node), r->message, r->group,
                        r->member, r->after, r->ticket)) {
             return;
         }
-        struct mesh_retry sent = retries_take_first(retries);
+        struct mesh_retry sent = retries_take_first(retries, node);
         if ((h->live & SESSION_NODE_BIT(sent.node)) == 0) {
             shared_lost(h, sent.message, sent.group, sent.member, false);
         }
         message_unref(sent.message);
+    }
+}
+
+void publish_retry(struct session_host *h)
+{
+    uint64_t nodes = host_state(h)->retries.nodes;
+    for (; nodes != 0; nodes &= nodes - 1) {
+        retry_link(h, (uint64_t)__builtin_ctzll(nodes));
     }
 }

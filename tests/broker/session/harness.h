@@ -68,6 +68,7 @@ static struct rig {
     struct mesh_sent mesh[64];
     size_t mesh_count;
     bool mesh_full;
+    uint64_t full_links; /* a bit for each node */
     unsigned mesh_resumed;
 
     /* access */
@@ -97,7 +98,7 @@ static struct rig {
 bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
                uint64_t group, uint64_t member, uint64_t after, uint64_t ticket)
 {
-    if (rig.mesh_full && msg->qos > 0) {
+    if ((rig.mesh_full || (nodes & rig.full_links) != 0) && msg->qos > 0) {
         return false;
     }
     rig.mesh[rig.mesh_count++] =

@@ -425,6 +425,73 @@ Test(shared, a_frame_that_waits_for_its_link_delays_no_other_topic)
     forget();
 }
 
+/* The only member for "t" is on node 2, and that for "other" on node 3. */
+static void join_on_two_nodes(void)
+{
+    rig.host.alone = false;
+    rig.host.mesh = (struct mesh *)(void *)&rig;
+    rig.host.live = 0xE;
+    atomic_store(&rig.lease, UINT64_MAX);
+    join(NULL, 4, 1, 2, EXCHANGE_CONN(1, 77));
+    give_route(
+        &(struct exchange_route){
+            .kind = EXCHANGE_ROUTE_JOIN, .group = 6, .member = 5, .node = 3},
+        "other");
+}
+
+static void leave_full(uint64_t links)
+{
+    rig.full_links = links;
+    session_mesh_room(&rig.host);
+    rig_turn();
+}
+
+Test(shared, a_full_link_pauses_only_the_publishers_that_need_it)
+{
+    join_on_two_nodes();
+    give_route(
+        &(struct exchange_route){.kind = EXCHANGE_ROUTE_FILTER, .nodes = 0x8},
+        "plain");
+    struct client *stuck = connected(MQTT_5_0, "stuck");
+    struct client *to_group = connected(MQTT_5_0, "to_group");
+    struct client *to_plain = connected(MQTT_5_0, "to_plain");
+    rig.full_links = 0xC;
+    publish(stuck, "t", "first", 1, 1);
+    publish(stuck, "other", "second", 1, 2);
+    publish(to_group, "other", "x", 1, 1);
+    publish(to_plain, "plain", "x", 1, 1);
+    cr_assert(stuck->held && to_group->held && to_plain->held);
+
+    leave_full(0x4);
+    cr_assert_not(to_group->held || to_plain->held);
+    cr_assert(stuck->held);
+    cr_assert_eq(rig.mesh_count, 2);
+
+    leave_full(0);
+    cr_assert_not(stuck->held);
+    cr_assert_eq(rig.mesh_count, 4);
+    forget();
+}
+
+Test(shared, a_frame_does_not_wait_for_its_topic_on_another_link)
+{
+    join_on_two_nodes();
+    struct client *stuck = connected(MQTT_5_0, "stuck");
+    struct client *other = connected(MQTT_5_0, "other");
+    rig.full_links = 0x4;
+    publish(stuck, "t", "first", 1, 1);
+    join(NULL, 6, 1, 3, EXCHANGE_CONN(1, 78));
+    give_route(
+        &(struct exchange_route){
+            .kind = EXCHANGE_ROUTE_LEAVE, .group = 5, .member = 4, .qos = 1},
+        "t");
+    publish(other, "t", "second", 1, 1);
+    cr_assert_not(other->held);
+    cr_assert_eq(rig.mesh_count, 1);
+    cr_assert_eq(rig.mesh[0].nodes, 0x8);
+    forget();
+}
+
 Test(shared, a_frame_for_a_member_here_goes_to_it_or_to_the_next)
 {
     struct client *a = member("a", 1, 1);
