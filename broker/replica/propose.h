@@ -33,7 +33,7 @@ struct replica_proposal {
     uint32_t count;
     struct replica_part *parts;
     size_t part_count, part_cap;
-    uint64_t drawn_bytes; /* by results up to this proposal; see shortage.h */
+    uint64_t drawn_bytes; /* by messages up to this proposal; see shortage.h */
 };
 
 struct replica_proposals {

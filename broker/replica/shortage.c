@@ -17,6 +17,25 @@ static bool leaves_half_the_reserve(const struct shortage_facts *f,
     return f->disk_available >= f->disk_reserve / 2 + size;
 }
 
+/* Like results, payments owe no more than the state has really grown. Those
+ * that have only moved from memory to disk still count. */
+static void refill_payments(struct payment_account *account,
+                            const struct shortage_facts *f)
+{
+    uint64_t growth = 0;
+    for (enum shortage_resource i = 0; i < SHORTAGE_RESOURCES; i++) {
+        if (!account->is_open) {
+            account->baseline[i] = f->stored[i];
+        }
+        if (i == SHORTAGE_DISK || f->lacks[i]) {
+            growth = max_u64(growth, saturating_sub(f->stored[i] + f->unapplied,
+                                                    account->baseline[i]));
+        }
+    }
+    account->is_open = true;
+    account->drawn = min_u64(account->drawn, growth);
+}
+
 /* Payments also get a small allowance beyond the memory limit, which a
  * checkpoint's buffers can reach for a moment. */
 static bool admits_payment(struct shortage_ledger *ledger,
@@ -31,10 +50,12 @@ static bool admits_payment(struct shortage_ledger *ledger,
     } else if (f->is_local) {
         return true;
     }
-    if (ledger->payments + size > allowance) {
+    refill_payments(&ledger->payments, f);
+    if (ledger->payments.drawn + size > allowance) {
         return false;
     }
-    ledger->payments += size;
+    ledger->payments.drawn += size;
+    ledger->newly_drawn += size;
     return true;
 }
 

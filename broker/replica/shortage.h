@@ -28,19 +28,23 @@ struct shortage_facts {
     /* Of this node. */
     uint64_t disk_available, disk_reserve;
     uint64_t memory_used, memory_limit;
-    uint64_t unapplied; /* what its results in flight have drawn */
+    uint64_t unapplied; /* what its messages in flight have drawn */
 };
 
 /* What one node has admitted. Zero it when the shortage ends. */
 struct shortage_ledger {
-    uint64_t payments;
+    struct payment_account {
+        uint64_t drawn;
+        uint64_t baseline[SHORTAGE_RESOURCES]; /* `stored` at its first draw */
+        bool is_open;
+    } payments;
     struct result_account {
         bool is_open;
         uint64_t baseline; /* `stored` when the first result drew on it */
         uint64_t drawn;
         uint64_t paid; /* at most so much above `baseline` is of payments */
     } results[SHORTAGE_RESOURCES];
-    /* Drawn by results; the caller takes it, to keep track of `unapplied`. */
+    /* The caller takes this, to keep track of `unapplied`. */
     uint64_t newly_drawn;
 };
 

@@ -120,6 +120,22 @@ class ResultTest(DrainingCase):
             self.await_drained(node)
 
     @deep_only
+    def test_the_node_with_space_accepts_payments_while_they_are_consumed(self):
+        with cluster_on_disks(3, 256) as c:
+            node, *full = c.nodes
+            shop, count = publisher(node), 20 * MIB // len(JOB)
+            ctl(node, "groups", "set", "$queue/paid", "declared=true")
+            for order in range(count):
+                step(shop, f"$delayed/1h;id={order}/late")
+            shortages.leave_of_reserve(full, 15 / 16)
+            shortages.await_refusals([node])
+            reader = consumer(node, "$queue/paid")
+            for order in range(count):
+                answer = step(shop, "paid", JOB, dedup_id=order, delayed_cancel=str(order))
+                self.assertEqual(answer.reason, 0, f"payment {order}")
+                self.assertIsNotNone(reader.message())
+
+    @deep_only
     def test_results_in_flight_count_towards_the_allowance(self):
         with cluster_on_disks(3, 256) as c:
             node = c.followers()[0]

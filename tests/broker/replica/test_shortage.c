@@ -111,6 +111,30 @@ Test(shortage, larger_results_leave_room_for_smaller_ones_and_for_payments)
     cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 128);
 }
 
+/* Applies the payments in flight, which are stored and in memory. */
+static void apply_payments(void)
+{
+    facts.stored[SHORTAGE_MEMORY] += facts.unapplied;
+    apply(SHORTAGE_DISK);
+}
+
+Test(shortage, consumed_payments_refill_their_allowance_up_to_its_bound)
+{
+    for (enum shortage_resource i = 0; i < SHORTAGE_RESOURCES; i++) {
+        run_short(i);
+        facts.is_local = false;
+        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 128);
+        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 0);
+        apply_payments();
+        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 0);
+        facts.stored[SHORTAGE_DISK] -= MIB(2);
+        facts.stored[SHORTAGE_MEMORY] -= MIB(2);
+        cr_assert_eq(admitted(CLASS_PAYMENT, NULL), 32);
+        apply_payments();
+        cr_assert_eq(facts.stored[i], MIB(108));
+    }
+}
+
 Test(shortage, results_go_on_when_payments_have_used_their_half)
 {
     run_short(SHORTAGE_DISK);
