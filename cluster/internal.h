@@ -85,6 +85,8 @@ struct cluster {
     bool sole;                    /* the only member, as of then */
     uint64_t applied, applied_ms; /* when that index was last seen to rise */
 
+    uint64_t meshed; /* nodes whose mesh has ever connected, bit per id */
+
     bool led, leased; /* at the end of the last turn */
     bool clock_apart; /* and it was said */
 

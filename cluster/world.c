@@ -126,6 +126,7 @@ static void on_arrived(struct cluster *c, struct gate_arrival *a)
         cluster_measure_state(c, NULL);
         break;
     case HELLO_MESH:
+        c->meshed |= CLUSTER_NODE_BIT(intro->from);
         c->events->mesh_accept(c->events_ctx, &a->channel, intro->from,
                                intro->incarnation, intro->worker, rest);
         a->channel = (struct channel){.fd = -1};

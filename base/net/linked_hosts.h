@@ -1,7 +1,7 @@
 /* The IP address at the other end of each cluster link that is up. The mesh
- * dials it when a name server is slow or fails, so that a healthy node is not
- * declared down. Behind NAT, it may not lead to that node, which the mesh's
- * handshake detects.
+ * and snapshots dial it when a name server is slow, fails or gives an old
+ * address, so that a healthy node is not declared down. Behind NAT, it may not
+ * lead to that node, which the handshake detects.
  *
  * Node ids are below LINKED_HOSTS_MAX. Owner: any thread. */
 #ifndef BASE_NET_LINKED_HOSTS_H

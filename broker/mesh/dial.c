@@ -1,3 +1,7 @@
+/* Connects a mesh link. If the peer has a name, the name's address is
+ * preferred. But a name server may be slow, fail, or give an old address. Until
+ * the name has led to a connection, the address of the peer's cluster link is
+ * therefore dialled too. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -18,8 +22,9 @@
 #define BACKOFF_MIN_MS 20u
 #define BACKOFF_MAX_MS 500u
 #define HOST_MAX       64u
-/* After so long without the name's address, the cluster link's is dialled. A
- * failed lookup is repeated after the same time while that attempt lasts. */
+/* After so long without a connection to the name's address, the cluster link's
+ * is dialled. If the name fails, it is tried again after the same time while
+ * that attempt lasts. */
 #define LOOKUP_PATIENCE_MS 100U
 
 static bool dial_linked_host(struct mesh_link *l);
@@ -39,6 +44,11 @@ static void complain(struct mesh_link *l, const char *what)
     }
 }
 
+static bool awaits_name(const struct mesh_link *l)
+{
+    return l->lookup != NULL || l->named_connect != NULL;
+}
+
 static void on_retry(evutil_socket_t fd, short what, void *arg)
 {
     struct mesh_link *l = arg;
@@ -48,7 +58,9 @@ static void on_retry(evutil_socket_t fd, short what, void *arg)
         if (!dial_linked_host(l)) {
             set_timer(l, LOOKUP_PATIENCE_MS);
         }
-    } else if (l->state <= MESH_LINK_HELLO && l->lookup == NULL) {
+    } else if (l->state <= MESH_LINK_HELLO && !awaits_name(l) &&
+               (!l->mesh->misled[l->node] ||
+                l->state == MESH_LINK_CONNECTING)) {
         resolve(l); /* the cluster link's address has not worked so far */
     }
 }
@@ -71,13 +83,25 @@ static void hang_up(struct mesh_link *l)
         l->mesh->opt.dialer.end(l->hello);
         l->hello = NULL;
     }
+    l->is_at_name = false;
     l->next = l->first; /* all of it, on the next connection */
+}
+
+static int take_named_socket(struct mesh_link *l)
+{
+    int fd = event_get_fd(l->named_connect);
+    event_free(l->named_connect);
+    l->named_connect = NULL;
+    return fd;
 }
 
 static void end_lookup(struct mesh_link *l)
 {
     endpoint_lookup_cancel(l->lookup);
     l->lookup = NULL;
+    if (l->named_connect != NULL) {
+        (void)close(take_named_socket(l)); /* never used */
+    }
 }
 
 static void give_up(struct mesh_link *l)
@@ -97,7 +121,10 @@ void mesh_dial_close(struct mesh_link *l)
 
 void mesh_dial_again(struct mesh_link *l)
 {
-    if (l->lookup != NULL && l->state > MESH_LINK_RESOLVING &&
+    if (l->state > MESH_LINK_RESOLVING && l->state < MESH_LINK_UP) {
+        l->mesh->misled[l->node] = l->is_at_name;
+    }
+    if (awaits_name(l) && l->state > MESH_LINK_RESOLVING &&
         clock_boot_ms() - l->began_ms < l->mesh->opt.unreachable_ms) {
         hang_up(l); /* the name's address may still come, and work */
         l->state = MESH_LINK_RESOLVING;
@@ -171,13 +198,17 @@ static void secure(struct mesh_link *l)
     step(l);
 }
 
-static void connected(struct mesh_link *l)
+static bool is_connected(int fd)
 {
     int cause = 0;
     socklen_t len = sizeof cause;
-    if (getsockopt(l->wire.channel.fd, SOL_SOCKET, SO_ERROR, &cause, &len) !=
-            0 ||
-        cause != 0) {
+    return getsockopt(fd, SOL_SOCKET, SO_ERROR, &cause, &len) == 0 &&
+           cause == 0;
+}
+
+static void connected(struct mesh_link *l)
+{
+    if (!is_connected(l->wire.channel.fd)) {
         mesh_dial_again(l);
         return;
     }
@@ -230,19 +261,27 @@ static void tune(int fd, unsigned dead_ms)
                      sizeof dead_ms);
 }
 
-static void dial_address(struct mesh_link *l, const struct sockaddr *to,
+/* Returns a socket that is connecting, or -1. */
+static int start_connect(const struct mesh_link *l, const struct sockaddr *to,
                          socklen_t len)
 {
-    l->state = MESH_LINK_CONNECTING;
     int fd =
         socket(to->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
-        mesh_dial_again(l);
-        return;
+        return -1;
     }
     tune(fd, l->mesh->opt.unreachable_ms);
     if (connect(fd, to, len) != 0 && errno != EINPROGRESS) {
         (void)close(fd); /* never used */
+        return -1;
+    }
+    return fd;
+}
+
+static void open_wire(struct mesh_link *l, int fd)
+{
+    l->state = MESH_LINK_CONNECTING;
+    if (fd < 0) {
         mesh_dial_again(l);
         return;
     }
@@ -271,32 +310,66 @@ static bool split(const char *text, char host[HOST_MAX], const char **port)
     return true;
 }
 
-/* Returns false if the cluster link to that node is down. */
+/* Returns false if the cluster link to that node is down, or if this attempt
+ * has dialled the same address by name. */
 static bool dial_linked_host(struct mesh_link *l)
 {
     struct endpoint to;
-    if (!linked_host_get(l->node, l->port, &to)) {
+    if (!linked_host_get(l->node, l->port, &to) ||
+        (to.len == l->named.len &&
+         memcmp(&to.addr, &l->named.addr, to.len) == 0)) {
         return false;
     }
-    dial_address(l, (const struct sockaddr *)&to.addr, to.len);
+    open_wire(l, start_connect(l, (const struct sockaddr *)&to.addr, to.len));
     return true;
+}
+
+static void name_failed(struct mesh_link *l)
+{
+    set_timer(l, LOOKUP_PATIENCE_MS);
+    if (l->state == MESH_LINK_RESOLVING && !dial_linked_host(l)) {
+        mesh_dial_again(l);
+    } else if (l->state != MESH_LINK_WAITING) {
+        l->mesh->failures[l->node]++; /* the name's next address */
+    }
+}
+
+static void on_named_connect(evutil_socket_t fd, short what, void *arg)
+{
+    struct mesh_link *l = arg;
+    assert(l->state >= MESH_LINK_RESOLVING && l->state <= MESH_LINK_HELLO);
+    if (!is_connected(fd)) {
+        end_lookup(l);
+        name_failed(l);
+        return;
+    }
+    (void)event_del(l->retry); /* fails only without a base */
+    hang_up(l); /* the cluster link's address may lead to a silent host */
+    l->is_at_name = true;
+    open_wire(l, take_named_socket(l));
 }
 
 static void on_resolved(void *ctx, int rc, const struct endpoint *to)
 {
     struct mesh_link *l = ctx;
+    l->named = rc == 0 ? *to : (struct endpoint){0};
     end_lookup(l);
     assert(l->state >= MESH_LINK_RESOLVING && l->state <= MESH_LINK_HELLO);
-    if (rc == 0) {
-        (void)event_del(l->retry); /* fails only without a base */
-        hang_up(l); /* the cluster link's address may lead to a silent host */
-        dial_address(l, (const struct sockaddr *)&to->addr, to->len);
+    if (rc != 0) {
+        complain(l, "cannot be resolved");
+        name_failed(l);
         return;
     }
-    complain(l, "cannot be resolved");
-    set_timer(l, LOOKUP_PATIENCE_MS);
-    if (l->state == MESH_LINK_RESOLVING && !dial_linked_host(l)) {
-        mesh_dial_again(l);
+    int fd =
+        start_connect(l, (const struct sockaddr *)&l->named.addr, l->named.len);
+    if (fd < 0) {
+        name_failed(l);
+        return;
+    }
+    l->named_connect =
+        event_new(l->mesh->opt.base, fd, EV_WRITE, on_named_connect, l);
+    if (l->named_connect == NULL || event_add(l->named_connect, NULL) != 0) {
+        fatal("mesh", "cannot add an event to the event base");
     }
 }
 
@@ -317,6 +390,7 @@ void mesh_dial(struct mesh_link *l)
 {
     l->began_ms = clock_boot_ms();
     l->handshake_ms = 0;
+    l->named.len = 0;
     l->state = MESH_LINK_RESOLVING;
     char host[HOST_MAX];
     const char *port = NULL;
@@ -331,10 +405,14 @@ void mesh_dial(struct mesh_link *l)
                                                 EVUTIL_AI_NUMERICSERV};
     struct evutil_addrinfo *found = NULL;
     if (evutil_getaddrinfo(host, port, &hints, &found) == 0) {
-        dial_address(l, found->ai_addr, found->ai_addrlen);
+        open_wire(l, start_connect(l, found->ai_addr, found->ai_addrlen));
         evutil_freeaddrinfo(found);
         return;
     }
     l->port = (uint16_t)strtoul(port, NULL, 10);
-    resolve(l);
+    if (!l->mesh->misled[l->node] || !dial_linked_host(l)) {
+        resolve(l);
+    } else if (l->state == MESH_LINK_CONNECTING) {
+        set_timer(l, BACKOFF_MAX_MS);
+    }
 }

@@ -6,6 +6,7 @@
 #define BROKER_ROUTE_MESH_PRIVATE_H
 
 #include "base/list.h"
+#include "base/net/resolver.h"
 #include "broker/mesh/bulk.h"
 #include "broker/mesh/frame.h"
 #include "broker/mesh/mesh.h"
@@ -13,8 +14,6 @@
 #include "broker/route/exchange.h"
 
 #define MESH_NODES_MAX 64u
-
-struct endpoint_lookup;
 
 /* Who waits for the frames of one mesh_send(). */
 struct mesh_ticket {
@@ -32,7 +31,7 @@ struct mesh_lost {
 
 enum mesh_link_state {
     MESH_LINK_WAITING,   /* for the next attempt */
-    MESH_LINK_RESOLVING, /* the peer's address */
+    MESH_LINK_RESOLVING, /* the peer's name, and connecting to the result */
     MESH_LINK_CONNECTING,
     MESH_LINK_SECURING,
     MESH_LINK_HELLO,
@@ -49,6 +48,9 @@ struct mesh_link {
     struct mesh_wire wire;
     void *hello;
     struct endpoint_lookup *lookup; /* until it ends, or the hello does */
+    struct event *named_connect;    /* likewise; owns its socket */
+    struct endpoint named;          /* the lookup's result; len 0: none */
+    bool is_at_name;                /* the wire is connected to `named` */
     struct event *retry;            /* the next attempt or lookup */
     uint16_t port;                  /* of the name that this attempt dials */
     unsigned backoff_ms;
@@ -97,6 +99,9 @@ struct mesh {
     /* Of dialing, by node: whose turn it is, of several addresses. Not the
      * link's: one silent address may take all of its life. */
     unsigned failures[MESH_NODES_MAX];
+    /* By node: the last handshake that failed was at its name's address, which
+     * another host may have by now. */
+    bool misled[MESH_NODES_MAX];
 };
 
 /* True of an incarnation that was live here and is not any more. */

@@ -1,9 +1,12 @@
 #include "cluster/net/endpoint.h"
 
+#include "base/net/linked_hosts.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -45,6 +48,13 @@ bool endpoint_peer_host(int fd, char *host)
         family = mapped ? AF_INET : AF_INET6;
     }
     return inet_ntop(family, address, host, ENDPOINT_HOST_SIZE) != NULL;
+}
+
+bool endpoint_linked(uint64_t node, const char *address, struct endpoint *out)
+{
+    const char *colon = strrchr(address, ':');
+    return colon != NULL &&
+           linked_host_get(node, (uint16_t)strtoul(colon + 1, NULL, 10), out);
 }
 
 static int open_socket(const struct endpoint *e)

@@ -5,6 +5,7 @@
 #include "base/net/resolver.h"
 
 #include <stdbool.h>
+#include <stdint.h>
 
 bool endpoint_is_loopback(const struct endpoint *e);
 
@@ -12,6 +13,9 @@ bool endpoint_is_loopback(const struct endpoint *e);
 /* Writes the IP address of a connected socket's peer into ENDPOINT_HOST_SIZE
  * bytes; an IPv4-mapped one as IPv4. False if the connection is gone. */
 bool endpoint_peer_host(int fd, char *host);
+/* The host at the other end of the node's control link, with the port of
+ * `address`. False while that link is down. */
+bool endpoint_linked(uint64_t node, const char *address, struct endpoint *out);
 
 /* A non-blocking listening socket, or -1 with errno. */
 int endpoint_listen(const struct endpoint *e);

@@ -10,6 +10,7 @@
 #include "cluster/common/types.h"
 #include "cluster/net/endpoint.h"
 #include "cluster/net/link_host.h"
+#include "cluster/net/link_private.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -21,48 +22,6 @@
 #define LINK_SCRATCH_LEN (256u << 10)
 /* Unsent bytes in the socket, which a control frame cannot overtake. */
 #define LINK_UNSENT_BYTES (64u << 10)
-
-enum link_state {
-    LINK_IDLE,       /* no connection; due: when to dial, UINT64_MAX never */
-    LINK_RESOLVING,  /* due: give up */
-    LINK_CONNECTING, /* due: give up */
-    LINK_SECURING,   /* due: give up */
-    LINK_HELLO,      /* due: give up */
-    LINK_UP,         /* due: next look at silence on either side */
-};
-
-struct link {
-    struct links *links;
-    uint64_t node;
-    bool member;
-    char address[sizeof((struct cluster_member *)0)->address];
-    char fallback[CLUSTER_ADDRESS_SIZE]; /* "": none */
-    enum link_state state;
-    bool broken;       /* while up: to be reset at the next flush */
-    unsigned failures; /* whose turn it is, of several addresses */
-    uint64_t reasons[ENDPOINTS_MAX]; /* hashes of the last that were logged */
-    unsigned logged;                 /* reasons why it does not come up */
-    struct channel channel;
-    struct event *readable;
-    struct event *writable;
-    bool writing; /* waits for writable */
-    struct endpoint_lookup *lookup;
-    struct cluster_hello *hello;
-    struct buf in; /* the beginning of a frame */
-    struct link_queue queue;
-    uint64_t due;
-    uint64_t heard_ms, spoke_ms;
-    unsigned backoff_ms;
-    struct link_host host;
-};
-
-struct links {
-    struct links_options opt;
-    struct rand rand;
-    struct link *link[CLUSTER_NODES_MAX + 1]; /* by id; NULL: never seen */
-    uint8_t *scratch;
-    bool used_fallback;
-};
 
 struct links *links_create(const struct links_options *opt)
 {
@@ -102,6 +61,7 @@ static void link_release(struct link *k)
     channel_close(&k->channel);
     k->writing = false;
     k->broken = false;
+    k->dials_hint = false;
     buf_close(&k->in);
     link_queue_close(&k->queue);
     k->state = LINK_IDLE;
@@ -111,18 +71,6 @@ static void link_release(struct link *k)
 static bool dials_first(const struct link *k)
 {
     return k->links->opt.self->id < k->node;
-}
-
-static unsigned address_count(const struct link *k)
-{
-    bool differs =
-        k->fallback[0] != '\0' && strcmp(k->fallback, k->address) != 0;
-    return differs ? 2 : 1;
-}
-
-static const char *dialed_address(const struct link *k)
-{
-    return k->failures % address_count(k) == 0 ? k->address : k->fallback;
 }
 
 /* Sets when to dial next; with jitter, so that the nodes of a cluster that
@@ -161,8 +109,9 @@ static bool was_logged(const struct link *k, uint64_t reason)
 static void link_failed(struct link *k, const char *why)
 {
     uint64_t reason = hash_bytes(why, strlen(why));
-    const char *address = dialed_address(k);
-    k->failures++;
+    const char *address = link_dialed_address(k);
+    bool was_hint = k->dials_hint;
+    k->failures += !was_hint;
     if (!was_logged(k, reason)) {
         k->reasons[k->logged++ % ENDPOINTS_MAX] = reason;
         log_warning("cluster",
@@ -171,6 +120,11 @@ static void link_failed(struct link *k, const char *why)
                     LOG_TEXT(address, strlen(address)), why);
     }
     link_release(k);
+    if (!was_hint && link_can_dial_hint(k)) {
+        k->dials_hint = true;
+        k->due = clock_mono_ms();
+        return;
+    }
     link_schedule(k);
 }
 
@@ -189,6 +143,8 @@ static void link_came_up(struct link *k)
 {
     k->state = LINK_UP;
     k->logged = 0;
+    k->dials_hint = false;
+    k->hint[0] = '\0';
     k->heard_ms = clock_mono_ms();
     k->spoke_ms = k->heard_ms;
     k->due = k->heard_ms + k->links->opt.dead_ms / 4;
@@ -196,7 +152,7 @@ static void link_came_up(struct link *k)
                (unsigned long long)k->node);
     endpoint_limit_unsent(k->channel.fd, LINK_UNSENT_BYTES);
     linked_host_set(k->node, k->channel.fd);
-    link_queue_announce(&k->queue);
+    link_announce(k);
     k->links->opt.events->up(k->links->opt.ctx, k->node);
 }
 
@@ -319,8 +275,10 @@ static long link_frames(struct link *k, struct bytes in)
         /* Not at the hello: the peer may still refuse this host after it. */
         k->backoff_ms = LINK_BACKOFF_MIN_MS;
     }
-    struct link_receiver receiver = {
-        .frame = on_frame, .progress = on_progress, .ctx = k};
+    struct link_receiver receiver = {.frame = on_frame,
+                                     .progress = on_progress,
+                                     .hints = link_receive_hints,
+                                     .ctx = k};
     return link_queue_receive(&k->queue, in, k->heard_ms, &receiver);
 }
 
@@ -381,8 +339,8 @@ static void hello_step(struct link *k)
     k->hello = NULL;
     struct buf rest = k->in;
     k->in = (struct buf){0};
-    k->links->used_fallback |= dialed_address(k) == k->fallback;
-    if (dialed_address(k) == k->address) {
+    k->links->used_fallback |= link_dialed_address(k) == k->fallback;
+    if (link_dialed_address(k) == k->address) {
         link_host_confirm(&k->host, k->channel.fd);
     }
     link_came_up(k);
@@ -480,6 +438,7 @@ static void on_connected(struct link *k)
     rc = event_add(k->readable, NULL);
     assert(rc == 0);
     k->state = LINK_SECURING;
+    k->due = k->dialed_ms + HELLO_TIMEOUT_MS; /* a hint may have shortened it */
     secure(k);
 }
 
@@ -540,16 +499,18 @@ static void on_resolved(void *ctx, int rc, const struct endpoint *to)
 static void link_dial(struct link *k)
 {
     assert(k->state == LINK_IDLE && k->member);
-    k->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
+    k->dialed_ms = clock_mono_ms();
+    k->due = k->dialed_ms +
+             (k->dials_hint ? k->links->opt.dead_ms : HELLO_TIMEOUT_MS);
     struct endpoint to;
-    if (endpoint_numeric(dialed_address(k), &to) == 0) {
+    if (endpoint_numeric(link_dialed_address(k), &to) == 0) {
         link_connect(k, &to);
         return;
     }
     k->state = LINK_RESOLVING;
-    k->lookup =
-        endpoint_lookup_start(k->links->opt.base, dialed_address(k),
-                              k->failures / address_count(k), on_resolved, k);
+    k->lookup = endpoint_lookup_start(
+        k->links->opt.base, link_dialed_address(k),
+        k->failures / link_address_count(k), on_resolved, k);
     if (k->lookup == NULL) {
         link_failed(k, strerror(errno));
     }
@@ -592,6 +553,7 @@ static void link_set_member(struct link *k, const char *address)
     k->address[len] = '\0';
     k->member = true;
     k->host = (struct link_host){0};
+    k->hint[0] = '\0';
     if (k->state != LINK_UP) {
         k->backoff_ms = LINK_BACKOFF_MIN_MS;
         k->logged = 0;

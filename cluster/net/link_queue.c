@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-/* Bits in the first byte of a WIRE_PING. Unknown bits and bytes are ignored. */
+/* Bits in the first byte of a WIRE_PING. Unknown bits are ignored. */
 #define FEATURE_FRAGMENTS 1u
 
 static size_t fifo_len(const struct link_fifo *f)
@@ -53,8 +53,14 @@ void link_queue_close(struct link_queue *q)
 
 void link_queue_announce(struct link_queue *q)
 {
+    link_queue_announce_hints(q, (struct bytes){0});
+}
+
+void link_queue_announce_hints(struct link_queue *q, struct bytes list)
+{
     const uint8_t features = FEATURE_FRAGMENTS;
-    wire_encode(&q->out.buf, WIRE_PING, bytes_of(&features, sizeof features));
+    wire_encode_parts(&q->out.buf, WIRE_PING,
+                      bytes_of(&features, sizeof features), list);
 }
 
 /* ---- sending */
@@ -230,6 +236,10 @@ static int receive_frame(struct link_queue *q, const struct wire_frame *frame,
     case WIRE_PING:
         if (frame->body.len > 0 && (frame->body.p[0] & FEATURE_FRAGMENTS)) {
             q->fragments = true;
+        }
+        if (frame->body.len > 1 && receiver->hints != NULL) {
+            receiver->hints(receiver->ctx,
+                            bytes_of(frame->body.p + 1, frame->body.len - 1));
         }
         return 0;
     case WIRE_FRAGMENT:

@@ -55,6 +55,8 @@ struct link_receiver {
     /* A fragment has arrived. May be NULL. */
     void (*progress)(void *ctx);
     void *ctx;
+    /* A list of link_hint.h has arrived. May be NULL. */
+    void (*hints)(void *ctx, struct bytes list);
 };
 
 void link_queue_init(struct link_queue *q);
@@ -62,6 +64,8 @@ void link_queue_init(struct link_queue *q);
 void link_queue_close(struct link_queue *q);
 /* Call once per connection, after the handshake. */
 void link_queue_announce(struct link_queue *q);
+/* The same with a list of link_hint.h, which releases up to 0.8.0 ignore. */
+void link_queue_announce_hints(struct link_queue *q, struct bytes list);
 
 /* Adds a frame whose body is `head` followed by `body`. Returns false, and adds
  * nothing, if that exceeds WIRE_FRAME_MAX or LINK_OUT_MAX. The link must then

@@ -26,7 +26,7 @@ enum wire_kind {
     WIRE_ACCEPT = 4,
     WIRE_REFUSE = 5,
     /* control links */
-    WIRE_PING = 16,    /* keepalive; optional u8: features (link_queue.h) */
+    WIRE_PING = 16,    /* keepalive; optional: u8 features, link_hint.h */
     WIRE_CORE = 17,    /* a frame of the core */
     WIRE_REQUEST = 18, /* u64 number, body */
     WIRE_ANSWER = 19,  /* u64 number, body */

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "cluster/common/message.h"
 #include "cluster/common/types.h"
+#include "cluster/net/endpoint.h"
 #include "cluster/snapshot/receive.h"
 #include "cluster/snapshot/stream.h"
 
@@ -31,6 +32,8 @@ struct sending {
     char address[sizeof((struct cluster_member *)0)->address];
     int fd;            /* of an export, until its stream has it; else -1 */
     unsigned failures; /* of streams: whose turn it is, of several addresses */
+    /* Toggled by each failure: the name may lead to the node's old address. */
+    bool dials_linked_host;
     struct endpoint_lookup *lookup;
     struct snapshot_stream *stream;
     bool unpinned; /* snapshots_unpin() has cancelled that stream */
@@ -121,6 +124,7 @@ static void sending_failed(struct sending *to, const char *why)
     endpoint_lookup_cancel(to->lookup);
     to->lookup = NULL;
     close_export(to);
+    to->dials_linked_host |= to->state == SENDING_RESOLVES;
     to->state = SENDING_FAILED;
     to->due = 0; /* at the next tick: the caller may be in mid-turn */
 }
@@ -179,6 +183,11 @@ static void sending_resolve(struct sending *to)
         sending_stream(to, &at);
         return;
     }
+    if (to->dials_linked_host && endpoint_linked(to->node, to->address, &at)) {
+        sending_stream(to, &at);
+        return;
+    }
+    to->dials_linked_host = false;
     to->state = SENDING_RESOLVES;
     to->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
     to->lookup = endpoint_lookup_start(to->snapshots->opt.base, to->address,
@@ -358,7 +367,8 @@ static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
             (unsigned long long)to->node, (unsigned long long)stream->index,
             (unsigned long long)stream->bytes);
     } else {
-        to->failures++;
+        to->failures += !to->dials_linked_host;
+        to->dials_linked_host = !to->dials_linked_host;
         log_warning("cluster", "snapshot not sent peer_node=%llu reason=\"%s\"",
                     (unsigned long long)to->node, stream->why);
     }

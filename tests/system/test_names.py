@@ -3,12 +3,22 @@
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import unittest
 
 import mqtt
 import tier
 from harness import Cluster, Node, wait_until
+
+OLD_ADDRESSES = [(n, "127.0.0.1%d" % n) for n in (1, 2, 3)]
+
+
+def is_connected(node):
+    try:
+        return node.api("/status?connected=true")[0] == 200
+    except OSError:
+        return False
 
 
 def with_hosts(file, command):
@@ -34,6 +44,7 @@ class NamedNode(Node):
                       config.read_text())
         config.write_text(re.sub(r"cluster_advertise [\d.]+",
                                  "cluster_advertise node%d.test" % self.number, text))
+        self.listen_for_peers_on(self.cluster.first_addresses[self.number])
 
     def command(self):
         return with_hosts(self.cluster.hosts, super().command())
@@ -53,6 +64,7 @@ class NamedCluster(Cluster):
     node = NamedNode
 
     def __init__(self, count, addresses):
+        self.first_addresses = dict(addresses)
         super().__init__(count)
         self.hosts = pathlib.Path(self.dir, "hosts")
         self.write_hosts(addresses)
@@ -97,6 +109,53 @@ class NamesTest(unittest.TestCase):
             wait_until(lambda: all(node.is_linked_to_all() for node in c.nodes), 30,
                        "all control links are up")
             self.assert_qos0_arrives(moved, senders=[first, last])
+
+    def move(self, node):
+        """Restarts it at 127.0.0.1, from where its connections come. Its name stays the same."""
+        self.assertEqual(node.terminate(), 0)
+        node.listen_for_peers_on("127.0.0.1")
+        node.start()
+        wait_until(lambda: is_connected(node), 30, "node %d is connected" % node.number)
+
+    def test_moved_nodes_are_reached_while_their_names_are_stale(self):
+        with NamedCluster(3, OLD_ADDRESSES) as c:
+            first, second, third = c.nodes
+            self.move(third)
+            self.move(second)  # only the first node knows where both are
+            self.assert_qos0_arrives(second, senders=[first, third])
+            self.assert_qos0_arrives(third, senders=[first, second])
+            self.assertEqual([node.log_count("was declared down") for node in (second, third)],
+                             [0, 0])
+
+            self.assertEqual(first.terminate(), 0)
+            second.wait_serving(30)
+            mqtt.Client(second.mqtt).publish("stored", "m", 1, retain=True)
+
+    def test_a_snapshot_reaches_a_moved_node_while_its_name_is_stale(self):
+        with NamedCluster(3, OLD_ADDRESSES) as c:
+            mqtt.Client(c.nodes[0].mqtt).publish("stored", "m", 1, retain=True)
+            emptied = c.followers()[0]
+            self.assertEqual(emptied.terminate(), 0)
+            shutil.rmtree(pathlib.Path(emptied.dir, "data"))
+            emptied.listen_for_peers_on("127.0.0.1")
+            emptied.start()
+            emptied.wait_serving(30)
+            reader = mqtt.Client(emptied.mqtt)
+            reader.subscribe("stored")
+            self.assertEqual(reader.message().payload, b"m")
+
+    def test_a_node_is_connected_once_all_live_nodes_have_reached_it(self):
+        with NamedCluster(3, OLD_ADDRESSES) as c:
+            first, _, hidden = c.nodes
+            self.assertEqual(hidden.terminate(), 0)
+            hidden.listen_for_peers_on("127.0.0.2")  # neither its name nor its links lead there
+            hidden.start()
+            hidden.wait_serving(30)
+            self.assertFalse(is_connected(hidden))
+
+            self.assertEqual(first.terminate(), 0)
+            c.write_hosts(OLD_ADDRESSES[:2] + [(3, "127.0.0.2")])
+            wait_until(lambda: is_connected(hidden), 60, "the stopped node is ignored")
 
     def check_without_name_service(self, make_hosts_file):
         """Node 3 restarts. It can resolve names, and so gets its control links, but the others

@@ -105,6 +105,7 @@ struct http {
     struct u64map call_shares; /* of struct call_usage, by caller */
     struct u64map call_topics; /* of lists of calls, by response topic */
     bool evacuated; /* from the start of an evacuation until it is stopped */
+    bool connected; /* /status?connected=true has succeeded once */
     bool stopping;  /* only finishes pending requests */
     bool closing;   /* the agent is being closed */
     uint64_t started_ms, stop_at_ms; /* boot time */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/auth/access.h"
 #include "broker/session/system.h"
+#include "cluster/connected.h"
 
 #include <stdio.h>
 
@@ -155,6 +156,7 @@ void status_run(void *owner, struct job *j)
     replica_status(owner, &job->status);
     job->clock = *machine_clock(replica_machine(owner));
     job->starting = access != NULL && access_holds_logins(access);
+    job->connected = cluster_is_connected(replica_cluster(owner), &job->status);
 }
 
 static void refreshed(struct request *q, struct job *j)

@@ -46,7 +46,8 @@ struct status_job {
     struct job job;
     struct cluster_status status;
     struct machine_clock clock;
-    bool starting; /* bridges have not subscribed yet; logins are delayed */
+    bool starting;  /* bridges have not subscribed yet; logins are delayed */
+    bool connected; /* see cluster_is_connected() */
 };
 void status_run(void *owner, struct job *j);
 

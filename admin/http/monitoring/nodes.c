@@ -18,6 +18,17 @@
 
 /* ---- GET /status: open, for load balancers */
 
+/* A rolling restart must not go on while the last node's links are missing. A
+ * link that fails later is no reason to take this node out of service. */
+static bool is_connecting(struct request *q, const struct status_job *j)
+{
+    if (!bytes_equal_str(query_get(&q->query, "connected"), "true")) {
+        return false;
+    }
+    q->http->connected |= j->connected;
+    return !q->http->connected;
+}
+
 static void status_told(struct request *q, struct job *j)
 {
     const struct cluster_status *s = &((struct status_job *)j)->status;
@@ -45,6 +56,10 @@ static void status_told(struct request *q, struct job *j)
         serves = false;
         state = "evacuated";
         summary = "not running: this node is evacuated";
+    } else if (serves && is_connecting(q, (struct status_job *)j)) {
+        serves = false;
+        state = "connecting";
+        summary = "not running: not yet connected to all live nodes";
     }
     int status = serves ? 200 : 503;
     if (bytes_equal_str(query_get(&q->query, "format"), "json")) {

@@ -197,6 +197,53 @@ Test(dial, a_failed_lookup_is_repeated_while_the_linked_host_is_silent)
     close(silent);
 }
 
+Test(dial, the_linked_host_is_dialled_if_the_names_address_refuses)
+{
+    cr_assert_eq(shutdown(named_listener, SHUT_RD), 0);
+    announce_peer(PEER_NAME);
+    close(next_connection(linked_listener));
+}
+
+/* A listener whose backlog is full ignores further connections. */
+static int silence(int listener, const char *ip)
+{
+    cr_assert_eq(listen(listener, 0), 0);
+    struct sockaddr_in a = address_of(ip);
+    int filler = socket(AF_INET, SOCK_STREAM, 0);
+    cr_assert_geq(filler, 0);
+    cr_assert_eq(connect(filler, (void *)&a, sizeof a), 0);
+    return filler;
+}
+
+Test(dial, the_linked_host_is_dialled_if_the_names_address_is_silent)
+{
+    int filler = silence(named_listener, NAMED_IP);
+    announce_peer(PEER_NAME);
+    close(next_connection(linked_listener));
+    close(filler);
+}
+
+/* Behind NAT, the linked host is no way to a distant node. */
+Test(dial, a_slow_connection_to_the_name_is_not_given_up)
+{
+    int filler = silence(named_listener, NAMED_IP);
+    announce_peer(PEER_NAME);
+    int silent = next_connection(linked_listener);
+    close(next_connection(named_listener)); /* the filler's */
+    close(next_connection(named_listener));
+    close(silent);
+    close(filler);
+}
+
+Test(dial, failed_handshakes_alternate_between_the_addresses)
+{
+    announce_peer(PEER_NAME);
+    for (int i = 0; i < 2; i++) {
+        close(next_connection(named_listener));
+        close(next_connection(linked_listener));
+    }
+}
+
 /* The configuration accepts this form, but the resolver does not. */
 Test(dial, an_ipv6_address_needs_no_brackets)
 {

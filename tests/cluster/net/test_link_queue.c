@@ -108,7 +108,8 @@ static void on_progress(void *ctx)
 
 static long receive(struct end *e, struct bytes bytes)
 {
-    struct link_receiver receiver = {on_frame, on_progress, e};
+    struct link_receiver receiver = {
+        .frame = on_frame, .progress = on_progress, .ctx = e};
     buf_add(&e->in, bytes.p, bytes.len);
     long used =
         link_queue_receive(&e->queue, buf_bytes(&e->in), now_ms, &receiver);

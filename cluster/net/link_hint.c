@@ -1,0 +1,53 @@
+#include "cluster/net/link_hint.h"
+
+#include <arpa/inet.h>
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+void link_hint_encode(struct buf *list, const struct link_hint *hint)
+{
+    assert(hint->node != 0 && hint->node <= CLUSTER_NODES_MAX);
+    size_t len = strlen(hint->host);
+    const uint8_t head[] = {(uint8_t)hint->node, (uint8_t)len};
+    buf_add(list, head, sizeof head);
+    buf_add(list, hint->host, len);
+}
+
+static bool is_ip_address(const char *text)
+{
+    struct in6_addr unused;
+    return inet_pton(AF_INET, text, &unused) == 1 ||
+           inet_pton(AF_INET6, text, &unused) == 1;
+}
+
+bool link_hint_decode(struct reader *list, struct link_hint *out)
+{
+    *out = (struct link_hint){.node = reader_u8(list)};
+    struct bytes host = reader_bytes(list, reader_u8(list));
+    if (list->failed || out->node == 0 || out->node > CLUSTER_NODES_MAX ||
+        host.len == 0 || host.len >= sizeof out->host) {
+        return false;
+    }
+    memcpy(out->host, host.p, host.len);
+    return strlen(out->host) == host.len && is_ip_address(out->host);
+}
+
+bool link_hint_address(const struct link_hint *hint, const char *member_address,
+                       char out[CLUSTER_ADDRESS_SIZE])
+{
+    struct endpoint numeric;
+    const char *port = strrchr(member_address, ':');
+    if (port == NULL || endpoint_numeric(member_address, &numeric) == 0) {
+        return false;
+    }
+    bool is_ipv6 = strchr(hint->host, ':') != NULL;
+    char address[CLUSTER_ADDRESS_SIZE];
+    int len = snprintf(address, sizeof address, "%s%s%s%s", is_ipv6 ? "[" : "",
+                       hint->host, is_ipv6 ? "]" : "", port);
+    if (len < 0 || (size_t)len >= sizeof address) {
+        return false;
+    }
+    memcpy(out, address, (size_t)len + 1);
+    return true;
+}
