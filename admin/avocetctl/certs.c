@@ -138,9 +138,14 @@ static bool set_serial(X509 *cert)
 
 static bool set_subject(X509 *cert, const char *subject)
 {
-    return X509_NAME_add_entry_by_txt(
-               X509_get_subject_name(cert), "CN", MBSTRING_UTF8,
-               (const unsigned char *)subject, -1, -1, 0) == 1;
+    X509_NAME *name = X509_NAME_new();
+    bool set = name != NULL &&
+               X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8,
+                                          (const unsigned char *)subject, -1,
+                                          -1, 0) == 1 &&
+               X509_set_subject_name(cert, name) == 1;
+    X509_NAME_free(name);
+    return set;
 }
 
 /* All but what it is for, and the signature. */
@@ -402,9 +407,10 @@ int certs_update_node(const struct certs *c, unsigned id)
     (void)snprintf(name, sizeof name, "node%u", id);
     struct pair old = {.name = name};
     time_t renewal = time(NULL) + (time_t)RENEWAL_DAYS * 86400;
-    bool usable = has_file(c->dir, "ca.crt") && load(c->dir, &old) &&
-                  missing_name(c, old.cert) == NULL &&
-                  X509_cmp_time(X509_get0_notAfter(old.cert), &renewal) > 0;
+    bool usable =
+        has_file(c->dir, "ca.crt") && load(c->dir, &old) &&
+        missing_name(c, old.cert) == NULL &&
+        ASN1_TIME_cmp_time_t(X509_get0_notAfter(old.cert), renewal) > 0;
     pair_close(&old);
     if (usable) {
         return DONE;

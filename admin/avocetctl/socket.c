@@ -76,7 +76,7 @@ static bool expect_host(SSL *ssl, const char *host)
         inet_pton(AF_INET6, host, address) == 1) {
         return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1;
     }
-    return SSL_set1_host(ssl, host) == 1 &&
+    return X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), host, 0) == 1 &&
            SSL_set_tlsext_host_name(ssl, host) == 1;
 }
 

@@ -121,8 +121,10 @@ static bool begin_tls(struct link *l, const char *host, SSL_CTX *context,
         X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(l->ssl), host) != 1) {
         return false;
     }
-    return is_address || (SSL_set_tlsext_host_name(l->ssl, host) == 1 &&
-                          (!check_name || SSL_set1_host(l->ssl, host) == 1));
+    return is_address ||
+           (SSL_set_tlsext_host_name(l->ssl, host) == 1 &&
+            (!check_name || X509_VERIFY_PARAM_set1_host(SSL_get0_param(l->ssl),
+                                                        host, 0) == 1));
 }
 
 /* ---- connecting */

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "tests/broker/net/worker_fixture.h"
 #include "tests/broker/transport/tls_fixture.h"
+#include "tests/support/peer_name.h"
 #include "tests/support/skip.h"
 
 #include <fcntl.h>
@@ -496,9 +497,7 @@ static SSL *tls_greet(SSL_CTX *ctx, int fd, char *name, size_t size)
     SSL *ssl = SSL_new(ctx);
     SSL_set_fd(ssl, fd);
     cr_assert_eq(SSL_connect(ssl), 1);
-    X509_NAME_get_text_by_NID(
-        X509_get_subject_name(SSL_get0_peer_certificate(ssl)), NID_commonName,
-        name, (int)size);
+    peer_common_name(ssl, name, size);
     cr_assert_eq(SSL_write(ssl, "\x10\x0c\0\4MQTT\4\2\0\x3c\0\0", 14), 14);
     int flags = fcntl(fd, F_GETFL);
     (void)fcntl(fd, F_SETFL, flags | O_NONBLOCK);

@@ -1,6 +1,7 @@
 /* Settings of TLS: which are refused, with which words; certificates chosen by
  * name; parameters. */
 #include "tests/broker/transport/tls_server.h"
+#include "tests/support/peer_name.h"
 
 TestSuite(tls_settings, .init = begin, .fini = end, .timeout = 60);
 
@@ -15,9 +16,7 @@ static void check_server_name(const char *asked, const char *common_name)
     }
     cr_assert(tls_client_connect(&c));
     char name[64];
-    X509_NAME_get_text_by_NID(
-        X509_get_subject_name(SSL_get0_peer_certificate(c.ssl)), NID_commonName,
-        name, sizeof name);
+    peer_common_name(c.ssl, name, sizeof name);
     cr_assert_str_eq(name, common_name, "%s", asked);
     cr_assert(tls_client_echo(&c, 10));
     cr_assert_str_eq(newest_username, "ann");

@@ -85,7 +85,7 @@ static inline X509 *certify(const struct subject *s, EVP_PKEY *key,
     ASN1_INTEGER_set(X509_get_serialNumber(x), ++tls_serials);
     X509_gmtime_adj(X509_getm_notBefore(x), -7200);
     X509_gmtime_adj(X509_getm_notAfter(x), s->expired ? -3600 : 36000);
-    X509_NAME *n = X509_get_subject_name(x);
+    X509_NAME *n = X509_NAME_new();
     if (s->organization != NULL) {
         X509_NAME_add_entry_by_txt(n, "O", MBSTRING_UTF8,
                                    (const unsigned char *)s->organization, -1,
@@ -98,6 +98,7 @@ static inline X509 *certify(const struct subject *s, EVP_PKEY *key,
     if (s->second_name != NULL) {
         add_name(n, s->second_name, (int)strlen(s->second_name), 0);
     }
+    X509_set_subject_name(x, n);
     X509_set_pubkey(x, key);
     if (s->authority) {
         X509_EXTENSION *e = X509V3_EXT_conf_nid(
@@ -107,6 +108,7 @@ static inline X509 *certify(const struct subject *s, EVP_PKEY *key,
     }
     X509_set_issuer_name(
         x, by == NULL ? n : X509_get_subject_name(by->certificate));
+    X509_NAME_free(n);
     cr_assert_gt(X509_sign(x, by == NULL ? key : by->key, EVP_sha256()), 0);
     return x;
 }
