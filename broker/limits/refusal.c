@@ -26,7 +26,7 @@ static const struct {
 void refusal_note(struct refusals *r, enum refusal kind, uint64_t now_ms,
                   const char *listener, const char *address, const char *why)
 {
-    assert(kind < REFUSAL_KINDS);
+    assert(kind < REFUSAL_MISMATCH);
     counter_add(kinds[kind].counter, 1);
     if (kinds[kind].limit) {
         counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);

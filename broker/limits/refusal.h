@@ -15,7 +15,8 @@ enum refusal {
     REFUSAL_PROXY,
     REFUSAL_TLS,
     REFUSAL_WEBSOCKET,
-    REFUSAL_TIMEOUT, /* limits.connect_timeout_ms */
+    REFUSAL_TIMEOUT,  /* limits.connect_timeout_ms */
+    REFUSAL_MISMATCH, /* another protocol than MQTT; for refusal_log() only */
     REFUSAL_KINDS
 };
 

@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/net/pacer.h"
+#include "broker/transport/mismatch.h"
 
 #include <assert.h>
 #include <string.h>
@@ -143,6 +144,18 @@ static void begin(struct connection *c)
     keepalive_set(&c->set->wheel, &c->alive, 1);
 }
 
+/* The session has closed the connection for its first bytes. */
+static void log_mismatch(const struct connection *c, struct bytes first)
+{
+    const char *advice = mismatch_advice(mismatch_guess(first), MISMATCH_MQTT);
+    struct session_info info;
+    session_info(c->session, &info);
+    if (advice != NULL && info.version == 0) {
+        refusal_log(&c->set->refusals, REFUSAL_MISMATCH, c->set->host->now_ms,
+                    info.listener_name, info.address, advice);
+    }
+}
+
 /* Gives the session p[0..len); returns how much it consumed, and the size of
  * the incomplete packet behind that. */
 static size_t feed(struct connection *c, const uint8_t *p, size_t len,
@@ -169,6 +182,9 @@ static size_t feed(struct connection *c, const uint8_t *p, size_t len,
         }
     }
     if (verdict == SESSION_CLOSE) {
+        if (!had_begun) {
+            log_mismatch(c, bytes_of(p, len));
+        }
         connection_close(c);
     }
     return used;

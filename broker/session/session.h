@@ -401,6 +401,7 @@ uint8_t session_unsubscribe(struct session *s, struct bytes filter);
 struct session_info {
     uint64_t session, conn;
     struct bytes client_id;
+    const char *listener_name;
     const char *address; /* of the peer */
     uint8_t version;     /* enum mqtt_version; 0 before CONNECT */
     bool connected, durable;

@@ -11,6 +11,7 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/transport/mismatch.h"
 #include "broker/transport/stale_hello.h"
 #include "broker/transport/tls_batch.h"
 
@@ -44,6 +45,7 @@ struct tls_stream {
     struct tls_context *context; /* NULL when the handshake is done */
     uint16_t record; /* size of the record that waits to be written, or 0 */
     bool has_hello;  /* its first input began like one */
+    uint8_t instead; /* otherwise like this enum mismatch_protocol */
     bool open;       /* the handshake is done */
     bool broken;     /* OpenSSL must not be asked for anything any more */
     bool reset;      /* the socket takes nothing more; what came is read */
@@ -71,6 +73,14 @@ static void explain(const struct tls_stream *t, struct stream_peer *peer)
     if (reason != NULL) {
         (void)snprintf(peer->why, sizeof peer->why, "%s: %s", about, reason);
     }
+    mismatch_explain(peer->why, sizeof peer->why, t->instead, MISMATCH_TLS);
+}
+
+static enum mismatch_protocol peek_protocol(int fd)
+{
+    uint8_t first[MISMATCH_BYTES];
+    ssize_t n = recv(fd, first, sizeof first, MSG_PEEK);
+    return mismatch_guess(bytes_of(first, n > 0 ? (size_t)n : 0));
 }
 
 static enum stream_opened accepted(struct tls_stream *t,
@@ -141,6 +151,9 @@ static enum stream_opened tls_open(struct stream *s, struct stream_peer *peer)
         if (t->has_hello && !deserves_answer(&hello, peer)) {
             t->broken = true;
             return STREAM_OPEN_FAILED;
+        }
+        if (!t->has_hello) {
+            t->instead = (uint8_t)peek_protocol(s->fd);
         }
         begin(t, s->fd);
     }

@@ -6,6 +6,7 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/transport/mismatch.h"
 #include "broker/transport/ws_request.h"
 
 #include <assert.h>
@@ -87,6 +88,8 @@ static bool is_decidable(const struct buf *request)
 {
     return request->len >= WS_REQUEST_MAX || request->data[0] < 'A' ||
            request->data[0] > 'Z' ||
+           (request->len >= MISMATCH_BYTES &&
+            mismatch_guess(buf_bytes(request)) == MISMATCH_PROXY_V1) ||
            memmem(request->data, request->len, "\r\n\r\n", 4) != NULL;
 }
 
@@ -153,6 +156,8 @@ static enum stream_opened write_answer(struct ws_stream *ws,
     peer->refusal = REFUSAL_WEBSOCKET;
     (void)snprintf(peer->why, sizeof peer->why, "WebSocket: %s",
                    why(u->status));
+    mismatch_explain(peer->why, sizeof peer->why,
+                     mismatch_guess(buf_bytes(&u->request)), MISMATCH_HTTP);
     buf_close(&u->request); /* the peer may take its time to go */
     buf_close(&u->answer);
     return STREAM_OPEN_REFUSED;

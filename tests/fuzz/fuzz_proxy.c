@@ -1,5 +1,6 @@
 /* Headers of the PROXY protocol: the input, as one of each version. */
 #include "broker/transport/identity.h"
+#include "broker/transport/mismatch.h"
 #include "broker/transport/proxy.h"
 
 #include <arpa/inet.h>
@@ -46,9 +47,11 @@ static void take(unsigned version, const uint8_t *data, size_t size)
 {
     struct proxy_header h;
     ssize_t used = proxy_parse(&h, version, data, size);
+    enum mismatch_protocol guess = mismatch_guess(bytes_of(data, size));
     if (used <= 0) {
         return;
     }
+    assert(guess == (version == 1 ? MISMATCH_PROXY_V1 : MISMATCH_PROXY_V2));
     assert((size_t)used <= size && (size_t)used <= PROXY_HEADER_MAX);
     check_address(h.address);
     check_name(&h, data, (size_t)used);

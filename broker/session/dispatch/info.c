@@ -51,6 +51,7 @@ void session_info(const struct session *s, struct session_info *out)
         .session = s->id,
         .conn = s->conn,
         .client_id = session_client_id(s),
+        .listener_name = s->listener_name,
         .address = s->address,
         .version = s->version,
         .connected = s->state == SESSION_CONNECTED,
