@@ -4,6 +4,7 @@
 #include "admin/http/core/dates.h"
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/history_sum.h"
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/monitor.h"
 #include "base/mem.h"
@@ -154,50 +155,22 @@ void api_history_internal(struct request *q)
     }
 }
 
-static json_int_t stamp_of(const json_t *row)
-{
-    return json_integer_value(json_object_get(row, "time_stamp"));
-}
-
-/* Both are in the order of time; takes `sum`, returns its successor. */
-static json_t *add_points(json_t *sum, const json_t *part)
-{
-    json_t *out = json_array();
-    size_t i = 0;
-    size_t k = 0;
-    while (i < json_array_size(sum) || k < json_array_size(part)) {
-        json_t *a = json_array_get(sum, i);
-        json_t *b = json_array_get(part, k);
-        bool take_a = b == NULL || (a != NULL && stamp_of(a) <= stamp_of(b));
-        bool take_b = a == NULL || (b != NULL && stamp_of(b) <= stamp_of(a));
-        json_t *row = json_copy(take_a ? a : b);
-        if (take_a && take_b) {
-            metrics_add(row, b, false);
-            json_object_set(row, "time_stamp",
-                            json_object_get(a, "time_stamp"));
-            json_object_set(row, "interval", json_object_get(a, "interval"));
-        }
-        json_array_append_new(out, row);
-        i += take_a;
-        k += take_b;
-    }
-    json_decref(sum);
-    return out;
-}
-
 static void told(struct request *q, struct peers *p)
 {
     uint64_t latest_s;
     if (!history_parse_latest(q, &latest_s)) {
         return;
     }
-    json_t *sum = own_points(q->http, latest_s);
+    json_t *nodes = json_array();
+    json_array_append_new(nodes, own_points(q->http, latest_s));
     for (size_t i = 0; i < p->count; i++) {
         if (p->v[i].ok) {
-            sum = add_points(sum, p->v[i].body);
+            json_array_append(nodes, p->v[i].body);
         }
     }
-    request_reply(q, 200, sum);
+    uint64_t now_ms = date_of_event(replica_now_ms(q->http->replica));
+    request_reply(q, 200, history_sum(nodes, now_ms, latest_s));
+    json_decref(nodes);
 }
 
 void api_history_get(struct request *q)

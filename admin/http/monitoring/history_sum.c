@@ -1,0 +1,84 @@
+#include "admin/http/monitoring/history_sum.h"
+
+#include "admin/http/monitoring/metrics.h"
+#include "admin/http/monitoring/monitor.h"
+
+#define SAMPLE_MS ((json_int_t)MONITOR_FINE_S * 1000)
+#define KEPT_S    ((uint64_t)MONITOR_COARSE_S * MONITOR_COARSE_COUNT)
+
+static json_int_t stamp_of(const json_t *row)
+{
+    return json_integer_value(json_object_get(row, "time_stamp"));
+}
+
+/* Both are in the order of time; consumes `sum`, and returns the new one. */
+static json_t *add_points(json_t *sum, const json_t *part)
+{
+    json_t *out = json_array();
+    size_t i = 0;
+    size_t k = 0;
+    while (i < json_array_size(sum) || k < json_array_size(part)) {
+        json_t *a = json_array_get(sum, i);
+        json_t *b = json_array_get(part, k);
+        bool take_a = b == NULL || (a != NULL && stamp_of(a) <= stamp_of(b));
+        bool take_b = a == NULL || (b != NULL && stamp_of(b) <= stamp_of(a));
+        json_t *row = json_copy(take_a ? a : b);
+        if (take_a && take_b) {
+            metrics_add(row, b, false);
+            json_object_set(row, "time_stamp",
+                            json_object_get(a, "time_stamp"));
+            json_object_set(row, "interval", json_object_get(a, "interval"));
+        }
+        json_array_append_new(out, row);
+        i += take_a;
+        k += take_b;
+    }
+    json_decref(sum);
+    return out;
+}
+
+static json_int_t end_of(const json_t *row)
+{
+    return stamp_of(row) +
+           1000 * json_integer_value(json_object_get(row, "interval"));
+}
+
+static bool has_point(const json_t *rows, const json_t *point)
+{
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        if (stamp_of(json_array_get(rows, i)) == stamp_of(point)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_complete(const json_t *nodes, const json_t *point)
+{
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        if (!has_point(json_array_get(nodes, i), point)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s)
+{
+    json_t *sum = json_array();
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        sum = add_points(sum, json_array_get(nodes, i));
+    }
+    json_int_t now = (json_int_t)now_ms;
+    json_int_t from =
+        now - 1000 * (json_int_t)(latest_s < KEPT_S ? latest_s : KEPT_S);
+    for (size_t i = json_array_size(sum); i-- > 0;) {
+        const json_t *point = json_array_get(sum, i);
+        bool is_at_edge = end_of(point) + SAMPLE_MS > now ||
+                          stamp_of(point) < from + SAMPLE_MS;
+        if (is_at_edge && !is_complete(nodes, point)) {
+            (void)json_array_remove(sum, i);
+        }
+    }
+    return sum;
+}

@@ -1,0 +1,74 @@
+#include "admin/http/monitoring/history_sum.h"
+
+#include "base/bytes.h"
+
+#include <criterion/criterion.h>
+
+/* The first and the last point that a node has, in seconds; 0: it has none. */
+struct range {
+    unsigned first_s, last_s;
+};
+
+/* Each of three nodes has 10 connections. `expected` lists the sums of the last
+ * minute, as "TIME=CONNECTIONS ". */
+static void expect(const struct range ranges[3], uint64_t now_s,
+                   const char *expected)
+{
+    json_t *nodes = json_array();
+    for (size_t n = 0; n < 3; n++) {
+        json_t *rows = json_array();
+        for (unsigned s = ranges[n].first_s; s != 0 && s <= ranges[n].last_s;
+             s += 10) {
+            json_array_append_new(rows,
+                                  json_pack("{s:I,s:i,s:i}", "time_stamp",
+                                            (json_int_t)s * 1000, "interval",
+                                            10, "connections", 10));
+        }
+        json_array_append_new(nodes, rows);
+    }
+    json_t *sum = history_sum(nodes, now_s * 1000, 60);
+    struct buf text = {0};
+    for (size_t i = 0; i < json_array_size(sum); i++) {
+        const json_t *row = json_array_get(sum, i);
+        buf_printf(&text, "%lld=%lld ",
+                   json_integer_value(json_object_get(row, "time_stamp")) /
+                       1000,
+                   json_integer_value(json_object_get(row, "connections")));
+    }
+    buf_add_u8(&text, 0);
+    cr_expect_str_eq((const char *)text.data, expected);
+    buf_close(&text);
+    json_decref(sum);
+    json_decref(nodes);
+}
+
+Test(history_sum, the_newest_point_waits_for_every_node)
+{
+    expect((struct range[]){{170, 190}, {170, 180}, {170, 180}}, 201,
+           "170=30 180=30 ");
+    expect((struct range[]){{170, 180}, {170, 190}, {170, 190}}, 202,
+           "170=30 180=30 ");
+    expect((struct range[]){{170, 190}, {170, 190}, {170, 190}}, 202,
+           "170=30 180=30 190=30 ");
+}
+
+Test(history_sum, a_node_without_samples_delays_a_point_by_one_interval)
+{
+    const struct range ranges[] = {{170, 190}, {170, 190}, {0, 0}};
+    expect(ranges, 209, "170=20 180=20 ");
+    expect(ranges, 210, "170=20 180=20 190=20 ");
+}
+
+Test(history_sum, the_oldest_point_ends_on_all_nodes_at_once)
+{
+    expect((struct range[]){{150, 160}, {140, 160}, {140, 160}}, 200,
+           "150=30 160=30 ");
+    expect((struct range[]){{140, 160}, {150, 160}, {140, 160}}, 199,
+           "150=30 160=30 ");
+}
+
+Test(history_sum, the_time_before_a_node_joined_is_kept)
+{
+    expect((struct range[]){{160, 180}, {160, 180}, {180, 180}}, 195,
+           "160=20 170=20 180=30 ");
+}
