@@ -10,7 +10,9 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
+import tier
 from api_case import ApiCase, RULES, USERS, send
+from ctl import ctl
 from harness import AVOCETD, Cluster, wait_until
 
 AUTHENTICATOR = "/authentication/password_based:built_in_database"
@@ -53,6 +55,15 @@ class DatabaseTest(ApiCase):
             self.assertEqual((result["total"], result["override"]), (1, 0))
             self.assertTrue(self.accepts(name, "wonder"))
         self.assertFalse(self.accepts("meter0", "wrong"))
+
+    def test_a_title_above_the_header_row_is_skipped_with_a_note(self):
+        with tempfile.NamedTemporaryFile("w", suffix=".csv") as file:
+            file.write("Meters, March 2027\r\n;\r\nuser_id;password\r\ntitled;wonder\r\n")
+            file.flush()
+            result = ctl(self.node, "import", "emqx-users", file.name)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        self.assertIn("skipped 2 lines above the header row", result.stderr)
+        self.assertTrue(self.accepts("titled", "wonder"))
 
     def test_a_form_upload_uses_the_configured_algorithm(self):
         self.call(204, "PUT", AUTHENTICATOR,
@@ -103,6 +114,76 @@ class DatabaseTest(ApiCase):
         self.assertEqual(self.get(RULES + "/all")["rules"][0]["topic"], "x/#")
 
 
+class FilterTest(ApiCase):
+    node_count = 3
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        for n in range(9):
+            client = mqtt.Client(cls.nodes[n % 3].mqtt, f"c{n}", username=f"u{n % 2}",
+                                 clean=n < 6, keepalive=0)
+            cls.addClassCleanup(client.close)
+            for topic in "orders/+", "$share/g/orders/+", "$share/g/other", "$share/h/orders/+":
+                client.subscribe(topic, 1)
+        client.close()
+
+    def setUp(self):
+        wait_until(lambda: len(self.get("/clients?conn_state=connected")["data"]) == 8, 60,
+                   "eight clients are connected")
+
+    def test_clients_are_counted_beyond_the_page(self):
+        node = self.get("/clients/c0")["node"]
+        for query, count in (("conn_state=connected", 8), ("conn_state=disconnected", 1),
+                             ("username=u1", 4), ("username=u0&conn_state=connected", 4),
+                             ("node=" + node, 3), ("username=none", 0),
+                             ("clientid=c1&clientid=c2&clientid=c3&clientid=none", 3)):
+            for page in 1, 2, 9:
+                with self.subTest(query, page=page):
+                    body = self.get(f"/clients?{query}&limit=2&page={page}")
+                    self.assertEqual((body["meta"]["count"], body["meta"]["hasnext"]),
+                                     (count, count > 2 * page))
+                    self.assertEqual(len(body["data"]), len(range(count)[2 * page - 2:2 * page]))
+        self.assertNotIn("count", self.get("/clients?like_clientid=c&limit=2")["meta"])
+
+    @tier.deep_only
+    def test_the_newest_point_of_the_history_has_every_nodes_clients(self):
+        since_ms = 1000 * time.time()
+        counts = {}
+
+        def has_two_points():
+            for node in self.nodes:
+                for point in send(node, "GET", "/api/v5/monitor?latest=60").body[-1:]:
+                    if point["time_stamp"] > since_ms - 5000:
+                        counts.setdefault(point["time_stamp"], set()).add(point["connections"])
+            return len(counts) > 2
+
+        wait_until(has_two_points, 90, "two points are complete")
+        self.assertEqual(set.union(*counts.values()), {8})
+
+    def test_a_groups_topic_is_found_with_and_without_its_prefix(self):
+        for query, topics in (
+                ("share_group=g&topic=orders/%2B", ["$share/g/orders/+"] * 9),
+                ("share_group=g&topic=orders/+", ["$share/g/orders/+"] * 9),
+                ("share_group=g&topic=$share/g/orders/%2B", ["$share/g/orders/+"] * 9),
+                ("share_group=g&topic=orders/%2B&clientid=c1", ["$share/g/orders/+"]),
+                ("share_group=h&topic=other", []),
+                ("share_group=h&topic=$share/g/other", []),
+                ("topic=orders/%2B", ["orders/+"] * 9),
+                ("topic=orders/%2B&match_topic=other", [])):
+            with self.subTest(query):
+                rows = self.get("/subscriptions?" + query)["data"]
+                self.assertEqual([row["topic"] for row in rows], topics)
+        self.assertEqual(len(send(self.node, "GET", "/api/v4/subscriptions?share=g&topic=other")
+                             .body["data"]), 9)
+
+    def test_subscriptions_are_counted_beyond_the_page(self):
+        for query, count in ("share_group=g", 18), ("topic=orders/%2B", 9), ("qos=1", 36):
+            for page in 1, 4:
+                meta = self.get(f"/subscriptions?{query}&limit=2&page={page}")["meta"]
+                self.assertEqual((meta["count"], meta["hasnext"]), (count, True), query)
+
+
 class Version4Test(ApiCase):
     node_count = 3
     prefix = "/api/v4"
@@ -129,6 +210,20 @@ class Version4Test(ApiCase):
         self.assertEqual(self.call(400, "POST", "/mqtt/publish",
                                    dict(message, topic="t/#")).body["code"], 108)
         self.call(401, "POST", "/mqtt/publish", message, user=None)
+
+    def test_other_spellings_of_clientid_are_ignored_and_set_no_owner(self):
+        for number, field in enumerate(("clientId", "client_id")):
+            topic = f"spelled/{number}"
+            message = {"topic": f"$delayed/900;id=spelled{number}/{topic}", "payload": "x",
+                       field: "victim"}
+            self.assertEqual(self.call(200, "POST", "/mqtt/publish", message).body, {"code": 0})
+            row, = send(self.node, "GET", "/api/v5/mqtt/delayed/messages?topic=" + topic).body[
+                "data"]
+            self.assertEqual(row["owner"], "user:admin")
+            self.assertNotIn("victim", str(row))
+            self.call(200, "POST", "/mqtt/publish_batch",
+                      [{"topics": "a,b", "payload": "x", "clientid": "app", field: 7}])
+        self.call(400, "POST", "/mqtt/publish", {"topic": "a", "payload": "x", "qoss": 1})
 
     def test_the_size_limit_counts_all_copies_and_their_properties(self):
         def batch(count):

@@ -9,21 +9,38 @@ static bool is_separator(uint8_t c)
     return c == ',' || c == ';' || c == '\t';
 }
 
+static void detect_separator(struct csv *csv)
+{
+    for (size_t i = 0; i < reader_left(&csv->in); i++) {
+        if (is_separator(csv->in.p[i])) {
+            csv->separator = csv->in.p[i];
+            return;
+        }
+    }
+}
+
 void csv_init(struct csv *csv, struct bytes text)
 {
     static const size_t hint = sizeof "sep=;\n" - 1;
     *csv =
         (struct csv){.in = reader_of(text), .separator = ',', .next_line = 1};
-    for (size_t i = 0; i < text.len; i++) {
-        if (is_separator(text.p[i])) {
-            csv->separator = text.p[i];
-            break;
-        }
-    }
+    detect_separator(csv);
     if (text.len >= hint && memcmp(text.p, "sep=", 4) == 0 &&
         is_separator(text.p[4]) && text.p[5] == '\n') {
         (void)reader_bytes(&csv->in, hint);
         csv->next_line++;
+        csv->separator_is_named = true;
+    }
+}
+
+void csv_skip_lines(struct csv *csv, size_t count)
+{
+    size_t line = csv->next_line + count;
+    while (csv->next_line < line && reader_left(&csv->in) > 0) {
+        csv->next_line += reader_u8(&csv->in) == '\n';
+    }
+    if (!csv->separator_is_named) {
+        detect_separator(csv);
     }
 }
 

@@ -19,6 +19,7 @@ struct csv {
 
     struct reader in;
     uint8_t separator;
+    bool separator_is_named; /* by a "sep=" line */
     size_t next_line;
     struct buf storage;
 };
@@ -26,6 +27,9 @@ struct csv {
 /* `text` has "\n" line ends and must outlive the reader. */
 void csv_init(struct csv *csv, struct bytes text);
 void csv_close(struct csv *csv);
+
+/* Skips lines without parsing them. They do not decide the separator. */
+void csv_skip_lines(struct csv *csv, size_t count);
 
 /* Reads a row. Returns false at the end of the text and after an error. */
 bool csv_next(struct csv *csv);

@@ -224,6 +224,11 @@ static void read_file(struct request *q, struct job *j)
     if (result.ignored[0] != '\0') {
         request_warn(q, "ignored unknown columns: %s", result.ignored);
     }
+    if (result.skipped_lines > 0) {
+        request_warn(q, "skipped %zu line%s above the header row",
+                     result.skipped_lines,
+                     result.skipped_lines == 1 ? "" : "s");
+    }
     request_hurry(q, REQUEST_TIMEOUT_MS);
     if (im->plain_count > 0) {
         hash_plain_passwords(q, im);

@@ -102,6 +102,34 @@ struct header {
     size_t count;
 };
 
+static bool names_user_and_secret(const struct csv *csv)
+{
+    bool seen[FIELD_COUNT + 1] = {false};
+    for (size_t i = 0; i < csv->count; i++) {
+        seen[field_named(csv->cells[i])] = true;
+    }
+    return seen[FIELD_USER_ID] &&
+           (seen[FIELD_PASSWORD] || seen[FIELD_HASH] || seen[FIELD_RECORD]);
+}
+
+/* Returns how many lines must be skipped to reach the header row, or 0 if none
+ * is found. */
+static size_t count_title_lines(struct bytes text)
+{
+    text.len = text.len < USER_FILE_TITLE_MAX ? text.len : USER_FILE_TITLE_MAX;
+    for (size_t count = 0; count <= USER_FILE_TITLE_LINES_MAX; count++) {
+        struct csv csv;
+        csv_init(&csv, text);
+        csv_skip_lines(&csv, count);
+        bool is_header = csv_next(&csv) && names_user_and_secret(&csv);
+        csv_close(&csv);
+        if (is_header) {
+            return count;
+        }
+    }
+    return 0;
+}
+
 static bool read_header(const struct source *s, const struct csv *csv,
                         struct header *out)
 {
@@ -166,15 +194,19 @@ static bool read_cells(const struct source *s, const struct csv *csv,
     return emit(s, fields);
 }
 
-static bool read_csv(struct source *s, struct bytes text)
+static bool read_csv(struct source *s, struct bytes text, size_t title_lines)
 {
     struct csv csv;
     struct header header = {0};
     bool valid = true;
     s->unit = "line";
     csv_init(&csv, text);
+    csv_skip_lines(&csv, title_lines);
     while (valid && csv_next(&csv)) {
         s->position = csv.line;
+        if (header.count == 0 && title_lines > 0) {
+            s->out->skipped_lines = csv.line - 1;
+        }
         valid = header.count == 0 ? read_header(s, &csv, &header)
                                   : read_cells(s, &csv, &header);
     }
@@ -261,9 +293,11 @@ bool user_file_read(struct bytes content, user_row_fn *fn, void *ctx,
     if (valid && first == text.len) {
         valid = validate_fail(out, "the file is empty");
     } else if (valid) {
-        bool is_json = text.data[first] == '[' || text.data[first] == '{';
+        size_t title_lines = count_title_lines(buf_bytes(&text));
+        bool is_json = title_lines == 0 &&
+                       (text.data[first] == '[' || text.data[first] == '{');
         valid = is_json ? read_json(&s, buf_bytes(&text))
-                        : read_csv(&s, buf_bytes(&text));
+                        : read_csv(&s, buf_bytes(&text), title_lines);
     }
     buf_wipe(&text);
     return valid;

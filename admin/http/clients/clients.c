@@ -21,6 +21,7 @@ struct clients_job {
     unsigned budget;  /* of this turn */
     bool more;        /* the turn ended before the list */
     bool hasnext;
+    bool count_all; /* the walk continues after the page, to count the rest */
     uint64_t total;
     struct buf rows;
 };
@@ -30,13 +31,13 @@ static void clients_drop(struct job *j)
     buf_close(&((struct clients_job *)j)->rows);
 }
 
-/* Counts a row; true when the page is over. */
+/* Counts a row; true when the walk is over. */
 static bool take(struct clients_job *c, const struct machine_session *s)
 {
     c->matched++;
     if (c->matched > c->page.skip + c->page.limit) {
         c->hasnext = true;
-        return true;
+        return !c->count_all;
     }
     if (c->matched > c->page.skip) {
         client_put(&c->rows, s);
@@ -83,13 +84,13 @@ static void list_done(struct request *q, struct job *j)
     if (!request_page_fits(q, c->rows.len)) {
         return;
     }
-    if (c->more && !c->hasnext) {
+    if (c->more) {
         job_cluster_again(j);
         return;
     }
-    bool counted = !client_filter_any(&c->filter) ||
-                   (query_has(&q->query, "clientid") && !c->hasnext);
-    uint64_t count = counted ? c->total : PAGE_COUNT_UNKNOWN;
+    uint64_t count = c->count_all                    ? c->matched
+                     : client_filter_any(&c->filter) ? PAGE_COUNT_UNKNOWN
+                                                     : c->total;
     reply_rows(q, c, page_meta(&c->page, count, c->hasnext));
 }
 
@@ -113,7 +114,7 @@ static void lookup_run(void *owner, struct job *j)
     const struct machine *m = replica_machine(owner);
     struct machine_session s;
     /* The query does not change while the job is out. */
-    for (size_t i = 0; i < q->query.count && !c->hasnext; i++) {
+    for (size_t i = 0; i < q->query.count; i++) {
         if (bytes_equal_str(q->query.v[i].name, "clientid") &&
             !is_repeated(&q->query, i) &&
             machine_session_get(m, q->query.v[i].value, &s) &&
@@ -121,7 +122,6 @@ static void lookup_run(void *owner, struct job *j)
             (void)take(c, &s);
         }
     }
-    c->total = c->matched;
 }
 
 /* NULL when it was answered. */
@@ -143,11 +143,15 @@ static struct clients_job *clients_job_create(struct request *q)
 void api_clients_list(struct request *q)
 {
     struct clients_job *c = clients_job_create(q);
-    if (c != NULL) {
-        job_cluster(q->http, q, &c->job,
-                    query_has(&q->query, "clientid") ? lookup_run : list_run,
-                    list_done);
+    if (c == NULL) {
+        return;
     }
+    bool by_id = query_has(&q->query, "clientid");
+    /* As in EMQX, a search for a substring ends with its page. */
+    bool searches =
+        c->filter.like_client_id.p != NULL || c->filter.like_username.p != NULL;
+    c->count_all = by_id || (client_filter_any(&c->filter) && !searches);
+    job_cluster(q->http, q, &c->job, by_id ? lookup_run : list_run, list_done);
 }
 
 /* ---- GET /clients_v2: goes on at a cursor; each page costs the same */

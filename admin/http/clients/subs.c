@@ -119,10 +119,13 @@ bool sub_filter_any(const struct sub_filter *f)
 static bool topics_fit(const struct sub_filter *f, const struct sub *s)
 {
     struct topic_filter t;
-    if (f->match_topic.p == NULL && f->share_group.p == NULL) {
-        return true;
+    bool has_topic = f->topic.p == NULL || bytes_equal(f->topic, s->topic);
+    if (f->share_group.p == NULL && (!has_topic || f->match_topic.p == NULL)) {
+        return has_topic;
     }
-    if (topic_filter_parse(&t, s->topic) != 0) {
+    /* Beside share_group, EMQX expects the topic without the group's prefix. */
+    if (topic_filter_parse(&t, s->topic) != 0 ||
+        (!has_topic && !bytes_equal(f->topic, t.filter))) {
         return false;
     }
     if (f->share_group.p != NULL && !bytes_equal(f->share_group, t.group)) {
@@ -140,9 +143,6 @@ bool sub_filter_fits(const struct sub_filter *f, const struct sub *s)
         return false;
     }
     if (f->by_node && (f->nodes & CLUSTER_NODE_BIT(s->node)) == 0) {
-        return false;
-    }
-    if (f->topic.p != NULL && !bytes_equal(f->topic, s->topic)) {
         return false;
     }
     return topics_fit(f, s);

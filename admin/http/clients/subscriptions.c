@@ -378,7 +378,8 @@ static void walk_all(struct request *q, bool topics)
     w->topics = topics;
     w->window.skip = page.skip;
     w->window.limit = page.limit;
-    w->window.count_all = !sub_filter_any(&w->filter);
+    w->window.count_all =
+        topics ? !sub_filter_any(&w->filter) : w->filter.match_topic.p == NULL;
     struct sub_window window = scan_window(w);
     sub_scan_machine(q, &w->filter, &window, scanned_machine);
 }

@@ -1,6 +1,7 @@
 #include "admin/http/v4/shapes.h"
 
 #include "admin/http/core/request.h"
+#include "admin/http/validate/validate_common.h"
 #include "base/clock.h"
 #include "broker/mqtt/topic.h"
 
@@ -42,6 +43,21 @@ static void move_user_properties(json_t *message)
     }
 }
 
+/* EMQX 4 ignores clientId and client_id. The validator would refuse them as
+ * misspellings of clientid, which has no effect either. */
+static void remove_client_id_spellings(json_t *message)
+{
+    void *it = json_object_iter(message);
+    while (it != NULL) {
+        const char *name = json_object_iter_key(it);
+        it = json_object_iter_next(message, it);
+        if (strcmp(name, "clientid") != 0 &&
+            name_is_misspelling(bytes_str(name), bytes_str("clientid"))) {
+            json_object_del(message, name);
+        }
+    }
+}
+
 /* The validator ignores timing fields beside a $delayed topic. So it gets one
  * of the listed topics, and a delayed one only if they all are. */
 static json_t *representative_topic(const json_t *list)
@@ -65,6 +81,7 @@ json_t *v4_take_topics(json_t *messages)
             return NULL;
         }
         move_user_properties(message);
+        remove_client_id_spellings(message);
         if (json_get_bytes(message, "topics").len == 0) {
             json_array_append_new(lists, json_null());
             continue;

@@ -51,6 +51,7 @@ struct validation {
     enum timing { TIMING_NONE, TIMING_FIELDS, TIMING_TOPIC } timing;
     char error[VALIDATE_ERROR_SIZE];     /* why the request is refused */
     char ignored[VALIDATE_IGNORED_SIZE]; /* the first ignored names, escaped */
+    size_t skipped_lines;                /* of a file, above its header row */
 };
 
 /* `spec` is the whole description and `operation` one of its operations.

@@ -40,6 +40,22 @@ Test(user_file, columns_may_come_in_any_order_and_case)
                  "ann|x|||\n");
 }
 
+Test(user_file, a_title_above_the_header_row_is_skipped)
+{
+    expect_users("Users, March\n\nuser_id;password\nann;a,b\n", "ann|a,b|||\n");
+    expect_users("[Export] \"Plant 2\nusername\nuser_id,password\nann,x\n",
+                 "ann|x|||\n");
+    expect_users("sep=;\nUsers\nnote,1;user_id;password\n;ann;x\n",
+                 "ann|x|||\n");
+    expect_users("Users,\nuser_id,password\nann,\n",
+                 "line 3, user \"ann\": exactly one of password, password_hash "
+                 "and password_record is required");
+    /* A user's name does not make its row the header. */
+    expect_users("ann,x\nusername,y\n",
+                 "line 1: expected a header row such as "
+                 "user_id,password_hash,salt,is_superuser");
+}
+
 Test(user_file, errors_name_the_place_but_not_the_password)
 {
     expect_users("user_id,password\n\"a\nb\",x\nann,se,cret\n",
