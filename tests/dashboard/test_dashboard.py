@@ -317,7 +317,7 @@ class DashboardTest(unittest.TestCase):
 
     def test_memory_disk_and_backlog_are_shown_with_their_limits(self):
         self.go("nodes")
-        for name in ("Memory", "Disk", "In memory"):
+        for name in ("Memory", "Disk", "Disk and memory"):
             self.wait(".facts div", name)
             text = next(fact for fact in self.browser.texts(".facts div")
                         if fact.startswith(name))

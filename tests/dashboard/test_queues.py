@@ -151,7 +151,7 @@ class SlowQueuesTest(BrowserCase):
             self.wait(".facts .badge", label)
             self.wait(".remedy", remedy)
             for keyword, value in policy.items():
-                self.wait(".keywords code", f"{keyword}={value}".lower())
+                self.wait(f".keywords code[title='{keyword}={str(value).lower()}']", keyword)
             if pictures is not None or tier.DEEP:
                 self.inspect("slow-" + name)
             self.assertRegex(ctl(self.node, "groups", "list").stdout, f"/{name} .* {reason}")
@@ -184,6 +184,75 @@ class SlowQueuesTest(BrowserCase):
         self.click("dialog [type=submit]", "Delete queue")
         wait_until(lambda: "legacy" not in str(self.api("/shared_groups")), SECONDS, "its end")
         self.assertEqual(self.api(f"/shared_{page}/dead_letters", "DELETE")["deleted"], 40)
+
+
+class PlainWordsTest(BrowserCase):
+    def setUp(self):
+        self.log_in("admin")
+
+    def publish(self, topic, count):
+        self.api("/publish/bulk", "POST", [{"topic": topic, "payload": "x", "qos": 1}] * count)
+
+    def test_an_undeclared_queue_is_told_from_a_declared_one(self):
+        self.api("/shared_groups/%24queue%2Fkinds%2Fdeclared", "PUT",
+                 {"ack_timeout_s": 90, "max_age_s": 7200, "max_bytes": "500MB"})
+        self.api("/shared_groups/%24share%2Fwide", "PUT",
+                 {"dead_letter_max_age_s": 1209600, "max_bytes": 1 << 20})
+        worker = mqtt.Client(self.node.mqtt, "kinds", keepalive=0, timeout=SECONDS)
+        worker.subscribe("$queue/kinds/undeclared", 1)
+        worker.close()
+        wait_until(lambda: self.api("/shared_groups/%24queue%2Fkinds%2Fundeclared")["online"] == 0,
+                   SECONDS, "the consumer has left")
+        for name in "declared", "undeclared":
+            self.publish("kinds/" + name, 3)
+        self.go("groups")
+        self.wait("input", "Search queues").send_keys("kinds/")
+        self.expect("td code", ["$queue/kinds/declared", "$queue/kinds/undeclared"])
+        self.assertRegex("|".join(self.browser.texts("td .badge")),
+                         r"^Durable\|Declared\|No consumer\|"
+                         r"Durable\|Undeclared\|Ends in (7 d|6 d 23 h)\|No consumer$")
+        self.assertNotEqual(*(self.wait("td .badge", text).value_of_css_property("color")
+                              for text in ("Durable", "No consumer")))
+        for text in "dead_letter_max_age_s=14 d", "max_bytes=1 MiB":
+            self.wait(".keywords samp", text)
+        self.inspect("kinds")
+        self.go("groups/%24queue%2Fkinds%2Fdeclared")
+        for text in ("ack_timeout_s=90 s", "max_age_s=2 h", "max_bytes=500 MB",
+                     "dead_letter_max_age_s=14 d", "dead_letter_max_bytes=1 GiB"):
+            self.wait(".keywords code", text)
+        self.assertNotIn("not declared", self.browser.body())
+        self.go("groups/%24queue%2Fkinds%2Fundeclared")
+        self.wait(".remedy", "This queue is not declared")
+        self.inspect("undeclared")
+
+    def test_the_nodes_page_says_that_short_backlogs_are_on_disk(self):
+        self.api("/shared_groups/%24queue%2Fshort", "PUT", {"declared": True})
+        self.publish("short", 100)
+        self.go("nodes")
+        self.wait("main", "Every stored message is on disk")
+        self.wait("dt", "Disk-only messages")
+        self.assertNotIn("Messages on disk", self.browser.body())
+        self.inspect("nodes")
+
+    def test_an_alarm_leads_to_its_dead_letters(self):
+        self.api("/shared_groups/%24queue%2Fstale", "PUT",
+                 {"max_age_s": 1, "on_max_age": "dead_letter"})
+        self.publish("stale", 2)
+        self.api("/mqtt/delayed/names/late", "PUT",
+                 {"topic": "unheard", "payload": "x", "delay_s": "50ms"})
+        for page in "overview", "alarms":
+            for sentence, topics in (
+                    ('Queue "$queue/stale" has dead letters: 2 messages were not processed, and '
+                     "can be replayed.", ["stale"] * 2),
+                    ("1 time-out or other stored message reached no subscriber, and can be "
+                     "replayed.", ["unheard"])):
+                self.go(page)
+                self.wait("td", sentence + " Show the dead letters")
+                self.inspect("letters-on-" + page)
+                self.browser.run("arguments[0].querySelector('a').click()",
+                                 self.wait("td", sentence))
+                self.wait("main[data-page=letters]")
+                self.expect("td code", topics)
 
 
 class QueuesTest(BrowserCase):

@@ -1,5 +1,5 @@
 // The overview's list of what needs attention. Each row links to the page that shows the cause.
-import {colourOf, titleOf} from "./alarm.js";
+import {action, colourOf, lettersPageOf, summaryOf, titleOf} from "./alarm.js";
 import * as api from "./api.js";
 import {h, setText} from "./dom.js";
 import {bounded, duration, number} from "./format.js";
@@ -20,7 +20,6 @@ const targetOf = ({to}) => mayOpen(to.split("/")[0]) ? to : "alarms";
 const age = (seconds) => duration(seconds * 1000);
 
 function causeOf(kind, subject) {
-  if (/^(dead_letters|group_ended|qos2_unconfirmed)/.test(kind)) return subject ? pageOf("letters", subject) : "letters";
   if (/^(group|queue)_/.test(kind) && subject) return pageOf("groups", subject);
   if (kind === "consumer_silent" || kind === "subscriber_stalled") return pageOf("clients", subject);
   if (kind === "delayed_full" || kind === "delayed_held") return "delayed";
@@ -36,9 +35,9 @@ function alarmItems(alarms) {
     name: alarm.name,
     severity: colourOf(alarm),
     what: titleOf(alarm),
-    to: causeOf(alarm.kind, alarm.subject),
+    to: lettersPageOf(alarm) ?? causeOf(alarm.kind, alarm.subject),
     subject: alarm.subject ?? alarm.nodes.join(", "),
-    detail: [alarm.summary, ". ", link("alarms", t("alarms.remedy"))],
+    detail: [summaryOf(alarm), action("alarms", "alarms.remedy")],
   }));
   const rest = alarms.slice(ALARMS_SHOWN);
   return rest.length === 0 ? items : [...items, ...more("alarms", colourOf(rest[0]), rest.length)];
@@ -101,7 +100,7 @@ const unmatchedItems = ({data}) => data.map((first) => ({
   what: t("menu.letters"),
   to: pageOf("letters", "$delayed"),
   subject: first.topic,
-  detail: t("letters.unmatched"),
+  detail: [t("attention.unmatched"), " ", action(pageOf("letters", "$delayed"), "alarms.letters")],
 }));
 
 const explains = (alarm, item) => (alarm.to === item.to && alarm.subject === item.subject) ||

@@ -11,6 +11,20 @@ import {badge, code, link, search, sortedTable} from "./ui.js";
 export const members = (g) =>
   g.online === g.member_count ? number(g.member_count) : t("groups.online", {online: g.online, all: g.member_count});
 
+/**
+ * Whether a group stores its messages, and for how long it exists.
+ * @param {{durable: boolean, ends_at: ?string, policy: {declared: boolean}}} g
+ */
+export function kindBadges(g) {
+  if (!g.durable) return badge(t("groups.transient.short"));
+  const left = g.ends_at && duration(Date.parse(g.ends_at) - Date.now());
+  return [
+    badge(t("durable"), "good"), " ",
+    g.policy.declared ? badge(t("groups.declared"), "good") : badge(t("groups.undeclared")),
+    left && [" ", badge(t("groups.ends", {left}), "rust")],
+  ];
+}
+
 const linkTo = (page, g, text) => link(`${page}/${encodeURIComponent(g.subscription)}`, text);
 const numeric = (title, sort, show) => ({title: t(title), kind: "number", sort, show});
 const rateOf = (title, name) => numeric(title, name, (g) => g.trend ? t("persecond", {n: rate(g.trend[name])}) : "–");
@@ -30,7 +44,7 @@ const COLUMNS = [
     sort: "subscription",
     show: (g) => [
       linkTo("groups", g, code(g.subscription)),
-      !g.ending && [" ", g.durable ? badge(t("durable"), "blue") : badge(t("groups.transient.short"))],
+      !g.ending && [" ", kindBadges(g)],
       (g.paused || g.wait_reason) && [" ", waitBadge(g)],
     ],
   },

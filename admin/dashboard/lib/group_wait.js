@@ -1,5 +1,6 @@
 // Shows the broker's answer to why a group's jobs wait.
 import {h} from "./dom.js";
+import {keyword} from "./keywords.js";
 import {t} from "./text.js";
 import {badge} from "./ui.js";
 
@@ -11,7 +12,7 @@ import {badge} from "./ui.js";
  */
 export function waitBadge({wait_reason: reason, paused}) {
   if (paused) return badge(t("wait.paused"), "bad");
-  return reason ? badge(t(`wait.${reason}`), "blue") : undefined;
+  return reason ? badge(t(`wait.${reason}`), reason === "no_consumer" ? "rust" : "blue") : undefined;
 }
 
 /** @param {Group} group */
@@ -28,4 +29,4 @@ export const effectivePolicy = (policy) => h(
   "p", {class: "keywords"},
   Object.entries(policy)
     .filter(([name, value]) => value || name === "keep_dead_letters")  // the one that is on by default
-    .map(([name, value]) => h("code", {}, `${name}=${value}`)));
+    .map(([name, value]) => keyword("code", name, value)));

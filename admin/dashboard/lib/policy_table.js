@@ -1,6 +1,7 @@
 // The policies that apply to several queues.
 import * as api from "./api.js";
 import {h} from "./dom.js";
+import {keyword} from "./keywords.js";
 import {may} from "./permissions.js";
 import {isWideScope, policyDialog, scopeText} from "./policy.js";
 import {t} from "./text.js";
@@ -20,7 +21,7 @@ async function readPolicies() {
 function describe({setting}) {
   if (setting === undefined) return h("span", {class: "quiet"}, t("policies.unset"));
   return [
-    h("p", {class: "keywords"}, Object.entries(setting).map((pair) => h("samp", {}, pair.join("=")))),
+    h("p", {class: "keywords"}, Object.entries(setting).map((pair) => keyword("samp", ...pair))),
     setting.declared && h("p", {class: "warning"}, t("policies.declared")),
   ];
 }

@@ -1,4 +1,4 @@
-import {remedyOf, severityOf, titleOf} from "../lib/alarm.js";
+import {remedyOf, severityOf, summaryOf, titleOf} from "../lib/alarm.js";
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {duration, when} from "../lib/format.js";
@@ -27,7 +27,7 @@ export default {
       columns: [
         {title: t("alarms.severity"), kind: "whole", show: severityOf},
         {title: t("alarm"), kind: "long", show: nameOf},
-        {title: t("alarms.message"), kind: "long", show: (a) => [a.summary, remedyOf(a)]},
+        {title: t("alarms.message"), kind: "long", show: (a) => [summaryOf(a), remedyOf(a)]},
         {title: t("menu.nodes"), show: (a) => a.nodes.map((node) => h("div", {}, node))},
         {title: t("since"), show: (a) => when(a.activate_at)},
         {title: t("alarms.duration"), kind: "number", show: (a) => duration(a.duration)},

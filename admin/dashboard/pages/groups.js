@@ -3,7 +3,7 @@ import {meter} from "../lib/chart.js";
 import {h, put, show} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {endGroupDialog} from "../lib/group_end.js";
-import {groupsPanel, members} from "../lib/group_table.js";
+import {groupsPanel, kindBadges, members} from "../lib/group_table.js";
 import {effectivePolicy, waitBadge, waitRemedy} from "../lib/group_wait.js";
 import {groupCharts} from "../lib/history.js";
 import {errorSummary, payloadColumn, topicColumn} from "../lib/messages.js";
@@ -58,6 +58,8 @@ function groupState(g) {
   return waitBadge(g) ?? (g.durable && g.depth === 0 ? t("wait.none") : undefined);
 }
 
+const isUndeclared = (g) => g.durable && !g.ending && !g.policy.declared;
+
 const lettersOf = (g) => link(`letters/${encodeURIComponent(g.subscription)}`, number(g.dead_letters_stored));
 
 /** Only its policy or its dead letters exist. */
@@ -65,6 +67,7 @@ const absentFacts = (g) => facts([[t("state"), t("groups.absent")], [t("groups.d
 
 const groupFacts = (g) => facts([
   [t("state"), groupState(g)],
+  [t("type"), g.ending ? undefined : kindBadges(g)],
   [t("groupend.at"), g.ends_at ? when(g.ends_at) : undefined],
   [t("strategy"), strategyName(g.strategy)],
   [t("groups.members"), members(g)],
@@ -201,7 +204,7 @@ function groupPage(page, subscription) {
     group = await api.get(pathOf(subscription));
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
     const mayUse = !group.counts_only;
-    const notes = [waitRemedy(group), !mayUse && t("groups.counts_only")];
+    const notes = [waitRemedy(group), isUndeclared(group) && t("groups.undeclared.about"), !mayUse && t("groups.counts_only")];
     show(about, [group.policy ? groupFacts(group) : absentFacts(group), notes.map((text) => text && h("p", {class: "remedy"}, text))]);
     show(policy, effectivePolicy(group.policy ?? group.setting ?? {}));
     rows.update((group.members ?? []).map((m) => ({...m, most})));

@@ -225,7 +225,8 @@ export default {
       const newest = Math.max(...nodes.map((n) => n.commit_index ?? 0));
       offer(nodes, cluster.self);
       refusal.update(cluster);
-      show(backlog, facts(backlogFacts(nodes.find((n) => n.node_id === cluster.self_id) ?? {})));
+      const self = nodes.find((n) => n.node_id === cluster.self_id) ?? {};
+      show(backlog, [facts(backlogFacts(self)), h("p", {class: "quiet after"}, t("backlog.about"))]);
       show(about, tolerance(cluster) + (cluster.frozen ? ` ${t("cluster.frozen")}` : ""));
       const now = JSON.stringify([nodes, cluster.members, evacuations]);
       if (now === drawn || cards.contains(document.activeElement)) return;

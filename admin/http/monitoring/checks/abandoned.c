@@ -158,7 +158,7 @@ static void check_move(struct findings *out, const struct group *g)
                          ") wait to move, because \"%s\" is full",
                          BYTES_TEXT(buf_bytes(&name)), group_depth(g),
                          BYTES_TEXT(buf_bytes(&to_name)));
-    finding_advise(f, "add consumers to that group, or raise its limits");
+    finding_advise(f, "add consumers to that queue, or raise its limits");
     buf_close(&name);
     buf_close(&to_name);
 }

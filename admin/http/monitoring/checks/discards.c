@@ -29,7 +29,7 @@ static const struct assessment assessments[] = {
     {COUNTER_DELIVERY_DROPPED_QOS0, SEVERITY_WARNING,
      "use QoS 1, or share the load in a group"},
     {COUNTER_DELIVERY_DROPPED_NODE_LOST, SEVERITY_WARNING,
-     "use QoS 1, with a persistent session or a durable group"},
+     "use QoS 1, with a persistent session or a queue"},
     {COUNTER_MESH_DROPPED, SEVERITY_WARNING,
      "check that node and the link to it"},
     {COUNTER_MESSAGES_DELAYED_EMPTY, SEVERITY_WARNING,
@@ -58,7 +58,7 @@ static const struct assessment *assess(const struct discard_record *r)
         .remedy = "check these consumers and their backlog limits"};
     static const struct assessment chosen = {
         .severity = SEVERITY_NOTICE,
-        .remedy = "if these jobs were needed, add consumers, raise the group's "
+        .remedy = "if these jobs were needed, add consumers, raise the queue's "
                   "limits, or set overflow=reject"};
     if (r->is_chosen) {
         return &chosen;
@@ -116,7 +116,7 @@ static void report_missed(struct findings *out, const struct discard_record *r)
 {
     struct finding *f =
         findings_add(out, ALARM_GROUP_QOS0, bytes_of(r->queue, r->queue_len),
-                     "group \"%s\" had no consumer and does not store QoS 0, "
+                     "queue \"%s\" had no consumer and does not store QoS 0, "
                      "so it missed messages (%" PRIu64 ")",
                      LOG_TEXT(r->queue, r->queue_len), r->count);
     finding_advise(f, "publish at QoS 1");

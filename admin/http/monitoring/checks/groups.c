@@ -74,7 +74,7 @@ static void check_progress(struct findings *out, const struct machine *m,
         out, owners_of_group(g), ALARM_GROUP_STALLED,
         is_watched(job, now_ms, silence_s) ? SEVERITY_NOTICE : SEVERITY_WARNING,
         name,
-        "group \"%s\" makes no progress (waiting: %s%" PRIu64
+        "queue \"%s\" makes no progress (waiting: %s%" PRIu64
         ", consumers online: %" PRIu64 ")",
         BYTES_TEXT(name),
         group_depth_bound(g) == BOUND_AT_MOST ? "at most " : "", group_depth(g),
@@ -121,7 +121,7 @@ static void check_members(struct findings *out, const struct group *g)
     struct finding *f = findings_add_for(
         out, owners_of_group(g), ALARM_GROUP_QOS0, SEVERITY_WARNING,
         buf_bytes(&name),
-        "group \"%s\" has consumers at QoS 0 (%" PRIu64
+        "queue \"%s\" has consumers at QoS 0 (%" PRIu64
         "), whose jobs are finished when sent and are lost in a crash",
         LOG_TEXT(name.data, name.len), count);
     finding_advise(f, "subscribe at QoS 1");
@@ -161,7 +161,7 @@ static void report_refused(struct findings *out, const struct groups *gs,
 {
     struct finding *f = findings_add(
         out, ALARM_GROUP_FULL, group,
-        "group \"%s\" is full and has refused messages (%" PRIu64 ")",
+        "queue \"%s\" is full and has refused messages (%" PRIu64 ")",
         BYTES_TEXT(group), count);
     advise_on_wait(f, groups_named(gs, group));
     finding_advise(f, "to store more, raise max_backlog_bytes");
@@ -172,9 +172,9 @@ static void report_missed(struct findings *out, const struct groups *gs,
 {
     struct finding *f = findings_add_as(
         out, ALARM_GROUP_FULL, SEVERITY_CRITICAL, group,
-        "group \"%s\" is full and has missed messages (%" PRIu64 ")",
+        "queue \"%s\" is full and has missed messages (%" PRIu64 ")",
         BYTES_TEXT(group), count);
-    finding_advise(f, "start a consumer, or declare the group with");
+    finding_advise(f, "start a consumer, or declare the queue with");
     finding_command(f, "avocetctl groups set %s declared=true",
                     SHELL_WORD(group));
     finding_caused_by(f, ALARM_QUEUE_ABANDONED, group);
@@ -198,7 +198,7 @@ static void report_qos0(struct findings *out, const struct groups *gs,
 {
     struct finding *f = findings_add(
         out, ALARM_GROUP_QOS0, group,
-        "group \"%s\" has sent jobs (%" PRIu64
+        "queue \"%s\" has sent jobs (%" PRIu64
         ") at QoS 0, which finishes them without an acknowledgement",
         BYTES_TEXT(group), count);
     finding_advise(f, "subscribe at QoS 1");

@@ -75,7 +75,7 @@ static void advise_recreating(struct finding *f, struct bytes name)
 
 static void advise_declaring(struct finding *f, struct bytes name)
 {
-    finding_advise(f, "start a consumer, or declare the group with");
+    finding_advise(f, "start a consumer, or declare the queue with");
     finding_command(f, "avocetctl groups set %s declared=true",
                     SHELL_WORD(name));
     finding_advise(f, "then run");
@@ -88,7 +88,7 @@ static void advise_replaying(struct finding *f, struct machine *m,
 {
     if (accepts_replay(groups_named(machine_groups(m), name)) ||
         bridge_owns_letters(m, name)) {
-        finding_advise(f, "return them to the group with");
+        finding_advise(f, "return them to the queue with");
         finding_command(f, "avocetctl dead-letters replay %s --all",
                         SHELL_WORD(name));
     } else if (owner_of(name) != NULL) {
@@ -104,7 +104,7 @@ static void advise_on_copies(struct finding *f, struct bytes name)
     finding_advise(f, "check which jobs must still run with");
     finding_command(f, "avocetctl dead-letters list %s", SHELL_WORD(name));
     finding_advise(f,
-                   "to run them all, start this group's consumer, and run "
+                   "to run them all, start this queue's consumer, and run "
                    "avocetctl dead-letters replay %s --all",
                    SHELL_WORD(name));
     finding_advise(
@@ -146,7 +146,7 @@ static void report_ended(struct findings *out, struct overlap_cache *overlaps,
     struct finding *f = findings_add_for(
         out, owners_of_letters(m, name), ALARM_GROUP_ENDED, SEVERITY_WARNING,
         name,
-        "group \"%s\" ended with unfinished jobs (%" PRIu32
+        "queue \"%s\" ended with unfinished jobs (%" PRIu32
         "), which are dead letters now%s%s",
         BYTES_TEXT(name), counts->ended,
         age_ms != 0 ? " and begin to expire at " : "",
@@ -162,7 +162,7 @@ static void report_unconfirmed(struct findings *out, struct machine *m,
     struct finding *f = findings_add_for(
         out, owners_of_letters(m, name), ALARM_QOS2_UNCONFIRMED,
         SEVERITY_WARNING, name,
-        "consumers of group \"%s\" did not confirm QoS 2 jobs (%" PRIu32
+        "consumers of queue \"%s\" did not confirm QoS 2 jobs (%" PRIu32
         "), which may have run and are dead letters now",
         BYTES_TEXT(name), count);
     finding_advise(f, "check which have run");
@@ -180,9 +180,12 @@ static void report_group(struct findings *out, struct overlap_cache *overlaps,
     struct bytes name = buf_bytes(&lane->name);
     struct finding *f = findings_add_for(
         out, owners_of_letters(m, name), ALARM_DEAD_LETTERS, SEVERITY_WARNING,
-        name, "%s \"%s\" has dead letters (kept: %" PRIu32 ")",
-        bridge_owns_letters(m, name) ? "the bridge's list" : "group",
-        BYTES_TEXT(name), lane->count);
+        name,
+        "%s \"%s\" has dead letters: %" PRIu32
+        " %s not processed, and can be replayed",
+        bridge_owns_letters(m, name) ? "the bridge's list" : "queue",
+        BYTES_TEXT(name), lane->count,
+        lane->count == 1 ? "message was" : "messages were");
     if (counts.ended > 0) {
         advise_on_ended(f, overlaps, m, lane, &counts);
         report_ended(out, overlaps, m, lane, &counts);
@@ -238,7 +241,7 @@ static void check_limit(struct findings *out, struct letter_sample *s,
         units_format_size(max_bytes, size));
     if (has_policy) {
         finding_advise(f, "to gain time, stop the failing consumers, or raise "
-                          "dead_letter_max_bytes in the group's policy");
+                          "dead_letter_max_bytes in the queue's policy");
     }
     advise_listing(f, name);
     finding_advise(f, "correct the cause, and replay or delete them");
@@ -254,10 +257,10 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
         struct finding *f = findings_add_for(
             out, owners_of_letters(m, name), ALARM_DEAD_LETTERS,
             SEVERITY_WARNING, name,
-            "time-outs, or messages that settled a time-out, completed a job "
-            "or were stored by a bridge, reached no subscriber "
-            "(kept: %" PRIu32 ")",
-            lane->count);
+            "%" PRIu32 " %s reached no subscriber, and can be replayed",
+            lane->count,
+            lane->count == 1 ? "time-out or other stored message"
+                             : "time-outs or other stored messages");
         letter_alarms_advise(f, name, "start their consumer");
     } else if (bytes_equal_str(name, LETTERS_MISADDRESSED)) {
         struct finding *f =

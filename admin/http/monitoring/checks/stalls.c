@@ -37,7 +37,7 @@ static const char *last_resort(struct stall_key key)
     }
     return key.id == COMMAND_EXPIRE
                ? "end the session that is overdue, or "
-                 "purge the group whose retries are overdue"
+                 "purge the queue whose retries are overdue"
                : NULL;
 }
 
