@@ -23,30 +23,22 @@ install(FILES completion/avocetctl.zsh RENAME _avocetctl
 # that use a node
 install(FILES ${PROJECT_SOURCE_DIR}/plugins/api/avocet_plugin.h
   DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/avocet)
-install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR})
-# Alert rules that were copied from version 0.3.0 link to this path.
-set(runbook_link ${CMAKE_CURRENT_BINARY_DIR}/troubleshooting.md)
-file(CREATE_LINK operations/troubleshooting.md ${runbook_link} SYMBOLIC)
-install(FILES ${runbook_link} DESTINATION ${CMAKE_INSTALL_DOCDIR})
-# An error message and examples of the versions up to 0.5.0 name these pages in guides.
-foreach(page writing-plugins.md writing-clients.md)
-  file(CREATE_LINK ../contributing/${page} ${CMAKE_CURRENT_BINARY_DIR}/${page} SYMBOLIC)
-  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${page} DESTINATION ${CMAKE_INSTALL_DOCDIR}/guides)
-endforeach()
-install(FILES ${PROJECT_SOURCE_DIR}/CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
 file(GLOB examples CONFIGURE_DEPENDS LIST_DIRECTORIES false examples/*)
 install(FILES ${PROJECT_SOURCE_DIR}/plugins/example/example.c avocet.conf
   ${examples} DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 file(GLOB go_example CONFIGURE_DEPENDS examples/go/*.go examples/go/go.*)
 install(FILES ${go_example} DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/go)
 
-# ---- the service: its files name their places, known only at that moment
+# ---- the service, whose files name their places, known only at that moment; and the manual
 install(CODE "
+  set(root \"${PROJECT_SOURCE_DIR}\")
+  set(docdir \"${CMAKE_INSTALL_DOCDIR}\")
   set(source \"${CMAKE_CURRENT_SOURCE_DIR}\")
   set(scratch \"${CMAKE_CURRENT_BINARY_DIR}\")
   set(bindir \"${CMAKE_INSTALL_BINDIR}\")
   set(sbindir \"${CMAKE_INSTALL_SBINDIR}\")
   set(sysconfdir \"${CMAKE_INSTALL_SYSCONFDIR}\")")
+install(SCRIPT install_manual.cmake)
 install(SCRIPT install_service.cmake)
 
 include(debian/package.cmake)

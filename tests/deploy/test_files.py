@@ -121,6 +121,39 @@ class PackageTest(Files):
         manual = self.root / "usr/share/doc/avocet"
         self.assertIn("### AvocetNodeDown", (manual / "troubleshooting.md").read_text())
 
+    def test_it_has_the_files_for_prometheus_and_grafana(self):
+        for name in "avocet-alerts.yml", "grafana.json", "prometheus.yml":
+            self.assertEqual(self.text("usr/share/doc/avocet/monitoring/" + name),
+                             (DEPLOY / "monitoring" / name).read_text())
+
+    def test_the_links_of_its_manual_lead_to_its_files_and_headings(self):
+        def anchors(page):
+            text = page.read_text()
+            return {*re.findall(r'<a id="([\w-]+)">', text),
+                    *(re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+                      for heading in re.findall(r"^#+ (.*)$", text, re.M))}
+
+        manual = (self.root / "usr/share/doc/avocet").resolve()
+        links = [(page, name, anchor) for page in manual.rglob("*.md") for name, anchor
+                 in re.findall(r"\]\((?!https?:)([^)#]*)#?([^)]*)\)", page.read_text())]
+        self.assertIn((manual / "operations/monitoring.md", "../monitoring/grafana.json", ""),
+                      links)
+        dead = []
+        for page, name, anchor in links:
+            target = (page.parent / name).resolve() if name else page
+            if not (target.is_relative_to(manual) and target.is_file() and
+                    (not anchor or anchor in anchors(target))):
+                dead.append(f"{page.relative_to(manual)}: {name}#{anchor}")
+        self.assertEqual(dead, [])
+
+    def test_its_manual_differs_from_the_source_only_in_its_links(self):
+        def prose(text):
+            return re.sub(r"\]\([^)]*\)| \(`[^`]*` in the source\)|\[", "", text)
+
+        for page in (ROOT / "docs").rglob("*.md"):
+            installed = self.text(f"usr/share/doc/avocet/{page.relative_to(ROOT / 'docs')}")
+            self.assertEqual(prose(installed), prose(page.read_text()), page)
+
     def test_it_brings_what_a_plugin_is_built_with(self):
         command = re.search(r"^(gcc .* -I/usr/include/avocet .*)$",
                             (ROOT / "docs/contributing/writing-plugins.md").read_text(),
