@@ -1,4 +1,11 @@
-/* Detects a move in the wrong order. It samples, so apply must not use it.
+/* A safety check for `avocetctl queues move`, which gives the jobs of an old
+ * queue to a new one, its successor.
+ *
+ * If deploys have replaced queue A by B and then B by C, A and B hold copies of
+ * the same jobs. Moving both directly to C would run those twice, so A must be
+ * moved to B first. The HTTP API uses this check to detect the wrong order.
+ *
+ * It only samples jobs and groups, so apply must not use it.
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_ROUTING_SUCCESSOR_H
 #define BROKER_STATE_ROUTING_SUCCESSOR_H
