@@ -25,6 +25,16 @@ static size_t server_find(const struct consensus_config *config, uint64_t id)
     return i;
 }
 
+bool core_config_has_voter(struct bytes encoded, uint64_t node)
+{
+    struct consensus_config config;
+    if (consensus_config_decode(encoded, &config) != 0) {
+        return true;
+    }
+    size_t at = server_find(&config, node);
+    return at < config.n && config.servers[at].voter;
+}
+
 int core_member_add(struct core *c, uint64_t id, const char *address)
 {
     bool replica = id <= CLUSTER_NODES_MAX &&
@@ -302,13 +312,8 @@ enum lease_wish core_change_wish(struct core *c)
 /* The node may be promoted again before its next request to the leader. */
 void core_change_applied(struct core *c)
 {
-    struct consensus_config config;
-    if (c->wish == LEASE_WISH_NONE ||
-        consensus_config_decode(buf_bytes(&c->config), &config) != 0) {
-        return;
-    }
-    size_t at = server_find(&config, c->opt.id);
-    if (at == config.n || !config.servers[at].voter) {
+    if (c->wish != LEASE_WISH_NONE &&
+        !core_config_has_voter(buf_bytes(&c->config), c->opt.id)) {
         c->wish = LEASE_WISH_NONE;
     }
 }

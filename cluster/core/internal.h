@@ -187,6 +187,8 @@ void core_change_wished(struct core *c, uint64_t node,
                         const struct lease_ask *ask);
 /* After a configuration was applied or installed: ends a fulfilled wish. */
 void core_change_applied(struct core *c);
+/* Also true if the configuration cannot be decoded. */
+bool core_config_has_voter(struct bytes encoded, uint64_t node);
 /* What this node has to ask of the leader now. */
 enum lease_wish core_change_wish(struct core *c);
 

@@ -138,20 +138,6 @@ void repair_tick(struct core *c)
 
 /* ---- installing a snapshot */
 
-static bool lists_as_voter(const struct position *p, uint64_t node)
-{
-    struct consensus_config config;
-    if (consensus_config_decode(p->config, &config) != 0) {
-        return true;
-    }
-    for (size_t i = 0; i < config.n; i++) {
-        if (config.servers[i].id == node) {
-            return config.servers[i].voter;
-        }
-    }
-    return false;
-}
-
 /* Prepares Raft for the snapshot. False if it is of no use. */
 static bool accept_snapshot(struct core *c, const struct position *p)
 {
@@ -163,7 +149,7 @@ static bool accept_snapshot(struct core *c, const struct position *p)
     if (fault == CLUSTER_DATA_STALE) {
         /* The end of the last install's write would count for this one. */
         bool still_writes = consensus_durable(c->raft) == UINT64_MAX;
-        if (still_writes || lists_as_voter(p, c->opt.id)) {
+        if (still_writes || core_config_has_voter(p->config, c->opt.id)) {
             return false;
         }
         consensus_forget(c->raft);
@@ -223,7 +209,8 @@ void core_installed(struct core *c)
     c->installing = false;
     /* A fault that was found meanwhile may concern more than was replaced. */
     enum cluster_data_fault fault = c->repair.fault;
-    bool keeps_past = c->repair.keeps_log || lists_as_voter(&p, c->opt.id);
+    bool keeps_past =
+        c->repair.keeps_log || core_config_has_voter(p.config, c->opt.id);
     bool remains = fault == CLUSTER_DATA_DELETED ||
                    (fault == CLUSTER_DATA_STALE && keeps_past);
     c->repair.fault = CLUSTER_DATA_INTACT;
