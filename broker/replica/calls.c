@@ -282,6 +282,9 @@ void replica_calls_step(struct replica *r)
     if (!list_empty(&all->applied)) {
         begin_spreading(r);
     }
+    if (list_empty(&all->spreading) && all->change_count == 0) {
+        return;
+    }
     uint64_t now_ms = clock_boot_ms();
     uint64_t wait_ms = UINT64_MAX;
     LIST_FOREACH_SAFE (it, &all->spreading) {
