@@ -66,7 +66,7 @@ static void on_accept_error(struct evconnlistener *listener, void *arg)
 static void on_closed(struct request *q, struct job *j)
 {
     /* Replies that were just written get a moment to leave. */
-    struct timeval flush = {.tv_usec = STOP_FLUSH_MS * 1000};
+    struct timeval flush = clock_timeval(STOP_FLUSH_MS);
     (void)event_base_loopexit(j->http->base, &flush);
 }
 
@@ -99,7 +99,7 @@ static void on_stop_step(evutil_socket_t fd, short what, void *arg)
 
 static void begin_stop(struct http *h)
 {
-    struct timeval step = {.tv_usec = STOP_STEP_MS * 1000};
+    struct timeval step = clock_timeval(STOP_STEP_MS);
     h->stopping = true;
     h->stop_at_ms = clock_boot_ms() + STOP_GRACE_MS;
     connections_stop(h->connections);

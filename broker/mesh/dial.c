@@ -70,7 +70,7 @@ static void set_timer(struct mesh_link *l, unsigned ms)
     if (l->retry == NULL) {
         l->retry = event_new(l->mesh->opt.base, -1, 0, on_retry, l);
     }
-    struct timeval wait = {.tv_usec = (int)ms * 1000};
+    struct timeval wait = clock_timeval(ms);
     if (l->retry == NULL || event_add(l->retry, &wait) != 0) {
         fatal("mesh", "cannot add an event to the event base");
     }

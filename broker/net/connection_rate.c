@@ -3,6 +3,7 @@
  * is. An empty one is not read until it holds a tenth again. */
 #include "broker/net/connection_private.h"
 
+#include "base/clock.h"
 #include "base/counter.h"
 #include "base/log.h"
 
@@ -58,7 +59,7 @@ size_t connection_allowance(struct connection *c, size_t size)
 
 static void wait_for_refill(struct connections *cs)
 {
-    struct timeval after = {.tv_usec = REFILL_MS * 1000};
+    struct timeval after = clock_timeval(REFILL_MS);
     if (event_add(cs->refill, &after) != 0) {
         fatal("net", "cannot add an event to the event base");
     }

@@ -224,7 +224,7 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
 
 static void schedule_wake(struct worker *w)
 {
-    struct timeval after = {.tv_usec = SESSION_PAUSE_CHECK_MS * 1000};
+    struct timeval after = clock_timeval(SESSION_PAUSE_CHECK_MS);
     bool waits = w->host.pausing || w->draining || w->stopping ||
                  !list_empty(&w->connections.claims);
     if (waits && !evtimer_pending(w->wake, NULL) &&
@@ -245,8 +245,7 @@ static void schedule_acks(struct worker *w)
         return;
     }
     w->acks_scheduled = true;
-    struct timeval after = {
-        .tv_usec = (suseconds_t)(h->acks_due_ms - h->now_ms) * 1000};
+    struct timeval after = clock_timeval(h->acks_due_ms - h->now_ms);
     if (!evtimer_pending(w->acks_due, NULL) &&
         event_add(w->acks_due, &after) != 0) {
         fatal("net", "cannot add an event to the event base");
@@ -262,7 +261,7 @@ static void schedule_jobs(struct worker *w)
     }
     w->jobs_scheduled_ms = h->jobs_due_ms;
     uint64_t ms = h->jobs_due_ms > h->now_ms ? h->jobs_due_ms - h->now_ms : 0;
-    struct timeval after = {.tv_usec = (suseconds_t)ms * 1000};
+    struct timeval after = clock_timeval(ms);
     if (event_add(w->jobs_due, &after) != 0) {
         fatal("net", "cannot add an event to the event base");
     }

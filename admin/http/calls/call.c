@@ -458,9 +458,9 @@ static void subscribe(struct request *q, struct job *j)
 static void arm_timer(struct call *c, uint64_t now_ms)
 {
     uint64_t left_ms = c->request->deadline_ms - now_ms;
-    uint64_t wait_ms = left_ms < REVIEW_MS ? left_ms : REVIEW_MS;
-    (void)event_add(c->timer,
-                    &(struct timeval){.tv_usec = (suseconds_t)wait_ms * 1000});
+    struct timeval wait =
+        clock_timeval(left_ms < REVIEW_MS ? left_ms : REVIEW_MS);
+    (void)event_add(c->timer, &wait);
 }
 
 static void review(evutil_socket_t fd, short what, void *arg)

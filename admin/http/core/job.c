@@ -163,7 +163,7 @@ static void pause_over(evutil_socket_t fd, short what, void *arg)
 
 void job_pause(struct job *j, unsigned ms, job_done_fn *done)
 {
-    struct timeval wait = {.tv_usec = (suseconds_t)ms * 1000};
+    struct timeval wait = clock_timeval(ms);
     job_local(j, done);
     (void)event_base_once(j->http->base, -1, EV_TIMEOUT, pause_over, j, &wait);
 }

@@ -7,6 +7,7 @@
 #include "admin/http/monitoring/nodes.h"
 #include "admin/http/operations/handlers.h"
 #include "admin/http/operations/listeners.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
@@ -218,7 +219,7 @@ static void start_here(struct request *q)
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
         return;
     }
-    struct timeval step = {.tv_usec = 1000000 / STEPS_A_SECOND};
+    struct timeval step = clock_timeval(1000 / STEPS_A_SECOND);
     h->evacuated = true;
     v->empty = false;
     v->due = 0;
