@@ -73,6 +73,13 @@ static void forget(void *shared)
         sim_totals.stream_evictions += evicted_in(run);
         stops_close(&run->stops);
         readers_close(run);
+        size_t cursor = 0;
+        uint64_t index = 0;
+        void *count = NULL;
+        while ((count = u64map_next(&run->counts, &cursor, &index)) != NULL) {
+            mem_free(count);
+        }
+        u64map_close(&run->counts);
         mem_free(run);
     }
 }
@@ -95,11 +102,16 @@ static void note_evictions(struct streams_run *run, const struct mq_node *n,
 {
     uint64_t count = evicted_in(run) - run->evicted;
     run->evicted += count;
-    if (count > 0 && index > run->evicting_index) {
-        run->evicting_index = index;
-        run->evicting_node = n->node->id;
+    if (count == 0) {
+        return;
+    }
+    const struct eviction_count *first = u64map_get(&run->counts, index);
+    if (first == NULL) {
+        const struct eviction_count own = {n->node->id, count};
+        (void)u64map_put(&run->counts, index, mem_dup(&own, sizeof own));
     } else if (cluster_is_leader(replica_cluster(n->replica)) &&
-               n->node->incarnation != 0 && n->node->id != run->evicting_node) {
+               n->node->incarnation != 0 && n->node->id != first->node &&
+               count == first->count) {
         run->recounted += count;
     }
 }

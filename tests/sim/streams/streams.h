@@ -44,12 +44,15 @@ struct sim_stops {
     struct buf files[SIM_NODES_MAX + 1]; /* what waits for the next start */
 };
 
+struct eviction_count {
+    uint64_t node, count;
+};
+
 struct streams_run {
     bool evicts;             /* its share of the disk is lower than its limit */
     uint64_t evicted_before; /* the counter at the start of the run */
     uint64_t evicted;        /* in this run, up to the last applied entry */
-    uint64_t evicting_index; /* of the last entry that raised the counter */
-    uint64_t evicting_node;  /* the node that applied it then */
+    struct u64map counts;    /* log index -> its first struct eviction_count */
     uint64_t recounted;      /* of `evicted`, by the next leader */
     bool has_stops;
     struct sim_stops stops;
