@@ -83,6 +83,12 @@ class Packet:
         return "Packet(%d, %r)" % (self.kind, self.body[:60])
 
 
+def of_kind(p, kind):
+    assert p is not None, "no packet of type %d came" % kind
+    assert p.kind == kind, "%r instead of type %d" % (p, kind)
+    return p
+
+
 class Client:
     def __init__(self, port, client_id="", clean=True, version=4, expiry=None,
                  keepalive=60, will=None, receive_max=None, connect=True,
@@ -175,18 +181,17 @@ class Client:
                       self.version)
 
     def expect(self, kind, timeout=None):
-        p = self.receive(timeout)
-        assert p is not None, "no packet of type %d came" % kind
-        assert p.kind == kind, "%r instead of type %d" % (p, kind)
+        return of_kind(self.receive(timeout), kind)
+
+    def next_answer(self):
+        """The next packet that is no message. Messages that precede it are kept for message()."""
+        while (p := self.receive()) is not None and p.kind == PUBLISH:
+            self.early.append(p)
         return p
 
     def acknowledgement(self, kind):
         """As expect(), but messages that precede the packet are kept for message()."""
-        while (p := self.receive()) is not None and p.kind == PUBLISH:
-            self.early.append(p)
-        assert p is not None, "no packet of type %d came" % kind
-        assert p.kind == kind, "%r instead of type %d" % (p, kind)
-        return p
+        return of_kind(self.next_answer(), kind)
 
     def new_id(self):
         self.next_id = self.next_id % 65535 + 1

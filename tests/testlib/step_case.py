@@ -27,8 +27,7 @@ def step(client, topic, payload="x", qos=1, retain=False, **properties):
     """Returns the acknowledgement. Deliveries that precede it are kept for message()."""
     packet_id = client.publish(topic, payload, qos, retain, wait=False,
                                properties=pairs(**properties))
-    while (answer := client.receive()).kind == mqtt.PUBLISH:
-        client.early.append(answer)
+    answer = client.next_answer()
     if answer.kind == mqtt.PUBREC and answer.reason < 0x80:
         client.ack(mqtt.PUBREL, packet_id)
         client.expect(mqtt.PUBCOMP)
