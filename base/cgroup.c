@@ -39,7 +39,7 @@ static uint64_t read_memory(const char *directory, bool v2)
               : read_number(directory, "memory.limit_in_bytes", 0);
 }
 
-static uint64_t read_cpus(const char *directory, bool v2)
+static uint64_t read_millicpus(const char *directory, bool v2)
 {
     uint64_t quota =
         read_number(directory, v2 ? "cpu.max" : "cpu.cfs_quota_us", 0);
@@ -48,7 +48,7 @@ static uint64_t read_cpus(const char *directory, bool v2)
     if (quota == UINT64_MAX || period == UINT64_MAX) {
         return UINT64_MAX;
     }
-    return (quota - 1) / period + 1;
+    return (quota * 1000 - 1) / period + 1;
 }
 
 /* Walks from `group` up to the root. In a container the root is often the only
@@ -112,7 +112,13 @@ uint64_t cgroup_memory_limit(struct cgroup_paths paths)
     return lowest_limit(paths, "memory", read_memory);
 }
 
+uint64_t cgroup_millicpu_limit(struct cgroup_paths paths)
+{
+    return lowest_limit(paths, "cpu", read_millicpus);
+}
+
 uint64_t cgroup_cpu_limit(struct cgroup_paths paths)
 {
-    return lowest_limit(paths, "cpu", read_cpus);
+    uint64_t millicpus = cgroup_millicpu_limit(paths);
+    return millicpus == UINT64_MAX ? UINT64_MAX : (millicpus - 1) / 1000 + 1;
 }

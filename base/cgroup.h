@@ -17,6 +17,9 @@ struct cgroup_paths {
 /* Bytes. */
 uint64_t cgroup_memory_limit(struct cgroup_paths paths);
 
+/* The CPU quota in thousandths of a CPU, rounded up; at least 1. */
+uint64_t cgroup_millicpu_limit(struct cgroup_paths paths);
+
 /* The CPU quota in whole CPUs, rounded up; at least 1. */
 uint64_t cgroup_cpu_limit(struct cgroup_paths paths);
 

@@ -1,6 +1,7 @@
 #include "broker/net/worker_private.h"
 
 #include "base/budget.h"
+#include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/error.h"
@@ -308,7 +309,11 @@ static bool pace(struct worker *w)
     struct pacer_totals totals = {.sporadic_reads =
                                       w->connections.sporadic_reads,
                                   .messages = w->host.messages};
-    uint32_t delay_us = pacer_delay_us(&w->pacer, totals, clock_mono_us());
+    uint64_t now_us = clock_mono_us();
+    if (pacer_ends_period(&w->pacer, now_us)) {
+        totals.cpu = cpu_meter_read(&w->cpu);
+    }
+    uint32_t delay_us = pacer_delay_us(&w->pacer, totals, now_us);
     if (delay_us == 0) {
         return false;
     }
@@ -403,6 +408,7 @@ static void run(void *arg)
     if (event_add(w->tick, &second) != 0) {
         fatal("net", "cannot add an event to the event base");
     }
+    cpu_meter_open(&w->cpu);
     inbox_awake(w->inbox);
     while (!may_end(w)) {
         bool has_polled = wait(w);
@@ -421,6 +427,7 @@ static void run(void *arg)
             announce_drained(w);
         }
     }
+    cpu_meter_close(&w->cpu);
     w->ended = true;
 }
 
@@ -521,7 +528,9 @@ struct worker *worker_create(const struct worker_options *opt)
     }
     atomic_init(&w->starting, opt->starting);
     atomic_flag_clear(&w->stop_asked);
-    pacer_init(&w->pacer, opt->busy_poll_us > 0 ? 0 : opt->gather_interval_us);
+    pacer_init(&w->pacer, opt->busy_poll_us > 0 ? 0 : opt->gather_interval_us,
+               opt->quota_millicpus != 0 ? opt->quota_millicpus
+                                         : cgroup_millicpu_limit(CGROUP_SELF));
     w->base = new_base();
     w->inbox = inbox_create(w->base, on_item, w);
     w->opener = opener_create(opt->number);

@@ -73,6 +73,7 @@ struct worker_options {
     unsigned busy_poll_us; /* 0: off */
     /* See pacer.h. 0: off; also off with busy_poll_us. */
     unsigned gather_interval_us;
+    uint64_t quota_millicpus; /* see pacer.h; 0: that of the control group */
 };
 
 /* Makes the worker and its inbox; binds nothing yet. The options are copied:

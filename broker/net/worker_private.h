@@ -56,6 +56,7 @@ struct worker {
     uint64_t slept_at_us; /* end of the last turn with work */
     bool spins;           /* the last gap was short */
     struct pacer pacer;
+    struct cpu_meter cpu; /* open while the thread runs */
 };
 
 /* Copies what the options say of listeners, and what belongs to them. */

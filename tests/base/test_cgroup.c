@@ -69,6 +69,8 @@ Test(cgroup, a_cpu_quota_is_rounded_up)
     cr_assert_eq(cgroup_cpu_limit(paths), UINT64_MAX);
     write_file("a/cpu.max", "250000 100000\n");
     cr_assert_eq(cgroup_cpu_limit(paths), 3);
+    cr_assert_eq(cgroup_millicpu_limit(paths), 2500);
     write_file("cpu/cpu.cfs_quota_us", "10000\n");
     cr_assert_eq(cgroup_cpu_limit(paths), 1);
+    cr_assert_eq(cgroup_millicpu_limit(paths), 100);
 }

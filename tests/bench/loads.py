@@ -39,8 +39,12 @@ Load = namedtuple("Load", "title arguments figures options bursts",
 FLEET = ["-t", "5000", "-s", "256", "-r", "20000", "-V", "5"]
 TELEMETRY = FLEET + ["-P", "5000", "--filter", "all"]
 COMMANDS = FLEET + ["-S", "5000", "-q", "1", "-w", "100"]
+BUSY_FLEET = Load("5,000 to one, QoS 1", ["pub-sub", *TELEMETRY, "-q", "1"], [CPU, P50])
+QUIET_FLEET = Load("5,000 to one at 5,000/s, QoS 1",
+                   ["pub-sub", *TELEMETRY, "-q", "1", "-r", "5000"], [CPU, P50])
 DEVICES = [
-    Load("5,000 to one, QoS 1", ["pub-sub", *TELEMETRY, "-q", "1"], [CPU, P50]),
+    QUIET_FLEET,
+    BUSY_FLEET,
     Load("5,000 to one, QoS 1, gather_interval 0",
          ["pub-sub", *TELEMETRY, "-q", "1"], [CPU, P50], no_gathering),
     Load("5,000 to one, QoS 0", ["pub-sub", *TELEMETRY], [CPU, P50]),

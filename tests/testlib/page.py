@@ -50,10 +50,20 @@ def race_headline(title, calls, column):
             "BullMQ on one Redis: " + cell(*row, "BullMQ: " + column.lower())]
 
 
+def device_headlines():
+    """One row for each of these loads that the page has."""
+    for rate, title in (("5,000", "5,000 to one at 5,000/s"), ("20,000", "5,000 to one, QoS 1")):
+        latency, cpu, their_latency, their_cpu = (
+            cell("Device traffic", title, column) for column in
+            ("Median latency", "CPU", "Mosquitto: median latency", "Mosquitto: CPU"))
+        if latency != MISSING:
+            yield [f"Devices send {rate} QoS 1 messages per second: median latency; CPU time for "
+                   "each", f"{latency}; {cpu}", f"Mosquitto: {their_latency}; {their_cpu}"]
+
+
 def headlines():
-    """The README's table. Each row has one figure and one comparison."""
+    """The README's table. Each row has one comparison."""
     top = ("Durable messages", "Three nodes, full speed")
-    devices = ("Device traffic", "5,000 to one, QoS 1")
     wait, rabbitmq_wait = (cell("Failover", "PUBACK", name).split(";")[0] + " ms"
                            for name in ("Avocet", "RabbitMQ"))
     return [
@@ -65,11 +75,7 @@ def headlines():
          cell(*top, "Messages/s"), "RabbitMQ over MQTT: " + cell(*top, "RabbitMQ: messages/s")],
         ["Median pause for a publisher on another node when the leader is killed",
          wait, "RabbitMQ over MQTT: " + rabbitmq_wait],
-        ["CPU time per QoS 1 message from 5,000 devices",
-         cell(*devices, "CPU"), "Mosquitto: " + cell(*devices, "Mosquitto: CPU")],
-        ["Median time until such a message reaches its subscriber",
-         cell(*devices, "Median latency"),
-         "Mosquitto: " + cell(*devices, "Mosquitto: median latency")]]
+        *device_headlines()]
 
 
 def save(heading, table):

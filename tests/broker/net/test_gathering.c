@@ -12,6 +12,7 @@ TestSuite(gathering, .init = setup, .fini = teardown, .timeout = 120);
 static void with_gathering(struct worker_options *opt)
 {
     opt->gather_interval_us = 5000;
+    opt->quota_millicpus = 1; /* so the worker is busy on any machine */
     opt->limits.connect_timeout_ms = 100000;
 }
 

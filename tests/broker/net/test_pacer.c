@@ -7,10 +7,15 @@
 #define SECOND_US   UINT64_C(1000000)
 
 /* Devices and streams send at a fixed rate. A requester sends one message in
- * each iteration, so its rate depends on the worker. */
+ * each iteration, so its rate depends on the worker.
+ *
+ * A device's message costs the worker `cpu_us`, and a wait of `queued_us` for
+ * its core; a quarter of both if it is gathered. Other threads use
+ * `others_permille` of a CPU. */
 struct traffic {
     uint64_t devices_per_s, stream_per_s;
     bool requester;
+    uint64_t cpu_us, queued_us, others_permille;
 };
 
 struct outcome {
@@ -23,7 +28,7 @@ static uint64_t now_us;
 
 static void setup(void)
 {
-    pacer_init(&pacer, INTERVAL_US);
+    pacer_init(&pacer, INTERVAL_US, UINT64_MAX);
     now_us = SECOND_US;
 }
 
@@ -47,6 +52,11 @@ static struct outcome run(struct traffic t, uint64_t duration_us)
         totals.sporadic_reads += reads;
         totals.messages +=
             reads + arrivals(t.stream_per_s, since_us) + t.requester;
+        uint64_t saving = delay_us > 0 ? 4 : 1;
+        totals.cpu.thread_us += reads * t.cpu_us / saving;
+        totals.cpu.queued_us += reads * t.queued_us / saving;
+        totals.cpu.process_us += reads * t.cpu_us / saving +
+                                 arrivals(t.others_permille * 1000, since_us);
         out.iterations++;
         out.slept_us += delay_us;
     }
@@ -66,6 +76,81 @@ Test(pacer, never_delays_a_quiet_worker)
     cr_assert_eq(run(few, SECOND_US).slept_us, 0);
 }
 
+/* It takes a fifth of a core. */
+static const struct traffic quiet_fleet = {.devices_per_s = 5000, .cpu_us = 40};
+
+static uint64_t percent_slept(struct traffic t)
+{
+    (void)run(t, SECOND_US);
+    return run(t, 10 * SECOND_US).slept_us * 100 / (10 * SECOND_US);
+}
+
+Test(pacer, never_delays_a_fleet_that_leaves_the_worker_mostly_idle)
+{
+    cr_assert_eq(run(quiet_fleet, 10 * SECOND_US).slept_us, 0);
+}
+
+Test(pacer, keeps_gathering_for_a_small_fleet_that_would_keep_it_busy)
+{
+    struct traffic t = {.devices_per_s = 5000, .cpu_us = 120};
+    cr_assert_geq(percent_slept(t), 90);
+}
+
+Test(pacer, gathers_on_a_shared_core_of_which_it_gets_a_fifth)
+{
+    struct traffic t = quiet_fleet;
+    t.queued_us = 80;
+    cr_assert_geq(percent_slept(t), 90);
+}
+
+Test(pacer, ignores_other_threads_while_there_is_no_quota)
+{
+    struct traffic t = quiet_fleet;
+    t.others_permille = 3000;
+    cr_assert_eq(run(t, 10 * SECOND_US).slept_us, 0);
+}
+
+Test(pacer, gathers_before_a_cpu_quota_is_used_up)
+{
+    pacer_init(&pacer, INTERVAL_US, 250);
+    cr_assert_geq(percent_slept(quiet_fleet), 90);
+}
+
+Test(pacer, counts_all_threads_towards_a_quota)
+{
+    struct traffic t = quiet_fleet;
+    pacer_init(&pacer, INTERVAL_US, 1000);
+    cr_assert_eq(run(t, 10 * SECOND_US).slept_us, 0);
+    t.others_permille = 500;
+    cr_assert_geq(percent_slept(t), 90);
+}
+
+Test(pacer, does_not_gather_after_a_single_stall)
+{
+    (void)run(quiet_fleet, SECOND_US);
+    uint64_t since_us = now_us;
+    now_us += 40000;
+    totals.cpu.queued_us += 40000;
+    totals.sporadic_reads += arrivals(quiet_fleet.devices_per_s, since_us);
+    totals.messages += arrivals(quiet_fleet.devices_per_s, since_us);
+    cr_assert_eq(run(quiet_fleet, SECOND_US).slept_us, 0);
+}
+
+Test(pacer, stops_within_seconds_when_its_core_is_free_again)
+{
+    struct traffic t = quiet_fleet;
+    t.queued_us = 160;
+    cr_assert_geq(percent_slept(t), 90);
+    (void)run(quiet_fleet, 5 * SECOND_US);
+    cr_assert_eq(run(quiet_fleet, SECOND_US).slept_us, 0);
+}
+
+Test(pacer, never_delays_a_busy_worker_with_little_sporadic_input)
+{
+    struct traffic t = {.devices_per_s = 3000, .cpu_us = 300};
+    cr_assert_eq(run(t, SECOND_US).slept_us, 0);
+}
+
 Test(pacer, never_delays_streams_or_requests_alone)
 {
     struct traffic t = {.stream_per_s = 100000, .requester = true};
@@ -74,7 +159,7 @@ Test(pacer, never_delays_streams_or_requests_alone)
 
 Test(pacer, is_off_with_an_interval_of_zero)
 {
-    pacer_init(&pacer, 0);
+    pacer_init(&pacer, 0, UINT64_MAX);
     cr_assert_eq(run(fleet, SECOND_US).slept_us, 0);
 }
 
