@@ -41,11 +41,6 @@ data:
     cluster_node 3 avocet-2.avocet-nodes:7880
   # The numbers of voters and of pods.
   size: "3 3\n"
-  # These tell the next upgrade's hook whether pods will restart, and whether that is safe.
-  revision: "5b5a83d519d13857edf499ded2b52a21c23036c0163fd60b0a3bc86d56b0e7ba"
-  guarded: "true"
-  # The pods whose broker is stopped, one on each line.
-  maintenance: ""
   identity.sh: |
     # shellcheck shell=sh
     # Sets the variables that avocet.conf uses. The pod with ordinal 0 is node 1.
@@ -56,20 +51,6 @@ data:
     export AVOCET_NODE AVOCET_ROLE
 
     in_maintenance() { grep -qxF "$HOSTNAME" /etc/avocet/maintenance; }
-  offline.sh: |
-    #!/bin/sh
-    # Runs a command with the variables that avocet.conf needs, in a pod that is in maintenance:
-    #   kubectl exec -it avocet-0 -- sh /etc/avocet/offline.sh avocetctl compact
-    set -u
-    # shellcheck source=identity.sh
-    . /etc/avocet/identity.sh
-
-    if ! in_maintenance; then
-        echo "$HOSTNAME is not in maintenance; add it to the chart's value 'maintenance'," \
-            "and allow a minute for the change to reach the pod" >&2
-        exit 1
-    fi
-    exec "$@"
   secrets.sh: |
     #!/bin/sh
     # Copies the Secret for the broker, without the private keys of other nodes and of the CA.
@@ -114,6 +95,25 @@ data:
         [ "$file" = "$version" ] || rm -rf "$file"
     done
     find "$target" -maxdepth 1 -xtype l -delete
+  # These tell the next upgrade's hooks whether pods will restart, and whether that is safe.
+  revision: "93a016def238483f0438ad8fa2d125946ce3ba924ec4b1d65f62245b50aa6a6d"
+  guarded: "true"
+  # The pods whose broker is stopped, one on each line.
+  maintenance: ""
+  offline.sh: |
+    #!/bin/sh
+    # Runs a command with the variables that avocet.conf needs, in a pod that is in maintenance:
+    #   kubectl exec -it avocet-0 -- sh /etc/avocet/offline.sh avocetctl compact
+    set -u
+    # shellcheck source=identity.sh
+    . /etc/avocet/identity.sh
+
+    if ! in_maintenance; then
+        echo "$HOSTNAME is not in maintenance; add it to the chart's value 'maintenance'," \
+            "and allow a minute for the change to reach the pod" >&2
+        exit 1
+    fi
+    exec "$@"
   start.sh: |
     #!/bin/sh
     # The entry point of a pod. avocetd replaces this shell, so $$ is its process id.
@@ -121,7 +121,7 @@ data:
     # shellcheck source=identity.sh
     . /etc/avocet/identity.sh
 
-    # The container restarts afterwards, so that the startup probe covers the broker's start.
+    # The container restarts afterwards, with its broker.
     if in_maintenance; then
         echo "$HOSTNAME is in maintenance; the broker is stopped"
         trap exit TERM
@@ -285,28 +285,26 @@ spec:
           # A node that has no quorum or is evacuated is not ready. It stays live: a restart
           # would not bring a quorum, and would end the evacuation.
           readinessProbe:
-            httpGet: {path: /status, port: http, scheme: HTTPS}
+            httpGet: {path: "/status?connected=true", port: http, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 3
+          # It fails only if the port is open and gives no answer, twice for a minute. The port is
+          # closed while the node loads its data, however long that takes. The answer is a 404,
+          # which does not need the cluster thread.
           livenessProbe:
             exec:
               command:
-                - bash
+                - sh
                 - -c
-                - ". /etc/avocet/identity.sh; in_maintenance || : </dev/tcp/127.0.0.1/18083"
-            timeoutSeconds: 5
+                - >-
+                  . /etc/avocet/identity.sh; in_maintenance && exit;
+                  printf 'HEAD /alive HTTP/1.0\r\n\r\n' |
+                  timeout 60 openssl s_client -quiet -connect 127.0.0.1:18083 >/dev/null 2>&1;
+                  [ $? -ne 124 ] || { echo the broker does not answer; exit 1; }
             periodSeconds: 20
-            failureThreshold: 6
-          # A large store takes time to load.
-          startupProbe:
-            exec:
-              command:
-                - bash
-                - -c
-                - ". /etc/avocet/identity.sh; in_maintenance || : </dev/tcp/127.0.0.1/18083"
-            timeoutSeconds: 5
-            periodSeconds: 5
-            failureThreshold: 120
+            timeoutSeconds: 70
+            failureThreshold: 2
+            terminationGracePeriodSeconds: 15
           lifecycle:
             preStop:
               exec:

@@ -103,7 +103,7 @@ class Release:
             "0.0.0.0:7880": address(7880),
             "0.0.0.0:18083": address(18083),
             "//avocet:18083": "//" + address(18083, 0),
-            "127.0.0.1/18083": address(18083).replace(":", "/"),
+            "127.0.0.1:18083": address(18083),
             "/run/secrets/all": self.volume("secret", pod),
             "/run/secrets/tls": self.volume("tls", pod),
             "/run/secrets/sinks": self.volume("sinks", pod),
@@ -145,8 +145,9 @@ class Release:
             command += ("--config", "/etc/avocet/avocet.conf")
         return self.run(self.broker, pod, ["sh", "/etc/avocet/offline.sh", *command], **options)
 
-    def check_liveness(self, pod):
-        self.run(self.broker, pod, self.broker["livenessProbe"]["exec"]["command"])
+    def check_liveness(self, pod, patience_s=60):
+        self.run(self.broker, pod, [word.replace("timeout 60 ", f"timeout {patience_s} ")
+                                    for word in self.broker["livenessProbe"]["exec"]["command"]])
 
     # ---- pods
 

@@ -30,3 +30,4 @@ networkPolicy:
   clientsFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]
   adminFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
 backup: {enabled: true, storageClass: cheap}
+checkConfig: true

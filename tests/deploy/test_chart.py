@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import re
 import shutil
+import signal
 import socket
 import ssl
 import subprocess
@@ -104,7 +105,8 @@ class RenderTest(unittest.TestCase):
             self.assertEqual(("StatefulSet", "shop") in chart.objects(manifests), enabled)
 
     def test_scheduling_values_reach_the_pods_and_the_hook(self):
-        for spec in (self.pod, self.hook):
+        check = self.objects["Job", "avocet-check"]["spec"]["template"]["spec"]
+        for spec in (self.pod, self.hook, check, self.objects["Pod", "avocet-test"]["spec"]):
             for key in ("imagePullSecrets", "nodeSelector", "tolerations"):
                 self.assertEqual(spec[key], EVERYTHING[key])
             self.assertEqual(spec["affinity"]["nodeAffinity"], EVERYTHING["nodeAffinity"])
@@ -323,9 +325,20 @@ class ProcessTest(unittest.TestCase):
         release.control("evacuation", "start", "avocet@avocet-0")
         self.assertRegex(release.control("status").stdout, "app_status +not_running")
         release.check_liveness(0)
+
+    def test_only_a_broker_that_hangs_fails_the_liveness_probe(self):
+        release = self.release
+        release.upgrade(nodes=1, config=CONFIG)
+        release.check_liveness(0)
+        broker = release.pods[0]["avocet"]
+        broker.send_signal(signal.SIGSTOP)
+        try:
+            with self.assertRaisesRegex(RuntimeError, "does not answer"):
+                release.check_liveness(0, patience_s=1)
+        finally:
+            broker.send_signal(signal.SIGCONT)
         release.delete_pod(release.pods[0])
-        with self.assertRaisesRegex(RuntimeError, "refused"):
-            release.check_liveness(0)
+        release.check_liveness(0)  # the port is closed, as while a node loads its data
 
     @tier.deep_only
     def test_restore_and_recover(self):

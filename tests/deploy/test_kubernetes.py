@@ -55,17 +55,19 @@ class KubernetesTest(unittest.TestCase):
         wait_until(lambda: self.pods(release) == wanted, f"{count} pods are admitted")
 
     def helm_with_hook(self, verb, release, *words, phase="Succeeded"):
-        """Runs helm, and ends the hook's pod with `phase` once it has been admitted."""
-        app = f"{release}-resize"
-        earlier = set(self.pods(app))
+        """Runs helm, and ends each hook's pod once it has been admitted; the last with `phase`."""
+        hooks = {f"{release}-check": "Succeeded"} if verb == "upgrade" else {}
+        hooks[f"{release}-resize"] = phase
+        earlier = {pod for app in hooks for pod in self.pods(app)}
         with concurrent.futures.ThreadPoolExecutor() as pool:
             helm = pool.submit(self.server.run, "helm", verb, release, *words, "--timeout=120s")
-            wait_until(lambda: helm.done() or set(self.pods(app)) - earlier, "the hook's pod")
-            if helm.done():
-                self.fail("the hook did not run: " + helm.result())
-            pod, = set(self.pods(app)) - earlier
-            self.server.run("kubectl", "patch", "pod", pod, "--subresource=status", "--type=merge",
-                            '--patch={"status": {"phase": "%s"}}' % phase)
+            for app, result in hooks.items():
+                wait_until(lambda: helm.done() or set(self.pods(app)) - earlier, "the hook's pod")
+                if helm.done():
+                    self.fail("the hook did not run: " + helm.result())
+                pod, = set(self.pods(app)) - earlier
+                self.server.run("kubectl", "patch", "pod", pod, "--subresource=status",
+                                "--type=merge", '--patch={"status": {"phase": "%s"}}' % result)
             helm.result()
 
     def test_install_upgrade_and_roll_back(self):

@@ -35,13 +35,15 @@ storageClass: ""
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 4Gi}
-# Of the containers that select a pod's files from the Secret, and of the upgrade hook.
+# Of the containers that select a pod's files from the Secret, and of the hooks.
 auxiliaryResources:
   requests: {cpu: 10m, memory: 16Mi}
   limits: {cpu: 200m, memory: 64Mi}
 
 # Additional lines for avocet.conf, for example limits. A change restarts the pods.
 config: ""
+# Before an upgrade that restarts the pods, a hook checks the options with the new image.
+checkConfig: true
 # The Secret's file "passwd" has the MQTT users, and refuses all others. Set this to false if
 # "config" turns on the user database, or logins from HTTP, PostgreSQL or JWT.
 passwordFile: true

@@ -4,7 +4,7 @@ set -u
 # shellcheck source=identity.sh
 . /etc/avocet/identity.sh
 
-# The container restarts afterwards, so that the startup probe covers the broker's start.
+# The container restarts afterwards, with its broker.
 if in_maintenance; then
     echo "$HOSTNAME is in maintenance; the broker is stopped"
     trap exit TERM

@@ -63,13 +63,29 @@ keyfile {{ $server }}.key
 {{- end }}
 {{- end }}
 
+{{/* The entries of a ConfigMap that a node needs to read its configuration. */}}
+{{- define "avocet.nodeFiles" -}}
+{{- $pods := include "avocet.pods" . | int -}}
+avocet.conf: |
+  {{- include "avocet.settings" . | nindent 2 }}
+  {{- range $i := until $pods }}
+  cluster_node {{ add $i 1 }} {{ $.Release.Name }}-{{ $i }}.{{ $.Release.Name }}-nodes:7880
+  {{- end }}
+# The numbers of voters and of pods.
+size: "{{ .Values.nodes }} {{ $pods }}\n"
+{{- range $script := list "identity.sh" "secrets.sh" }}
+{{ $script }}: |
+  {{- $.Files.Get (print "files/" $script) | trim | nindent 2 }}
+{{- end }}
+{{- end }}
+
 {{/* Environment in which avocetctl reaches a ready node. */}}
 {{- define "avocet.controlEnvironment" -}}
 - {name: AVOCET_URL, value: "https://{{ .Release.Name }}:18083"}
 - {name: AVOCET_CAFILE, value: /run/secrets/avocet/ca.crt}
 {{- end }}
 
-{{/* Fields that the brokers' pods and the hook's pod share. */}}
+{{/* Fields that the brokers' pods and the hooks' pods share. */}}
 {{- define "avocet.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -104,16 +120,6 @@ volumeMounts:
   - {name: config, mountPath: /etc/avocet}
   - {name: secret, mountPath: /run/secrets/all, readOnly: true}
   - {name: own-secret, mountPath: /run/secrets/avocet}
-{{- end }}
-
-{{/* Succeeds if the HTTP port is open, or the broker is stopped on purpose. */}}
-{{- define "avocet.aliveProbe" -}}
-exec:
-  command:
-    - bash
-    - -c
-    - ". /etc/avocet/identity.sh; in_maintenance || : </dev/tcp/127.0.0.1/18083"
-timeoutSeconds: 5
 {{- end }}
 
 {{/* The label "job" of the metrics. It tells releases apart in alerts and in Grafana. */}}

@@ -70,18 +70,26 @@ spec:
           # A node that has no quorum or is evacuated is not ready. It stays live: a restart
           # would not bring a quorum, and would end the evacuation.
           readinessProbe:
-            httpGet: {path: /status, port: http, scheme: HTTPS}
+            httpGet: {path: "/status?connected=true", port: http, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 3
+          # It fails only if the port is open and gives no answer, twice for a minute. The port is
+          # closed while the node loads its data, however long that takes. The answer is a 404,
+          # which does not need the cluster thread.
           livenessProbe:
-            {{- include "avocet.aliveProbe" . | nindent 12 }}
+            exec:
+              command:
+                - sh
+                - -c
+                - >-
+                  . /etc/avocet/identity.sh; in_maintenance && exit;
+                  printf 'HEAD /alive HTTP/1.0\r\n\r\n' |
+                  timeout 60 openssl s_client -quiet -connect 127.0.0.1:18083 >/dev/null 2>&1;
+                  [ $? -ne 124 ] || { echo the broker does not answer; exit 1; }
             periodSeconds: 20
-            failureThreshold: 6
-          # A large store takes time to load.
-          startupProbe:
-            {{- include "avocet.aliveProbe" . | nindent 12 }}
-            periodSeconds: 5
-            failureThreshold: 120
+            timeoutSeconds: 70
+            failureThreshold: 2
+            terminationGracePeriodSeconds: 15
           lifecycle:
             preStop:
               exec:

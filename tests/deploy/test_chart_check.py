@@ -1,0 +1,104 @@
+"""The chart's hook that checks the configuration, with its containers as processes."""
+import base64
+import pathlib
+import shutil
+import subprocess
+import tempfile
+import unittest
+
+import yaml
+
+import system_modules  # noqa: F401
+import chart
+from chart_release import PATH
+
+TYPO = "max_conections 1000"
+
+
+@unittest.skipUnless(shutil.which("helm"), "helm is not installed")
+class CheckTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        files = cls.enterClassContext(tempfile.TemporaryDirectory())
+        secret = yaml.safe_load(subprocess.check_output(
+            [chart.CHART.parent / "make-secret.sh", files, "mqtt", "avocet", "3"],
+            env={"PATH": PATH}, stderr=subprocess.DEVNULL, timeout=60))
+        cls.secret = {key: base64.b64decode(data).decode() for key, data in secret["data"].items()}
+
+    def check(self, previous=None, secret=None, **values):
+        """Returns whether the hook passes, and its output. `previous` are the installed values."""
+        root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        objects = chart.objects(chart.render(**values))
+        pod = objects["Job", "avocet-check"]["spec"]["template"]["spec"]
+        contents = {"config": objects["ConfigMap", "avocet-check"]["data"],
+                    "secret": self.secret if secret is None else secret}
+        if previous is not None:
+            installed = chart.objects(chart.render(**previous))
+            contents["previous"] = installed["ConfigMap", "avocet"]["data"]
+
+        def translate(text):
+            for top in ("/etc/avocet", "/run/secrets/", "/mnt/previous", "/var/lib/avocet"):
+                text = text.replace(top, f"{root}{top}")
+            return text
+
+        for container in pod["initContainers"] + pod["containers"]:
+            for mount in container["volumeMounts"]:
+                directory = pathlib.Path(translate(mount["mountPath"]))
+                directory.mkdir(parents=True, exist_ok=True)
+                for name, text in contents.get(mount["name"], {}).items():
+                    (directory / name).write_text(translate(text))
+            env = {each["name"]: each["value"] for each in container.get("env", [])}
+            done = subprocess.run(map(translate, container["command"]), text=True, timeout=60,
+                                  env=dict(env, PATH=PATH, HOSTNAME=pod["hostname"]),
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            if done.returncode != 0:
+                break
+        return done.returncode == 0, done.stdout
+
+    def passes(self, pattern, **options):
+        passed, output = self.check(**options)
+        self.assertTrue(passed, output)
+        self.assertRegex(output, pattern)
+
+    def refuses(self, pattern, **options):
+        passed, output = self.check(**options)
+        self.assertFalse(passed, output)
+        self.assertRegex(output, "(?m)^(?!warning).*" + pattern)
+
+    def test_unknown_options_and_invalid_values_are_refused(self):
+        self.passes("the configuration is valid", config="max_connections 1000")
+        self.refuses("did you mean max_connections", config=TYPO, previous={})
+        self.refuses("unknown unit", config="memory_limit 1x")
+        self.refuses('jwt: unknown option "nope"', config="plugin jwt\nplugin_opt_nope 1")
+        self.refuses("enable_proxy_protocol",
+                     listeners={"mqtt": {"config": "enable_proxy_protocol 3"}})
+
+    def test_what_the_upgrade_may_create_is_only_a_warning(self):
+        self.passes("warning: .*acl cannot be read", config="acl_file /run/secrets/avocet/acl")
+        self.passes("warning: .*passwd cannot be read", secret={})
+        self.passes("warning: .*tls.crt cannot be read", tlsSecret="public",
+                    listeners={"mqtts": {"enabled": True}})
+        self.passes("warning: .*does not belong",
+                    secret={**self.secret, "node1.key": self.secret["node2.key"]})
+        self.passes("warning: the environment variable NAME is not set",
+                    config="plugin ${NAME}\nplugin_opt_a b\nmax_packet_size ${SIZE}")
+
+    def test_a_warning_hides_no_typo(self):
+        self.refuses("max_conections", config=TYPO, secret={})
+        self.refuses("max_conections", config="max_packet_size ${SIZE}\n" + TYPO)
+
+    def test_maintenance_and_rollbacks_are_not_blocked(self):
+        self.passes("^$", config=TYPO, maintenance=["avocet-1"], previous={"config": TYPO})
+        objects = chart.objects(chart.render())
+        check, resize = (objects["Job", name]["metadata"]["annotations"]
+                         for name in ("avocet-check", "avocet-resize"))
+        self.assertEqual(check["helm.sh/hook"], "pre-upgrade")
+        self.assertLess(int(check["helm.sh/hook-weight"]),
+                        int(resize.get("helm.sh/hook-weight", 0)))
+
+    def test_a_value_turns_it_off(self):
+        self.assertNotIn("avocet-check", chart.render(checkConfig=False))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
