@@ -420,6 +420,12 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
+  add_test(NAME containers_kubelet
+    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/containers/test_kubelet.py -v)
+  set_tests_properties(containers_kubelet PROPERTIES TIMEOUT 3600 LABELS kubernetes
+    RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  deep_only(containers_kubelet)
+
   deep_only(deploy_kubernetes deploy_chart_jobs deploy_install system_detours)
   set_tests_properties(deploy_chart deploy_install deploy_kubernetes PROPERTIES TIMEOUT 800)
   deep_only(deploy_new_ca deploy_host_changes)

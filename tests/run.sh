@@ -37,7 +37,7 @@ case $tier in
 first) stages=(unit process) ;;
 second) stages=(static process abuse chaos sim asan) ;;
 deep) stages=(static unit process abuse chaos sim asan
-    upgrade compatibility archive containers tsan planted coverage) ;;
+    upgrade compatibility archive containers kubernetes tsan planted coverage) ;;
 esac
 
 usage() {
@@ -379,7 +379,7 @@ if [ "$tier" = first ] && wanted unit && wanted process; then
     if build dev {admin,plugins,deploy}/all process_test_programs; then
         in_background units step "build: dev" make_targets dev
     fi
-elif wanted static unit process abuse chaos sim upgrade compatibility archive; then
+elif wanted static unit process abuse chaos sim upgrade compatibility archive kubernetes; then
     build dev || true
 fi
 if is_built dev; then save_left_out; fi
@@ -415,7 +415,7 @@ if is_built coverage; then
 fi
 if wanted process; then
     excluded=$not_again suite "process tests" dev -j "$slots" \
-        -LE '^(unit|fuzz|abuse|chaos|sim|upgrade)$'
+        -LE '^(unit|fuzz|abuse|chaos|sim|upgrade|kubernetes)$'
 fi
 if [ -n "${pids[units]:-}" ]; then finish units; fi
 if wanted unit && ! is_built coverage; then
@@ -443,6 +443,7 @@ if wanted compatibility && is_built dev; then
 fi
 if wanted archive && is_built dev; then portable_archives; fi
 if wanted containers; then containers; fi
+if wanted kubernetes; then suite "Kubernetes" dev -L '^kubernetes$'; fi
 if wanted tsan; then
     finish tsan
     if is_built tsan; then thread_sanitizer; fi

@@ -31,7 +31,7 @@ class Reconnecting(threading.Thread):
             port = self.random.choice(self.audit.ports)
             try:
                 self.client = mqtt.Client(port, self.client_id, clean=False,
-                                          timeout=5)
+                                          timeout=5, host=self.audit.host)
                 if self.client.connack.reason == 0:
                     self.connected()
                     return True
@@ -179,6 +179,7 @@ class Subscriber(Reconnecting):
 class Side:
     """What publishers, or subscribers, have in common: for those who make an
     account of their own."""
+    host = "127.0.0.1"
 
     def __init__(self, ports, name, topic, seconds=120):
         self.ports, self.name, self.topic = ports, name, topic
@@ -190,6 +191,8 @@ class Side:
 
 
 class Audit:
+    host = "127.0.0.1"
+
     def __init__(self, ports, qos1=16, qos2=16, subscribers=16, rate=1000,
                  name="a", deadline=600, window=1):
         self.ports, self.name = ports, name
