@@ -2,6 +2,7 @@
 #include "base/planted.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/tenants.h"
+#include "broker/state/ground/retained.h"
 
 #include <assert.h>
 
@@ -307,12 +308,23 @@ void replica_subscribe_barrier(struct replica *r, uint64_t cookie, bool ok)
     }
 }
 
+/* After the barrier, this node has every message that was acknowledged before
+ * the SUBSCRIBE. */
+static void look_up_retained(struct replica *r, struct exchange_subscribe *x)
+{
+    const struct retained_item *item =
+        retained_get(machine_retained(r->machine), x->filters[0].full);
+    x->retained = item != NULL ? message_ref(item->body->message) : NULL;
+}
+
 /* Every live node routes: the client may know. */
 static void subscribing_answer(struct replica *r, struct subscribing *s)
 {
     list_remove(&s->link);
     if (s->x->remove) {
         replica_replay_unsubscribed(r, s->x);
+    } else if (s->x->retained_lookup) {
+        look_up_retained(r, s->x);
     }
     replica_post(r, s->x->worker, &s->x->item);
     replica_replay_answered(r, s);

@@ -33,6 +33,9 @@ static void subscribe_free(struct exchange_subscribe *s)
     buf_close(&s->text);
     mem_free(s->filters);
     mem_free(s->cause);
+    if (s->retained != NULL) {
+        message_unref(s->retained);
+    }
     mem_free(s);
 }
 

@@ -166,10 +166,12 @@ struct exchange_subscribe {
     bool silent;        /* no SUBACK: the client did not ask */
     bool awaited;       /* an exchange_subscribed is wanted, and not yet sent */
     bool send_retained; /* false for quiet ones */
+    bool retained_lookup; /* its one filter's value precedes the SUBACK */
     uint8_t version;
     uint16_t packet_id;
     int status; /* 0 or ERR_UNKNOWN (close the client) */
     char *cause; /* reason string that names a tenant; owned; may be NULL */
+    struct message *retained; /* that value; owned; may be NULL */
     struct buf text;
     struct exchange_filter *filters;
     uint32_t count;

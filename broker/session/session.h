@@ -30,6 +30,7 @@
  *   owner.c          a CONNECT with the client id of another user's session
  *   subscribe.c      SUBSCRIBE, UNSUBSCRIBE
  *   stream.c         subscriptions of streams
+ *   retained_lookup.c a SUBSCRIBE that reads one retained message
  *   apart.c          clients of a node without quorum
  *   startup.c        logins that wait until the node has caught up
  *   succession.c     the order of a will and of a takeover

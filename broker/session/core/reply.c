@@ -255,9 +255,13 @@ static uint8_t first_failure(struct bytes reasons)
 }
 
 void reply_reasons(struct session *s, uint8_t type, uint16_t id,
-                   struct bytes reasons)
+                   struct bytes reasons, const char *retained_sent)
 {
     struct buf *list = sentence_list(s, type, first_failure(reasons));
+    if (retained_sent != NULL && !s->quiet) { /* [MQTT-3.1.2-29] */
+        property_put_pair(list, bytes_str("retained-sent"),
+                          bytes_str(retained_sent));
+    }
     struct buf *out = &host_state(s->host)->scratch;
     buf_clear(out);
     packet_suback_encode(out, s->version, type, id, reasons.p, reasons.len,

@@ -23,9 +23,10 @@ void session_send_ack(struct session *s, uint8_t type, uint16_t id,
  * accepts them. */
 void session_send_ack_with(struct session *s, uint8_t type, uint16_t id,
                            uint8_t reason, struct bytes properties);
-/* SUBACK or UNSUBACK. */
+/* SUBACK or UNSUBACK. `retained_sent` is the value of that user property, or
+ * NULL. */
 void reply_reasons(struct session *s, uint8_t type, uint16_t id,
-                   struct bytes reasons);
+                   struct bytes reasons, const char *retained_sent);
 /* To a 5.0 client; others know no such packet of a server. */
 void reply_disconnect(struct session *s, uint8_t reason);
 /* CONNACK with a reason >= 0x80, as far as the version has a code. A client
