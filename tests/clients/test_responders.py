@@ -9,10 +9,11 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
 import system_modules  # noqa: F401
+import mqtt
 from ctl import ctl
-from harness import Cluster
+from harness import Cluster, free_ports
 from testlib import libraries
-from testlib.calls import Caller, make_key, responder
+from testlib.calls import Caller, correlation_of, make_key, responder
 from testlib.library_case import NODE, PYTHON, Driver, wait_until
 
 MQTT_JS = """
@@ -76,6 +77,45 @@ class ResponderTest(unittest.TestCase):
             consumer.call("work", topic)
             self.assertEqual(self.ask(topic, [[["reply", {"price": 7}]]]), {"price": 7})
             consumer.expect(ended=topic, results=[True])
+
+    def test_job_reply_does_not_work_under_a_mount_point(self):
+        port, = free_ports(1)
+        node, = self.enterContext(Cluster(1, options=[
+            f"listener {port} 127.0.0.1", "mount_point team/"])).nodes
+        consumer = Driver(*PYTHON)
+        self.addCleanup(consumer.kill)
+        consumer.call("connect", f"mqtt://127.0.0.1:{port}")
+        for topic, prefix in ("a", "replies/"), ("b", ""):
+            consumer.call("work", topic, reply_prefix=prefix)
+            caller = Caller(node).send({
+                "topic": "team/" + topic, "payload": [[["reply", 7]]],
+                "response_topic": "team/replies/web", "timeout": 60})
+            self.addCleanup(caller.close)
+            consumer.expect(ended=topic, results=[False])
+
+    def test_a_reply_with_job_ack_arrives_and_is_also_a_dead_letter(self):
+        device = mqtt.Client(self.far.mqtt, version=5, timeout=60)
+        self.addCleanup(device.close)
+        device.subscribe("$queue/steps", 1,
+                         properties=b"\x26" + mqtt.text("job-properties") + mqtt.text("true"))
+        caller = Caller(self.node, self.key).send({
+            "topic": "steps", "payload": "", "response_topic": "replies/step", "timeout": 60})
+        self.addCleanup(caller.close)
+        job = device.message(ack=False)
+        job_id = job.properties.partition(mqtt.text("job-id"))[2]
+        device.publish("replies/step", "7", qos=1, properties=correlation_of(job) + b"\x26" +
+                       mqtt.text("job-ack") + job_id[:2 + job_id[1]])
+        self.assertEqual(caller.result()[1]["payload"], "7")
+        _, letters = self.node.api("/api/v5/mqtt/delayed/unmatched")
+        self.assertEqual([letter["topic"] for letter in letters["data"]], ["replies/step"])
+
+    def test_a_time_out_points_to_the_dead_letters(self):
+        self.addCleanup(responder(self.far, "$queue/failing", 1).close)
+        status, answer = self.node.api("/api/v5/request", "POST", {
+            "topic": "failing", "payload": "", "response_topic": "replies/web", "timeout": 1,
+        }, 90, self.key)
+        self.assertEqual(status, 504)
+        self.assertTrue(answer["message"].endswith("see its queue's dead letters"), answer)
 
     def test_unanswered_calls_do_not_count_as_topic_filters(self):
         device, calls = responder(self.far, "silent"), 10

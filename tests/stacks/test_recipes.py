@@ -11,7 +11,7 @@ import urllib.parse
 import system_modules  # noqa: F401
 import tier
 from ctl import ctl
-from foreign_programs import dapr, java, quarkus
+from foreign_programs import HERE, class_path, dapr, java, quarkus
 from harness import Cluster, wait_until
 from testlib import jvm
 from testlib.shop_case import call
@@ -97,6 +97,56 @@ class PahoTest(RecipeCase):
         self.start(*java("PahoReplier"), self.node.mqtt, group, 1, 30000)
         self.expect_done(jobs, 30 * len(jobs) + 60)
         self.expect_group(group, unfinished=0, dead_letters_stored=0)
+
+
+class PahoTimeOutTest(RecipeCase):
+    group = "$queue/orders/+/close"
+
+    def start_program(self, listener=""):
+        self.start_cluster()
+        source = pathlib.Path(self.node.dir, "TimeOuts.java")
+        code = recipe("Paho for Java", "java").replace("1883", str(self.node.mqtt))
+        source.write_text(code.replace('close", 1);', f'close", 1{listener});'))
+        self.start("java", *jvm.SHORT_LIVED, "-cp", class_path(), source)
+
+    def test_only_the_unpaid_order_is_closed_also_after_a_reconnect(self):
+        self.start_program()
+        self.assertEqual(wait_until(lambda: self.printed("closed"), 240, "the time-out"), ["2"])
+        self.expect_group(self.group, unfinished=0)
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(60)
+        self.publish("orders/3/close", ["3"])
+        wait_until(lambda: self.printed("closed") == ["2", "3"], 120, "the next order")
+
+
+class LostJobsTest(RecipeCase):
+    """The guide's warnings: these programs acknowledge jobs that their handler never gets."""
+
+    def run_jobs(self, group, *command):
+        call(self.node, "PUT", "shared_groups/" + urllib.parse.quote(group, safe=""),
+             {"declared": True, "durable": True})
+        self.publish("orders/1/close", numbers(5))
+        consumer = self.start(*command)
+        path = "shared_groups/" + urllib.parse.quote(group, safe="")
+        wait_until(lambda: call(self.node, "GET", path)["unfinished"] == 0, 240, "the jobs")
+        consumer.kill()
+        self.expect_group(group, member_count=0, dead_letters_stored=0)
+
+    def test_a_listener_of_paho(self):
+        self.start_cluster()
+        for group in "$queue/orders/+/+", "$share/g/orders/+/+":
+            self.run_jobs(group, *java("PahoListener"), self.node.mqtt, group)
+            self.assertEqual(self.printed("done"), [])
+
+    def test_spring_integration_6(self):
+        self.start_cluster()
+        folder, group = HERE / "spring_integration_6", "$share/g/orders/+/+"
+        command = jvm.command(folder / "SpringSix.java", jvm.dependencies(folder / "pom.xml"))
+        for version in 4, 5:
+            with self.subTest(version):
+                self.run_jobs(group, *command, self.node.mqtt, version, group)
+                self.assertEqual(self.printed("done"), [])
 
 
 class DaprTest(RecipeCase):

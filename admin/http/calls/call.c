@@ -298,7 +298,7 @@ static void answer_timeout(struct call *c)
     finish(c, COUNTER_REQUESTS_TIMEOUT);
     request_error(c->request, 504, "TIMEOUT",
                   "no reply in time, and the message may have been delivered; "
-                  "%s",
+                  "%s; for a job that has failed, see its queue's dead letters",
                   advice);
 }
 
