@@ -12,6 +12,7 @@ import avocet.client.RefusedException;
 import avocet.client.RetryException;
 import avocet.client.Schedule;
 import avocet.client.ScheduleItem;
+import avocet.client.StoredResult;
 import avocet.client.UnknownOutcomeException;
 import avocet.client.WorkOptions;
 import avocet.client.Worker;
@@ -142,6 +143,18 @@ final class Driver {
             new ScheduleItem(each.dedupId(), each, Schedule.after(Duration.ofHours(1))))::iterator;
         return runsOf(futures ? client.async().scheduleMany(all).get() : client.scheduleMany(all));
       }
+      case "result" -> {
+        Duration wait = waitOf(options);
+        return (futures ? client.async().result(name, wait).get() : client.result(name, wait))
+            .map(Driver::describe).orElse(null);
+      }
+      case "results" -> {
+        var calls = Arrays.stream(strings(args.get(0)))
+            .map(topic -> client.async().result(topic, waitOf(options))).toList();
+        return calls.stream()
+            .map(call -> call.join().map(found -> found.data(JsonNode.class)).orElse(null))
+            .toList();
+      }
       case "close" -> client.close();
       case "exit" -> {
         Runtime.getRuntime().addShutdownHook(new Thread(client::close));
@@ -204,6 +217,19 @@ final class Driver {
       default -> throw new UnsupportedOperationException(method);
     }
     return null;
+  }
+
+  private static Duration waitOf(JsonNode options) {
+    return options.has("wait") ? duration(options.get("wait")) : Duration.ZERO;
+  }
+
+  private static Object describe(StoredResult found) {
+    return Map.of("topic", found.topic(), "data", found.data(JsonNode.class),
+        "properties", found.properties(), "payload", new String(found.payload(), UTF_8));
+  }
+
+  private static Object keptData(JsonNode argument) {
+    return argument.has("data") ? argument.get("data") : new byte[0];
   }
 
   private static boolean log(LogRecord entry, String action, String topic) {
@@ -295,6 +321,10 @@ final class Driver {
       case "fail" -> throw new PermanentException(text);
       case "retry" -> throw new RetryException("later", duration(argument));
       case "complete" -> job.complete(Message.of(text, List.of()).withProperties(job.properties()));
+      case "keep" -> job.complete(Message.of(argument.get("topic").asText(), keptData(argument))
+          .withProperties(job.properties()), duration(argument.get("keep")));
+      case "progress" -> job.progress(
+          argument.get("topic").asText(), keptData(argument), duration(argument.get("keep")));
       case "reply" -> job.reply(argument);
       case "reply_large" -> job.reply("x".repeat(argument.asInt()));
       case "replies" -> job.replies();

@@ -29,6 +29,9 @@ const steps = {
   fail: (job, text) => { throw new PermanentError(text); },
   retry: (job, delay) => { throw new RetryError("later", {delay}); },
   complete: (job, topic) => job.complete(topic, [], {properties: job.properties}),
+  keep: (job, {topic, data = Buffer.alloc(0), keep}) =>
+    job.complete(topic, data, {keep, properties: job.properties}),
+  progress: (job, {topic, data = Buffer.alloc(0), keep}) => job.progress(topic, data, {keep}),
   reply: (job, data) => job.reply(data),
   reply_large: (job, size) => job.reply("x".repeat(size)),
   replies: job => job.replies,
@@ -106,6 +109,16 @@ async function unitTest(job) {
   return Object.values(job.result);
 }
 
+async function result(topic, options) {
+  const found = await client.result(topic, options);
+  return found && {...found, payload: String(found.payload)};
+}
+
+async function results(topics, options) {
+  const found = await Promise.all(topics.map(topic => client.result(topic, options)));
+  return found.map(each => each && each.data);
+}
+
 function breakTheLibrary() {
   require("../../clients/node/dist/claims").Claims.prototype.recognize = () => {
     throw new RangeError("division by zero");
@@ -142,6 +155,8 @@ async function call(method, args, given) {
   else if (method === "break") breakTheLibrary();
   else if (method === "client_status") return client.status();
   else if (method.endsWith("_many")) return many(method, args, options);
+  else if (method === "result") return result(...args, options);
+  else if (method === "results") return results(...args, options);
   else if (method === "release") release();
   else if (method === "worker") worker = client.worker(...args, handle, options);
   else if (["status", "ready", "stop"].includes(method)) return worker[method](...args);

@@ -120,6 +120,34 @@ def around(job):
         report(hook=str(error))
 
 
+def kept_data(argument):
+    return argument.get("data", b"")
+
+
+def result(topic, **options):
+    def describe(found):
+        return found and {"topic": found.topic, "data": found.data, "properties": found.properties,
+                          "payload": found.payload.decode()}
+
+    async def awaited():
+        return describe(await client.result(topic, **options))
+
+    return awaited() if ASYNC else describe(client.result(topic, **options))
+
+
+def results(topics, **options):
+    """The data of concurrent calls."""
+    async def awaited():
+        found = await asyncio.gather(*(client.result(topic, **options) for topic in topics))
+        return [each and each.data for each in found]
+
+    if ASYNC:
+        return awaited()
+    with concurrent.futures.ThreadPoolExecutor(len(topics)) as pool:
+        return [each and each.data
+                for each in pool.map(lambda topic: client.result(topic, **options), topics)]
+
+
 def step(job, name, argument=None):
     complete = job.acomplete if ASYNC else job.complete
     match name:
@@ -152,6 +180,12 @@ def step(job, name, argument=None):
             raise RetryError("later", delay=argument)
         case "complete":
             return complete(argument, [], properties=job.properties)
+        case "keep":
+            return complete(argument["topic"], kept_data(argument), keep=argument["keep"],
+                            properties=job.properties)
+        case "progress":
+            return (job.aprogress if ASYNC else job.progress)(
+                argument["topic"], kept_data(argument), keep=argument["keep"])
         case "reply":
             return (job.areply if ASYNC else job.reply)(argument)
         case "reply_large":
@@ -233,6 +267,8 @@ def call(method, arguments, options):
         background = options.pop("background", False)
         client = (AsyncClient if ASYNC else Client)(*arguments, **options)
         return None if background else client.connect()
+    if method in ("result", "results"):
+        return (result if method == "result" else results)(*arguments, **options)
     if method == "release":
         return released.set()
     if method == "enqueue_typed":

@@ -147,12 +147,12 @@ class Calls:
 
     def test_tls_is_a_path_and_a_mistake_in_it_fails_at_once(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
-        certificates = Certificates(folder, Certificates.EC)
+        harness.make_certificates(folder, 1)  # with the CA of avocetctl, as in an installation
         port, = harness.free_ports(1)
         self.enterContext(harness.Cluster(1, options=[
-            f"listener {port} 127.0.0.1", *certificates.listener()]))
-        client, url = self.driver(), f"mqtts://127.0.0.1:{port}"
-        ca = certificates.of_client()["ca"]
+            f"listener {port} 127.0.0.1", f"certfile {folder}/node1.crt",
+            f"keyfile {folder}/node1.key"]))
+        client, url, ca = self.driver(), f"mqtts://127.0.0.1:{port}", folder + "/ca.crt"
         for path in folder + "/missing.crt", __file__:
             self.assert_error(client.answer("connect", url, tls=path), BAD_ARGUMENT, path)
         for wrong in 5, [ca]:

@@ -549,6 +549,9 @@ class PackageTest(ProgramCase):
             // @ts-expect-error
             await client.schedule<{ id: number }>('n', 'a', { id: '1' }, { delay: 1 });
             await client.work('a', (job) => job.reply(1));
+            await client.work('a', (job) => job.progress('b', 1, { keep: '1m' }));
+            await client.work('a', (job) => job.complete('c', 1, { keep: '1h' }));
+            const id: number | undefined = (await client.result<{ id: number }>('c'))?.data.id;
             await client.work('a', (job: Job<number>): Promise<boolean> => job.reply(job.data));
 
             // Applications write their own mocks, so every new member of Job must be optional.

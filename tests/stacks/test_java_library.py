@@ -10,6 +10,7 @@ from clients.test_library_interruptions import Interruptions
 from clients.test_library_lifecycle import Lifecycle
 from clients.test_library_many import Many
 from clients.test_library_replies import Replies
+from clients.test_library_results import Basics, Results
 from clients.test_library_workers import WAIT, Workers
 from testlib import jvm
 from testlib.library_case import JAVA, JAVA_FUTURES, LibraryCase
@@ -58,6 +59,15 @@ class InterruptionsTest(Interruptions, LibraryCase):
 
 @tier.deep_only
 class RepliesTest(Replies, LibraryCase):
+    library = JAVA
+
+
+class BasicResultsTest(Basics, LibraryCase):
+    library = JAVA_FUTURES
+
+
+@tier.deep_only
+class ResultsTest(Results, LibraryCase):
     library = JAVA
 
 

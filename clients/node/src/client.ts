@@ -9,6 +9,7 @@ import type { Handler, Hook } from './job';
 import type { Settings } from './link';
 import { Publisher } from './publisher';
 import { isInOnError, reporter } from './reporter';
+import { Results, type StoredResult } from './results';
 import { tlsOptions } from './trust';
 import {
   checkCodec, checkFunctions, checkName, checkOptions, checkProperties, checkTopic, type Codec,
@@ -99,6 +100,7 @@ export type SettleState = Outcome | ScheduleState;
 type SettleOptions = MessageOptions & ({ dedupId: string } | { key: string });
 
 const MESSAGE_OPTIONS = ['properties', 'dedupId', 'key'] as const;
+const WAIT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 3650 * 86_400_000;
 const UNIX_TIME_MIN = 42_949_670; // the broker reads a smaller number as a delay
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
@@ -183,6 +185,7 @@ export async function connect(
 export class Client {
   readonly #settings: Settings;
   readonly #publisher: Publisher;
+  readonly #results: Results;
   readonly #workers = new Set<Consumer>();
   /** The longest of any worker, including those that have stopped. Infinity if one has none. */
   #stopTimeoutMs?: number;
@@ -200,6 +203,7 @@ export class Client {
     });
     this.#settings = { ...settings, fail: (cause) => this.#fail(cause) };
     this.#publisher = new Publisher(this.#settings, maxPendingBytes, background);
+    this.#results = new Results(this.#settings);
   }
 
   /** @internal */
@@ -352,6 +356,19 @@ export class Client {
   }
 
   /**
+   * Returns what a job has kept on this topic, or waits for it, or returns undefined. It never
+   * returns undefined for a value that was kept before the call, and has not expired.
+   */
+  async result<T = unknown>(
+    topic: string, options: { wait?: Duration } = {},
+  ): Promise<StoredResult<T> | undefined> {
+    if (typeof options !== 'object') throw new TypeError("give the wait as { wait: '10s' }");
+    checkOptions(options, 'wait');
+    const waitMs = milliseconds('wait', options.wait ?? 0, 0, WAIT_MAX_MS);
+    return await this.#results.read(checkTopic(topic), waitMs) as StoredResult<T> | undefined;
+  }
+
+  /**
    * Runs the handler for each job until close(). Resolves when the worker has joined its groups.
    * Several filters share `concurrency`, and are served by the `priority` of their groups.
    */
@@ -401,7 +418,7 @@ export class Client {
   async #close(): Promise<void> {
     const beganMs = performance.now();
     await Promise.all([...this.#workers].map((worker) => worker.close()));
-    const closed = this.#publisher.close();
+    const closed = Promise.all([this.#publisher.close(), this.#results.close()]);
     if (this.#stopTimeoutMs !== undefined && this.#stopTimeoutMs < Infinity) {
       const leftMs = Math.max(beganMs + this.#stopTimeoutMs - performance.now(), 0);
       if (!await endsWithin(closed, leftMs + GRACE_MS)) {
@@ -420,6 +437,7 @@ export class Client {
     this.#settings.report(failure);
     this.#end(failure);
     this.#publisher.abort(failure.message);
+    this.#results.abort(failure.message);
     for (const worker of this.#workers) worker.abort(failure);
   }
 

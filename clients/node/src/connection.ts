@@ -12,10 +12,12 @@ import { BROKER_PROPERTIES } from './values';
 export const enum Code {
   NoMatch = 0x10,
   Failure = 0x80,
+  Unsupported = 0x83,
   TopicInvalid = 0x90,
   TooLarge = 0x95,
   Quota = 0x97,
   Kicked = 0x98,
+  RetainUnavailable = 0x9a,
 }
 
 export interface Message {
@@ -24,6 +26,8 @@ export interface Message {
   properties: Record<string, string>;
   /** The bytes of the Correlation Data in Latin-1, which is cheap to pass between threads. */
   correlation?: string;
+  /** If set, it is retained for so many seconds. */
+  keepS?: number;
 }
 
 /** Its `properties` lack those of the broker. At QoS 0, it has neither of the ids. */
@@ -35,6 +39,8 @@ export interface Received extends Message {
   maxDeliveries?: number;
   dueMs?: number;
   responseTopic?: string;
+  /** Whether a subscription with a Subscription Identifier has brought it. */
+  isMarked?: boolean;
   /** The job id and a mark of the message: a restored cluster uses job ids again. */
   identity: string;
 }
@@ -107,6 +113,7 @@ function receivedOf(
     dueMs: trusted['job-due'] ? Number(trusted['job-due']) : undefined,
     responseTopic: properties?.responseTopic,
     correlation: properties?.correlationData?.toString('latin1'),
+    isMarked: properties?.subscriptionIdentifier !== undefined,
     identity: jobId ? `${jobId}/${mark}` : randomUUID(),
   };
 }
@@ -118,8 +125,8 @@ export const refusal = (what: string, answer: Answer) =>
   new RefusedError(`${what} was refused: ${answer.reason}`, answer.code);
 
 /** An upper bound of the size of its PUBLISH packet. */
-export function sizeOf({ topic, payload, properties, correlation }: Message): number {
-  let bytes = 16 + payload.length + Buffer.byteLength(topic);
+export function sizeOf({ topic, payload, properties, correlation, keepS }: Message): number {
+  let bytes = 16 + payload.length + Buffer.byteLength(topic) + (keepS ? 5 : 0);
   if (correlation !== undefined) bytes += 3 + correlation.length;
   for (const name in properties) {
     bytes += 5 + Buffer.byteLength(name) + Buffer.byteLength(properties[name]);
@@ -147,6 +154,7 @@ export class Connection {
   #lastId = 0;
   #window = 0;
   #maxPacketSize = Infinity;
+  #canRetain = true;
   #resolveEnded!: (error: Error) => void;
   #pinger?: NodeJS.Timeout;
   #unansweredPings = 0;
@@ -179,6 +187,10 @@ export class Connection {
     if (request.bytes > this.#maxPacketSize) {
       const reasonString = `it exceeds max_packet_size (${this.#maxPacketSize} bytes)`;
       return request.answered(answerOf(Code.TooLarge, { reasonString }));
+    }
+    if (!this.#canRetain && (request.packet as Message).keepS) {
+      const reasonString = 'keep needs retain_available';
+      return request.answered(answerOf(Code.RetainUnavailable, { reasonString }));
     }
     this.#unsent.add(request);
     this.#flushSoon();
@@ -293,6 +305,7 @@ export class Connection {
     this.beganWithoutQuorum = answer.properties['job-quorum'] === 'false';
     this.#window = Math.min(properties?.receiveMaximum ?? Infinity, 1024);
     this.#maxPacketSize = properties?.maximumPacketSize ?? Infinity;
+    this.#canRetain = properties?.retainAvailable ?? true;
     this.#pinger = setInterval(() => this.#ping(), PING_INTERVAL_MS);
     (this.#client.stream as Duplex).unpipe().resume(); // from here on, only #read() gets the input
   }

@@ -18,7 +18,7 @@ const roundingWarningsMs = new WeakMap<Settings, number>();
 export class Delivery extends BaseJob {
   readonly identity: string;
   readonly qos0Bytes: number;
-  /** Resolves when all replies have an outcome. A handler need not await them. */
+  /** Resolves when all replies and progress values have an outcome. A handler need not wait. */
   replied?: Promise<unknown>;
   started = false;
   lost = false;
@@ -163,11 +163,28 @@ export class Delivery extends BaseJob {
     await this.#connection.publish(this.#reportOf(failure));
   }
 
-  protected async publish({ topic, properties }: Result, payload: Buffer): Promise<boolean> {
-    const answer = await this.#send(
-      { topic, payload, properties: { ...properties, ...this.id && { 'job-ack': this.id } } });
+  protected async publish(
+    { topic, properties: own }: Result, payload: Buffer, keepS?: number,
+  ): Promise<boolean> {
+    const properties = { ...own, ...this.id && { 'job-ack': this.id } };
+    const answer = await this.#send({ topic, payload, properties, keepS });
     if (answer.code > Code.Failure) throw refusal(topic, answer);
     return answer.code !== Code.Failure;
+  }
+
+  protected publishProgress(topic: string, payload: Buffer, keepS: number): Promise<boolean> {
+    const sent = this.#sendProgress({ topic, payload, properties: {}, keepS });
+    const ended = sent.catch(() => false);
+    this.replied = this.replied?.then(() => ended) ?? ended;
+    return sent;
+  }
+
+  /** Tries once, and never ends the connection, which could cost the job. */
+  async #sendProgress(message: Message): Promise<boolean> {
+    if (!await this.isBound()) return false;
+    const answer = await this.#connection.publish(message);
+    if (answer.code >= Code.Failure) throw refusal(message.topic, answer);
+    return true;
   }
 
   protected publishReply(payload: Buffer): Promise<boolean> {
@@ -194,11 +211,15 @@ export class Delivery extends BaseJob {
     return answer.code !== Code.NoMatch;
   }
 
-  protected warnOfRounding(message: string): void {
+  protected warn(message: string): void {
+    this.#settings.report(new AvocetError(message));
+  }
+
+  protected override warnOfRounding(message: string): void {
     const lastMs = roundingWarningsMs.get(this.#settings) ?? -Infinity;
     if (performance.now() - lastMs < ROUNDING_WARNING_INTERVAL_MS) return;
     roundingWarningsMs.set(this.#settings, performance.now());
-    this.#settings.report(new AvocetError(message));
+    this.warn(message);
   }
 
   #reportOf({ text, frames, isFinal, delayMs }: Failure): Message {

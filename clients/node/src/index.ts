@@ -6,7 +6,8 @@ export type {
 } from './client';
 export * from './errors';
 export { createJob } from './job';
-export type { Handler, Hook, Job, JobOptions, Result } from './job';
+export type { CompleteOptions, Handler, Hook, Job, JobOptions, Result } from './job';
 export { decodeBigInts } from './json';
+export type { StoredResult } from './results';
 export type { Codec, Credentials, Duration, Properties } from './values';
 export type { Backoff, Worker, WorkerState, WorkerStatus, WorkOptions } from './worker';

@@ -1,7 +1,8 @@
 import { AvocetError, PermanentError } from './errors';
 import { hasLargeInteger } from './json';
 import {
-  checkCodec, checkOptions, checkProperties, checkTopic, type Codec, type Properties, toPayload,
+  checkCodec, checkOptions, checkProperties, checkTopic, type Codec, type Duration, keepSeconds,
+  type Properties, toPayload,
 } from './values';
 
 export interface Job<T = unknown> {
@@ -24,7 +25,15 @@ export interface Job<T = unknown> {
   /** The arguments of complete(), once the handler has called it. */
   readonly result?: Result;
   /** Completes the job and publishes a result in one step. False if it was finished before. */
-  complete(topic: string, data?: unknown, options?: { properties?: Properties }): Promise<boolean>;
+  complete(topic: string, data?: unknown, options?: CompleteOptions): Promise<boolean>;
+  /**
+   * `progress(topic: string, data?: unknown, options?: { keep?: Duration }): Promise<boolean>`
+   *
+   * Keeps a value for the client's result(), by default for an hour, without completing the job.
+   * It never throws or rejects. It is false if the value may not be kept, and warns once for each
+   * job. For its type, see `reply`.
+   */
+  progress?: any; // eslint-disable-line @typescript-eslint/no-explicit-any
   /** The data of each reply(), if the job is from createJob(). */
   readonly replies?: readonly unknown[];
   /**
@@ -38,6 +47,12 @@ export interface Job<T = unknown> {
    * only type with which an optional member can be called without a check.
    */
   reply?: any; // eslint-disable-line @typescript-eslint/no-explicit-any
+}
+
+export interface CompleteOptions {
+  properties?: Properties;
+  /** How long the client's result() can read the result; at least a second. */
+  keep?: Duration;
 }
 
 export interface Result {
@@ -73,6 +88,7 @@ export abstract class BaseJob implements Job {
   #data: unknown;
   #completion?: Promise<boolean>;
   #running = true;
+  #hasProgressFailed = false;
 
   constructor(
     readonly topic: string,
@@ -106,6 +122,25 @@ export abstract class BaseJob implements Job {
     return this.#completion;
   };
 
+  readonly progress = async (
+    topic: string, data?: unknown, options: { keep?: Duration } = {},
+  ): Promise<boolean> => {
+    if (!this.#running) return false;
+    try {
+      checkOptions(options, 'keep');
+      const payload = toPayload(data, this.#codec);
+      const keepS = keepSeconds(options.keep ?? '1h', payload);
+      return await this.publishProgress(checkTopic(topic), payload, keepS);
+    } catch (error) {
+      if (!this.#hasProgressFailed) {
+        const why = error instanceof Error ? error.message : 'the data cannot be encoded';
+        this.warn(`cannot keep the progress of a job on ${this.topic}: ${why}`);
+      }
+      this.#hasProgressFailed = true;
+      return false;
+    }
+  };
+
   readonly reply = (data?: unknown): Promise<boolean> => {
     const payload = toPayload(data, this.#codec);
     return this.#running ? this.publishReply(payload, data) : Promise.resolve(false);
@@ -117,12 +152,19 @@ export abstract class BaseJob implements Job {
     return this.#completion;
   }
 
-  protected abstract publish(result: Result, payload: Buffer): Promise<boolean>;
+  protected abstract publish(result: Result, payload: Buffer, keepS?: number): Promise<boolean>;
+
+  protected abstract publishProgress(
+    topic: string, payload: Buffer, keepS: number): Promise<boolean>;
 
   /** Never rejects. */
   protected abstract publishReply(payload: Buffer, data: unknown): Promise<boolean>;
 
-  protected abstract warnOfRounding(message: string): void;
+  protected abstract warn(message: string): void;
+
+  protected warnOfRounding(message: string): void {
+    this.warn(message);
+  }
 
   #parse(): unknown {
     const text = this.payload.toString();
@@ -134,13 +176,13 @@ export abstract class BaseJob implements Job {
     return data;
   }
 
-  async #complete(
-    topic: string, data: unknown, options: { properties?: Properties },
-  ): Promise<boolean> {
-    checkOptions(options, 'properties');
+  async #complete(topic: string, data: unknown, options: CompleteOptions): Promise<boolean> {
+    checkOptions(options, 'properties', 'keep');
     const properties = checkProperties(options.properties);
     this.result = { topic: checkTopic(topic), data, properties };
-    return this.publish(this.result, toPayload(data, this.#codec));
+    const payload = toPayload(data, this.#codec);
+    const keepS = options.keep === undefined ? undefined : keepSeconds(options.keep, payload);
+    return this.publish(this.result, payload, keepS);
   }
 }
 
@@ -152,12 +194,16 @@ class DetachedJob extends BaseJob {
     return Promise.resolve(true);
   }
 
+  protected publishProgress(): Promise<boolean> {
+    return Promise.resolve(true);
+  }
+
   protected publishReply(payload: Buffer, data: unknown): Promise<boolean> {
     this.replies.push(data);
     return Promise.resolve(true);
   }
 
-  protected warnOfRounding(message: string): void {
+  protected warn(message: string): void {
     process.emitWarning(message);
   }
 }

@@ -4,6 +4,8 @@ import type { Message } from './connection';
 const CHUNK_BYTES = 64 << 10;
 const MQTT_5 = { protocolVersion: 5 };
 const PUBLISH_QOS_1 = 0x32;
+const RETAIN = 0x01;
+const EXPIRY = 0x02;
 const CORRELATION_DATA = 0x09;
 const USER_PROPERTY = 0x26;
 
@@ -24,14 +26,14 @@ export class Output {
   }
 
   /** Adds a PUBLISH at QoS 1, for which mqtt-packet needs several times as long. */
-  addPublish(packetId: number, { topic, payload, properties, correlation }: Message): void {
-    let propertyBytes = correlation === undefined ? 0 : 3 + correlation.length;
+  addPublish(packetId: number, { topic, payload, properties, correlation, keepS }: Message): void {
+    let propertyBytes = (correlation === undefined ? 0 : 3 + correlation.length) + (keepS ? 5 : 0);
     for (const name in properties) {
       propertyBytes += 5 + Buffer.byteLength(name) + Buffer.byteLength(properties[name]);
     }
     const headBytes = 4 + Buffer.byteLength(topic) + sizeOfLength(propertyBytes) + propertyBytes;
     this.#reserve(5 + headBytes);
-    this.#chunk[this.#end++] = PUBLISH_QOS_1;
+    this.#chunk[this.#end++] = PUBLISH_QOS_1 | (keepS ? RETAIN : 0);
     this.#putLength(headBytes + payload.length);
     this.#putString(topic);
     this.#end = this.#chunk.writeUInt16BE(packetId, this.#end);
@@ -44,6 +46,10 @@ export class Output {
     if (correlation !== undefined) {
       this.#chunk[this.#end++] = CORRELATION_DATA;
       this.#putString(correlation, 'latin1');
+    }
+    if (keepS) {
+      this.#chunk[this.#end++] = EXPIRY;
+      this.#end = this.#chunk.writeUInt32BE(keepS, this.#end);
     }
     this.write(payload);
   }

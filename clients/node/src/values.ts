@@ -53,6 +53,12 @@ export function milliseconds(what: string, value: Duration, min: number, max: nu
   return integer(`${what} in milliseconds`, unboundedMilliseconds(what, value), min, max);
 }
 
+/** The broker counts whole seconds, and takes an empty payload for a deletion. */
+export function keepSeconds(keep: Duration, payload: Buffer): number {
+  if (payload.length === 0) throw new TypeError('with keep, the payload must not be empty');
+  return Math.ceil(milliseconds('keep', keep, 1000, 3650 * UNITS.d) / 1000);
+}
+
 export function text(what: string, value: unknown, maxBytes: number, reserved?: RegExp): string {
   if (typeof value !== 'string' || value === '' || Buffer.byteLength(value) > maxBytes) {
     throw new TypeError(`${what} must be a string of 1 to ${maxBytes} bytes`);

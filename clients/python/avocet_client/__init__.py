@@ -5,6 +5,7 @@ from ._control import AsyncWorker, Worker
 from ._core import ClientState, ClientStatus, Outcome, ScheduleState, SettleState, TimeoutState
 from ._failure import Backoff
 from ._job import Job
+from ._results import StoredResult
 from ._values import Duration
 from ._worker import WorkerState, WorkerStatus
 from .errors import (AvocetError, NoGroupError, PermanentError, RefusedError, RetryError,
@@ -13,6 +14,6 @@ from .errors import (AvocetError, NoGroupError, PermanentError, RefusedError, Re
 __all__ = [
     "AsyncClient", "AsyncWorker", "AvocetError", "Backoff", "Client", "ClientState", "ClientStatus",
     "Duration", "EnqueueItem", "Job", "NoGroupError", "Outcome", "PermanentError", "RefusedError",
-    "RetryError", "ScheduleItem", "ScheduleState", "SettleState", "TimeoutState",
+    "RetryError", "ScheduleItem", "ScheduleState", "SettleState", "StoredResult", "TimeoutState",
     "UnavailableError", "UnknownOutcomeError", "Worker", "WorkerState", "WorkerStatus",
 ]

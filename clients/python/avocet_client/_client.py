@@ -203,6 +203,7 @@ class Client(_Base):
     settle = _blocking(Core.settle)
     try_settle = _blocking(Core.try_settle)
     cancel = _blocking(Core.cancel)
+    result = _blocking(Core.result)
     work = _blocking(Core.work)
     worker = _blocking(_returning(Worker, Core.worker))
 
@@ -252,6 +253,7 @@ class AsyncClient(_Base):
     settle = _awaitable(Core.settle)
     try_settle = _awaitable(Core.try_settle)
     cancel = _awaitable(Core.cancel)
+    result = _awaitable(Core.result)
     work = _awaitable(Core.work)
     worker = _awaitable(_returning(AsyncWorker, Core.worker))
 

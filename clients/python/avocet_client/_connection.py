@@ -34,7 +34,10 @@ BYTES_PER_EXTRA_PING, EXTRA_PINGS_MAX = 64 << 10, 7
 CHUNK_BYTES = 64 << 10  # for one read or write; more than a TLS record, so that none stays buffered
 WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 OVERHEAD_BYTES = 1024  # of a message, for the limits on memory
-PUBLISH_QOS_1, USER_PROPERTY = b"\x32", b"\x26"
+RETAIN_UNAVAILABLE = 0x9A
+SUBSCRIBE, UNSUBSCRIBE = PacketTypes.SUBSCRIBE, PacketTypes.UNSUBSCRIBE
+PUBLISH_QOS_1, RETAINED_QOS_1, USER_PROPERTY, EXPIRY = b"\x32", b"\x33", b"\x26", b"\x02"
+MARK = b"\x0b\x01"  # the Subscription Identifier 1
 CONTENT_TYPE, RESPONSE_TOPIC, CORRELATION_DATA = 0x03, 0x08, 0x09
 FIXED_SIZES = {0x01: 1, 0x02: 4}  # of the payload format and the message expiry
 MAX_DELIVERIES = "job-max-deliveries"
@@ -68,6 +71,8 @@ class Message:
     max_deliveries: int | None = None  # of its group, where 0 is no limit; None if not stated
     response_topic: bytes | None = None  # of a message that was received
     correlation: bytes | None = None
+    keep_s: int = 0  # if set, it is retained for so long
+    is_marked: bool = False  # a subscription with MARK, or a message that it has brought
     open_tries: int = 0  # how often it was sent without an answer
     packed_properties: bytes = b""  # set by `size`
     _size: int = 0
@@ -76,7 +81,9 @@ class Message:
     def size(self) -> int:
         """An upper bound of the size of its PUBLISH packet. From its first use on, it is fixed."""
         if not self._size:
-            self.packed_properties = _pack_properties(self.properties, self.correlation)
+            self.packed_properties = _pack_properties(
+                self.properties, self.correlation,
+                EXPIRY + self.keep_s.to_bytes(4, "big") if self.keep_s else b"")
             self._size = (16 + len(self.payload) + len(self.topic.encode())
                           + len(self.packed_properties))
         return self._size
@@ -112,9 +119,10 @@ class Request:
 class _UserProperties:
     """Stands in for Paho's Properties, which builds its tables again for each packet."""
     pairs: dict[str, str]
+    is_marked: bool
 
     def pack(self) -> bytes:
-        return _pack_properties(self.pairs)
+        return _pack_properties(self.pairs, packed=MARK if self.is_marked else b"")
 
 
 def _pack_string(text: str) -> bytes:
@@ -133,8 +141,10 @@ def _pack_length(length: int) -> bytes:
     return bytes((length & 0x7F | 0x80,)) + _pack_length(length >> 7)
 
 
-def _pack_properties(pairs: dict[str, str], correlation: bytes | None = None) -> bytes:
+def _pack_properties(pairs: dict[str, str], correlation: bytes | None = None,
+                     packed: bytes = b"") -> bytes:
     data = b"".join([_pack_name(name) + _pack_string(value) for name, value in pairs.items()])
+    data += packed
     if correlation is not None:
         data += bytes((CORRELATION_DATA,)) + len(correlation).to_bytes(2, "big") + correlation
     return _pack_length(len(data)) + data
@@ -144,8 +154,8 @@ def _pack_publish(packet_id: int, message: Message) -> bytes:
     """At QoS 1. Paho needs several times as long."""
     assert message.packed_properties
     head = _pack_string(message.topic) + packet_id.to_bytes(2, "big") + message.packed_properties
-    return b"".join((PUBLISH_QOS_1, _pack_length(len(head) + len(message.payload)), head,
-                     message.payload))
+    return b"".join((RETAINED_QOS_1 if message.keep_s else PUBLISH_QOS_1,
+                     _pack_length(len(head) + len(message.payload)), head, message.payload))
 
 
 def _unpack_any(kind: int, data: bytes) -> dict[Any, Any]:
@@ -176,6 +186,8 @@ def _unpack(kind: int, data: bytes) -> tuple[dict[Any, Any], bytes]:
             found[data[at]] = data[at + 3:value_end]
         elif data[at] in FIXED_SIZES:
             value_end = at + 1 + FIXED_SIZES[data[at]]
+        elif data.startswith(MARK, at):
+            value_end, found["SubscriptionIdentifier"] = at + len(MARK), [1]
         else:
             return _unpack_any(kind, data[:end]), data[end:]
         at = value_end
@@ -230,7 +242,9 @@ class Connection:
         if request.size > self._max_size:
             reason = f"it exceeds max_packet_size ({self._max_size} bytes)"
             request.answered(Answer(TOO_LARGE, reason, {}))
-        elif len(self._sent) < self._window:
+        elif request.message.keep_s and not self._can_retain:
+            request.answered(Answer(RETAIN_UNAVAILABLE, "keep needs retain_available", {}))
+        elif len(self._sent) < self._window and not self._unsent:
             self._encode(self._encode_request, request)
         else:
             self._unsent[request] = None
@@ -309,7 +323,7 @@ class Connection:
             packet_id = self._paho._mid_generate()
             self._output += _pack_publish(packet_id, message)
         elif request.kind == PacketTypes.SUBSCRIBE:
-            properties = _UserProperties(message.properties)
+            properties = _UserProperties(message.properties, message.is_marked)
             _, packet_id = self._paho.subscribe(message.topic, 1, properties=properties)
         else:
             _, packet_id = self._paho.unsubscribe(message.topic)
@@ -418,6 +432,7 @@ class Connection:
         self.began_without_quorum = answer.properties.get("job-quorum") == "false"
         self._window: int = min(properties.get("ReceiveMaximum", 1024), 1024)
         self._max_size: int = properties.get("MaximumPacketSize", 1 << 28)
+        self._can_retain = bool(properties.get("RetainAvailable", True))
         self._handshake_over.set()
 
     def _receive_message(self, body: bytes, has_id: bool) -> None:
@@ -429,7 +444,8 @@ class Connection:
         limit = int(pairs.pop()[1]) if has_id and pairs and pairs[-1][0] == MAX_DELIVERIES else None
         self.on_message(Message(body[2:topic_end].decode(), payload, dict(pairs),
                                 int.from_bytes(body[topic_end:id_end], "big"), limit,
-                                properties.get(RESPONSE_TOPIC), properties.get(CORRELATION_DATA)))
+                                properties.get(RESPONSE_TOPIC), properties.get(CORRELATION_DATA),
+                                0, "SubscriptionIdentifier" in properties))
 
     def _resolve(self, packet_id: bytes, answer: Answer) -> None:
         request = self._sent.pop(int.from_bytes(packet_id, "big"))

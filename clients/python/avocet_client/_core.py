@@ -26,6 +26,7 @@ from ._link import Settings, caller_context, caller_loop
 from ._log import Log
 from ._publisher import Done, Publisher, outage
 from ._quorum import NO_QUORUM
+from ._results import Results, StoredResult
 from ._threads import LoopThread, Mailbox, resolve, spawn, uncancellable
 from ._values import (DAY_MS, Duration, Properties, check_dedup_id, check_name, check_properties,
                       check_topic, integer, milliseconds, text, to_payload)
@@ -136,6 +137,7 @@ class Core:
         self._mailbox = Mailbox(self._loop)
         self._replies = threading.local()  # has a Mailbox of each calling thread's event loop
         self._publisher = Publisher(settings, self._loop)
+        self._results = Results(settings, self._loop)
         self._workers: list[Consumer] = []
         self._stop_timeout_s: float | None = None  # the longest, also of stopped workers
         self._id_prefix, self._id_numbers = secrets.token_hex(12), itertools.count()
@@ -352,6 +354,15 @@ class Core:
         return Call(message, lambda answer: (
             _state(answer) or ("unknown" if answer.code == NO_MATCH else "cancelled")))
 
+    async def result(self, topic: str, *, wait: Duration | None = None) -> StoredResult | None:
+        """Returns what a job has kept on this topic, or waits for it, or returns None.
+
+        It never returns None for a value that was kept before the call, and has not expired.
+        """
+        wait_ms = 0 if wait is None else milliseconds("wait", wait, 0, DAY_MS)
+        message = await self._results.read(check_topic(topic), wait_ms / 1000)
+        return StoredResult(message, self._settings.decode) if message else None
+
     async def work(self, topic_filter: str | Iterable[str], handler: Handler, *,
                    concurrency: int = 1, time_limit: Duration = "30m",
                    group: str | None = None, stop_timeout: Duration | None = None,
@@ -417,6 +428,7 @@ class Core:
         if self._stop_timeout_s is not None and self._stop_timeout_s < math.inf:
             deadline = max(began + self._stop_timeout_s, self._loop.time())
             self._loop.call_at(deadline + GRACE_S, self._abort_calls)
+        await self._results.close()
         await asyncio.gather(*map(asyncio.wrap_future, self._calls.copy()), return_exceptions=True)
         await self._finish_collections()
         self._mailbox.drain()
@@ -463,7 +475,8 @@ class Core:
         self.log.write(logging.CRITICAL, "%s", why, error=cause)
         steps: list[Callable[[], object]] = [
             *(partial(worker.abort, why) for worker in self._workers),
-            partial(self._publisher.abort, why), self._mailbox.drain,
+            partial(self._publisher.abort, why), partial(self._results.abort, why),
+            self._mailbox.drain,
             *(call.cancel for call in self._calls.copy()), self._end]
         for step in steps:
             with contextlib.suppress(Exception):

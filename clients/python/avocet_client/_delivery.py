@@ -144,16 +144,35 @@ class Delivery(Job):
         raise (UnknownOutcomeError if message.open_tries else UnavailableError)(
             f"the job's connection has ended: {self.connection.error or 'stopped'}")
 
-    def _publish(self, result: Result, payload: bytes) -> Future[bool]:
+    def _publish(self, result: Result, payload: bytes, keep_s: int) -> Future[bool]:
         properties = result.properties | ({"job-ack": self.id} if self.id else {})
-        return asyncio.run_coroutine_threadsafe(
-            self._send_result(Message(result.topic, payload, properties)), self._loop)
+        message = Message(result.topic, payload, properties, keep_s=keep_s)
+        return asyncio.run_coroutine_threadsafe(self._send_result(message), self._loop)
 
     async def _send_result(self, message: Message) -> bool:
         answer = await self._send(message)
         if answer.code > FAILURE:
             raise answer.refusal(message.topic)
         return answer.code != FAILURE
+
+    def _publish_progress(self, topic: str, payload: bytes, keep_s: int) -> Future[bool]:
+        return asyncio.run_coroutine_threadsafe(
+            self._send_progress(Message(topic, payload, {}, keep_s=keep_s)), self._loop)
+
+    async def _send_progress(self, message: Message) -> bool:
+        """Tries once, and never ends the connection, which could cost the job."""
+        try:
+            if not await self.is_bound():
+                return False
+            if (answer := await self.connection.publish(message)).code >= FAILURE:
+                raise answer.refusal(message.topic)
+            return True
+        except AvocetError as error:
+            self._note_progress_failure(error)
+            return False
+
+    def _warn(self, text: str, *arguments: object) -> None:
+        self._log.write(logging.WARNING, text, *arguments, job=self)
 
     def _reply(self, data: object, payload: bytes) -> Future[bool]:
         if not self._response_topic or not self._running or self.lost:

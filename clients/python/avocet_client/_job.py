@@ -2,6 +2,7 @@
 import asyncio
 import contextvars
 import json
+import logging
 import threading
 from collections.abc import Awaitable
 from concurrent.futures import Future
@@ -10,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
 
 from ._convert import read
 from ._typed import data_type_of
-from ._values import (Decoder, Encoder, Properties, check_properties, check_topic, encode_json,
-                      to_payload)
+from ._values import (Decoder, Duration, Encoder, Properties, check_properties, check_topic,
+                      encode_json, keep_seconds, to_payload)
 from .errors import AvocetError, PermanentError
 
 # With the default, a plain `Job` passes strict type checks. Before version 1.4, mypy does not know
@@ -72,6 +73,7 @@ class Job(Generic[T]):  # type: ignore[misc]
         self._decode = decode
         self._completion: Future[bool] | None = None
         self._running = True
+        self._has_progress_failed = False
         self._data: list[Any] = []  # has the data once it is decoded
         self._data_type: Any = None  # of the handler's annotation
         self._context: contextvars.Context | None = None  # for log records, from inside the hook
@@ -110,14 +112,30 @@ class Job(Generic[T]):  # type: ignore[misc]
             raise failure from error
 
     def complete(self, topic: str, data: object = None, *,
-                 properties: Properties | None = None) -> bool:
-        """Completes the job and publishes a result in one step. False if it was finished before."""
-        return self._complete(topic, data, properties).result()
+                 properties: Properties | None = None, keep: Duration | None = None) -> bool:
+        """Completes the job and publishes a result in one step. False if it was finished before.
+
+        keep: how long the client's result() can read it; at least a second.
+        """
+        return self._complete(topic, data, properties, keep).result()
 
     def acomplete(self, topic: str, data: object = None, *,
-                  properties: Properties | None = None) -> Awaitable[bool]:
+                  properties: Properties | None = None,
+                  keep: Duration | None = None) -> Awaitable[bool]:
         """complete() for an async handler."""
-        return asyncio.shield(asyncio.wrap_future(self._complete(topic, data, properties)))
+        return asyncio.shield(asyncio.wrap_future(self._complete(topic, data, properties, keep)))
+
+    def progress(self, topic: str, data: object = None, *, keep: Duration = "1h") -> bool:
+        """Keeps a value for the client's result(), without completing the job.
+
+        It never raises. It returns False if the value may not be kept, and warns once for each job.
+        """
+        return self._progress(topic, data, keep).result()
+
+    def aprogress(self, topic: str, data: object = None, *,
+                  keep: Duration = "1h") -> Awaitable[bool]:
+        """progress() for an async handler."""
+        return asyncio.shield(asyncio.wrap_future(self._progress(topic, data, keep)))
 
     def reply(self, data: object = None) -> bool:
         """Answers the job's Response Topic, if that is under the worker's `reply_prefix`.
@@ -136,17 +154,41 @@ class Job(Generic[T]):  # type: ignore[misc]
         self.replies.append(data)
         return resolved(True)
 
-    def _complete(self, topic: str, data: object, properties: Properties | None) -> Future[bool]:
+    def _progress(self, topic: str, data: object, keep: Duration) -> Future[bool]:
+        if not self._running:
+            return resolved(False)
+        try:
+            payload = to_payload(data, self._encode)
+            return self._publish_progress(check_topic(topic), payload, keep_seconds(keep, payload))
+        except Exception as error:
+            self._note_progress_failure(error)
+            return resolved(False)
+
+    def _publish_progress(self, topic: str, payload: bytes, keep_s: int) -> Future[bool]:
+        return resolved(True)
+
+    def _note_progress_failure(self, error: Exception) -> None:
+        if not self._has_progress_failed:
+            self._has_progress_failed = True
+            self._warn("cannot keep the progress of %r: %s", self, error)
+
+    def _warn(self, text: str, *arguments: object) -> None:
+        logging.getLogger("avocet_client").warning(text, *arguments)
+
+    def _complete(self, topic: str, data: object, properties: Properties | None,
+                  keep: Duration | None) -> Future[bool]:
         if not self._running or self._completion:
             raise AvocetError("complete() works only once, while the job runs")
         try:
             self.result = Result(check_topic(topic), data, check_properties(properties))
-            self._completion = self._publish(self.result, to_payload(data, self._encode))
+            payload = to_payload(data, self._encode)
+            keep_s = 0 if keep is None else keep_seconds(keep, payload)
+            self._completion = self._publish(self.result, payload, keep_s)
         except Exception as error:  # kept, so that the job fails even if the handler ignores it
             self._completion = Future()
             self._completion.set_exception(error)
         return self._completion
 
-    def _publish(self, result: Result, payload: bytes) -> Future[bool]:
+    def _publish(self, result: Result, payload: bytes, keep_s: int) -> Future[bool]:
         """A job that no broker has delivered only records its result."""
         return resolved(True)

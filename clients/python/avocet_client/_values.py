@@ -4,6 +4,7 @@ import dataclasses
 import enum
 import functools
 import json
+import math
 import re
 from collections.abc import Callable, Mapping
 from datetime import date, time, timedelta
@@ -68,6 +69,13 @@ def check_dedup_id(dedup_id: str | None, key: str | None) -> str | None:
     if key is not None:
         raise ValueError("key is another name for dedup_id; put a group's key into properties")
     return text("dedup_id", dedup_id, 128)
+
+
+def keep_seconds(keep: Duration, payload: bytes) -> int:
+    """The broker counts whole seconds, and takes an empty payload for a deletion."""
+    if not payload:
+        raise ValueError("with keep, the payload must not be empty")
+    return math.ceil(milliseconds("keep", keep, 1000, 3650 * DAY_MS) / 1000)
 
 
 def check_properties(properties: Properties | None) -> dict[str, str]:

@@ -17,9 +17,11 @@ import java.util.Optional;
 record Answer(int code, String reason, Map<String, String> properties) {
   static final int NO_MATCH = 0x10;
   static final int FAILURE = 0x80;
+  static final int UNSUPPORTED = 0x83;
   static final int TOPIC_INVALID = 0x90;
   static final int TOO_LARGE = 0x95;
   static final int QUOTA = 0x97;
+  static final int RETAIN_UNAVAILABLE = 0x9a;
 
   /** Reads a result or an error of the MQTT client. Returns null if it has no answer. */
   static Answer of(Object from) {

@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -23,6 +24,7 @@ public final class AsyncClient {
   private final Settings settings;
   private final Network network = new Network();
   private final Publisher publisher;
+  private final Results results;
   private final Set<Consumer> workers = ConcurrentHashMap.newKeySet();
   /** Completes when the client is closed, or fails when the client does. */
   private final CompletableFuture<Void> ended = new CompletableFuture<>();
@@ -36,6 +38,7 @@ public final class AsyncClient {
   private AsyncClient(Settings settings) {
     this.settings = settings;
     publisher = new Publisher(settings, network);
+    results = new Results(settings, network);
     network.failure().thenAccept(this::fail);
   }
 
@@ -109,6 +112,16 @@ public final class AsyncClient {
     return start(Call.cancel(name, topic));
   }
 
+  /** See {@link AvocetClient#result(String)}. */
+  public CompletableFuture<Optional<StoredResult>> result(String topic) {
+    return result(topic, Duration.ZERO);
+  }
+
+  /** See {@link AvocetClient#result(String, Duration)}. */
+  public CompletableFuture<Optional<StoredResult>> result(String topic, Duration wait) {
+    return new ApplicationFuture<>(read(topic, wait));
+  }
+
   /** See {@link AvocetClient#work(WorkOptions, Handler)}. A job ends when its handler returns. */
   public CompletableFuture<Void> work(WorkOptions options, Handler handler) {
     try {
@@ -167,6 +180,10 @@ public final class AsyncClient {
         item -> Call.schedule(item.name(), item.message(), item.schedule(), codec()));
   }
 
+  CompletableFuture<Optional<StoredResult>> read(String topic, Duration wait) {
+    return results.read(Checks.topic(topic), Checks.milliseconds("wait", wait, 0, Checks.DAY_MS));
+  }
+
   Codec codec() {
     return settings.codec();
   }
@@ -215,6 +232,7 @@ public final class AsyncClient {
     var steps = new ArrayList<Runnable>();
     running.forEach(worker -> steps.add(() -> worker.abort(why)));
     steps.add(() -> publisher.abort(why));
+    steps.add(() -> results.abort(why));
     steps.add(network::release);
     for (Runnable step : steps) {
       try {
@@ -232,7 +250,8 @@ public final class AsyncClient {
       if (failure == null) {
         network.watch(network.call(() -> stopWorkers()
             .thenCompose(ignored -> drainLog())
-            .thenComposeAsync(ignored -> closePublisher(), network)
+            .thenComposeAsync(
+                ignored -> Futures.all(List.of(results.close(), closePublisher())), network)
             .thenRun(() -> {
               network.release();
               ended.complete(null);

@@ -2,6 +2,7 @@ package avocet.client;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletionException;
 
 /**
@@ -97,6 +98,19 @@ public final class AvocetClient implements AutoCloseable {
   /** Cancels a time-out, and returns how it has ended. The topic is the time-out's. */
   public TimeoutState cancel(String name, String topic) {
     return async.await(Call.cancel(name, topic));
+  }
+
+  /**
+   * Returns what a job has kept on this topic. It is never empty for a value that was kept before
+   * the call, and has not expired.
+   */
+  public Optional<StoredResult> result(String topic) {
+    return result(topic, Duration.ZERO);
+  }
+
+  /** The same, but waits for the value if there is none yet, for at most a day. */
+  public Optional<StoredResult> result(String topic, Duration wait) {
+    return Futures.await(async.read(topic, wait), null);
   }
 
   /** Runs the jobs of {@code $queue/FILTER} one at a time. Returns when it has joined the group. */

@@ -56,6 +56,7 @@ final class Connection {
   private CompletableFuture<Answer> probe; // the latest
   private int window;
   private int maxPacketSize;
+  private boolean canRetain;
   private boolean kicked;
   private volatile boolean redirected;
   private volatile boolean beganWithoutQuorum;
@@ -129,11 +130,17 @@ final class Connection {
       return CompletableFuture.failedFuture(
           new Answer(Answer.TOO_LARGE, reason, Map.of()).refusal(packet.topic()));
     }
+    if (packet.keepS() > 0 && !canRetain) {
+      return CompletableFuture.failedFuture(new Answer(Answer.RETAIN_UNAVAILABLE,
+          "keep needs retain_available", Map.of()).refusal(packet.topic()));
+    }
     return request(packet.payload().length, () -> {
       onSend.run();
-      return client.publishWith().topic(packet.topic()).qos(MqttQos.AT_LEAST_ONCE)
+      var publish = client.publishWith().topic(packet.topic()).qos(MqttQos.AT_LEAST_ONCE)
           .correlationData(packet.correlation())
-          .payload(packet.payload()).userProperties(UserProperties.of(packet.properties())).send();
+          .payload(packet.payload()).userProperties(UserProperties.of(packet.properties()));
+      return packet.keepS() == 0
+          ? publish.send() : publish.retain(true).messageExpiryInterval(packet.keepS()).send();
     });
   }
 
@@ -216,6 +223,7 @@ final class Connection {
     Objects.requireNonNull(wire, "this version of hivemq-mqtt-client is not supported");
     window = Math.min(connack.getRestrictions().getReceiveMaximum(), WINDOW_MAX);
     maxPacketSize = connack.getRestrictions().getMaximumPacketSize();
+    canRetain = connack.getRestrictions().isRetainAvailable();
     network.repeatUntil(ended, PING_INTERVAL_MS, this::ping);
   }
 

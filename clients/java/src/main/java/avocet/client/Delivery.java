@@ -55,7 +55,8 @@ final class Delivery {
     job = new Job(packet, trusted.get("job-id"),
         Integer.parseInt(trusted.getOrDefault("job-attempt", "1")), codec,
         result -> network.call(() -> publishResult(result)),
-        payload -> network.call(() -> publishReply(packet, replyPrefix, payload)));
+        payload -> network.call(() -> publishReply(packet, replyPrefix, payload)),
+        progress -> network.call(() -> publishProgress(progress)));
     attempt = job.attempt();
     maxDeliveries = packet.maxDeliveries();
     readCircumstances(trusted, packet.maxDeliveries());
@@ -269,6 +270,15 @@ final class Delivery {
     });
   }
 
+  /** Tries once, and never ends the connection, which could cost the job. */
+  private CompletableFuture<Boolean> publishProgress(Packet progress) {
+    return boundOrLost().thenCompose(ignored -> lost ? CompletableFuture.completedFuture(false)
+        : connection.publish(progress, () -> {}).thenApply(answer -> {
+          answer.requireSuccess(progress.topic());
+          return true;
+        }));
+  }
+
   /** Tries once: a publisher has chosen the topic, and must not cause a loop of reconnects. */
   private CompletableFuture<Boolean> publishReply(Packet request, String prefix, byte[] payload) {
     return boundOrLost().thenCompose(ignored -> {
@@ -278,7 +288,7 @@ final class Delivery {
       if (lost) {
         return CompletableFuture.completedFuture(false);
       }
-      var reply = new Packet(topic, payload, Map.of(), null, null, request.correlation());
+      var reply = new Packet(topic, payload, Map.of(), null, null, request.correlation(), 0, false);
       return connection.publish(reply, () -> {}).thenApply(answer -> {
         answer.requireSuccess(topic);
         return answer.code() != Answer.NO_MATCH;

@@ -2,15 +2,17 @@ package avocet.client;
 
 import com.fasterxml.jackson.core.JsonParseException;
 import java.io.IOException;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 
 /** One attempt at a job. Any thread may use it. */
 public final class Job {
@@ -20,6 +22,8 @@ public final class Job {
   private final Codec codec;
   private final Function<Packet, CompletableFuture<Boolean>> publisher;
   private final Function<byte[], CompletableFuture<Boolean>> replier; // null in a unit test
+  private final Function<Packet, CompletableFuture<Boolean>> progressKeeper;
+  private final AtomicBoolean hasProgressFailed = new AtomicBoolean();
   private final List<Object> replies = new ArrayList<>();
   private final Object lock = new Object(); // for `replies`, `completion` and `ended`
   private volatile boolean abandoned;
@@ -31,13 +35,15 @@ public final class Job {
 
   Job(Packet packet, String id, int attempt, Codec codec,
       Function<Packet, CompletableFuture<Boolean>> publisher,
-      Function<byte[], CompletableFuture<Boolean>> replier) {
+      Function<byte[], CompletableFuture<Boolean>> replier,
+      Function<Packet, CompletableFuture<Boolean>> progressKeeper) {
     this.packet = packet;
     this.id = id;
     this.attempt = attempt;
     this.codec = codec;
     this.publisher = publisher;
     this.replier = replier;
+    this.progressKeeper = progressKeeper;
   }
 
   /** Returns a job for a handler's unit test. Completing it only sets {@link #result()}. */
@@ -54,7 +60,8 @@ public final class Job {
   public static Job of(
       Message message, int attempt, Codec codec, Instant due, Boolean isLastAttempt) {
     var job = new Job(message.toPacket("", codec), "1", attempt, codec,
-        result -> CompletableFuture.completedFuture(true), null);
+        result -> CompletableFuture.completedFuture(true), null,
+        progress -> CompletableFuture.completedFuture(true));
     job.setCircumstances(due, isLastAttempt);
     return job;
   }
@@ -82,9 +89,7 @@ public final class Job {
 
   /** Returns a copy of the publisher's properties, without those that control the broker. */
   public Map<String, String> properties() {
-    var properties = new HashMap<>(packet.properties());
-    properties.keySet().removeAll(Checks.BROKER_PROPERTIES);
-    return properties;
+    return packet.ownProperties();
   }
 
   /** Returns the same id in every attempt, or null for a QoS 0 message, which is never retried. */
@@ -119,7 +124,13 @@ public final class Job {
 
   /** Completes the job and publishes a result in one step. False if it was finished before. */
   public boolean complete(String topic, Object data) {
-    return Futures.await(startCompletion(() -> Message.of(topic, data)), null);
+    return Futures.await(startCompletion(() -> Message.of(topic, data), same -> same), null);
+  }
+
+  /** Also keeps the result for {@link AvocetClient#result}, for at least a second. */
+  public boolean complete(String topic, Object data, Duration keep) {
+    return Futures.await(
+        startCompletion(() -> Message.of(topic, data), plain -> plain.keptFor(keep)), null);
   }
 
   /** Completes the job with a result that has properties. */
@@ -127,9 +138,46 @@ public final class Job {
     return Futures.await(completeAsync(message), null);
   }
 
+  /** Completes the job with a result that has properties, and keeps that result. */
+  public boolean complete(Message message, Duration keep) {
+    return Futures.await(completeAsync(message, keep), null);
+  }
+
   /** Starts the completion. If it fails, so does the job, even after the handler has returned. */
   public CompletableFuture<Boolean> completeAsync(Message message) {
-    return startCompletion(() -> message);
+    return startCompletion(() -> message, same -> same);
+  }
+
+  /** Starts the completion with a result that is kept. */
+  public CompletableFuture<Boolean> completeAsync(Message message, Duration keep) {
+    return startCompletion(() -> message, plain -> plain.keptFor(keep));
+  }
+
+  /** Keeps a value for an hour. */
+  public boolean progress(String topic, Object data) {
+    return progress(topic, data, Duration.ofHours(1));
+  }
+
+  /**
+   * Keeps a value for {@link AvocetClient#result}, without completing the job. It never throws. It
+   * returns false if the value may not be kept, and warns once for each job. After an interrupt,
+   * it returns false at once, and the thread stays interrupted.
+   */
+  public boolean progress(String topic, Object data, Duration keep) {
+    synchronized (lock) {
+      if (ended || abandoned) {
+        return false;
+      }
+    }
+    try {
+      Packet value = Message.of(topic, data).toPacket("", codec).keptFor(keep);
+      return Futures.await(progressKeeper.apply(value), null);
+    } catch (RuntimeException e) {
+      if (hasProgressFailed.compareAndSet(false, true)) {
+        Log.warning("cannot keep the progress of " + this + ": " + e.getMessage());
+      }
+      return false;
+    }
   }
 
   /**
@@ -187,7 +235,8 @@ public final class Job {
     return error;
   }
 
-  private CompletableFuture<Boolean> startCompletion(Supplier<Message> message) {
+  private CompletableFuture<Boolean> startCompletion(
+      Supplier<Message> message, UnaryOperator<Packet> keep) {
     var begun = new CompletableFuture<Boolean>();
     synchronized (lock) {
       if (ended || completion != null) {
@@ -197,7 +246,7 @@ public final class Job {
     }
     Futures.forward(Futures.attempt(() -> {
       result = message.get();
-      return publisher.apply(result.toPacket("", codec));
+      return publisher.apply(keep.apply(result.toPacket("", codec)));
     }), begun);
     return new ApplicationFuture<>(begun);
   }

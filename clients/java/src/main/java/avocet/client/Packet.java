@@ -2,25 +2,43 @@ package avocet.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.time.Duration;
+import java.util.HashMap;
 import java.util.Map;
 
 /**
  * The content of a PUBLISH packet. {@code maxDeliveries} is the limit of a job's group, where 0 is
  * none. It is null unless the broker has stated it. {@code responseTopic} and {@code correlation}
- * can be null too.
+ * can be null too. With {@code keepS}, it is retained for so many seconds. {@code isMarked} means
+ * that it came with a Subscription Identifier, as for each subscription of the MQTT client.
  */
 record Packet(String topic, byte[] payload, Map<String, String> properties, Long maxDeliveries,
-    String responseTopic, byte[] correlation) {
+    String responseTopic, byte[] correlation, long keepS, boolean isMarked) {
   private static final int OVERHEAD_BYTES = 1024;
 
   Packet(String topic, byte[] payload, Map<String, String> properties) {
-    this(topic, payload, properties, null, null, null);
+    this(topic, payload, properties, null, null, null, 0, false);
+  }
+
+  /** The broker counts whole seconds, and takes an empty payload for a deletion. */
+  Packet keptFor(Duration keep) {
+    Checks.require(payload.length > 0, "with keep, the payload must not be empty");
+    long keepMs = Checks.milliseconds("keep", keep, 1000, 3650 * Checks.DAY_MS);
+    return new Packet(topic, payload, properties, null, null, null, (keepMs + 999) / 1000, false);
+  }
+
+  /** Returns a copy of the properties, without those that control the broker. */
+  Map<String, String> ownProperties() {
+    var own = new HashMap<>(properties);
+    own.keySet().removeAll(Checks.BROKER_PROPERTIES);
+    return own;
   }
 
   /** Returns an upper bound of its size on the wire. */
   long size() {
     return 16L + payload.length + (topic + properties).getBytes(UTF_8).length
-        + 2L * properties.size() + (correlation == null ? 0 : 3 + correlation.length);
+        + 2L * properties.size() + (correlation == null ? 0 : 3 + correlation.length)
+        + (keepS == 0 ? 0 : 5);
   }
 
   /** Returns what it counts towards a bound on memory. */

@@ -44,7 +44,7 @@ final class Wire {
       @Override
       public void channelRead(ChannelHandlerContext context, Object message) {
         if (message instanceof MqttStatefulPublish publish) {
-          receiver.accept(packet(publish.stateless()), Math.max(publish.getPacketIdentifier(), 0));
+          receiver.accept(packet(publish), Math.max(publish.getPacketIdentifier(), 0));
         } else {
           context.fireChannelRead(message);
         }
@@ -83,7 +83,8 @@ final class Wire {
     channel.close();
   }
 
-  private static Packet packet(Mqtt5Publish publish) {
+  private static Packet packet(MqttStatefulPublish received) {
+    Mqtt5Publish publish = received.stateless();
     var pairs = publish.getUserProperties().asList();
     int last = pairs.size() - 1;
     // Only the last property can be the broker's. Others of this name are the publisher's.
@@ -93,7 +94,8 @@ final class Wire {
         UserProperties.toMap(hasLimit ? pairs.subList(0, last) : pairs),
         hasLimit ? Long.valueOf(pairs.get(last).getValue().toString()) : null,
         publish.getResponseTopic().map(Object::toString).orElse(null),
-        publish.getCorrelationData().map(Wire::bytesOf).orElse(null));
+        publish.getCorrelationData().map(Wire::bytesOf).orElse(null),
+        0, !received.getSubscriptionIdentifiers().isEmpty());
   }
 
   private static byte[] bytesOf(ByteBuffer buffer) {
