@@ -67,6 +67,15 @@ class HorizonTest(unittest.TestCase):
         self.await_alarm("ended_names_horizon", None)
         self.assertIn(self.limit(), range(700, 1400))
 
+    def test_a_notice_comes_before_the_first_name_is_forgotten(self):
+        self.start("max_ended_names 4000")
+        self.end_names(range(2200))
+        notice = self.await_alarm("ended_names_horizon", "notice")
+        self.assertIn("at the present rate", notice["message"])
+        self.assertIn(DUPLICATE, step(self.client, "$delayed/1;id=order-0;once/close").body)
+        self.follow(notice)
+        self.await_alarm("ended_names_horizon", None)
+
     def test_the_default_is_a_tenth_of_the_memory(self):
         self.start("memory_limit 1000MiB")
         wait_until(lambda: self.limit() == (100 << 20) // 64, PATIENCE_S, "the leader sets it")

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/ground/digest.h"
 #include "broker/state/ground/ended_owners.h"
 
@@ -12,6 +13,8 @@
 #define SHARDS 256U
 /* Pages that one ended_put() removes. */
 #define TRIM_MAX 4U
+/* Pages by which one ended_put() moves ended.recent. */
+#define RECENT_STEPS_MAX 64U
 /* A page has at most this part of a small limit. */
 #define PAGES_MIN 16U
 /* Of a stored time or key: no sum with it overflows. */
@@ -43,6 +46,8 @@ struct page {
     uint64_t first_ms;
     uint32_t count;
     uint32_t visible;      /* entries that no later page hides */
+    uint8_t reused;        /* entries that hid an earlier one; not replicated */
+    bool is_recent;        /* see ended.recent */
     struct entry *entries; /* the capacity is a power of two */
 };
 
@@ -51,6 +56,10 @@ struct ended {
     uint64_t limit, weight, names;
     /* Oldest first. The newest is never removed, so no key is used twice. */
     struct list pages;
+    /* The first of the newest pages whose growth is half of the limit, or of
+     * all pages if theirs is less; the list's head if there are none. */
+    struct list *recent;
+    uint64_t recent_growth;
     struct u64map by_key;
     struct hashmap holders;
     /* Each holder's weight, and the complement of its oldest page's key. */
@@ -88,6 +97,7 @@ struct ended *ended_create(struct rows *rs)
     e->rows = rs;
     e->salt = hash_bytes("ended", 5);
     list_init(&e->pages);
+    e->recent = &e->pages;
     ended_set_limit(e, 0);
     rows_set_encoder(rs, ROW_ENDED, encode, NULL);
     return e;
@@ -114,11 +124,6 @@ void ended_destroy(struct ended *e)
     hashmap_close(&e->holders);
     pairs_close(&e->ranking);
     mem_free(e);
-}
-
-void ended_set_limit(struct ended *e, uint64_t names)
-{
-    e->limit = names != 0 ? names : ENDED_NAMES_DEFAULT;
 }
 
 void ended_prefetch(const struct ended *e, uint64_t name)
@@ -196,6 +201,42 @@ static uint64_t page_weight(const struct page *page)
     return names + page->holder->owner.name.len / ENDED_NAME_BYTES;
 }
 
+/* A name that is used again takes the place of its earlier end in time, so a
+ * fixed set of names never reaches the limit. */
+static uint64_t page_growth(const struct page *page)
+{
+    return page->reused < page->count ? page_weight(page) - page->reused : 0;
+}
+
+/* Call after the limit or a page's growth has changed. It moves by at most so
+ * many pages, and the next call goes on. */
+static void update_recent(struct ended *e, size_t steps)
+{
+    uint64_t half = e->limit - e->limit / 2;
+    for (; steps > 0 && e->recent_growth < half && e->recent->prev != &e->pages;
+         steps--) {
+        e->recent = e->recent->prev;
+        struct page *page = container_of(e->recent, struct page, link);
+        page->is_recent = true;
+        e->recent_growth += page_growth(page);
+    }
+    for (; steps > 0 && e->recent_growth > half; steps--) {
+        struct page *page = container_of(e->recent, struct page, link);
+        if (e->recent_growth - page_growth(page) < half) {
+            return;
+        }
+        page->is_recent = false;
+        e->recent_growth -= page_growth(page);
+        e->recent = e->recent->next;
+    }
+}
+
+void ended_set_limit(struct ended *e, uint64_t names)
+{
+    e->limit = names != 0 ? names : ENDED_NAMES_DEFAULT;
+    update_recent(e, SIZE_MAX);
+}
+
 static uint64_t page_until_ms(const struct page *page)
 {
     return page->first_ms + ENDED_SPAN_MS + ENDED_KEEP_MS;
@@ -220,7 +261,9 @@ static struct page *page_create(struct ended *e, struct holder *h, uint64_t key,
     struct page *page = mem_zalloc(1, sizeof *page);
     page->holder = h;
     page->first_ms = first_ms;
+    page->is_recent = true;
     list_push_back(&e->pages, &page->link);
+    e->recent = e->recent == &e->pages ? &page->link : e->recent;
     list_push_back(&h->pages, &page->holder_link);
     (void)u64map_put(&e->by_key, key, page);
     h->weight += page_weight(page);
@@ -260,8 +303,13 @@ static struct page *page_put(struct ended *e, struct page *page,
         page->entries = mem_realloc(page->entries, capacity * sizeof entry);
     }
     uint64_t before = page_weight(page);
+    uint64_t growth = page_growth(page);
     page->entries[page->count++] = entry;
     page->visible++;
+    if (old != NULL) {
+        page->reused++;
+    }
+    e->recent_growth += page->is_recent ? page_growth(page) - growth : 0;
     page->holder->weight += page_weight(page) - before;
     e->weight += page_weight(page) - before;
     return old;
@@ -285,6 +333,8 @@ static void page_remove(struct ended *e, struct page *page)
     e->names -= page->visible;
     e->weight -= page_weight(page);
     page->holder->weight -= page_weight(page);
+    e->recent_growth -= page->is_recent ? page_growth(page) : 0;
+    e->recent = e->recent == &page->link ? page->link.next : e->recent;
     list_remove(&page->link);
     list_remove(&page->holder_link);
     holder_update(e, page->holder);
@@ -355,6 +405,7 @@ void ended_put(struct ended *e, struct delayed_owner owner, uint64_t name,
         page_remove(e, old);
     }
     trim(e, now_ms);
+    update_recent(e, RECENT_STEPS_MAX);
 }
 
 struct name_end ended_get(const struct ended *e, uint64_t name, uint64_t now_ms)
@@ -388,10 +439,25 @@ bool ended_find_settler(const struct ended *e, struct bytes name,
     return false;
 }
 
+static uint64_t forecast_ms(const struct ended *e, uint64_t now_ms)
+{
+    if (e->recent_growth * 2 < e->limit) {
+        return ENDED_KEEP_MS;
+    }
+    const struct page *first = container_of(e->recent, struct page, link);
+    uint64_t age_ms =
+        min_u64(saturating_sub(now_ms, first->first_ms), ENDED_KEEP_MS);
+    double full_ms =
+        (double)age_ms * (double)e->limit / (double)e->recent_growth;
+    return min_u64((uint64_t)full_ms, ENDED_KEEP_MS);
+}
+
 struct ended_usage ended_usage(const struct ended *e, uint64_t now_ms)
 {
-    struct ended_usage usage = {
-        .names = e->names, .limit = e->limit, .horizon_ms = ENDED_KEEP_MS};
+    struct ended_usage usage = {.names = e->names,
+                                .limit = e->limit,
+                                .horizon_ms = ENDED_KEEP_MS,
+                                .forecast_ms = forecast_ms(e, now_ms)};
     const struct page *victim = next_victim(e);
     if (victim == NULL) {
         return usage;
@@ -438,6 +504,7 @@ int ended_load(struct ended *e, uint64_t key, struct bytes value)
     } while (!r.failed && reader_left(&r) > 0 &&
              page->count < ENDED_PAGE_NAMES);
     holder_update(e, page->holder);
+    update_recent(e, SIZE_MAX);
     return reader_done(&r) ? 0 : ERR_CORRUPT;
 }
 

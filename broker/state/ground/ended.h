@@ -57,6 +57,10 @@ struct ended_usage {
     uint64_t names, limit;
     /* The age at which the largest owner's names are forgotten. */
     uint64_t horizon_ms;
+    /* The horizon that the rate of new names will lead to, once the newest ones
+     * have taken half of the limit; until then, and at most, ENDED_KEEP_MS.
+     * Not replicated. */
+    uint64_t forecast_ms;
     struct delayed_owner largest; /* valid until the next change */
 };
 struct ended_usage ended_usage(const struct ended *e, uint64_t now_ms);

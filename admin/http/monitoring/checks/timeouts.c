@@ -15,10 +15,11 @@
 #define ADVISED_MARGIN_PERCENT 125U
 #define ADVISED_MEMORY_DIVISOR 4U
 
-static void advise_limit(struct finding *f, const struct ended_usage *usage)
+static void advise_limit(struct finding *f, const struct ended_usage *usage,
+                         uint64_t horizon_ms)
 {
     char size[UNITS_TEXT_SIZE];
-    uint64_t horizon_s = usage->horizon_ms / UNITS_SECOND_MS + 1;
+    uint64_t horizon_s = horizon_ms / UNITS_SECOND_MS + 1;
     uint64_t week =
         usage->limit * (ENDED_KEEP_MS / UNITS_SECOND_MS) / horizon_s;
     uint64_t wanted = week * ADVISED_MARGIN_PERCENT / 100 + ENDED_PAGE_NAMES;
@@ -36,11 +37,29 @@ static void advise_limit(struct finding *f, const struct ended_usage *usage)
     }
 }
 
+static void sample_forecast(struct findings *out,
+                            const struct ended_usage *usage)
+{
+    if (usage->forecast_ms >= ENDED_KEEP_MS) {
+        return;
+    }
+    char time[UNITS_TEXT_SIZE];
+    char *owner = login_describe(usage->largest);
+    struct finding *f = findings_add_as(
+        out, ALARM_ENDED_HORIZON, SEVERITY_NOTICE, NO_SUBJECT,
+        "at the present rate, the ended time-outs of %s will be remembered for "
+        "only %s instead of 7 days",
+        owner, units_format_duration(usage->forecast_ms, time));
+    advise_limit(f, usage, usage->forecast_ms);
+    mem_free(owner);
+}
+
 static void sample_horizon(struct findings *out, const struct machine *m,
                            uint64_t now_ms)
 {
     const struct ended_usage usage = timeout_names_usage(m, now_ms);
     if (usage.horizon_ms >= ENDED_KEEP_MS) {
+        sample_forecast(out, &usage);
         return;
     }
     char time[UNITS_TEXT_SIZE];
@@ -52,7 +71,7 @@ static void sample_horizon(struct findings *out, const struct machine *m,
         "the ended time-outs of %s are remembered for only %s instead of 7 "
         "days, so a later repeat of a payment or a schedule is not recognized",
         owner, units_format_duration(usage.horizon_ms, time));
-    advise_limit(f, &usage);
+    advise_limit(f, &usage, usage.horizon_ms);
     mem_free(owner);
 }
 
@@ -72,7 +91,7 @@ static void sample_repeat(struct findings *out, const struct machine *m,
     finding_advise(f, "that is right for a repeated request; if it was a new "
                       "payment, send it again with a key of its own");
     finding_advise(f, "see what has happened to the name");
-    finding_command(f, "avocetctl history --name %s",
+    finding_command(f, "avocetctl timeouts history %s",
                     SHELL_WORD(delayed_short_name(name)));
 }
 

@@ -53,6 +53,48 @@ Test(ended, an_end_lasts_seven_days)
     cr_assert_eq(ended_usage(ended, last_ms + 1).names, 1);
 }
 
+#define HOUR_MS UINT64_C(3600000)
+
+Test(ended, half_of_the_limit_forecasts_the_horizon)
+{
+    ended_set_limit(ended, 4000);
+    put_in(ended, 1, 0, 0); /* a slow beginning must not hide the rate */
+    uint64_t now_ms = 6 * (24 * HOUR_MS);
+    for (uint64_t n = 1; n <= 3800; n++, now_ms += 1000) {
+        put_in(ended, 1, n, now_ms);
+        const struct ended_usage usage = ended_usage(ended, now_ms);
+        cr_assert_eq(usage.horizon_ms, ENDED_KEEP_MS);
+        cr_assert(n > 1990 || usage.forecast_ms == ENDED_KEEP_MS);
+        cr_assert(n < 2010 ||
+                  (usage.forecast_ms > 3990000 && usage.forecast_ms < 4010000));
+    }
+    cr_assert_eq(ended_usage(ended, now_ms + 90 * HOUR_MS).forecast_ms,
+                 ENDED_KEEP_MS);
+    ended_set_limit(ended, 8000);
+    cr_assert_eq(ended_usage(ended, now_ms).forecast_ms, ENDED_KEEP_MS);
+    ended_set_limit(ended, 7000);
+    cr_assert_lt(ended_usage(ended, now_ms).forecast_ms, 2 * HOUR_MS);
+}
+
+Test(ended, a_rate_that_fits_a_week_gets_no_forecast)
+{
+    ended_set_limit(ended, 66000); /* a week has 60,480 */
+    for (uint64_t n = 0; n < 150000; n++) {
+        put_in(ended, 1, n, n * 10000);
+        cr_assert_eq(ended_usage(ended, n * 10000).forecast_ms, ENDED_KEEP_MS);
+    }
+}
+
+Test(ended, a_fixed_set_of_names_gets_no_forecast)
+{
+    ended_set_limit(ended, 4000);
+    for (uint64_t n = 0; n < 30000; n++) {
+        put_in(ended, 1, n % 3000, n * 100);
+        cr_assert(n < 6000 ||
+                  ended_usage(ended, n * 100).forecast_ms == ENDED_KEEP_MS);
+    }
+}
+
 Test(ended, the_largest_owner_loses_its_oldest_names)
 {
     ended_set_limit(ended, 2000);
