@@ -193,6 +193,8 @@
     X(DEDUP_REFUSED, "dedup.refused")                                          \
     X(HISTORY_RECORDED, "history.recorded")                                    \
     X(HISTORY_DROPPED, "history.dropped")                                      \
+    X(HISTORY_STEPS_RECORDED, "history.steps.recorded")                        \
+    X(HISTORY_STEPS_DROPPED, "history.steps.dropped")                          \
     X(STEPS_CONDITION_FAILED, "steps.condition_failed")                        \
     X(STEPS_JOBS_COMPLETED, "steps.jobs_completed")                            \
     X(STEPS_MALFORMED, "steps.malformed")                                      \

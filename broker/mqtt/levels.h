@@ -247,5 +247,9 @@
 #define STATE_FORMAT_10_LEVEL 9U
 /* A request that its own node reports as unmatched reaches no other node. */
 #define UNMATCHED_REQUEST_LEVEL 9U
+/* The history records the jobs of a step that settles a time-out. */
+#define STEP_HISTORY_LEVEL 9U
+/* The history names the API caller that moves a time-out, or cancels its id. */
+#define HISTORY_CALLER_LEVEL 9U
 
 #endif

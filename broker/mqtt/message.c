@@ -3,10 +3,13 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/mqtt/identity.h"
+#include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/wire.h"
 
 #include <assert.h>
 #include <string.h>
+
+_Static_assert(STEP_TAG_MAX <= UINT8_MAX, "its length has one byte");
 
 struct message *message_create(const struct message_parts *parts)
 {
@@ -15,7 +18,9 @@ struct message *message_create(const struct message_parts *parts)
     assert(parts->payload.len <= PACKET_REMAINING_MAX);
     assert(parts->qos <= 2);
     assert(parts->publisher.len <= IDENTITY_PUBLISHER_MAX);
-    struct message *m = mem_alloc(message_parts_size(parts));
+    assert(parts->step_tag.len <= STEP_TAG_MAX);
+    size_t tag_size = parts->step_tag.len > 0 ? 1 + parts->step_tag.len : 0;
+    struct message *m = mem_alloc(message_parts_size(parts) + tag_size);
     atomic_init(&m->refs, 1);
     m->payload_len = (uint32_t)parts->payload.len;
     m->properties_len = (uint32_t)parts->properties.len;
@@ -23,6 +28,7 @@ struct message *message_create(const struct message_parts *parts)
     m->qos = parts->qos;
     m->retain = parts->retain;
     m->has_publisher = parts->publisher.len > 0;
+    m->has_step_tag = tag_size > 0;
     m->origin = parts->origin;
     m->published_ms = parts->published_ms;
     m->expires_ms = parts->expires_ms;
@@ -31,7 +37,11 @@ struct message *message_create(const struct message_parts *parts)
     w = bytes_put(w, parts->payload);
     if (m->has_publisher) {
         w = bytes_put_u16(w, (uint16_t)parts->publisher.len);
-        bytes_put(w, parts->publisher);
+        w = bytes_put(w, parts->publisher);
+    }
+    if (m->has_step_tag) {
+        *w = (uint8_t)parts->step_tag.len;
+        bytes_put(w + 1, parts->step_tag);
     }
     return m;
 }
@@ -105,11 +115,13 @@ void message_filter_properties(struct buf *out, const struct properties *p)
 #define FLAT_QOS    0x03u
 #define FLAT_RETAIN 0x04u
 #define FLAT_PUBLISHER 0x08u /* it follows the payload */
+#define FLAT_STEP_TAG  0x10u /* it comes last */
 
 void message_parts_encode(struct buf *out, const struct message_parts *parts)
 {
     buf_add_u8(out, (uint8_t)(parts->qos | (parts->retain ? FLAT_RETAIN : 0) |
-                              (parts->publisher.len > 0 ? FLAT_PUBLISHER : 0)));
+                              (parts->publisher.len > 0 ? FLAT_PUBLISHER : 0) |
+                              (parts->step_tag.len > 0 ? FLAT_STEP_TAG : 0)));
     buf_add_u64(out, parts->origin);
     buf_add_u64(out, parts->published_ms);
     buf_add_u64(out, parts->expires_ms);
@@ -118,6 +130,9 @@ void message_parts_encode(struct buf *out, const struct message_parts *parts)
     buf_add_blob(out, parts->payload);
     if (parts->publisher.len > 0) {
         buf_add_blob(out, parts->publisher);
+    }
+    if (parts->step_tag.len > 0) {
+        buf_add_blob(out, parts->step_tag);
     }
 }
 
@@ -150,6 +165,11 @@ int message_decode(struct message_parts *out, struct reader *r)
     if ((flags & FLAT_PUBLISHER) != 0) {
         out->publisher = message_publisher_read(r);
         flags ^= FLAT_PUBLISHER;
+    }
+    if ((flags & FLAT_STEP_TAG) != 0) {
+        out->step_tag = reader_blob(r);
+        r->failed |= out->step_tag.len == 0 || out->step_tag.len > STEP_TAG_MAX;
+        flags ^= FLAT_STEP_TAG;
     }
     if (r->failed || (flags & ~(FLAT_QOS | FLAT_RETAIN)) != 0 || out->qos > 2) {
         return ERR_CORRUPT;

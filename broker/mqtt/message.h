@@ -10,7 +10,8 @@
  * buffers.
  *
  * A message for a sink also names its publisher, after the payload. No receiver
- * is sent that part. It needs machine level 3. */
+ * is sent that part. It needs machine level 3. A step's tag (step_tag.h) comes
+ * last. */
 #ifndef BROKER_MQTT_MESSAGE_H
 #define BROKER_MQTT_MESSAGE_H
 
@@ -30,6 +31,7 @@ struct message {
     bool retain : 1; /* as published */
     /* A bit, because the struct's size counts towards replicated limits. */
     bool has_publisher : 1;
+    bool has_step_tag : 1;
     uint64_t origin; /* registry id of the publishing client, 0: none (API) */
     uint64_t published_ms; /* cluster time of acceptance */
     uint64_t expires_ms;   /* cluster time; 0: never */
@@ -42,6 +44,7 @@ struct message_parts {
     struct bytes properties; /* filtered list, see message_properties() */
     struct bytes payload;
     struct bytes publisher; /* from message_publisher_encode(), or empty */
+    struct bytes step_tag;  /* from step_tag_encode(), or empty */
     uint8_t qos;
     bool retain;
     uint64_t origin;
@@ -75,6 +78,16 @@ static inline struct bytes message_publisher(const struct message *m)
     const uint8_t *p = message_payload(m).p + m->payload_len;
     return bytes_of(p + 2, (size_t)p[0] << 8 | p[1]);
 }
+/* Empty if it has none. It is stored after a length of one byte. */
+static inline struct bytes message_step_tag(const struct message *m)
+{
+    if (!m->has_step_tag) {
+        return (struct bytes){0};
+    }
+    const uint8_t *p = message_payload(m).p + m->payload_len +
+                       (m->has_publisher ? 2 + message_publisher(m).len : 0);
+    return bytes_of(p + 1, p[0]);
+}
 /* Views into the message. */
 static inline struct message_parts message_parts_of(const struct message *m)
 {
@@ -82,13 +95,15 @@ static inline struct message_parts message_parts_of(const struct message *m)
                                   .properties = message_properties(m),
                                   .payload = message_payload(m),
                                   .publisher = message_publisher(m),
+                                  .step_tag = message_step_tag(m),
                                   .qos = m->qos,
                                   .retain = m->retain,
                                   .origin = m->origin,
                                   .published_ms = m->published_ms,
                                   .expires_ms = m->expires_ms};
 }
-/* Memory that the message takes, for byte limits. */
+/* Memory that the message takes, for byte limits. A step's tag does not count,
+ * so that the history makes no queue or stream reach its limit sooner. */
 static inline size_t message_size(const struct message *m)
 {
     return sizeof(*m) + m->topic_len + m->properties_len + m->payload_len +

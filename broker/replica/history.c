@@ -12,6 +12,11 @@
 
 /* ---- searching */
 
+static void set_position(struct history_search *search, uint32_t position)
+{
+    search->cursor = search->cursor >> 32U << 32U | position;
+}
+
 static bool pass_record(void *ctx, const struct lane_item *item)
 {
     struct history_search *search = ctx;
@@ -22,13 +27,11 @@ static bool pass_record(void *ctx, const struct lane_item *item)
         search->reserve_is_over = true;
         return false;
     }
-    return !history_read(&item->record, &ts, &record) ||
-           search->record(search, ts, &record);
-}
-
-static void set_position(struct history_search *search, uint32_t position)
-{
-    search->cursor = search->cursor >> 32U << 32U | position;
+    set_position(search, item->receipt.position);
+    bool goes_on = !history_read(&item->record, &ts, &record) ||
+                   search->record(search, ts, &record);
+    set_position(search, item->receipt.position + goes_on);
+    return goes_on;
 }
 
 static void slice_searched(void *ctx, int status, bool more, uint32_t next)
@@ -46,7 +49,8 @@ static void slice_searched(void *ctx, int status, bool more, uint32_t next)
 
 void replica_search_history(struct replica *r, struct history_search *search)
 {
-    const struct lane *lane = history_lane(r->machine);
+    const struct lane *lane = search->of_steps ? history_steps_lane(r->machine)
+                                               : history_lane(r->machine);
     if (lane == NULL) {
         search->done(search, 0, false);
         return;
@@ -55,7 +59,7 @@ void replica_search_history(struct replica *r, struct history_search *search)
     search->deleted = history_deleted(r->machine);
     search->after_reserve = 0;
     search->reserve_is_over = false;
-    if (reserve != NULL && search->deleted > 0 &&
+    if (!search->of_steps && reserve != NULL && search->deleted > 0 &&
         (search->cursor == 0 || search->cursor >> 32U == reserve->row.key)) {
         search->after_reserve = lane_key(lane, lane->front);
         lane = reserve;
@@ -89,7 +93,8 @@ static struct history_index *index_up_to(struct replica *r, uint32_t position)
     const struct lane *lane =
         lanes_get(machine_lanes(r->machine), r->indexed_lane);
     if (lane == NULL || (lane != history_lane(r->machine) &&
-                         lane != history_reserve_lane(r->machine))) {
+                         lane != history_reserve_lane(r->machine) &&
+                         lane != history_steps_lane(r->machine))) {
         return NULL;
     }
     struct history_index *index = history_index_of(r->machine, lane);
@@ -150,7 +155,8 @@ void replica_history_step(struct replica *r, uint64_t now_ms)
         return;
     }
     if (!index_lane(r, history_lane(r->machine)) &&
-        !index_lane(r, history_reserve_lane(r->machine))) {
+        !index_lane(r, history_reserve_lane(r->machine)) &&
+        !index_lane(r, history_steps_lane(r->machine))) {
         r->index_due_ms = now_ms + RECHECK_MS;
     }
 }

@@ -8,11 +8,13 @@
 struct replica;
 
 struct history_search {
+    bool of_steps; /* search the records of steps' jobs instead */
     /* The index skips records without this key (history_index.h; 0: any) or
      * before this time, but `record` still gets some of them. */
     uint64_t key;
     uint64_t from_ms;
-    /* Where the next slice begins. 0: at the oldest record. */
+    /* Where the next slice begins. 0: at the oldest record. During `record`, it
+     * is that record's position. */
     uint64_t cursor;
     /* Gets a borrowed record and its `ts`. Returns false to stop before it. */
     bool (*record)(struct history_search *search, uint64_t ts,

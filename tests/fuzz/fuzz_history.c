@@ -1,5 +1,6 @@
 /* The history's records. The decoder accepts any input. Whatever it returns,
  * and any strings, make a record that reads back and renders as valid JSON. */
+#include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/history/history_json.h"
@@ -64,8 +65,21 @@ static void check_strings(struct bytes input)
     buf_close(&json);
 }
 
+static void check_step_tag(struct bytes input)
+{
+    const struct step_tag tag = step_tag_decode(input);
+    struct buf encoded = {0};
+    step_tag_encode(&encoded, &tag);
+    const struct step_tag again = step_tag_decode(buf_bytes(&encoded));
+    assert(encoded.len <= STEP_TAG_MAX && again.id == tag.id);
+    assert(bytes_equal(again.name, tag.name));
+    assert(bytes_equal(again.owner, step_tag_cut_owner(tag.owner)));
+    buf_close(&encoded);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) /* NOLINT */
 {
+    check_step_tag(bytes_of(data, size));
     check_decoder(bytes_of(data, size));
     check_strings(bytes_of(data, size));
     return 0;

@@ -411,7 +411,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
             (struct command_fire){.until_ms = c->how * 1000u, .max = c->which};
         break;
     case COMMAND_CANCEL:
-        out->cancel.id = first_delayed(m);
+        out->cancel = (struct command_cancel){first_delayed(m), c->client};
         break;
     case COMMAND_EXPIRE:
         out->expire = (struct command_expire){.max = c->which};
@@ -432,7 +432,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         break;
     case COMMAND_MOVE:
         out->move = (struct command_move){first_delayed(m), c->how * 1000u,
-                                          (c->which & 1) != 0};
+                                          (c->which & 1) != 0, c->client};
         break;
     case COMMAND_DRAIN:
         out->drain = (struct command_drain){filter, c->how};

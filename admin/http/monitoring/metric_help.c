@@ -180,6 +180,8 @@ static const struct {
      "Messages and wills refused because fan-outs held too much memory."},
     {"history.dropped", "Records of the history dropped at a full disk."},
     {"history.recorded", "Records added to the history."},
+    {"history.steps.dropped", "Records of steps' jobs dropped at a full disk."},
+    {"history.steps.recorded", "Records of steps' jobs added to the history."},
     {"listener.paused",
      "Times a listener paused for lack of file descriptors or memory."},
     {"live_connections.count",

@@ -140,11 +140,12 @@ static struct bytes client_of(const struct machine *m,
 
 static void cancel(struct machine *m, const struct delayed_view *v,
                    enum timeout_state state, const char *reason,
-                   const struct command_publish *by)
+                   const struct command_publish *by, struct bytes caller)
 {
     const struct timeout_ending ending = timeout_ending_begin(m, v);
     struct history_record record = {.outcome = HISTORY_CANCELLED,
-                                    .reason = bytes_str(reason)};
+                                    .reason = bytes_str(reason),
+                                    .caller = caller};
     if (by != NULL) {
         record.client_id = client_of(m, by);
     }
@@ -158,13 +159,13 @@ void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
                             const char *reason,
                             const struct command_publish *by)
 {
-    cancel(m, v, TIMEOUT_CANCELLED, reason, by);
+    cancel(m, v, TIMEOUT_CANCELLED, reason, by, (struct bytes){0});
 }
 
 void machine_settle_delayed(struct machine *m, const struct delayed_view *v,
                             const struct command_publish *step)
 {
-    cancel(m, v, TIMEOUT_SETTLED, "step", step);
+    cancel(m, v, TIMEOUT_SETTLED, "step", step, (struct bytes){0});
 }
 
 static void take_back(struct machine *m, const struct delayed_view *old,
@@ -619,12 +620,20 @@ static bool is_there(struct machine *m, uint64_t id, struct delayed_view *out,
     return false;
 }
 
+static struct bytes recorded_caller(const struct machine *m,
+                                    struct bytes caller)
+{
+    return machine_level(m) >= HISTORY_CALLER_LEVEL ? caller
+                                                    : (struct bytes){0};
+}
+
 void machine_do_cancel(struct machine *m, const struct command_cancel *c,
                        struct machine_result *result)
 {
     struct delayed_view v;
     if (is_there(m, c->id, &v, result)) {
-        machine_cancel_delayed(m, &v, "operator", NULL);
+        cancel(m, &v, TIMEOUT_CANCELLED, "operator", NULL,
+               recorded_caller(m, c->caller));
     }
 }
 
@@ -638,7 +647,8 @@ void machine_do_move(struct machine *m, const struct command_move *c,
         history_note_timer(
             m, &v,
             (struct history_record){.outcome = HISTORY_REPLACED,
-                                    .reason = bytes_str("operator")});
+                                    .reason = bytes_str("operator"),
+                                    .caller = recorded_caller(m, c->caller)});
         delayed_move(m->delayed, c->id,
                      calendar_shift(v.due_ms, clock_pending_step(m, &v)));
         delayed_set_on_calendar(m->delayed, c->id, v.on_calendar);

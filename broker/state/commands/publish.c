@@ -74,7 +74,8 @@ static bool has_deadline(const struct machine *m,
 
 /* `whole`: at a limit it goes to nobody. */
 static uint8_t publish(struct machine *m, const struct command_publish *p,
-                       bool whole, struct machine_result *result)
+                       bool whole, struct bytes step_tag,
+                       struct machine_result *result)
 {
     result->id = machine_new_id(m);
     if (p->address.len > 0) {
@@ -85,6 +86,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         return result->reason;
     }
     struct message_parts parts = p->message;
+    parts.step_tag = step_tag;
     parts.origin = p->session;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms =
@@ -153,11 +155,11 @@ static uint8_t publish_or_step(struct machine *m,
                                struct machine_result *result)
 {
     bool is_step = command_step_is_set(&p->step);
-    struct step_plan plan;
+    struct step_plan plan = {0};
     if (is_step && !step_begin(m, p, &plan, result)) {
         return result->reason;
     }
-    (void)publish(m, p, whole || is_step, result);
+    (void)publish(m, p, whole || is_step, plan.tag, result);
     if (is_step) {
         step_end(m, p, &plan, result);
     }

@@ -6,6 +6,7 @@
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/store/lane_stubs.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
 #include "broker/state/timeouts/repeats.h"
@@ -169,6 +170,10 @@ bool step_begin(struct machine *m, const struct command_publish *p,
     if (pending != NULL) {
         plan->delayed = pending->id;
         delayed_prefetch_removal(m->delayed, pending);
+        /* A step that schedules its message publishes no job. */
+        if (!p->delayed) {
+            plan->tag = history_step_tag(m, pending);
+        }
     }
     if (step_is_duplicate(m, p, pending, 0)) {
         machine_counted(m, COUNTER_DEDUP_DUPLICATES);

@@ -9,6 +9,7 @@
 struct step_plan {
     uint64_t delayed;   /* the id of the message to cancel; 0: none */
     bool job_is_shared; /* another consumer may still work on the job */
+    struct bytes tag;   /* for its message; see history_step_tag() */
 };
 
 /* Checks the key and the conditions. If it returns false, the message must not

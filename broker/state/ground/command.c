@@ -619,16 +619,6 @@ static void ack_put(struct buf *out, const struct command_ack *c)
     list_put(out, c->ranges, c->count);
 }
 
-static void cancel_put(struct buf *out, const struct command_cancel *c)
-{
-    buf_add_uvarint(out, c->id);
-}
-
-static void cancel_take(struct reader *r, struct command_cancel *c)
-{
-    c->id = reader_uvarint(r);
-}
-
 static void slice_put(struct buf *out, const uint32_t *c)
 {
     buf_add_uvarint(out, *c);

@@ -306,9 +306,6 @@ struct command_fire {
     struct bytes wanted; /* see machine_note_wanted(); level 2 */
     struct bytes released; /* ids (uvarints) of held messages; level 4 */
 };
-struct command_cancel {
-    uint64_t id;
-};
 /* See commands/revoke.h. */
 struct command_revoke {
     bool api; /* with `owner`: a struct delayed_owner */

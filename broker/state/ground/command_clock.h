@@ -1,4 +1,4 @@
-/* CLOCK: see commands/clock.c. Also the encoding of MOVE. Pure. */
+/* CLOCK: see commands/clock.c. Also the encodings of MOVE and CANCEL. Pure. */
 #ifndef BROKER_STATE_GROUND_COMMAND_CLOCK_H
 #define BROKER_STATE_GROUND_COMMAND_CLOCK_H
 
@@ -32,8 +32,17 @@ struct command_move {
     uint64_t id;
     uint64_t due_ms;  /* cluster time; in the past: at the next FIRE */
     bool on_calendar; /* due_ms is a date instead; needs CLOCK_LEVEL */
+    /* key:NAME or user:NAME; may be empty. Needs HISTORY_CALLER_LEVEL. */
+    struct bytes caller;
 };
 void command_move_encode(struct buf *out, const struct command_move *c);
 void command_move_decode(struct reader *r, struct command_move *c);
+
+struct command_cancel {
+    uint64_t id;
+    struct bytes caller; /* as in MOVE */
+};
+void command_cancel_encode(struct buf *out, const struct command_cancel *c);
+void command_cancel_decode(struct reader *r, struct command_cancel *c);
 
 #endif

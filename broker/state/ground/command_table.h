@@ -21,7 +21,8 @@
     X(RELEASE, release, 1, release_put, release_take, machine_do_release)      \
     X(ACK, ack, 1, ack_put, ack_take, machine_do_ack)                          \
     X(FIRE, fire, 1, fire_put, fire_take, machine_do_fire)                     \
-    X(CANCEL, cancel, 1, cancel_put, cancel_take, machine_do_cancel)           \
+    X(CANCEL, cancel, 1, command_cancel_encode, command_cancel_decode,         \
+      machine_do_cancel)                                                       \
     X(EXPIRE, expire, 1, expire_put, expire_take, machine_do_expire)           \
     X(SETTLE, settle, 1, settle_put, settle_take, machine_do_settle)           \
     X(REPLAY, replay_max, 1, slice_put, slice_take, machine_do_replay)         \

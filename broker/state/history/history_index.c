@@ -66,13 +66,16 @@ void history_keys_of(struct history_keys *out,
                      const struct history_record *record)
 {
     out->count = 0;
+    add_text(out, record->name);
+    add_text(out, record->dedup_id);
+    if (record->of_step) {
+        return;
+    }
     add_id(out, record->message_id);
     add_id(out, record->shown_id.number);
     add_id(out, record->original_id.number);
     add_id(out, record->timer_id);
     add_id(out, record->replaces);
-    add_text(out, record->name);
-    add_text(out, record->dedup_id);
 }
 
 /* Double hashing, scaled to the filter without a division. */

@@ -39,7 +39,7 @@ struct history_keys {
     uint64_t keys[HISTORY_KEYS_MAX];
     size_t count;
 };
-/* The keys that the record has once it is stored. */
+/* The keys that the record has once it is stored. A step's has no ids. */
 void history_keys_of(struct history_keys *out,
                      const struct history_record *record);
 

@@ -108,6 +108,9 @@ void history_json_render(struct buf *out, const struct history_record *record)
     put_text(out, NAME("dedup_id"), record->dedup_id);
     put_text(out, NAME("topic"), record->topic);
     put_word(out, NAME("kind"), record->of_timer ? "timer" : "job");
+    if (record->of_step) {
+        buf_add_str(out, ",\"step\":true");
+    }
     put_word(out, NAME("outcome"), history_outcome_name(record->outcome));
     put_text(out, NAME("reason"), record->reason);
     put_text(out, NAME("group"), record->group);
@@ -117,6 +120,7 @@ void history_json_render(struct buf *out, const struct history_record *record)
     put_text(out, NAME("error"), record->error);
     put_text(out, NAME("owner"), record->owner);
     put_text(out, NAME("clientid"), record->client_id);
+    put_text(out, NAME("caller"), record->caller);
     put_text(out, NAME("traceparent"), record->traceparent);
     put_time(out, NAME("published_at"), record->published_ms, record->skew_ms);
     put_time(out, NAME("due_at"), record->due_ms, record->skew_ms);

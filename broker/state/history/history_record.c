@@ -7,7 +7,14 @@
 
 #include <assert.h>
 
-#define OF_TIMER   0x80U
+/* The first byte. */
+#define OF_TIMER     0x80U
+#define OF_STEP      0x40U
+#define IS_COPY      0x20U
+#define HAS_CALLER   0x10U
+#define OUTCOME_MASK 0x0FU
+_Static_assert(HISTORY_OUTCOMES <= OUTCOME_MASK + 1, "an outcome has 4 bits");
+
 #define KIND_SHIFT 24U /* in the header, the fields' bits are below this */
 
 #define TOPIC_PREFIX STREAM_TOPIC "/" STREAM_HISTORY "/"
@@ -39,10 +46,10 @@ const char *history_outcome_name(enum history_outcome outcome)
 
 struct bytes history_record_topic(struct bytes encoded)
 {
-    if (encoded.len == 0 || (encoded.p[0] & ~OF_TIMER) >= HISTORY_OUTCOMES) {
+    if (encoded.len == 0 || (encoded.p[0] & OUTCOME_MASK) >= HISTORY_OUTCOMES) {
         return bytes_str(TOPIC_PREFIX "malformed");
     }
-    unsigned outcome = encoded.p[0] & ~OF_TIMER;
+    unsigned outcome = encoded.p[0] & OUTCOME_MASK;
     return bytes_str((encoded.p[0] & OF_TIMER) != 0
                          ? outcomes[outcome].timer_topic
                          : outcomes[outcome].job_topic);
@@ -92,6 +99,7 @@ static const struct field {
 };
 #define FIELDS (sizeof fields / sizeof *fields)
 _Static_assert(FIELDS <= KIND_SHIFT, "each field has a bit in the header");
+static const struct field caller_field = FIELD(FIELD_TEXT, caller);
 
 /* ---- encoding */
 
@@ -145,12 +153,17 @@ void history_record_encode(struct buf *out, const struct history_record *record)
 {
     assert(record->outcome < HISTORY_OUTCOMES);
     size_t start = out->len;
-    uint32_t kind = record->outcome | (record->of_timer ? OF_TIMER : 0);
+    uint32_t kind = record->outcome | (record->of_timer ? OF_TIMER : 0) |
+                    (record->of_step ? OF_STEP : 0) |
+                    (record->is_copy ? IS_COPY : 0);
     uint32_t header = kind << KIND_SHIFT;
     buf_add_u32(out, 0);
 #pragma GCC unroll 24 /* so that the table is resolved at compile time */
     for (size_t i = 0; i < FIELDS; i++) {
         header |= (uint32_t)encode_field(out, record, &fields[i]) << i;
+    }
+    if (encode_field(out, record, &caller_field)) {
+        header |= HAS_CALLER << KIND_SHIFT;
     }
     buf_put_u32_at(out, start, header);
 }
@@ -177,14 +190,19 @@ bool history_record_decode(struct history_record *out, struct bytes encoded)
     uint32_t header = reader_u32(&r);
     uint32_t kind = header >> KIND_SHIFT;
     uint32_t present = header & ((1U << KIND_SHIFT) - 1);
-    if ((kind & ~OF_TIMER) >= HISTORY_OUTCOMES || present >> FIELDS != 0) {
+    if ((kind & OUTCOME_MASK) >= HISTORY_OUTCOMES || present >> FIELDS != 0) {
         return false;
     }
     *out = (struct history_record){
         .of_timer = (kind & OF_TIMER) != 0,
-        .outcome = (enum history_outcome)(kind & ~OF_TIMER)};
+        .of_step = (kind & OF_STEP) != 0,
+        .is_copy = (kind & IS_COPY) != 0,
+        .outcome = (enum history_outcome)(kind & OUTCOME_MASK)};
     for (; present != 0; present &= present - 1) {
         decode_field(out, &r, &fields[__builtin_ctz(present)]);
+    }
+    if ((kind & HAS_CALLER) != 0) {
+        decode_field(out, &r, &caller_field);
     }
     return reader_done(&r);
 }

@@ -2,9 +2,10 @@
  * history_json.h renders it for readers. Equal input gives equal bytes on every
  * node. Pure.
  *
- *   1 byte    the outcome, plus 0x80 for a timer
+ *   1 byte    the outcome, and four flags
  *   3 bytes   a bit for each field that is not 0 or empty
- *   then      those fields: a number as a uvarint, and a string as a blob */
+ *   then      those fields: a number as a uvarint, and a string as a blob
+ *   last      the caller as a blob, if its flag is set */
 #ifndef BROKER_STATE_HISTORY_HISTORY_RECORD_H
 #define BROKER_STATE_HISTORY_HISTORY_RECORD_H
 
@@ -35,6 +36,10 @@ const char *history_outcome_name(enum history_outcome outcome);
 /* A field that is 0 or empty is left out. Times are cluster times. */
 struct history_record {
     bool of_timer;
+    bool of_step; /* the job of a step that has settled the timer */
+    /* With of_step: the job's queue has the policy `history`, and so also has
+     * a record of this event without the timer. */
+    bool is_copy;
     enum history_outcome outcome;
     struct bytes reason;
     uint64_t message_id;                     /* the number of its body */
@@ -45,6 +50,7 @@ struct history_record {
     struct bytes dedup_id, traceparent;
     struct bytes group, consumer, error;
     struct bytes owner, client_id;
+    struct bytes caller; /* of the API, as key:NAME or user:NAME */
     uint64_t attempt;
     uint64_t count; /* of the jobs that a summary stands for */
     uint64_t published_ms, due_ms, started_ms, ended_ms;

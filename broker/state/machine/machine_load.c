@@ -282,6 +282,10 @@ static int link_lanes(struct machine *m)
             return ERR_CORRUPT;
         }
         *lane->slot = lane;
+        if (lane->kind == LANE_STREAM &&
+            stream_is_of_steps(groups_get(m->groups, lane->owner))) {
+            lane_set_spare(lane);
+        }
         if (lane->topic_key != 0) {
             held_topics_update(session_by_id(m, lane->owner), lane->topic_key);
         }

@@ -554,7 +554,7 @@ bool admission_may_have_risks(const struct machine *m)
 {
     const struct quotas grown = grown_quotas(m);
     uint64_t bytes =
-        lanes_totals(m->lanes)->disk_bytes + bodies_queued_bytes(m->bodies);
+        lanes_counted_bytes(m->lanes) + bodies_queued_bytes(m->bodies);
     return (grown.has_limits && bytes > 0) ||
            !quota_disk_is_ample_in_cluster(&grown, MARK_DORMANT) ||
            backlog_grown(bytes) >= builtin_max_bytes(m);

@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
+#include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/model/machine_internal.h"
@@ -18,6 +19,7 @@ struct pending_header {
     size_t length; /* of the encoded record, which follows */
     struct history_keys keys;
     uint32_t slot; /* of its tenant, in the budget */
+    bool of_step;
 };
 
 struct history_recorder {
@@ -25,7 +27,8 @@ struct history_recorder {
     bool recording;
     struct buf pending; /* for each record: a header, and its encoding */
     struct buf group;   /* scratch */
-    struct history_index index, reserve_index;
+    struct buf step_tag;
+    struct history_index index, reserve_index, steps_index;
     struct history_budget budget;
     char flooder[QUOTA_LABEL_SIZE];
     uint64_t flooded_ms;
@@ -40,6 +43,8 @@ void history_recorder_destroy(struct history_recorder *history)
 {
     buf_close(&history->pending);
     buf_close(&history->group);
+    buf_close(&history->step_tag);
+    history_index_close(&history->steps_index);
     history_index_close(&history->index);
     history_index_close(&history->reserve_index);
     mem_free(history);
@@ -75,7 +80,9 @@ static void note(struct machine *m, struct history_record *record,
                  struct holder_id tenant)
 {
     struct buf *out = &m->history->pending;
-    struct pending_header header = {.slot = slot_of(m, tenant)};
+    struct pending_header header = {
+        .slot = record->of_step ? 0 : slot_of(m, tenant),
+        .of_step = record->of_step};
     size_t start = out->len;
     record->ended_ms = m->at.stamp_ms;
     record->skew_ms = m->clock.calendar.skew_ms;
@@ -93,6 +100,19 @@ struct bytes history_tag(const struct machine *m, uint8_t *out,
                ? timer_tag_encode(out, delayed_short_name(timer->name),
                                   timer->id)
                : (struct bytes){0};
+}
+
+struct bytes history_step_tag(struct machine *m,
+                              const struct delayed_view *timer)
+{
+    if (machine_level(m) < STEP_HISTORY_LEVEL || m->limits.no_delayed_history) {
+        return (struct bytes){0};
+    }
+    step_tag_encode(&m->history->step_tag,
+                    &(struct step_tag){.id = timer->id,
+                                       .name = delayed_short_name(timer->name),
+                                       .owner = delayed_owner_of(timer).name});
+    return buf_bytes(&m->history->step_tag);
 }
 
 void history_note_timer(struct machine *m, const struct delayed_view *timer,
@@ -161,13 +181,37 @@ static bool is_recorded(const struct machine *m, const struct group *g,
            records_timers(m, g);
 }
 
-static void note_in_group(struct machine *m, const struct group *g,
-                          struct history_record *record)
+static bool records_step(const struct machine *m, const struct message *msg)
+{
+    return msg->has_step_tag && m->history->recording &&
+           machine_level(m) >= STEP_HISTORY_LEVEL &&
+           !m->limits.no_delayed_history;
+}
+
+/* The result lasts until the next call. */
+static struct bytes name_of(struct machine *m, const struct group *g)
 {
     buf_clear(&m->history->group);
     groups_full(&m->history->group, g);
-    record->group = buf_bytes(&m->history->group);
+    return buf_bytes(&m->history->group);
+}
+
+static void note_in_group(struct machine *m, const struct group *g,
+                          struct history_record *record)
+{
     note(m, record, holder_id_of(holder_tenant(g->charge.holder)));
+}
+
+/* Adds the timer to a record that describes the message. */
+static void note_step(struct machine *m, const struct message *msg,
+                      struct history_record *record)
+{
+    const struct step_tag tag = step_tag_decode(message_step_tag(msg));
+    record->of_step = true;
+    record->timer_id = tag.id;
+    record->name = tag.name;
+    record->owner = tag.owner;
+    note(m, record, (struct holder_id){0});
 }
 
 static void describe(struct history_record *record, uint64_t id,
@@ -186,17 +230,34 @@ static void describe(struct history_record *record, uint64_t id,
     record->published_ms = msg->published_ms;
 }
 
-void history_note_job(struct machine *m, const struct group_entry *e,
-                      uint64_t session, struct history_record record)
+static void note_job(struct machine *m, const struct group *g,
+                     const struct body *body, uint64_t session,
+                     struct history_record *record)
 {
-    if (!is_recorded(m, e->group, e->body->message)) {
+    const struct message *msg = body->message;
+    bool in_history = is_recorded(m, g, msg);
+    bool in_steps = records_step(m, msg) && records_timers(m, g);
+    if (!in_history && !in_steps) {
         return;
     }
     if (session != 0) {
-        record.consumer = consumer_client_id(m, session);
+        record->consumer = consumer_client_id(m, session);
     }
-    describe(&record, e->body->row.key, e->body->message);
-    note_in_group(m, e->group, &record);
+    describe(record, body->row.key, msg);
+    record->group = name_of(m, g);
+    if (in_history) {
+        note_in_group(m, g, record);
+    }
+    if (in_steps) {
+        record->is_copy = in_history;
+        note_step(m, msg, record);
+    }
+}
+
+void history_note_job(struct machine *m, const struct group_entry *e,
+                      uint64_t session, struct history_record record)
+{
+    note_job(m, e->group, e->body, session, &record);
 }
 
 static struct history_record drop_record(enum group_drop why)
@@ -208,11 +269,8 @@ static struct history_record drop_record(enum group_drop why)
 void history_note_drop(struct machine *m, const struct group *g,
                        const struct body *body, enum group_drop why)
 {
-    if (is_recorded(m, g, body->message)) {
-        struct history_record record = drop_record(why);
-        describe(&record, body->row.key, body->message);
-        note_in_group(m, g, &record);
-    }
+    struct history_record record = drop_record(why);
+    note_job(m, g, body, 0, &record);
 }
 
 void history_note_unmatched(struct machine *m, uint64_t id,
@@ -225,6 +283,8 @@ void history_note_unmatched(struct machine *m, uint64_t id,
     if (record.name.len > 0 && m->history->recording &&
         !m->limits.no_delayed_history) {
         note(m, &record, (struct holder_id){0});
+    } else if (records_step(m, msg)) {
+        note_step(m, msg, &record);
     }
 }
 
@@ -238,6 +298,7 @@ void history_note_summary(struct machine *m, const struct group *g,
     if (wanted && count > 0 && m->history->recording) {
         struct history_record record = drop_record(why);
         record.count = count;
+        record.group = name_of(m, g);
         note_in_group(m, g, &record);
     }
 }
@@ -290,6 +351,11 @@ const struct lane *history_reserve_lane(const struct machine *m)
     return g != NULL ? g->stream.lane : NULL;
 }
 
+const struct lane *history_steps_lane(const struct machine *m)
+{
+    return lanes_spare(m->lanes);
+}
+
 uint64_t history_deleted(const struct machine *m)
 {
     struct stream_info stream;
@@ -308,6 +374,9 @@ struct history_index *history_index_of(struct machine *m,
                                        const struct lane *lane)
 {
     struct history_recorder *history = m->history;
+    if (lane == history_steps_lane(m)) {
+        return follow(&history->steps_index, lane);
+    }
     bool is_main = bytes_equal_str(groups_get(m->groups, lane->owner)->name,
                                    STREAM_GROUP_PREFIX STREAM_HISTORY);
     return follow(is_main ? &history->index : &history->reserve_index, lane);
@@ -346,6 +415,46 @@ static void append(struct machine *m, struct group **stream,
     machine_counted(m, COUNTER_HISTORY_RECORDED);
 }
 
+/* A search merges both streams by `ts`. `stream` is as in append(). */
+static void append_step(struct machine *m, const struct group *stream,
+                        struct bytes encoded, const struct history_keys *keys)
+{
+    if (stream == NULL) {
+        stream = stream_group(m, bytes_str(STREAM_HISTORY));
+    }
+    uint64_t ts = stream_append_step(m, encoded,
+                                     stream != NULL ? stream->stream.at.ts : 0);
+    if (ts == 0) {
+        machine_counted(m, COUNTER_HISTORY_STEPS_DROPPED);
+        return;
+    }
+    const struct lane *lane = history_steps_lane(m);
+    history_index_add(follow(&m->history->steps_index, lane), lane->back - 1,
+                      ts / 1000, keys);
+    machine_counted(m, COUNTER_HISTORY_STEPS_RECORDED);
+}
+
+/* Appends the records of steps, or the others. Returns how many it skipped. */
+static size_t append_all(struct machine *m, struct group **stream,
+                         struct bytes records, bool of_steps)
+{
+    struct pending_header header;
+    size_t skipped = 0;
+    for (size_t at = 0; at < records.len; at += header.length) {
+        memcpy(&header, records.p + at, sizeof header);
+        at += sizeof header;
+        struct bytes encoded = bytes_of(records.p + at, header.length);
+        if (header.of_step != of_steps) {
+            skipped++;
+        } else if (of_steps) {
+            append_step(m, *stream, encoded, &header.keys);
+        } else {
+            append(m, stream, encoded, &header);
+        }
+    }
+    return skipped;
+}
+
 void history_begin_command(struct machine *m)
 {
     m->history->recording =
@@ -363,11 +472,9 @@ bool history_flush(struct machine *m)
     struct buf records = history->pending;
     history->pending = (struct buf){0};
     struct group *stream = known_stream(m);
-    struct pending_header header;
-    for (size_t at = 0; at < records.len; at += header.length) {
-        memcpy(&header, records.data + at, sizeof header);
-        at += sizeof header;
-        append(m, &stream, bytes_of(records.data + at, header.length), &header);
+    /* A step publishes before it settles, but its job belongs after that. */
+    if (append_all(m, &stream, buf_bytes(&records), false) > 0) {
+        (void)append_all(m, &stream, buf_bytes(&records), true);
     }
     if (history->pending.cap == 0 && records.cap <= PENDING_KEEP_BYTES) {
         history->pending = records;

@@ -4,6 +4,10 @@
  * the same on every node. It waits here until the end of that command, and is
  * then appended to the built-in stream. All this needs machine level 3.
  *
+ * From STEP_HISTORY_LEVEL on, the jobs of a step that settles a timer are
+ * recorded too. Programs take a job with a timer's name to mean that the timer
+ * has fired, so these records go to a hidden stream, STREAM_HISTORY_STEPS.
+ *
  * Owner: the machine's thread. */
 #ifndef BROKER_STATE_MODEL_HISTORY_H
 #define BROKER_STATE_MODEL_HISTORY_H
@@ -42,7 +46,8 @@ void history_note_job(struct machine *m, const struct group_entry *e,
 /* A job ends that is not in the group's head. */
 void history_note_drop(struct machine *m, const struct group *g,
                        const struct body *body, enum group_drop why);
-/* A delayed message that no subscriber got has become a dead letter there. */
+/* A delayed message or a step that no subscriber got has become a dead letter
+ * there. */
 void history_note_unmatched(struct machine *m, uint64_t id,
                             const struct message *msg, const char *queue);
 /* So many jobs on disk end without being read. */
@@ -58,6 +63,11 @@ void history_rewind(struct machine *m, size_t mark);
 struct bytes history_tag(const struct machine *m, uint8_t *out,
                          const struct delayed_view *timer);
 
+/* The tag (broker/mqtt/step_tag.h) for the message of the step that settles
+ * this timer. It lasts until the next call. Empty if steps are not recorded. */
+struct bytes history_step_tag(struct machine *m,
+                              const struct delayed_view *timer);
+
 /* It is a part of the machine's row. */
 struct history_budget *history_budget_of(const struct machine *m);
 /* The label of a tenant that is displacing the others' records, or NULL. Not
@@ -70,9 +80,11 @@ const char *history_flooder(const struct machine *m, uint64_t now_ms);
 const struct lane *history_lane(const struct machine *m);
 /* Likewise for the reserve (quota/history_budget.h). */
 const struct lane *history_reserve_lane(const struct machine *m);
+/* Likewise for the records of steps. */
+const struct lane *history_steps_lane(const struct machine *m);
 /* The number of records that the history has deleted. */
 uint64_t history_deleted(const struct machine *m);
-/* The index of one of those two lanes. */
+/* The index of one of those three lanes. */
 struct history_index *history_index_of(struct machine *m,
                                        const struct lane *lane);
 /* Decodes a record of that lane into views. Its `ts` is a UNIX time in

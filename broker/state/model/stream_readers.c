@@ -266,6 +266,25 @@ struct lane *stream_reserve_history(struct machine *m,
     return reserve->stream.lane;
 }
 
+uint64_t stream_append_step(struct machine *m, struct bytes record,
+                            uint64_t after_ts)
+{
+    if (backlog_disk_is_full(m) || backlog_disks_are_full(m)) {
+        return 0;
+    }
+    const struct lane *lane = lanes_spare(m->lanes);
+    struct group *steps =
+        lane != NULL ? groups_get(m->groups, lane->owner)
+                     : stream_declare(m, bytes_str(STREAM_HISTORY_STEPS));
+    struct stream_message stored = {.id = machine_new_id(m),
+                                    .is_history = true,
+                                    .message = {.payload = record, .qos = 1}};
+    change_position(m, steps)->ts = max_u64(steps->stream.at.ts, after_ts);
+    uint64_t ts = append(m, steps, &stored);
+    lane_set_spare(steps->stream.lane);
+    return ts;
+}
+
 /* ---- the switch to live delivery */
 
 void stream_reader_catch_up(struct machine *m, struct group *g)

@@ -19,6 +19,10 @@ uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
 struct lane *stream_reserve_history(struct machine *m,
                                     const struct group *history,
                                     struct bytes record);
+/* Appends an encoded history_record to STREAM_HISTORY_STEPS, and returns its
+ * `ts`, which is later than `after_ts`. Returns 0 if the disk is full. */
+uint64_t stream_append_step(struct machine *m, struct bytes record,
+                            uint64_t after_ts);
 /* Appends an encoded history_record to STREAM_HISTORY. It also returns 0 below
  * STREAM_LEVEL, outside the log, and on a full disk; the caller counts that. It
  * assigns jobs, so call it from the loop of machine_groups_finish(), not from a

@@ -11,12 +11,16 @@
 #include "broker/state/model/settings.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/quota/disk.h"
 
 #include <assert.h>
 
 /* Parts of queue_disk_max: of all streams together, and of the built-in one. */
 #define DISK_DIVISOR         2U
 #define HISTORY_DISK_DIVISOR 20U
+/* Of the history's size. A paid order has two records there, and usually one
+ * somewhat larger record among the steps, so both cover about the same days. */
+#define STEPS_PERCENT 60U
 /* Trimming goes this far below the limit, so that it runs in batches. */
 #define TRIM_SLACK_DIVISOR 32U
 #define TRIM_SLACK_MAX     (UINT64_C(1) << 20)
@@ -123,6 +127,12 @@ static bool find_record(const struct machine *m, struct bytes name,
         bytes_equal_str(name, STREAM_HISTORY_RESERVE)) {
         *out = history_record(m);
         out->max_bytes /= STREAM_RESERVE_DIVISOR;
+        return true;
+    }
+    if (machine_level(m) >= STEP_HISTORY_LEVEL &&
+        bytes_equal_str(name, STREAM_HISTORY_STEPS)) {
+        *out = history_record(m);
+        out->max_bytes = quota_percent(out->max_bytes, STEPS_PERCENT);
         return true;
     }
     if (machine_level(m) < STREAM_LEVEL || !stream_name_valid(name)) {
@@ -246,6 +256,12 @@ struct group *stream_declare(struct machine *m, struct bytes name)
     filter_group_add(filter_make(m, record.filter), g);
     groups_review_policy(m->groups, g);
     return g;
+}
+
+bool stream_is_of_steps(const struct group *stream)
+{
+    return bytes_equal_str(stream->name,
+                           STREAM_GROUP_PREFIX STREAM_HISTORY_STEPS);
 }
 
 bool stream_reserves_group(const struct machine *m, struct bytes group)
@@ -412,14 +428,27 @@ void stream_each_reader(const struct machine *m, struct bytes name,
 
 /* ---- retention */
 
+/* What the other lanes leave of max_queue_disk, and of the automatic bound. */
+static uint64_t spare_bytes(const struct machine *m)
+{
+    uint64_t max = m->limits.queue_disk_max;
+    uint64_t disk = settings_disk_auto(m);
+    max = min_u64(max != 0 ? max : UINT64_MAX, disk != 0 ? disk : UINT64_MAX);
+    return backlog_disks_are_full(m)
+               ? 0
+               : saturating_sub(max, quota_disk_use(m->quotas));
+}
+
 /* No command deletes the history, and deletions add to it. So it must not fill
  * the disk, even if queue_disk_max is far larger than that. */
 static uint64_t own_max_bytes(const struct machine *m,
                               const struct stream_info *s)
 {
     uint64_t disk = s->built_in ? settings_disk_auto(m) : 0;
-    return disk != 0 ? min_u64(s->record.max_bytes, disk / DISK_DIVISOR)
-                     : s->record.max_bytes;
+    uint64_t max = disk != 0 ? min_u64(s->record.max_bytes, disk / DISK_DIVISOR)
+                             : s->record.max_bytes;
+    bool is_spare = s->lane != NULL && s->lane == lanes_spare(m->lanes);
+    return is_spare ? min_u64(max, spare_bytes(m)) : max;
 }
 
 /* The bytes of its messages that fit into its part of the streams' share of
@@ -546,8 +575,20 @@ static bool wake_by_setting(void *m, struct bytes setting, struct bytes value)
     return true;
 }
 
+static bool needs_spare_space(const struct machine *m)
+{
+    uint64_t max = m->limits.queue_disk_max;
+    return backlog_disks_are_full(m) ||
+           (max != 0 &&
+            backlog_page_bytes(m, lanes_totals(m->lanes)->disk_bytes) > max);
+}
+
 void streams_review_space(struct machine *m)
 {
+    struct lane *spare = lanes_spare(m->lanes);
+    if (spare != NULL && (m->streams_need_review || needs_spare_space(m))) {
+        lane_wake(spare);
+    }
     if (m->streams_need_review) {
         m->streams_need_review = false;
         wake_stream(m, bytes_str(STREAM_HISTORY));

@@ -46,6 +46,9 @@
 /* The hidden stream of quota/history_budget.h. No client can write its name.
  * The `origin` of each message is its number in the history. */
 #define STREAM_HISTORY_RESERVE "avocet:reserve"
+/* Another hidden stream, with the records of steps' jobs. Its lane is the spare
+ * one (lanes.h): it shrinks as the other lanes fill the disk. */
+#define STREAM_HISTORY_STEPS "avocet:steps"
 
 /* The value of the setting. */
 struct stream_record {

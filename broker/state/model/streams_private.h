@@ -22,6 +22,8 @@ bool stream_record_decode(struct stream_record *out, struct bytes value);
 struct group *stream_group(const struct machine *m, struct bytes name);
 /* The same, but it creates the group of a stream that exists. */
 struct group *stream_declare(struct machine *m, struct bytes name);
+/* Is this the group of STREAM_HISTORY_STEPS? */
+bool stream_is_of_steps(const struct group *stream);
 /* Is this the name of a stream's or a private reader's group? No client may
  * join those by name. */
 bool stream_reserves_group(const struct machine *m, struct bytes group);
@@ -55,7 +57,8 @@ uint64_t stream_evicted_bytes(const struct machine *m,
 uint64_t stream_capacity_bytes(const struct machine *m,
                                const struct stream_info *s);
 /* For the leader: wakes the lanes of all streams if a setting has changed,
- * because their limits follow from the disk's bound and from each other. */
+ * because their limits follow from the disk's bound and from each other. Also
+ * wakes the spare lane if the others need its space. */
 void streams_review_space(struct machine *m);
 /* The record's note is appended to `note`. */
 struct lane_record stream_message_record(const struct stream_message *message,

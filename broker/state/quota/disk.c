@@ -10,7 +10,7 @@
 
 uint64_t quota_disk_use(const struct quotas *q)
 {
-    return lanes_totals(q->lanes)->disk_bytes * q->page_percent / 100;
+    return lanes_counted_bytes(q->lanes) * q->page_percent / 100;
 }
 
 bool quota_disk_is_at(const struct quotas *q, unsigned percent)

@@ -20,8 +20,8 @@ struct quota_backlog {
     uint64_t held_bytes;       /* in a bridge's further lanes */
 };
 
-/* The bytes of the pages of all lanes, and whether they have reached `percent`
- * of the cluster's bound. */
+/* The bytes of the pages of all lanes but the spare one, and whether they have
+ * reached `percent` of the cluster's bound. */
 uint64_t quota_disk_use(const struct quotas *q);
 bool quota_disk_is_at(const struct quotas *q, unsigned percent);
 

@@ -57,7 +57,7 @@ static uint64_t get(const struct scope *s, enum holdings_use use)
 static uint64_t backlog_bytes(const struct scope *s)
 {
     uint64_t bytes =
-        s->all ? lanes_totals(s->q->lanes)->disk_bytes
+        s->all ? lanes_counted_bytes(s->q->lanes)
                : lanes_metered_bytes(s->q->lanes, get(s, USE_LANE_BYTES),
                                      get(s, USE_SHARED_BYTES));
     return bytes * s->q->page_percent / 100;

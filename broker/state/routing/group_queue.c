@@ -364,6 +364,7 @@ static bool publish_letter(struct machine *m, const struct group_entry *e,
     struct bytes tag = timer_tag_decode(message_publisher(msg)).encoded;
     const struct message_parts parts = {.topic = topic,
                                         .publisher = tag,
+                                        .step_tag = message_step_tag(msg),
                                         .properties = buf_bytes(&properties),
                                         .payload = message_payload(msg),
                                         .qos = msg->qos,

@@ -245,6 +245,7 @@ void mend_lanes(struct mending *m)
     struct lane_mending l = {.m = m};
     add_stream(&l, bytes_str(STREAM_HISTORY));
     add_stream(&l, bytes_str(STREAM_HISTORY_RESERVE));
+    add_stream(&l, bytes_str(STREAM_HISTORY_STEPS));
     mend_pass(m, ROW_SETTING, note_stream, &l);
     mend_pass(m, ROW_LANE, mend_lane, &l);
     mend_pass(m, ROW_JOB_STUB, mend_stub, m);

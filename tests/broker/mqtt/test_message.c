@@ -1,5 +1,6 @@
 #include "base/error.h"
 #include "broker/mqtt/message.h"
+#include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/timer_tag.h"
 #include "tests/broker/mqtt/any_packet.h"
 #include "tests/broker/mqtt/random_packet.h"
@@ -360,6 +361,37 @@ Test(message, a_publisher_name_that_is_too_long_is_left_out)
                  "", "shop");
     expect_names(message_publisher_encode(names, bytes_str("till"), too_long),
                  "till", "");
+}
+
+Test(message, a_step_tag_is_stored_but_not_counted)
+{
+    static uint8_t text[MESSAGE_NAME_MAX];
+    memset(text, 'x', sizeof text);
+    struct buf tag = {0};
+    step_tag_encode(&tag, &(struct step_tag){UINT64_MAX,
+                                             bytes_of(text, SCHEDULE_ID_MAX),
+                                             bytes_of(text, sizeof text)});
+    cr_assert_eq(tag.len, STEP_TAG_MAX);
+    for (size_t publisher_len = 0; publisher_len < 4; publisher_len += 3) {
+        struct message_parts parts = {.topic = bytes_str("t"),
+                                      .publisher =
+                                          bytes_of("\0\1c", publisher_len)};
+        size_t size = message_parts_size(&parts);
+        parts.step_tag = buf_bytes(&tag);
+        struct message *m = message_create(&parts);
+        cr_assert_eq(message_size(m), size);
+        struct buf flat = {0};
+        message_encode(&flat, m);
+        struct reader r = reader_of(buf_bytes(&flat));
+        cr_assert_eq(message_decode(&parts, &r), 0);
+        cr_assert_eq(parts.publisher.len, publisher_len);
+        const struct step_tag found = step_tag_decode(parts.step_tag);
+        cr_assert(found.id == UINT64_MAX && found.name.len == SCHEDULE_ID_MAX &&
+                  found.owner.len == STEP_TAG_OWNER_MAX);
+        buf_close(&flat);
+        message_unref(m);
+    }
+    buf_close(&tag);
 }
 
 Test(message, a_timer_tag_precedes_the_names)

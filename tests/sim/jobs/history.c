@@ -6,9 +6,12 @@
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/history.h"
 
+#include <ctype.h>
+
 struct tally {
     const struct jobs *jobs;
     uint32_t ends[JOBS_MAX + 1], failures[JOBS_MAX + 1];
+    bool is_paid[SHOP_ORDERS];
 };
 
 /* Returns 0 for an unknown id. */
@@ -74,11 +77,35 @@ static bool check_record(void *ctx, const struct lane_item *item)
     return agrees;
 }
 
+/* No queue takes the shop's payments, so each becomes one dead letter. */
+static bool check_step(void *ctx, const struct lane_item *item)
+{
+    struct tally *tally = ctx;
+    struct history_record record;
+    uint64_t ts = 0;
+    bool agrees = history_read(&item->record, &ts, &record) && record.of_step &&
+                  record.outcome == HISTORY_DEAD_LETTER && record.owner.len > 0;
+    /* Orders have numbers, and renewals letters. */
+    if (agrees && record.name.len > 0 && isdigit(record.name.p[0])) {
+        size_t order = 0;
+        for (size_t i = 0; i < record.name.len; i++) {
+            order = order * 10 + record.name.p[i] - '0';
+        }
+        agrees = order < SHOP_ORDERS && !tally->is_paid[order] &&
+                 tally->jobs->shop.orders[order].end == TIMEOUT_SETTLED;
+        tally->is_paid[order % SHOP_ORDERS] = true;
+    }
+    if (!agrees) {
+        sim_fail("J10: the record of a step is wrong");
+    }
+    return agrees;
+}
+
 /* The reference has all its records in memory. */
-static void read_history(struct tally *tally)
+static void read_lane(struct tally *tally, const struct lane *lane,
+                      lane_item_fn *check)
 {
     struct machine *reference = tally->jobs->reference;
-    const struct lane *lane = history_lane(reference);
     if (lane == NULL) {
         return;
     }
@@ -88,7 +115,7 @@ static void read_history(struct tally *tally)
                                    .span = lane_span(lane)};
     uint32_t covered = 0;
     lane_read_add(read, &all);
-    if ((lane_read_walk(read, &all, check_record, tally, &covered) != 0 ||
+    if ((lane_read_walk(read, &all, check, tally, &covered) != 0 ||
          covered != all.span) &&
         !tally->jobs->sim->failed) {
         sim_fail("the history cannot be read");
@@ -99,7 +126,15 @@ static void read_history(struct tally *tally)
 void jobs_oracle_history(const struct jobs *j)
 {
     struct tally tally = {.jobs = j};
-    read_history(&tally);
+    read_lane(&tally, history_lane(j->reference), check_record);
+    read_lane(&tally, history_steps_lane(j->reference), check_step);
+    bool has_steps =
+        j->scenario.trouble != TROUBLE_UPGRADE && j->full.fillers == 0;
+    for (uint32_t n = 0; has_steps && n < SHOP_ORDERS && !j->sim->failed; n++) {
+        if (j->shop.orders[n].end == TIMEOUT_SETTLED && !tally.is_paid[n]) {
+            sim_fail("J10: the payment of order %u has no record", n);
+        }
+    }
     bool recorded = jobs_group(j)->policy.history;
     for (uint32_t n = 1; n <= j->published && !j->sim->failed; n++) {
         if (tally.ends[n] != (recorded && j->jobs[n].rank != 0)) {

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/ground/store/lanes_named.h"
 
 #include <assert.h>
@@ -72,6 +73,25 @@ uint64_t lanes_enabled_ms(const struct lanes *ls)
 const struct lanes_totals *lanes_totals(const struct lanes *ls)
 {
     return &ls->totals;
+}
+
+void lane_set_spare(struct lane *lane)
+{
+    assert(lane->kind == LANE_STREAM);
+    lane->lanes->spare = lane;
+}
+
+struct lane *lanes_spare(const struct lanes *ls)
+{
+    return ls->spare;
+}
+
+uint64_t lanes_counted_bytes(const struct lanes *ls)
+{
+    return ls->spare == NULL
+               ? ls->totals.disk_bytes
+               : saturating_sub(ls->totals.disk_bytes,
+                                ls->spare->meter.current.own_bytes);
 }
 
 uint64_t lanes_epoch(const struct lanes *ls)
@@ -238,6 +258,7 @@ void lane_orphan(struct lane *lane)
         ordered_remove(&ls->by_name,
                        ordered_seek(&ls->by_name, name_before, &name));
     }
+    ls->spare = ls->spare == lane ? NULL : ls->spare;
     buf_clear(&lane->name);
     ls->totals.queued -= lane_is_queue(lane) ? lane->count : 0;
     lane_meter_join(lane);

@@ -144,6 +144,13 @@ void lanes_enable(struct lanes *ls, uint64_t now_ms);
 /* Cluster time of that moment; 0 at level 1. */
 uint64_t lanes_enabled_ms(const struct lanes *ls);
 const struct lanes_totals *lanes_totals(const struct lanes *ls);
+/* One lane can be the spare one. It uses only disk space that the others leave
+ * free, so no bound counts it. This is not stored: its owner names it again
+ * after a load. lanes_spare() returns NULL once it has ended. */
+void lane_set_spare(struct lane *lane);
+struct lane *lanes_spare(const struct lanes *ls);
+/* lanes_totals.disk_bytes without the spare lane. */
+uint64_t lanes_counted_bytes(const struct lanes *ls);
 /* The epoch ends with every command that removes or prepends records. */
 uint64_t lanes_epoch(const struct lanes *ls);
 void lanes_next_epoch(struct lanes *ls);

@@ -20,6 +20,7 @@ struct lanes {
     uint64_t last_shelf;
     uint64_t shelf_crc_sum;
     struct lanes_totals totals;
+    struct lane *spare;        /* may be NULL */
     struct lane_sweep *sweeps; /* the oldest first */
 
     struct rows *rows;

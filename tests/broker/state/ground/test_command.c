@@ -30,6 +30,20 @@ static struct command again(const struct command *c)
     return decoded;
 }
 
+Test(command, a_move_and_a_cancellation_keep_their_caller)
+{
+    const struct bytes caller = bytes_str("key:shop");
+    for (int on_calendar = 0; on_calendar < 2; on_calendar++) {
+        const struct command d = again(&(struct command){
+            .type = COMMAND_MOVE, .move = {1, 2, on_calendar, caller}});
+        cr_assert_eq(d.move.on_calendar, on_calendar);
+        cr_assert(bytes_equal(d.move.caller, caller));
+    }
+    const struct command d =
+        again(&(struct command){.type = COMMAND_CANCEL, .cancel = {1, caller}});
+    cr_assert(bytes_equal(d.cancel.caller, caller));
+}
+
 Test(command, open_keeps_every_field)
 {
     const struct command c = {

@@ -99,6 +99,8 @@ static struct history_record draw_record(void)
 {
     return (struct history_record){
         .of_timer = draw() % 2 == 0,
+        .of_step = draw() % 2 == 0,
+        .is_copy = draw() % 2 == 0,
         .outcome = (enum history_outcome)(draw() % HISTORY_OUTCOMES),
         .reason = draw_text(),
         .message_id = draw_number(),
@@ -115,6 +117,7 @@ static struct history_record draw_record(void)
         .error = draw_text(),
         .owner = draw_text(),
         .client_id = draw_text(),
+        .caller = draw_text(),
         .attempt = draw_number(),
         .count = draw_number(),
         .published_ms = draw_time(),

@@ -1,0 +1,210 @@
+/* The records of payments, and the caller of a move. */
+#include "broker/state/model/history.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/quota/disk.h"
+#include "tests/broker/state/levels/both_sides.h"
+
+static uint64_t schedule(const char *name)
+{
+    const struct command c = {.type = COMMAND_PUBLISH,
+                              .publish = {.delayed = true,
+                                          .delay = 600000,
+                                          .delayed_id = bytes_str(name),
+                                          .expiry_s = NEVER,
+                                          .client_id = bytes_str("client"),
+                                          .username = bytes_str("shop"),
+                                          .naming.has_mount = true,
+                                          .message = {.topic = bytes_str("c"),
+                                                      .payload = bytes_str("0"),
+                                                      .qos = 1}}};
+    note_effects();
+    return fixture_apply(f, 1, &c).id;
+}
+
+/* The payment is that job of the world's queue. */
+static uint8_t pay_order(unsigned job)
+{
+    char *name = mem_printf("order-%u", job);
+    (void)schedule(name);
+    const struct command c = {
+        .type = COMMAND_STEP,
+        .publish = {.expiry_s = NEVER,
+                    .step = {.digest = {job, 7},
+                             .cancel = bytes_str(name),
+                             .owner = bytes_str("shop")},
+                    .naming.has_mount = true,
+                    .message = {.topic = bytes_str("t/a"),
+                                .payload = bytes_str(name + strlen("order-")),
+                                .qos = 1}}};
+    note_effects();
+    uint8_t reason = fixture_apply(f, 1, &c).reason;
+    note_effects();
+    mem_free(name);
+    return reason;
+}
+
+static uint32_t count_of(const struct lane *lane)
+{
+    return lane != NULL ? lane->count : 0;
+}
+
+static uint32_t step_records(void)
+{
+    return count_of(history_steps_lane(f->m[1]));
+}
+
+/* Appends "OUTCOME NAME OWNER CALLER;". */
+static bool add_line(void *out, const struct lane_item *item)
+{
+    struct history_record r;
+    uint64_t ts = 0;
+    cr_assert(history_read(&item->record, &ts, &r));
+    buf_add_str(out, history_outcome_name(r.outcome));
+    const struct bytes texts[] = {r.name, r.owner, r.caller};
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        buf_add_str(out, texts[i].len > 0 ? " " : "");
+        buf_add(out, texts[i].p, texts[i].len);
+    }
+    buf_add_str(out, r.is_copy ? " copy;" : ";");
+    return true;
+}
+
+static void expect_records(const struct lane *lane, const char *expected)
+{
+    struct buf text = {0};
+    if (lane != NULL) {
+        uint32_t covered = 0;
+        struct lane_read *read = lane_read_begin(machine_lanes(f->m[1]));
+        lane_read_add(read,
+                      &(struct lane_range){.lane = (uint32_t)lane->row.key,
+                                           .from = lane->front,
+                                           .span = lane_span(lane),
+                                           .max_bytes = LANE_READ_BYTES});
+        fixture_fetch(f, 1, read);
+        cr_assert_eq(
+            lane_read_walk(read, &read->ranges[0], add_line, &text, &covered),
+            0);
+        lane_read_end(read);
+    }
+    buf_add_u8(&text, 0);
+    cr_assert_str_eq((const char *)text.data, expected);
+    buf_close(&text);
+}
+
+#define TIMER_RECORDS "scheduled order-1 shop;cancelled order-1 shop;"
+
+TEST_BOTH_SIDES(step_history, a_payment_is_followed_through_a_replay,
+                STEP_HISTORY_LEVEL)
+{
+    set_policy("declared=true");
+    cr_assert_eq(pay_order(1), REASON_SUCCESS);
+    fixture_reload(f, 1);
+    consumers[0].answer = reject_all;
+    join(0, 1, false);
+    settle();
+    cr_assert_eq(read_letters(GROUP), 1);
+    fixture_reload(f, 1);
+    consumers[0].answer = NULL;
+    (void)request_letters(GROUP, true, 0);
+    settle();
+    expect_acknowledged(1, 1);
+    expect_records(history_lane(f->m[1]), TIMER_RECORDS);
+    expect_records(history_steps_lane(f->m[1]),
+                   has_level ? "rejected order-1 shop;dead_letter order-1 shop;"
+                               "acknowledged order-1 shop;"
+                             : "");
+}
+
+TEST_BOTH_SIDES(step_history, a_queue_with_the_policy_keeps_its_record,
+                STEP_HISTORY_LEVEL)
+{
+    set_policy("declared=true history=true");
+    join(0, 1, false);
+    cr_assert_eq(pay_order(1), REASON_SUCCESS);
+    settle();
+    expect_records(history_lane(f->m[1]), TIMER_RECORDS "acknowledged;");
+    expect_records(history_steps_lane(f->m[1]),
+                   has_level ? "acknowledged order-1 shop copy;" : "");
+}
+
+TEST_BOTH_SIDES(step_history, a_payment_counts_with_its_own_size,
+                STEP_HISTORY_LEVEL)
+{
+    const struct message_parts payment = {.topic = bytes_str("t/a"),
+                                          .payload = bytes_str("1")};
+    set_policy("declared=true");
+    for (unsigned job = 1; job <= 9; job++) {
+        cr_assert_eq(pay_order(job), REASON_SUCCESS);
+    }
+    cr_assert_eq(group_waiting_bytes(the_group()),
+                 9 * message_parts_size(&payment));
+}
+
+TEST_BOTH_SIDES(step_history, the_option_turns_it_off, STEP_HISTORY_LEVEL)
+{
+    set_limit(HISTORY_SETTING, "false");
+    join(0, 1, false);
+    cr_assert_eq(pay_order(1), REASON_SUCCESS);
+    settle();
+    expect_acknowledged(1, 1);
+    cr_assert_eq(step_records(), 0);
+}
+
+TEST_BOTH_SIDES(step_history, the_records_use_only_spare_disk,
+                STEP_HISTORY_LEVEL)
+{
+    enum { ORDERS = 50 };
+    set_limit("queue_disk_max", "1000000");
+    set_limit("queue_head_max", "4");
+    set_policy("declared=true max_bytes=0");
+    join(0, 1, false);
+    for (unsigned job = 1; job <= ORDERS; job++) {
+        cr_assert_eq(pay_order(job), REASON_SUCCESS);
+        settle();
+    }
+    fixture_reload(f, 1);
+    cr_assert_eq(step_records(), has_level ? ORDERS : 0);
+    for (size_t i = 0; i < 2; i++) {
+        const struct lane *reserve = history_reserve_lane(f->m[i]);
+        uint64_t bytes =
+            history_lane(f->m[i])->meter.current.own_bytes +
+            (reserve != NULL ? reserve->meter.current.own_bytes : 0);
+        cr_assert_eq(quota_disk_use(f->m[i]->quotas),
+                     backlog_page_bytes(f->m[i], bytes));
+    }
+
+    consumers[0].answer = hold_all;
+    for (unsigned job = ORDERS + 1;
+         publish_sized(job, "t/a", 1000, 0).reason == 0; job++) {
+        settle();
+        cr_assert_lt(job, JOBS_MAX);
+        uint64_t all = lanes_totals(machine_lanes(f->m[1]))->disk_bytes;
+        cr_assert(step_records() == 0 ||
+                  backlog_page_bytes(f->m[1], all) <= 1001000);
+    }
+    settle();
+    cr_assert(backlog_disk_is_full(f->m[1]));
+    cr_assert_eq(step_records(), 0);
+    cr_assert_eq(count_of(history_lane(f->m[1])), 2 * ORDERS);
+}
+
+TEST_BOTH_SIDES(step_history, a_move_and_a_cancellation_name_their_caller,
+                HISTORY_CALLER_LEVEL)
+{
+    uint64_t id = schedule("o");
+    /* No node sends a caller below that level. */
+    struct bytes caller = bytes_str(has_level ? "key:shop" : "");
+    (void)fixture_apply(f, 1,
+                        &(struct command){.type = COMMAND_MOVE,
+                                          .move = {.id = id,
+                                                   .due_ms = f->at.stamp_ms + 9,
+                                                   .caller = caller}});
+    (void)fixture_apply(
+        f, 1,
+        &(struct command){.type = COMMAND_CANCEL, .cancel = {id, caller}});
+    expect_records(history_lane(f->m[1]),
+                   has_level
+                       ? "scheduled o shop;replaced o shop key:shop;"
+                         "cancelled o shop key:shop;"
+                       : "scheduled o shop;replaced o shop;cancelled o shop;");
+}
