@@ -387,6 +387,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->limits = api_limits_of(broker_config_now(opt->broker));
     h->alarm_options = alarm_options_of(broker_config_now(opt->broker));
     list_init(&h->turns);
+    list_init(&h->long_lists);
     list_init(&h->checks);
     list_init(&h->waiting_visits);
     h->used_keys = json_object();

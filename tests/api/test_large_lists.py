@@ -1,11 +1,16 @@
 """Lists that take many slices, or that exceed the size of a response."""
+import base64
+import concurrent.futures
+import http.client
+import pathlib
 import re
+import select
 import unittest
 
 import system_modules  # noqa: F401
 import mqtt
-from api_case import ApiCase
-from harness import bulk_options, wait_until
+from api_case import ApiCase, send
+from harness import PASSWORD, bulk_options, wait_until
 
 LONG = "x" * 60000
 
@@ -45,6 +50,71 @@ class ManyGroupsTest(ApiCase):
         self.assertEqual(backlogs["dead_letters"][0]["subscription"], "$queue/jobs/77")
         listed = self.get("/dead_letters?limit=500&page=3")["data"]
         self.assertEqual([row["subscription"] for row in listed], sorted(names)[1000:1500])
+
+
+class SlicesTest(ApiCase):
+    COUNT = 10000
+    LIST = f"/shared_groups?limit={COUNT}"
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.names = sorted(f"$queue/jobs/{i}" for i in range(cls.COUNT))
+        worker = mqtt.Client(cls.node.mqtt, "worker", timeout=60, keepalive=0)
+        cls.addClassCleanup(worker.close)
+        for i in range(0, cls.COUNT, 100):
+            worker.subscribe(cls.names[i:i + 100], qos=1)
+
+    def request(self, path, connection=None):
+        if connection is None:
+            connection = http.client.HTTPConnection(self.node.host, self.node.http, timeout=60)
+            self.addCleanup(connection.close)
+        connection.request("GET", path, headers={
+            "Authorization": "Basic " + base64.b64encode(b"admin:" + PASSWORD.encode()).decode()})
+        return connection
+
+    def admin_ms(self):
+        """The CPU time of the node's HTTP thread, which other load does not change."""
+        for task in pathlib.Path(f"/proc/{self.node.process.pid}/task").iterdir():
+            if (task / "comm").read_text().strip() == "admin":
+                return int((task / "schedstat").read_text().split()[0]) / 1e6
+        raise AssertionError("the node has no HTTP thread")
+
+    def longest_wait(self):
+        """The largest part of a list's CPU time that passes between two other calls."""
+        other = self.request("/status")
+        other.getresponse().read()
+        used = [self.admin_ms()]
+        listing = self.request(self.prefix + self.LIST)
+        while len(used) < 2 or not select.select([listing.sock], [], [], 0)[0]:
+            self.request("/status", other).getresponse().read()
+            used.append(self.admin_ms())
+        self.assertGreater(len(listing.getresponse().read()), self.COUNT)
+        used.append(self.admin_ms())
+        return max(after - before for before, after in zip(used, used[1:])) / (used[-1] - used[0])
+
+    def test_other_calls_are_answered_while_a_list_is_written(self):
+        # On a busy machine, this test may itself pause between two calls.
+        self.assertTrue(any(self.longest_wait() < 0.2 for _ in range(20)))
+
+    def test_lists_take_turns_and_may_be_abandoned(self):
+        for _ in range(2):
+            self.request(self.prefix + self.LIST).close()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            groups, own, paged = pool.map(self.get, (
+                self.LIST, "/clients/worker/subscriptions",
+                "/subscriptions?clientid=worker&limit=4000&page=2"))
+        self.assertEqual([row["subscription"] for row in groups["data"]], self.names)
+        self.assertEqual(groups["meta"], {"page": 1, "limit": self.COUNT, "count": self.COUNT,
+                                          "hasnext": False})
+        self.assertEqual(len(own), self.COUNT)
+        self.assertEqual(paged["data"], own[4000:8000])
+
+    def test_version_4_has_its_own_frame(self):
+        body = send(self.node, "GET", f"/api/v4/subscriptions?_limit={self.COUNT}").body
+        self.assertEqual(list(body), ["code", "data", "meta"])
+        self.assertEqual(body["data"], self.get(f"/subscriptions?limit={self.COUNT}")["data"])
+        self.assertEqual(len(body["data"]), self.COUNT)
 
 
 class LongNamesTest(ApiCase):

@@ -2,6 +2,7 @@
  * the next change takes them away. */
 #include "admin/http/access/handlers.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/routes_barrier.h"
 
@@ -108,20 +109,20 @@ static void list_run(void *owner, struct job *j)
                           list_one, b);
 }
 
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
+{
+    struct ban ban;
+    struct bytes name = reader_blob(in);
+    (void)ban_read(name, reader_blob(in), &ban);
+    return ban_json(&ban);
+}
+
 static void listed(struct request *q, struct job *j)
 {
     const struct banned_job *b = (struct banned_job *)j;
-    struct reader r = reader_of(buf_bytes(&b->rows));
-    json_t *rows = json_array();
-    while (reader_left(&r) > 0) {
-        struct ban ban;
-        struct bytes name = reader_blob(&r);
-        (void)ban_read(name, reader_blob(&r), &ban);
-        json_array_append_new(rows, ban_json(&ban));
-    }
-    request_reply(q, 200,
-                  page_render(&b->page, rows, b->matched,
-                              b->matched > b->page.skip + b->page.limit));
+    bool more = b->matched > b->page.skip + b->page.limit;
+    list_reply(q, j, page_meta(&b->page, b->matched, more), buf_bytes(&b->rows),
+               next_row);
 }
 
 void api_banned_list(struct request *q)

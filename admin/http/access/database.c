@@ -20,21 +20,13 @@ static bool user_matches(const struct query *query, struct bytes value)
 }
 
 void database_list(struct request *q, enum database_kind kind, const char *like,
-                   job_done_fn *done)
+                   setting_row_fn *row)
 {
     struct buf begin = {0};
     database_setting(&begin, kind, (struct bytes){0});
     settings_page(q, buf_bytes(&begin), like,
-                  kind == DATABASE_USERS ? user_matches : NULL, done);
+                  kind == DATABASE_USERS ? user_matches : NULL, row);
     buf_close(&begin);
-}
-
-void database_reply(struct request *q, const struct setting_rows *r,
-                    json_t *rows)
-{
-    request_reply(q, 200,
-                  page_render(&r->page, rows, r->matched,
-                              r->matched > r->page.skip + r->page.limit));
 }
 
 /* ---- changing */

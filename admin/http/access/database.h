@@ -9,12 +9,10 @@
 /* `done` gets a struct setting_rows. */
 void database_read(struct request *q, enum database_kind kind,
                    struct bytes name, job_done_fn *done);
-/* A page of them; the query's parameter `like` has a part of the name. */
+/* Answers with a page of them; the query's parameter `like` has a part of the
+ * name. */
 void database_list(struct request *q, enum database_kind kind, const char *like,
-                   job_done_fn *done);
-/* Answers with the page; takes its rows. */
-void database_reply(struct request *q, const struct setting_rows *r,
-                    json_t *rows);
+                   setting_row_fn *row);
 
 /* Proposes it; `value` empty: it is removed. `done` gets a struct submit. */
 void database_set(struct request *q, enum database_kind kind, struct bytes name,

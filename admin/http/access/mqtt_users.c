@@ -26,18 +26,9 @@ static json_t *user_json(struct bytes name, bool superuser)
     return o;
 }
 
-static void listed(struct request *q, struct job *j)
+static json_t *listed(struct request *q, struct bytes name, struct bytes value)
 {
-    const struct setting_rows *r = (struct setting_rows *)j;
-    struct reader in = reader_of(buf_bytes(&r->rows));
-    struct bytes name;
-    struct bytes value;
-    json_t *rows = json_array();
-    while (setting_next(&in, &name, &value)) {
-        json_array_append_new(
-            rows, user_json(name, database_user_read(value).superuser));
-    }
-    database_reply(q, r, rows);
+    return user_json(name, database_user_read(value).superuser);
 }
 
 void api_mqtt_users_list(struct request *q)

@@ -57,18 +57,9 @@ static json_t *rules_json(const struct kind *k, struct bytes name,
     return o;
 }
 
-static void listed(struct request *q, struct job *j)
+static json_t *listed(struct request *q, struct bytes name, struct bytes value)
 {
-    const struct setting_rows *r = (struct setting_rows *)j;
-    const struct kind *k = kind_of(q, false);
-    struct reader in = reader_of(buf_bytes(&r->rows));
-    struct bytes name;
-    struct bytes value;
-    json_t *rows = json_array();
-    while (setting_next(&in, &name, &value)) {
-        json_array_append_new(rows, rules_json(k, name, value));
-    }
-    database_reply(q, r, rows);
+    return rules_json(kind_of(q, false), name, value);
 }
 
 static void got(struct request *q, struct job *j)

@@ -8,6 +8,7 @@
 #include "admin/http/auth/handlers.h"
 #include "admin/http/core/definition.h"
 #include "admin/http/core/forwarded.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "base/clock.h"
@@ -271,7 +272,7 @@ static void told(struct request *q, struct peers *p)
                      answered, q->http->status.member_count);
     }
     if (request_page(q, &page)) {
-        request_reply(q, 200, page_latest_first(&page, all, "created_at"));
+        list_reply_json(q, page_latest_first(&page, all, "created_at"));
     } else {
         json_decref(all);
     }

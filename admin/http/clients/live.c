@@ -2,6 +2,7 @@
 
 #include "admin/http/clients/handlers.h"
 #include "admin/http/clients/sessions.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/peers.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
@@ -30,7 +31,6 @@ struct live {
     struct buf rows;
     json_t *meta;
     struct http *http;
-    struct reader unread; /* of `rows`, while the response is written */
     size_t next;
 };
 
@@ -63,13 +63,11 @@ static void unpack(struct session_info *info, const json_t *numbers)
 
 /* ---- the response */
 
-static json_t *next_row(void *ctx)
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 {
-    struct live *live = ctx;
+    struct live *live = q->state;
     struct machine_session s;
-    if (!client_next(&live->unread, &s)) {
-        return NULL;
-    }
+    (void)client_next(in, &s);
     const struct slot *slot = &live->slots[live->next++];
     return client_json(live->http, &s, slot->found ? &slot->info : NULL);
 }
@@ -81,8 +79,8 @@ static void reply_when_complete(struct request *q)
         return;
     }
     if (live->meta != NULL) {
-        live->unread = reader_of(buf_bytes(&live->rows));
-        request_rows(q, json_incref(live->meta), next_row, live);
+        list_reply(q, NULL, json_incref(live->meta), buf_bytes(&live->rows),
+                   next_row);
         return;
     }
     json_t *all = json_array();

@@ -5,6 +5,7 @@
 #include "admin/http/clients/handlers.h"
 #include "admin/http/clients/slow_top.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "base/clock.h"
@@ -219,7 +220,7 @@ static void reply_when_all_are_back(struct request *q)
     if (q->client == NULL) {
         request_reply(q, 200, sorted(rows));
     } else if (request_page(q, &page)) {
-        request_reply(q, 200, page_cut(&page, sorted(rows)));
+        list_reply_json(q, page_cut(&page, sorted(rows)));
     }
 }
 

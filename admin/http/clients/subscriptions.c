@@ -5,6 +5,7 @@
 #include "admin/http/clients/sessions.h"
 #include "admin/http/clients/subs.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "base/hash.h"
@@ -152,15 +153,14 @@ static void finish(struct request *q)
             request_error(q, 404, "TOPIC_NOT_FOUND",
                           "no subscription to \"%s\"", PARAMETER_TEXT(q, 0));
         } else {
-            request_reply(q, 200, json_incref(w->rows));
+            list_reply_json(q, json_incref(w->rows));
         }
         return;
     }
     uint64_t count =
         w->window.count_all ? w->window.matched : PAGE_COUNT_UNKNOWN;
-    request_reply(
-        q, 200,
-        page_render(&w->page, json_incref(w->rows), count, w->window.hasnext));
+    list_reply_json(q, page_render(&w->page, json_incref(w->rows), count,
+                                   w->window.hasnext));
 }
 
 /* Topics are windowed here, when those seen before are known. */
@@ -450,7 +450,7 @@ static void reply_rows(struct request *q, json_t *rows)
     struct sub_filter filter;
     struct page page;
     if (q->parameters.count > 0) {
-        request_reply(q, 200, rows);
+        list_reply_json(q, rows);
         return;
     }
     const char *wrong = sub_filter_parse(&filter, q->http, &q->query);
@@ -469,8 +469,8 @@ static void reply_rows(struct request *q, json_t *rows)
                 json_array_append(out, row);
             }
         }
-        request_reply(q, 200,
-                      page_render(&page, out, window.matched, window.hasnext));
+        list_reply_json(
+            q, page_render(&page, out, window.matched, window.hasnext));
     }
     json_decref(rows);
 }
@@ -549,6 +549,51 @@ static void ask_elsewhere(struct request *q, const struct machine_session *s)
     buf_close(&path);
 }
 
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
+{
+    struct sub s;
+    (void)sub_next(in, &s);
+    return sub_json(q->http, &s);
+}
+
+/* Keeps the rows of the query's page. Returns its meta, or NULL after
+ * answering. */
+static json_t *select_page(struct request *q, struct buf *rows)
+{
+    struct sub_filter filter;
+    struct page page;
+    const char *wrong = sub_filter_parse(&filter, q->http, &q->query);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+        return NULL;
+    }
+    if (!request_page(q, &page)) {
+        return NULL;
+    }
+    struct sub_window window = {.skip = page.skip, .limit = page.limit};
+    struct reader in = reader_of(buf_bytes(rows));
+    struct buf selected = {0};
+    struct sub s;
+    for (const uint8_t *start = in.p; sub_next(&in, &s); start = in.p) {
+        if (sub_filter_fits(&filter, &s) && sub_window_offer(&window)) {
+            buf_add(&selected, start, (size_t)(in.p - start));
+        }
+    }
+    buf_close(rows);
+    *rows = selected;
+    return page_meta(&page, window.matched, window.hasnext);
+}
+
+/* Like reply_rows(), for the rows that this node has collected. */
+static void reply_own_rows(struct request *q, struct client_subs *c)
+{
+    bool is_paged = q->parameters.count == 0;
+    json_t *meta = is_paged ? select_page(q, &c->rows) : NULL;
+    if (!is_paged || meta != NULL) {
+        list_reply(q, &c->found.job, meta, buf_bytes(&c->rows), next_row);
+    }
+}
+
 static void client_subs_done(struct request *q, struct job *j)
 {
     struct client_subs *c = (struct client_subs *)j;
@@ -569,13 +614,7 @@ static void client_subs_done(struct request *q, struct job *j)
     } else if (!s.durable && elsewhere && q->client != NULL) {
         ask_elsewhere(q, &s);
     } else {
-        struct reader r = reader_of(buf_bytes(&c->rows));
-        struct sub row;
-        json_t *rows = json_array();
-        while (sub_next(&r, &row)) {
-            json_array_append_new(rows, sub_json(q->http, &row));
-        }
-        reply_rows(q, rows);
+        reply_own_rows(q, c);
     }
 }
 

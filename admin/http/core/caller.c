@@ -1,5 +1,6 @@
 #include "admin/http/core/caller.h"
 
+#include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
 #include "plugins/database/database.h"
 
@@ -16,6 +17,14 @@ void caller_put(struct buf *out, const struct request *q)
 {
     put_owner(out, q->by_key ? ACCOUNT_API_KEY : ACCOUNT_API_USER,
               buf_bytes(&q->who));
+}
+
+struct bytes caller_for_history(struct buf *out, const struct request *q)
+{
+    if (q->http->status.level >= HISTORY_CALLER_LEVEL) {
+        caller_put(out, q);
+    }
+    return buf_bytes(out);
 }
 
 void caller_delete_account(struct request *q, enum account_kind kind,

@@ -95,6 +95,7 @@ struct http {
     struct list late;                 /* timed out, with jobs pending */
     size_t request_count, late_count; /* all; those that timed out */
     size_t list_count;                /* request_page() */
+    struct list long_lists;           /* see list_reply.h */
     struct list turns;                /* turn_take() */
     unsigned calls;               /* pending jobs that finish in bounded time */
     size_t submits, submit_bytes; /* commands in flight */

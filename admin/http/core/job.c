@@ -156,6 +156,25 @@ void job_local(struct job *j, job_done_fn *done)
     mark_out(j);
 }
 
+void job_here(struct http *h, struct request *q, struct job *j,
+              job_done_fn *done)
+{
+    set_up(h, q, j, NULL, done);
+    prepare_call(j, NULL);
+}
+
+void job_keep(struct job *j)
+{
+    assert(!j->out);
+    j->kept = true;
+}
+
+void job_release(struct job *j)
+{
+    assert(j->kept);
+    job_free(j);
+}
+
 static void pause_over(evutil_socket_t fd, short what, void *arg)
 {
     job_returned(&((struct job *)arg)->call.item);
@@ -204,7 +223,7 @@ void job_returned(struct inbox_item *item)
     if (q == NULL || !q->answered) {
         j->done(q, j);
     }
-    if (!j->out) {
+    if (!j->out && !j->kept) {
         job_free(j);
     }
     if (q != NULL) {

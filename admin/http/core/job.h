@@ -30,6 +30,7 @@ struct job {
     void (*drop)(struct job *j); /* may be NULL */
     bool out;                    /* under way */
     bool bounded;                /* comes back soon whatever happens */
+    bool kept;                   /* see job_keep() */
     bool hashing;                /* on the thread that hashes */
     bool rationed;               /* counts in http->visits */
     struct list link;            /* in http->waiting_visits or held_submits */
@@ -61,6 +62,13 @@ void job_cluster_poll(struct job *j, unsigned ms);
 /* From `done`: it counts as under way until the caller hands it to
  * job_returned(), which then calls this `done`. */
 void job_local(struct job *j, job_done_fn *done);
+/* A new job that stays on this thread. After job_back(), its `done` is called
+ * in a later iteration of the event loop. */
+void job_here(struct http *h, struct request *q, struct job *j,
+              job_done_fn *done);
+/* From `done`: the job is over, but is freed only by job_release(). */
+void job_keep(struct job *j);
+void job_release(struct job *j);
 
 /* ---- a command through the log */
 struct submit {

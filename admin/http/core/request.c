@@ -320,7 +320,7 @@ static int add_text(const char *p, size_t len, void *ctx)
 }
 
 /* Jansson writes token by token, which is slow with an evbuffer. */
-static void add_json(struct evbuffer *out, const json_t *value)
+void request_add_json(struct evbuffer *out, const json_t *value)
 {
     if (decimals_occur_in(value)) {
         char *text = decimals_dump(value, JSON_COMPACT | JSON_ENCODE_ANY);
@@ -359,50 +359,20 @@ void request_reply(struct request *q, int status, json_t *body)
     }
     struct evbuffer *out = evbuffer_new();
     if (body != NULL) {
-        add_json(out, body);
+        request_add_json(out, body);
         json_decref(body);
     }
     send_http(q, status, body != NULL ? "application/json" : NULL, out);
     evbuffer_free(out);
 }
 
-static json_t *all_rows(json_t *(*next)(void *ctx), void *ctx)
+void request_reply_rendered(struct request *q, int status,
+                            struct evbuffer *body)
 {
-    json_t *rows = json_array();
-    json_t *row;
-    while ((row = next(ctx)) != NULL) {
-        json_array_append_new(rows, row);
-    }
-    return rows;
-}
-
-void request_rows(struct request *q, json_t *meta, json_t *(*next)(void *ctx),
-                  void *ctx)
-{
-    if (q->client == NULL || q->dialect != NULL) {
-        request_reply(
-            q, 200,
-            json_pack("{s:o,s:o}", "data", all_rows(next, ctx), "meta", meta));
-        return;
-    }
-    assert(!q->answered);
+    assert(!q->answered && q->client != NULL);
     q->answered = true;
-    struct evbuffer *out = evbuffer_new();
-    const char *before = "{\"data\":[";
-    json_t *row;
-    while ((row = next(ctx)) != NULL) {
-        (void)evbuffer_add(out, before, strlen(before));
-        add_json(out, row);
-        json_decref(row);
-        before = ",";
-    }
-    (void)evbuffer_add_printf(out,
-                              "%s],\"meta\":", before[0] == ',' ? "" : before);
-    add_json(out, meta);
-    (void)evbuffer_add(out, "}", 1);
-    json_decref(meta);
-    send_http(q, 200, "application/json", out);
-    evbuffer_free(out);
+    q->http->on_answer(q, status);
+    send_http(q, status, "application/json", body);
 }
 
 void request_text(struct request *q, int status, const char *type,
@@ -559,6 +529,7 @@ bool request_page(struct request *q, struct page *out)
 
 bool request_page_fits(struct request *q, size_t bytes)
 {
+    q->page_bytes = bytes;
     if (bytes > REQUEST_PAGE_BYTES_MAX) {
         request_error(
             q, 400, "EXCEED_LIMIT",

@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "base/log.h"
 
+struct evbuffer;
 struct evhttp_request;
 struct http;
 struct tenant;
@@ -35,6 +36,8 @@ struct request_dialect {
     bool (*body)(struct request *q, request_check_fn *validate);
     /* Consumes a response and returns its translation. */
     json_t *(*response)(struct request *q, int *status, json_t *body);
+    /* The same for one row of a list, whose response then has no rows. */
+    json_t *(*row)(struct request *q, json_t *row);
 };
 
 /* Whether this node's replicated data is current for a request; see fresh.h. */
@@ -85,6 +88,7 @@ struct request {
     unsigned jobs;  /* under way */
     unsigned calls; /* of them those that come back in bounded time */
     bool listing;   /* counts in http->list_count */
+    size_t page_bytes; /* as last passed to request_page_fits() */
     bool answered;
     bool late; /* … because its time was over */
     /* What comes after the present step (nodes_refresh, metrics_refresh). */
@@ -155,11 +159,11 @@ uint64_t request_time(const struct request *q, const char *name,
 
 /* ---- the answer: one of these, once. They take the json. */
 void request_reply(struct request *q, int status, json_t *body);
-/* 200 with {"data": […], "meta": meta}. The rows are made, written and freed
- * one after the other, until next() returns NULL: thousands of them together
- * would take ten times the memory of their text. */
-void request_rows(struct request *q, json_t *meta, json_t *(*next)(void *ctx),
-                  void *ctx);
+/* To an HTTP client, with JSON that request_add_json() has rendered in the
+ * request's dialect. Takes the content of `body`. See also list_reply.h. */
+void request_reply_rendered(struct request *q, int status,
+                            struct evbuffer *body);
+void request_add_json(struct evbuffer *out, const json_t *value);
 void request_text(struct request *q, int status, const char *type,
                   struct bytes text);
 void request_no_content(struct request *q); /* 204 */

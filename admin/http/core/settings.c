@@ -1,6 +1,7 @@
 #include "admin/http/core/settings.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/walk/slice.h"
 #include "base/mem.h"
 
@@ -86,7 +87,7 @@ void settings_list(struct http *h, struct request *q, struct bytes begin,
 /* A page is read in slices, because all names are counted. */
 struct page_job {
     struct setting_rows found; /* its name is where the next slice begins */
-    job_done_fn *done;
+    setting_row_fn *row;
     struct time_slice slice;
     bool more;
 };
@@ -113,6 +114,14 @@ static void page_run(void *owner, struct job *j)
                                add_page_row, p);
 }
 
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
+{
+    struct bytes name;
+    struct bytes value;
+    (void)setting_next(in, &name, &value);
+    return ((struct page_job *)j)->row(q, name, value);
+}
+
 static void page_done(struct request *q, struct job *j)
 {
     const struct page_job *p = (struct page_job *)j;
@@ -122,18 +131,21 @@ static void page_done(struct request *q, struct job *j)
     if (p->more) {
         job_cluster_again(j);
     } else {
-        p->done(q, j);
+        const struct setting_rows *r = &p->found;
+        bool more = r->matched > r->page.skip + r->page.limit;
+        list_reply(q, j, page_meta(&r->page, r->matched, more),
+                   buf_bytes(&r->rows), next_row);
     }
 }
 
 void settings_page(struct request *q, struct bytes begin, const char *like,
-                   setting_filter_fn *filter, job_done_fn *done)
+                   setting_filter_fn *filter, setting_row_fn *row)
 {
     struct page page;
     if (request_page(q, &page)) {
         struct page_job *p = mem_zalloc(1, sizeof *p);
         struct setting_rows *r = &p->found;
-        p->done = done;
+        p->row = row;
         r->job.drop = rows_drop;
         buf_add(&r->begin, begin.p, begin.len);
         r->page = page;

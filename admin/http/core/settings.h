@@ -25,9 +25,12 @@ void settings_read(struct http *h, struct request *q, struct bytes begin,
                    struct bytes name, job_done_fn *done);
 void settings_list(struct http *h, struct request *q, struct bytes begin,
                    job_done_fn *done);
-/* The query's page of them; its parameter `like` has a part of the name. */
+/* Answers with the query's page of them; its parameter `like` has a part of the
+ * name. `row` returns a new reference. */
+typedef json_t *setting_row_fn(struct request *q, struct bytes name,
+                               struct bytes value);
 void settings_page(struct request *q, struct bytes begin, const char *like,
-                   setting_filter_fn *filter, job_done_fn *done);
+                   setting_filter_fn *filter, setting_row_fn *row);
 /* False at the end. */
 bool setting_next(struct reader *r, struct bytes *name, struct bytes *value);
 /* The value of the one that was wanted; empty when there is none. */

@@ -1,6 +1,7 @@
 /* Dead letters of shared groups, unmatched and misaddressed messages:
  * listing, replaying and deleting them. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_walk.h"
@@ -95,11 +96,8 @@ static void summary_run(void *owner, struct job *j)
     }
 }
 
-static json_t *next_summary(void *in)
+static json_t *next_summary(struct request *q, struct job *j, struct reader *in)
 {
-    if (reader_left(in) == 0) {
-        return NULL;
-    }
     json_t *o = json_object();
     json_object_set_new(o, "subscription", json_bytes(reader_blob(in)));
     json_object_set_new(o, "count", json_uint(reader_u64(in)));
@@ -113,9 +111,9 @@ static void summary_done(struct request *q, struct job *j)
     if (!request_page_fits(q, s->rows.len)) {
         return;
     }
-    struct reader in = reader_of(buf_bytes(&s->rows));
     bool hasnext = s->page.skip + s->page.limit < s->total;
-    request_rows(q, page_meta(&s->page, s->total, hasnext), next_summary, &in);
+    list_reply(q, j, page_meta(&s->page, s->total, hasnext),
+               buf_bytes(&s->rows), next_summary);
 }
 
 void api_dead_letters_summary(struct request *q)

@@ -3,6 +3,7 @@
 #include "admin/http/messages/delayed.h"
 
 #include "admin/http/core/dates.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/listed_message.h"
@@ -187,6 +188,15 @@ static json_t *cursor_of(const struct delayed_job *d)
     return d->walk.more ? delayed_cursor_json(d->walk.after, skip) : NULL;
 }
 
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
+{
+    struct delayed_row row;
+    (void)row_next(in, &row);
+    json_t *o = row_json(q->http, &row, ((struct delayed_job *)j)->now_ms);
+    set(o, "payload_preview", json_base64(row.message.payload));
+    return o;
+}
+
 static void list_done(struct request *q, struct job *j)
 {
     struct delayed_job *d = (struct delayed_job *)j;
@@ -197,22 +207,14 @@ static void list_done(struct request *q, struct job *j)
         job_cluster_again(j);
         return;
     }
-    struct reader r = reader_of(buf_bytes(&d->rows));
-    struct delayed_row row;
-    json_t *rows = json_array();
-    while (row_next(&r, &row)) {
-        json_t *o = row_json(q->http, &row, d->now_ms);
-        set(o, "payload_preview", json_base64(row.message.payload));
-        json_array_append_new(rows, o);
-    }
     uint64_t count =
         delayed_filter_any(&d->walk.filter) ? PAGE_COUNT_UNKNOWN : d->total;
-    json_t *page = page_render(&d->page, rows, count, d->walk.more);
+    json_t *meta = page_meta(&d->page, count, d->walk.more);
     json_t *cursor = cursor_of(d);
     if (cursor != NULL) {
-        set(json_object_get(page, "meta"), "cursor", cursor);
+        set(meta, "cursor", cursor);
     }
-    request_reply(q, 200, page);
+    list_reply(q, j, meta, buf_bytes(&d->rows), next_row);
 }
 
 void api_delayed_list_messages(struct request *q)
@@ -335,7 +337,17 @@ static void settler_run(void *owner, struct job *j)
 
 static void settler_done(struct request *q, struct job *j)
 {
-    request_reply(q, 404, json_incref(((struct settler_job *)j)->answer));
+    const struct settler_job *s = (const struct settler_job *)j;
+    struct bytes owner = json_get_bytes(s->answer, "settled_for");
+    if (owner.len > 0) {
+        char *text = mem_printf(
+            "no delayed message is named \"%s\"; its state is unknown for this "
+            "owner, but settled for the owner %s",
+            BYTES_TEXT(s->name), BYTES_TEXT(owner));
+        set(s->answer, "message", json_bytes(bytes_str(text)));
+        mem_free(text);
+    }
+    request_reply(q, 404, json_incref(s->answer));
 }
 
 static void settler_drop(struct job *j)

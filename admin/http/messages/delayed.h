@@ -77,4 +77,10 @@ void delayed_reply_unknown(struct request *q, struct bytes name, json_t *answer)
 bool delayed_take_id(struct request *q, uint64_t *id);
 void delayed_not_found(struct request *q);
 
+/* These name the request's caller for the history. `done` gets a struct submit.
+ */
+void delayed_submit_cancel(struct request *q, uint64_t id, job_done_fn *done);
+void delayed_submit_move(struct request *q, struct command_move move,
+                         job_done_fn *done);
+
 #endif

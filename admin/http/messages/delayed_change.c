@@ -1,4 +1,5 @@
 /* Delayed messages are taken back, or moved to another time. */
+#include "admin/http/core/caller.h"
 #include "admin/http/core/dates.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
@@ -30,10 +31,23 @@ static void changed(struct request *q, struct job *j)
     }
 }
 
-static void cancel(struct request *q, uint64_t id, job_done_fn *done)
+void delayed_submit_cancel(struct request *q, uint64_t id, job_done_fn *done)
 {
-    struct command c = {.type = COMMAND_CANCEL, .cancel = {.id = id}};
+    struct buf caller = {0};
+    struct command c = {.type = COMMAND_CANCEL,
+                        .cancel = {id, caller_for_history(&caller, q)}};
     job_submit(q, &c, 0, done);
+    buf_close(&caller);
+}
+
+void delayed_submit_move(struct request *q, struct command_move move,
+                         job_done_fn *done)
+{
+    struct buf caller = {0};
+    move.caller = caller_for_history(&caller, q);
+    job_submit(q, &(struct command){.type = COMMAND_MOVE, .move = move}, 0,
+               done);
+    buf_close(&caller);
 }
 
 void api_delayed_cancel(struct request *q)
@@ -46,7 +60,7 @@ void api_delayed_cancel(struct request *q)
         request_refuse_change(q);
         return;
     }
-    cancel(q, id, changed);
+    delayed_submit_cancel(q, id, changed);
 }
 
 /* The body's new time, under the names that a row has it by. */
@@ -149,8 +163,7 @@ static void due_done(struct request *q, struct job *j)
     struct pending_move *p = q->state;
     p->previous_ms = d->due_ms == 0 ? 0 : date_of_deadline(d->due_ms);
     if (job_may_submit(q->http, 1, 0)) {
-        job_submit(q, &(struct command){.type = COMMAND_MOVE, .move = p->move},
-                   0, moved);
+        delayed_submit_move(q, p->move, moved);
     } else {
         request_refuse_change(q);
     }
@@ -240,7 +253,7 @@ static void found(struct request *q, struct job *j)
         return;
     }
     for (size_t i = 0; i < s->found; i++) {
-        cancel(q, s->ids[i], swept);
+        delayed_submit_cancel(q, s->ids[i], swept);
     }
     if (s->found == 0) {
         sweep_on(q);

@@ -51,6 +51,22 @@ static bool parse_owner(struct target *t, struct bytes owner)
            name.len > 0;
 }
 
+/* The history shows an MQTT user without its prefix. */
+static void refuse_owner(struct request *q, struct bytes owner)
+{
+    if (owner.len == 0 || owner.p[owner.len - 1] == ':') {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid owner \"%s\": use key:API_KEY, user:API_USER or "
+                      "mqtt:MQTT_USER",
+                      BYTES_TEXT(owner));
+        return;
+    }
+    request_error(q, 400, "BAD_REQUEST",
+                  "invalid owner \"%s\": for the MQTT user of that name, use "
+                  "mqtt:%s; other owners are key:API_KEY and user:API_USER",
+                  BYTES_TEXT(owner), BYTES_TEXT(owner));
+}
+
 /* Returns false after answering. */
 static bool select_owner(struct request *q, struct target *t)
 {
@@ -72,10 +88,7 @@ static bool select_owner(struct request *q, struct target *t)
                       BYTES_TEXT(t->username));
         return false;
     } else if (t->by_owner && !parse_owner(t, owner)) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "invalid owner \"%s\": use key:API_KEY, user:API_USER or "
-                      "mqtt:MQTT_USER",
-                      BYTES_TEXT(owner));
+        refuse_owner(q, owner);
         return false;
     }
     return true;
@@ -305,15 +318,13 @@ static void move_or_cancel(struct request *q, const json_t *row)
     uint64_t id = 0;
     (void)json_get_time(row, "expected_at", &t->previous_ms);
     (void)text_hex(json_get_bytes(row, "msgid"), &id);
-    struct command c = {.type = COMMAND_CANCEL, .cancel = {.id = id}};
-    if (q->method == HTTP_POST) {
-        c = (struct command){.type = COMMAND_MOVE, .move = t->move};
-        c.move.id = id;
-    }
-    if (job_may_submit(q->http, 1, 0)) {
-        job_submit(q, &c, 0, changed);
-    } else {
+    t->move.id = id;
+    if (!job_may_submit(q->http, 1, 0)) {
         request_refuse_change(q);
+    } else if (q->method == HTTP_POST) {
+        delayed_submit_move(q, t->move, changed);
+    } else {
+        delayed_submit_cancel(q, id, changed);
     }
 }
 

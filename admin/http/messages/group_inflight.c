@@ -3,6 +3,7 @@
  * end of the page. */
 #include "admin/http/core/context.h"
 #include "admin/http/core/dates.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/listed_message.h"
@@ -20,7 +21,6 @@ struct inflight_listing {
     bool found;
     uint64_t total, count;
     struct buf rows;
-    struct reader unread; /* of `rows` */
 };
 
 /* ---- on the cluster thread */
@@ -125,13 +125,9 @@ static void list_run(void *owner, struct job *j)
 
 /* ---- on the admin thread */
 
-static json_t *next_row(void *ctx)
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 {
-    struct inflight_listing *l = ctx;
-    struct reader *in = &l->unread;
-    if (reader_left(in) == 0) {
-        return NULL;
-    }
+    const struct inflight_listing *l = (const struct inflight_listing *)j;
     json_t *o = json_object();
     json_object_set_new(o, "msgid", json_id(reader_u64(in)));
     json_object_set_new(o, "job_id", json_sprintf("%" PRIu64, reader_u64(in)));
@@ -154,8 +150,8 @@ static void list_done(struct request *q, struct job *j)
         return;
     }
     bool hasnext = l->page.skip + l->count < l->total;
-    l->unread = reader_of(buf_bytes(&l->rows));
-    request_rows(q, page_meta(&l->page, l->total, hasnext), next_row, l);
+    list_reply(q, j, page_meta(&l->page, l->total, hasnext),
+               buf_bytes(&l->rows), next_row);
 }
 
 static void list_drop(struct job *j)

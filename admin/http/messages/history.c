@@ -1,15 +1,19 @@
 /* GET /history: what happened to timers and jobs, the oldest record first. */
 #include "broker/replica/history.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/time/calendar.h"
+#include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/history/history_json.h"
 #include "broker/state/model/history.h"
+
+#include <inttypes.h>
 
 /* A search that has not ended by then answers with a cursor. */
 #define SEARCH_MS          1000U
@@ -22,23 +26,36 @@ enum condition { MSGID, DELAYED_ID, DEDUP_ID, TOPIC, GROUP, OUTCOME, COUNT };
 static const char *const parameters[COUNT] = {"msgid", "delayed_id", "dedup_id",
                                               "topic", "group",      "outcome"};
 
+/* The history, or the records of steps. */
+struct source {
+    struct history_search search;
+    struct query_job *query;
+    /* The matches of the last slice: their ts, cursor and JSON. */
+    struct buf found;
+    size_t merged; /* bytes of those */
+    uint64_t count;
+    bool has_begun;
+    bool more;    /* records follow at the search's cursor */
+    bool is_past; /* a record is later than to_ms */
+};
+enum { HISTORY, STEPS, SOURCES };
+
 struct query_job {
     struct job job;
-    struct history_search search;
+    struct source sources[SOURCES];
+    struct source *reading;
+    bool with_steps;
     struct buf wanted[COUNT]; /* empty: any */
     uint64_t id;              /* of wanted[MSGID] */
     struct buf owner;         /* from a delayed_id of the form OWNER/NAME */
-    uint64_t to_ms;
+    uint64_t from_ms, to_ms;
     uint64_t limit;
     uint64_t until_ms; /* boot time */
 
-    struct buf rows;
+    struct buf rows; /* as in a source */
     struct buf json; /* scratch */
     uint64_t count;
     int status;
-    bool more;
-    bool is_full; /* another record matches */
-    bool is_past; /* a record is later than to_ms */
 };
 
 static void query_drop(struct job *j)
@@ -47,12 +64,22 @@ static void query_drop(struct job *j)
     for (size_t i = 0; i < COUNT; i++) {
         buf_close(&s->wanted[i]);
     }
+    for (size_t i = 0; i < SOURCES; i++) {
+        buf_close(&s->sources[i].found);
+    }
     buf_close(&s->owner);
     buf_close(&s->rows);
     buf_close(&s->json);
 }
 
 /* ---- on the cluster thread */
+
+/* The job of a fired timer has no owner. */
+static bool has_owner(const struct history_record *r, struct bytes owner)
+{
+    return r->of_step ? bytes_equal(r->owner, step_tag_cut_owner(owner))
+                      : !r->of_timer || bytes_equal(r->owner, owner);
+}
 
 /* A record does not have a field that is 0 or empty. */
 static bool satisfies(const struct query_job *s, enum condition condition,
@@ -67,8 +94,7 @@ static bool satisfies(const struct query_job *s, enum condition condition,
                 r->replaces == s->id);
     case DELAYED_ID:
         return bytes_equal(r->name, wanted) &&
-               (s->owner.len == 0 || !r->of_timer ||
-                bytes_equal(r->owner, buf_bytes(&s->owner)));
+               (s->owner.len == 0 || has_owner(r, buf_bytes(&s->owner)));
     case DEDUP_ID:
         return bytes_equal(r->dedup_id, wanted);
     case TOPIC:
@@ -85,6 +111,9 @@ static bool satisfies(const struct query_job *s, enum condition condition,
 
 static bool matches(const struct query_job *s, const struct history_record *r)
 {
+    if (r->is_copy && s->wanted[DELAYED_ID].len == 0) {
+        return false; /* the original matches too */
+    }
     for (enum condition c = MSGID; c < COUNT; c++) {
         if (s->wanted[c].len > 0 && !satisfies(s, c, r)) {
             return false;
@@ -96,62 +125,151 @@ static bool matches(const struct query_job *s, const struct history_record *r)
 static bool add_record(struct history_search *search, uint64_t ts,
                        const struct history_record *record)
 {
-    struct query_job *s = container_of(search, struct query_job, search);
+    struct source *from = container_of(search, struct source, search);
+    struct query_job *s = from->query;
     /* Dates rise again only beyond the calendar's last step back. */
     uint64_t date_ms = calendar_shift(record->ended_ms, record->skew_ms);
-    s->is_past = date_ms > s->to_ms && date_ms > calendar_current().peak_ms;
+    from->is_past = date_ms > s->to_ms && date_ms > calendar_current().peak_ms;
     if (date_ms > s->to_ms || date_ms < search->from_ms ||
         !matches(s, record)) {
-        return !s->is_past;
+        return !from->is_past;
     }
-    s->is_full = s->count == s->limit || s->rows.len >= RESPONSE_BYTES_MAX;
-    if (!s->is_full) {
-        buf_clear(&s->json);
-        history_json_render(&s->json, record);
-        buf_add_u64(&s->rows, ts);
-        buf_add_blob(&s->rows, buf_bytes(&s->json));
-        s->count++;
+    /* One more than the page takes shows that there is a next page. */
+    if (s->count + from->count > s->limit) {
+        return false;
     }
-    return !s->is_full;
+    buf_clear(&s->json);
+    history_json_render(&s->json, record);
+    buf_add_u64(&from->found, ts);
+    buf_add_u64(&from->found, search->cursor);
+    buf_add_blob(&from->found, buf_bytes(&s->json));
+    from->count++;
+    return true;
 }
 
 static void slice_done(struct history_search *search, int status, bool more)
 {
-    struct query_job *s = container_of(search, struct query_job, search);
-    s->status = status;
-    s->more = more && !s->is_past;
-    job_back(&s->job);
+    struct source *from = container_of(search, struct source, search);
+    from->query->status = status;
+    from->has_begun = true;
+    from->more = status != 0 || (more && !from->is_past);
+    job_back(&from->query->job);
 }
 
 static void query_run(void *owner, struct job *j)
 {
-    replica_search_history(owner, &((struct query_job *)j)->search);
+    replica_search_history(owner, &((struct query_job *)j)->reading->search);
+}
+
+/* ---- merging the sources */
+
+struct match {
+    uint64_t ts, cursor;
+    struct bytes json;
+};
+
+static struct match read_match(struct reader *in)
+{
+    struct match m = {.ts = reader_u64(in)};
+    m.cursor = reader_u64(in);
+    m.json = reader_blob(in);
+    return m;
+}
+
+static struct reader unmerged(const struct source *from)
+{
+    struct reader in = reader_of(buf_bytes(&from->found));
+    (void)reader_bytes(&in, from->merged);
+    return in;
+}
+
+/* The source must have one. */
+static struct match first_match(const struct source *from)
+{
+    struct reader in = unmerged(from);
+    return read_match(&in);
+}
+
+/* NULL if no source has a match. */
+static struct source *oldest(struct query_job *s)
+{
+    struct source *history = &s->sources[HISTORY];
+    struct source *steps = &s->sources[STEPS];
+    if (steps->count == 0) {
+        return history->count > 0 ? history : NULL;
+    }
+    return history->count > 0 &&
+                   first_match(history).ts <= first_match(steps).ts
+               ? history
+               : steps;
+}
+
+/* A source whose next match is not known yet, or NULL. */
+static struct source *unread(struct query_job *s)
+{
+    for (size_t i = 0; i < SOURCES; i++) {
+        if (s->sources[i].count == 0 && s->sources[i].more) {
+            return &s->sources[i];
+        }
+    }
+    return NULL;
+}
+
+/* Moves matches to the page while their order is certain. Returns the source to
+ * read next, or NULL if the page is complete. */
+static struct source *merge(struct query_job *s)
+{
+    while (unread(s) == NULL && oldest(s) != NULL && s->count < s->limit &&
+           s->rows.len < RESPONSE_BYTES_MAX) {
+        struct source *from = oldest(s);
+        struct reader in = unmerged(from);
+        const uint8_t *start = in.p;
+        (void)read_match(&in);
+        buf_add(&s->rows, start, (size_t)(in.p - start));
+        from->merged += (size_t)(in.p - start);
+        s->count++;
+        if (--from->count == 0) {
+            buf_clear(&from->found);
+            from->merged = 0;
+        }
+    }
+    return s->count == s->limit && oldest(s) != NULL ? NULL : unread(s);
 }
 
 /* ---- the response */
 
-static json_t *next_row(void *in)
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 {
-    if (reader_left(in) == 0) {
-        return NULL;
-    }
-    uint64_t ts = reader_u64(in);
-    struct bytes json = reader_blob(in);
+    const struct match m = read_match(in);
     json_t *row =
-        json_loadb((const char *)json.p, json.len, JSON_ALLOW_NUL, NULL);
-    json_object_set_new(row, "ts", json_uint(ts));
+        json_loadb((const char *)m.json.p, m.json.len, JSON_ALLOW_NUL, NULL);
+    json_object_set_new(row, "ts", json_uint(m.ts));
     return row;
 }
 
-static void reply(struct request *q, const struct query_job *s)
+static uint64_t cursor_of(const struct source *from)
 {
-    struct reader in = reader_of(buf_bytes(&s->rows));
-    json_t *meta = json_pack("{s:I,s:b}", "limit", (json_int_t)s->limit,
-                             "hasnext", s->more);
-    if (s->more) {
-        json_object_set_new(meta, "cursor", json_id(s->search.cursor));
+    return from->count > 0 ? first_match(from).cursor : from->search.cursor;
+}
+
+/* With steps, it is that of each source, one after the other. */
+static json_t *cursor_json(const struct query_job *s)
+{
+    uint64_t first = cursor_of(&s->sources[HISTORY]);
+    return s->with_steps ? json_sprintf("%016" PRIX64 "%016" PRIX64, first,
+                                        cursor_of(&s->sources[STEPS]))
+                         : json_id(first);
+}
+
+static void reply(struct request *q, struct query_job *s)
+{
+    bool more = unread(s) != NULL || oldest(s) != NULL;
+    json_t *meta =
+        json_pack("{s:I,s:b}", "limit", (json_int_t)s->limit, "hasnext", more);
+    if (more) {
+        json_object_set_new(meta, "cursor", cursor_json(s));
     }
-    request_rows(q, meta, next_row, &in);
+    list_reply(q, &s->job, meta, buf_bytes(&s->rows), next_row);
 }
 
 static void query_done(struct request *q, struct job *j);
@@ -163,10 +281,15 @@ static void query_again(struct request *q, struct job *j)
 
 static void query_done(struct request *q, struct job *j)
 {
-    const struct query_job *s = (const struct query_job *)j;
+    struct query_job *s = (struct query_job *)j;
     if (s->status != 0) {
         job_pause(j, BUSY_RETRY_MS, query_again); /* until the deadline */
-    } else if (s->more && !s->is_full && clock_boot_ms() < s->until_ms) {
+        return;
+    }
+    s->reading = merge(s);
+    /* Each source gets a slice, or a slow search would never advance. */
+    if (s->reading != NULL &&
+        (!s->reading->has_begun || clock_boot_ms() < s->until_ms)) {
         query_again(q, j);
     } else {
         reply(q, s);
@@ -216,21 +339,48 @@ static bool parse_condition(struct request *q, enum condition condition,
     return condition != TOPIC || request_wants_filter(q, text, "BAD_REQUEST");
 }
 
+static bool parse_cursor(struct request *q, struct query_job *s)
+{
+    struct bytes text = query_get(&q->query, "cursor");
+    struct reader in = reader_of(text);
+    bool valid = text.len == 0;
+    if (!valid && s->with_steps) {
+        valid = text.len == (size_t)SOURCES * HISTORY_ID_DIGITS;
+        for (size_t i = 0; valid && i < SOURCES; i++) {
+            valid = text_hex(reader_bytes(&in, HISTORY_ID_DIGITS),
+                             &s->sources[i].search.cursor);
+        }
+    } else if (!valid) {
+        valid = text_hex(text, &s->sources[HISTORY].search.cursor);
+    }
+    if (!valid) {
+        request_bad_cursor(q, text);
+    }
+    return valid;
+}
+
+/* The index has no ids of steps. */
+static uint64_t key_of(const struct query_job *s, bool of_steps)
+{
+    if (s->wanted[MSGID].len > 0 && !of_steps) {
+        return history_id_key(s->id);
+    }
+    enum condition c = s->wanted[DELAYED_ID].len > 0 ? DELAYED_ID : DEDUP_ID;
+    return s->wanted[c].len > 0 ? history_text_key(buf_bytes(&s->wanted[c]))
+                                : 0;
+}
+
 static bool parse_query(struct request *q, struct query_job *s)
 {
     struct page page;
-    struct bytes cursor = query_get(&q->query, "cursor");
-    if (!request_page(q, &page)) {
-        return false;
-    }
-    if (cursor.len > 0 && !text_hex(cursor, &s->search.cursor)) {
-        request_bad_cursor(q, cursor);
+    s->with_steps = bytes_equal_str(query_get(&q->query, "with_steps"), "true");
+    if (!request_page(q, &page) || !parse_cursor(q, s)) {
         return false;
     }
     s->limit = page.limit;
-    s->search.from_ms = request_time(q, "from", 0);
+    s->from_ms = request_time(q, "from", 0);
     s->to_ms = request_time(q, "to", UINT64_MAX);
-    if (s->search.from_ms > s->to_ms) {
+    if (s->from_ms > s->to_ms) {
         request_error(q, 400, "BAD_REQUEST", "from is later than to");
         return false;
     }
@@ -238,24 +388,38 @@ static bool parse_query(struct request *q, struct query_job *s)
         if (!parse_condition(q, c, s)) {
             return false;
         }
-        if (c <= DEDUP_ID && s->search.key == 0 && s->wanted[c].len > 0) {
-            s->search.key = c == MSGID
-                                ? history_id_key(s->id)
-                                : history_text_key(buf_bytes(&s->wanted[c]));
-        }
+    }
+    if (s->with_steps && s->wanted[DELAYED_ID].len == 0 &&
+        s->wanted[DEDUP_ID].len == 0) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "with_steps requires delayed_id or dedup_id");
+        return false;
     }
     return true;
 }
 
 void api_history_search(struct request *q)
 {
-    struct query_job s = {.job.drop = query_drop,
-                          .search = {.record = add_record, .done = slice_done},
-                          .until_ms = clock_boot_ms() + SEARCH_MS};
-    if (parse_query(q, &s) &&
-        request_has_level(q, HISTORY_LEVEL, "the history")) {
-        query_again(q, mem_dup(&s, sizeof s));
-    } else {
-        query_drop(&s.job);
+    struct query_job *s = mem_zalloc(1, sizeof *s);
+    if (!parse_query(q, s) ||
+        !request_has_level(q, HISTORY_LEVEL, "the history")) {
+        query_drop(&s->job);
+        mem_free(s);
+        return;
     }
+    for (size_t i = 0; i < SOURCES; i++) {
+        struct source *from = &s->sources[i];
+        from->query = s;
+        from->more = i == HISTORY || s->with_steps;
+        from->search = (struct history_search){.of_steps = i == STEPS,
+                                               .key = key_of(s, i == STEPS),
+                                               .from_ms = s->from_ms,
+                                               .cursor = from->search.cursor,
+                                               .record = add_record,
+                                               .done = slice_done};
+    }
+    s->job.drop = query_drop;
+    s->reading = &s->sources[HISTORY];
+    s->until_ms = clock_boot_ms() + SEARCH_MS;
+    query_again(q, &s->job);
 }

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/dates.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/messages/letter_filter.h"
 #include "admin/http/messages/listed_message.h"
 #include "base/clock.h"
@@ -220,27 +221,18 @@ static void peek_run(void *owner, struct job *j)
 
 /* ---- the response */
 
-struct rows {
-    const struct peek *peek;
-    struct reader in;
-};
-
 static void set(json_t *o, const char *name, json_t *value)
 {
     json_object_set_new(o, name, value);
 }
 
-static json_t *next_row(void *ctx)
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 {
-    struct rows *r = ctx;
-    struct reader *in = &r->in;
-    if (reader_left(in) == 0) {
-        return NULL;
-    }
+    const struct peek *p = (const struct peek *)j;
     json_t *o = json_object();
-    set(o, r->peek->letters ? "id" : "msgid", json_id(reader_u64(in)));
-    listed_message_read(o, in, &r->peek->payload);
-    if (r->peek->letters) {
+    set(o, p->letters ? "id" : "msgid", json_id(reader_u64(in)));
+    listed_message_read(o, in, &p->payload);
+    if (p->letters) {
         set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
         set(o, "deliveries", json_uint(reader_u32(in)));
         set(o, "dead_at", json_event(reader_u64(in)));
@@ -281,16 +273,16 @@ static bool parse_cursor(struct peek *p, struct bytes text)
             text_hex(bytes_of(dash + 1, text.len - len - 1), &p->skip));
 }
 
-static void reply(struct request *q, const struct peek *p)
+static void reply(struct request *q, struct job *j)
 {
-    struct rows rows = {.peek = p, .in = reader_of(buf_bytes(&p->rows))};
+    const struct peek *p = (const struct peek *)j;
     bool hasnext = p->letters ? p->more : p->page.skip + p->count < p->total;
     json_t *meta = page_meta(
         &p->page, p->filtered ? PAGE_COUNT_UNKNOWN : p->total, hasnext);
     if (p->letters && hasnext) {
         set(meta, "cursor", cursor_json(p));
     }
-    request_rows(q, meta, next_row, &rows);
+    list_reply(q, j, meta, buf_bytes(&p->rows), next_row);
 }
 
 static void peek_done(struct request *q, struct job *j);
@@ -313,7 +305,7 @@ static void peek_done(struct request *q, struct job *j)
                !(p->filtered && clock_boot_ms() >= p->search_until_ms)) {
         peek_again(q, j);
     } else {
-        reply(q, p);
+        reply(q, j);
     }
 }
 

@@ -47,23 +47,13 @@ static json_t *setting_json(struct bytes subscription, struct bytes words)
     return setting;
 }
 
-static void listed(struct request *q, struct job *j)
+static json_t *listed(struct request *q, struct bytes scope, struct bytes words)
 {
-    const struct setting_rows *all = (const struct setting_rows *)j;
-    struct reader r = reader_of(buf_bytes(&all->rows));
-    struct bytes scope;
-    struct bytes words;
-    json_t *rows = json_array();
-    while (setting_next(&r, &scope, &words)) {
-        json_t *row =
-            json_pack("{s:o}", "subscription", subscription_json(scope));
-        json_object_set_new(
-            row, "setting",
-            setting_json(json_get_bytes(row, "subscription"), words));
-        json_array_append_new(rows, row);
-    }
-    bool more = all->page.skip + all->page.limit < all->matched;
-    request_reply(q, 200, page_render(&all->page, rows, all->matched, more));
+    json_t *row = json_pack("{s:o}", "subscription", subscription_json(scope));
+    json_object_set_new(
+        row, "setting",
+        setting_json(json_get_bytes(row, "subscription"), words));
+    return row;
 }
 
 void api_policies_list(struct request *q)

@@ -1,5 +1,6 @@
 /* Retained messages. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/handlers.h"
@@ -89,6 +90,13 @@ static void list_run(void *owner, struct job *j)
                   replica_now_ms(owner), look_at, r);
 }
 
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
+{
+    struct message_row row;
+    (void)message_row_next(in, &row);
+    return message_row_json(&row);
+}
+
 static void list_done(struct request *q, struct job *j)
 {
     struct retained_job *r = (struct retained_job *)j;
@@ -99,17 +107,10 @@ static void list_done(struct request *q, struct job *j)
         job_cluster_again(j);
         return;
     }
-    struct reader reader = reader_of(buf_bytes(&r->rows));
-    struct message_row row;
-    json_t *rows = json_array();
-    while (message_row_next(&reader, &row)) {
-        json_array_append_new(rows, message_row_json(&row));
-    }
     bool filtered = query_has(&q->query, "topic") || q->scope != NULL;
-    request_reply(q, 200,
-                  page_render(&r->page, rows,
-                              filtered ? PAGE_COUNT_UNKNOWN : r->total,
-                              r->hasnext));
+    uint64_t count = filtered ? PAGE_COUNT_UNKNOWN : r->total;
+    list_reply(q, j, page_meta(&r->page, count, r->hasnext),
+               buf_bytes(&r->rows), next_row);
 }
 
 /* ?topic=, by default "#". Returns false after answering 400. */

@@ -1,4 +1,5 @@
 /* GET /shared_groups: searches and sorts the groups, and adds their trends. */
+#include "admin/http/core/list_reply.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/group_walk.h"
@@ -147,27 +148,27 @@ static void read_run(void *owner, struct job *j)
 
 /* ---- on the admin thread */
 
-static void reply(struct request *q, const struct listing *l)
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 {
-    if (!request_page_fits(q, l->rows.len)) {
-        return;
-    }
-    bool has_trend = bytes_equal_str(query_get(&q->query, "trend"), "true");
-    struct reader in = reader_of(buf_bytes(&l->rows));
     struct group_row row;
-    json_t *rows = json_array();
-    while (group_row_next(&in, &row)) {
-        json_t *o = group_row_json(&row, l->walk.now_ms);
-        json_object_set_new(o, "dead_letters_stored",
-                            json_uint(reader_u64(&in)));
-        uint64_t id = reader_u64(&in);
-        if (has_trend) {
-            json_object_set_new(o, "trend", group_history_trend(q->http, id));
-        }
-        json_array_append_new(rows, o);
+    (void)group_row_next(in, &row);
+    json_t *o = group_row_json(&row, ((struct listing *)j)->walk.now_ms);
+    json_object_set_new(o, "dead_letters_stored", json_uint(reader_u64(in)));
+    uint64_t id = reader_u64(in);
+    if (bytes_equal_str(query_get(&q->query, "trend"), "true")) {
+        json_object_set_new(o, "trend", group_history_trend(q->http, id));
     }
+    return o;
+}
+
+static void reply(struct request *q, struct job *j)
+{
+    const struct listing *l = (const struct listing *)j;
     bool more = l->page.skip + l->page.limit < l->total;
-    request_reply(q, 200, page_render(&l->page, rows, l->total, more));
+    if (request_page_fits(q, l->rows.len)) {
+        list_reply(q, j, page_meta(&l->page, l->total, more),
+                   buf_bytes(&l->rows), next_row);
+    }
 }
 
 static void read_done(struct request *q, struct job *j)
@@ -176,7 +177,7 @@ static void read_done(struct request *q, struct job *j)
     if (is_on_page(l, l->next)) {
         job_cluster_again(j);
     } else {
-        reply(q, l);
+        reply(q, j);
     }
 }
 
@@ -194,7 +195,7 @@ static void walk_done(struct request *q, struct job *j)
 {
     struct listing *l = (struct listing *)j;
     if (l->matches == NULL) {
-        reply(q, l);
+        reply(q, j);
         return;
     }
     bool by_rate = l->sort == BY_RECEIVED || l->sort == BY_FINISHED;

@@ -1,5 +1,6 @@
 /* GET /stream/{name}/messages. It needs no reader, and moves no position. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/list_reply.h"
 #include "admin/http/core/stream_offset.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/listed_message.h"
@@ -110,33 +111,23 @@ static void listing_run(void *owner, struct job *j)
 
 /* ---- the response */
 
-struct rows {
-    const struct payload_form *payload;
-    struct reader in;
-};
-
-static json_t *next_row(void *ctx)
+static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 {
-    struct rows *r = ctx;
-    struct reader *in = &r->in;
-    if (reader_left(in) == 0) {
-        return NULL;
-    }
     json_t *o = json_object();
     json_object_set_new(o, "ts", json_uint(reader_u64(in)));
-    listed_message_read(o, in, r->payload);
+    listed_message_read(o, in, &((struct listing *)j)->payload);
     return o;
 }
 
-static void reply(struct request *q, const struct listing *l)
+static void reply(struct request *q, struct job *j)
 {
-    struct rows rows = {&l->payload, reader_of(buf_bytes(&l->rows))};
+    const struct listing *l = (const struct listing *)j;
     json_t *meta = page_meta(&l->page, l->total, l->more);
     (void)json_object_del(meta, "page");
     json_object_set_new(meta, "cursor", json_id(l->next));
     json_object_set_new(meta, "skipped", json_uint(l->skipped.count));
     count_bound_set(meta, "skipped_bound", l->skipped.bound);
-    request_rows(q, meta, next_row, &rows);
+    list_reply(q, j, meta, buf_bytes(&l->rows), next_row);
 }
 
 static void listing_done(struct request *q, struct job *j);
@@ -156,7 +147,7 @@ static void listing_done(struct request *q, struct job *j)
     } else if (l->more && !is_full(l)) {
         read_more(q, j);
     } else {
-        reply(q, l);
+        reply(q, j);
     }
 }
 

@@ -43,6 +43,7 @@ struct endpoint {
 };
 
 static json_t *translate_response(struct request *q, int *status, json_t *body);
+static json_t *translate_row(struct request *q, json_t *row);
 
 /* ---- request bodies */
 
@@ -111,11 +112,13 @@ static bool user_body(struct request *q, request_check_fn *validate)
 /* clang-format off */
 #define GET(pattern, target, result, row)                                      \
     {                                                                          \
-        {NULL, translate_response}, HTTP_GET, result, pattern, target, row     \
+        {NULL, translate_response, translate_row},                             \
+        HTTP_GET, result, pattern, target, row                                 \
     }
 #define CHANGE(method, pattern, target, body, result, row)                     \
     {                                                                          \
-        {body, translate_response}, method, result, pattern, target, row       \
+        {body, translate_response, translate_row},                             \
+        method, result, pattern, target, row                                   \
     }
 /* clang-format on */
 
@@ -239,6 +242,14 @@ static json_t *data_json(const struct endpoint *e, json_t *body)
         json_array_append_new(data, convert(json_array_get(rows, i)));
     }
     return data;
+}
+
+static json_t *translate_row(struct request *q, json_t *row)
+{
+    const struct endpoint *e = (const struct endpoint *)q->dialect;
+    json_t *translated = e->row != NULL ? e->row(row) : json_incref(row);
+    json_decref(row);
+    return translated;
 }
 
 static json_t *created_users(const json_t *users)
