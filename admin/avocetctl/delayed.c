@@ -2,6 +2,7 @@
 
 #include "admin/avocetctl/deletion.h"
 #include "admin/avocetctl/due_change.h"
+#include "admin/avocetctl/owners.h"
 #include "admin/avocetctl/publish.h"
 #include "admin/avocetctl/values.h"
 #include "admin/json/reply.h"
@@ -309,13 +310,14 @@ static char *timeout_path(const struct control *c, const char *action)
 }
 
 /* A user chooses its name, and the operator may paste it into a shell. */
-static bool needs_quoting(struct bytes word)
+static const char *shell_word(const char *word, const char *placeholder)
 {
-    bool needs = false;
-    for (size_t i = 0; i < word.len; i++) {
-        needs |= !isalnum(word.p[i]) && strchr(":._@-", word.p[i]) == NULL;
+    for (const char *p = word; *p != '\0'; p++) {
+        if (!isalnum((unsigned char)*p) && strchr(":._@-", *p) == NULL) {
+            return placeholder;
+        }
     }
-    return needs;
+    return word;
 }
 
 static void print_owner(const struct control *c, const json_t *row)
@@ -326,7 +328,7 @@ static void print_owner(const struct control *c, const json_t *row)
                         "it with --owner %s",
                         c->words[0], LOG_TEXT(topic.p, topic.len),
                         LOG_TEXT(owner.p, owner.len),
-                        needs_quoting(owner) ? "OWNER" : (const char *)owner.p);
+                        shell_word((const char *)owner.p, "OWNER"));
 }
 
 /* Prints an error, and sets *found, if any owner has the name. `topic` may be
@@ -365,9 +367,10 @@ static bool has_text(const json_t *object, const char *name, const char *text)
 }
 
 /* Finds the latest record of a time-out with this name, preferably on this
- * topic. *last stays NULL if there is none, or if the caller or the node cannot
- * read the history. The caller releases it. */
-static int find_last_record(const struct control *c, json_t **last)
+ * topic, which may be NULL. *last stays NULL if there is none, or if the caller
+ * or the node cannot read the history. The caller releases it. */
+static int find_last_record(const struct control *c, const char *topic,
+                            json_t **last)
 {
     char *first =
         control_path("/history?limit=1000&delayed_id=", c->words[0], "");
@@ -384,8 +387,8 @@ static int find_last_record(const struct control *c, json_t **last)
         for (size_t i = 0; i < json_array_size(rows); i++) {
             json_t *row = json_array_get(rows, i);
             if (has_text(row, "kind", "timer") &&
-                (has_text(row, "topic", c->words[1]) ||
-                 !has_text(*last, "topic", c->words[1]))) {
+                (topic == NULL || has_text(row, "topic", topic) ||
+                 !has_text(*last, "topic", topic))) {
                 json_decref(*last);
                 *last = json_incref(row);
             }
@@ -401,16 +404,50 @@ static int find_last_record(const struct control *c, json_t **last)
     return rc;
 }
 
+#define SETTLED_TEXT "been settled, for example by a payment"
+
+static const char *end_of(const json_t *record)
+{
+    return has_text(record, "outcome", "fired")     ? "fired"
+           : has_text(record, "outcome", "dropped") ? "been dropped"
+           : has_text(record, "reason", "step")     ? SETTLED_TEXT
+                                                    : "been cancelled";
+}
+
 static void print_end(const struct control *c, const json_t *record)
 {
-    struct bytes owner = json_get_bytes(record, "owner");
+    char *owner = owner_of_record(record);
     (void)control_error("the time-out '%s' on topic '%s' belonged to %s, and "
                         "has already %s",
-                        c->words[0], c->words[1], LOG_TEXT(owner.p, owner.len),
-                        has_text(record, "outcome", "fired") ? "fired"
-                        : has_text(record, "reason", "step")
-                            ? "been settled, for example by a payment"
-                            : "been cancelled");
+                        c->words[0], c->words[1],
+                        LOG_TEXT(owner, strlen(owner)), end_of(record));
+    mem_free(owner);
+}
+
+/* After a 404 for a name that no owner has pending. The node names only a
+ * recent owner of a settled name, and the history can be off. */
+static void report_story(const struct control *c, const json_t *answer)
+{
+    const char *settler =
+        json_string_value(json_object_get(answer, "settled_for"));
+    json_t *last = NULL;
+    if (settler == NULL && has_text(answer, "timeout_state", "unknown")) {
+        (void)find_last_record(c, NULL, &last);
+    }
+    bool has_ended = last != NULL && !has_text(last, "outcome", "scheduled") &&
+                     !has_text(last, "outcome", "replaced");
+    if (settler != NULL || has_ended) {
+        char *owner = has_ended ? owner_of_record(last) : mem_strdup(settler);
+        (void)control_error("the time-out '%s' belonged to %s, and has already "
+                            "%s; see what happened with: avocetctl timeouts "
+                            "history %s --owner %s",
+                            c->words[0], LOG_TEXT(owner, strlen(owner)),
+                            has_ended ? end_of(last) : SETTLED_TEXT,
+                            shell_word(c->words[0], "NAME"),
+                            shell_word(owner, "OWNER"));
+        mem_free(owner);
+    }
+    json_decref(last);
 }
 
 static int ask_to_set_again(void)
@@ -427,7 +464,7 @@ static int report_ended(const struct control *c, struct bytes settled_for,
                         bool *found)
 {
     json_t *last = NULL;
-    int rc = find_last_record(c, &last);
+    int rc = find_last_record(c, c->words[1], &last);
     bool is_same = rc == DONE && has_text(last, "topic", c->words[1]);
     bool lacks_end =
         last == NULL || (is_same && (has_text(last, "outcome", "scheduled") ||
@@ -511,7 +548,9 @@ static int call_timeout(const struct control *c, const char *method,
     } else if (rc == DONE && !c->json) {
         puts("done");
     } else if (rc == FAILED && r.status == 404) {
-        (void)report_owner(c, NULL, &found);
+        if (report_owner(c, NULL, &found) == DONE && !found) {
+            report_story(c, r.body);
+        }
     }
     api_reply_close(&r);
     mem_free(path);

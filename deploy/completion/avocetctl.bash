@@ -71,6 +71,7 @@ _avocetctl()
         "timeouts list "*) next="--page --limit --topic --client --username --name --from --to" ;;
         "timeouts set "*) next="--username --owner --qos --retain --base64 --dedup-id --once --yes --force" ;;
         "timeouts show "*) next="--username --owner" ;;
+        "timeouts history "*) next="--limit --username --owner" ;;
         "timeouts move "*) next="--username --owner --yes" ;;
         "timeouts fire "*) next="--username --owner" ;;
         "timeouts cancel "*) next="--username --owner" ;;
@@ -126,7 +127,7 @@ _avocetctl()
         ban) next="list add remove" ;;
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
-        timeouts) next="list set show move fire cancel" ;;
+        timeouts) next="list set show history move fire cancel" ;;
         queues) next="list show jobs inflight keys set pause resume unset retry delete-message delete move purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;

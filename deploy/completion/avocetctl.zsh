@@ -15,7 +15,7 @@ _avocetctl_argument() {
     ban) _values 'subcommand' list add remove ;;
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
-    timeouts) _values 'subcommand' list set show move fire cancel ;;
+    timeouts) _values 'subcommand' list set show history move fire cancel ;;
     queues) _values 'subcommand' list show jobs inflight keys set pause resume unset retry delete-message delete move purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
@@ -107,7 +107,7 @@ _avocetctl() {
             request\:"Publish a message, and print its reply"
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
-            timeouts\:"list, set, show, move, fire, cancel"
+            timeouts\:"list, set, show, history, move, fire, cancel"
             history\:"Show what happened to time-outs and jobs, oldest first"
             queues\:"list, show, jobs, inflight, keys, set, pause, resume, unset, retry, delete-message, delete, move, purge, drain"
             dead-letters\:"list, replay, delete"

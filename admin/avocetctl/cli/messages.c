@@ -5,6 +5,7 @@
 #include "admin/avocetctl/group_end.h"
 #include "admin/avocetctl/groups.h"
 #include "admin/avocetctl/history/history.h"
+#include "admin/avocetctl/history/story.h"
 #include "admin/avocetctl/publish.h"
 
 #define DELAYED_FILTERS                                                        \
@@ -165,6 +166,20 @@ const struct ctl_command commands_messages[] = {
         .summary = "Show a time-out",
         .examples = "avocetctl timeouts show order-17\n"
                     "avocetctl timeouts show order-17 --owner key:shop",
+    },
+    {
+        .name = "timeouts history",
+        .arguments = "NAME",
+        .options = OPTION(OWNER) | OPTION(USERNAME) | OPTION(LIMIT),
+        .run = timeouts_history,
+        .summary = "Show what happened to a time-out, and to its payment",
+        .details =
+            "The event 'settled' means that a payment or another step has "
+            "ended the time-out. Each attempt at that payment's job follows, "
+            "as the attempts at the time-out's own job follow 'fired'.\n"
+            "Without --owner, it shows the time-outs of all owners that have "
+            "this NAME. It shows up to 1,000 records by default.",
+        .examples = "avocetctl timeouts history order-17",
     },
     {
         .name = "timeouts move",

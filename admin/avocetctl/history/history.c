@@ -60,6 +60,17 @@ static bool add_words(struct buf *query, const struct control *c)
     return true;
 }
 
+bool history_parse_limit(const struct control *c, uint64_t *limit)
+{
+    if (c->limit != NULL &&
+        (!text_number(bytes_str(c->limit), limit) || *limit == 0)) {
+        (void)control_usage("--limit must be a positive number, not '%s'",
+                            c->limit);
+        return false;
+    }
+    return true;
+}
+
 static bool build_query(struct buf *query, uint64_t *limit,
                         const struct control *c)
 {
@@ -67,10 +78,7 @@ static bool build_query(struct buf *query, uint64_t *limit,
         (void)control_usage("--name can be given only once");
         return false;
     }
-    if (c->limit != NULL &&
-        (!text_number(bytes_str(c->limit), limit) || *limit == 0)) {
-        (void)control_usage("--limit must be a positive number, not '%s'",
-                            c->limit);
+    if (!history_parse_limit(c, limit)) {
         return false;
     }
     add_parameter(query, bytes_str("delayed_id"), c->names[0]);
@@ -84,10 +92,8 @@ static bool build_query(struct buf *query, uint64_t *limit,
 
 /* ---- the records */
 
-/* Follows the cursor until `records` has `limit` of them. Sets *more if the
- * search has not reached the end. */
-static int fetch(const struct control *c, const char *query, uint64_t limit,
-                 json_t *records, bool *more)
+int history_fetch(const struct control *c, const char *query, uint64_t limit,
+                  json_t *records, bool *more)
 {
     char *cursor = mem_strdup("");
     int rc = DONE;
@@ -112,8 +118,8 @@ static int fetch(const struct control *c, const char *query, uint64_t limit,
     return rc;
 }
 
-static void add_detail(struct buf *details, const json_t *record,
-                       const char *label, const char *name)
+void history_add_detail(struct buf *details, const json_t *record,
+                        const char *label, const char *name)
 {
     const json_t *value = json_object_get(record, name);
     if (value == NULL) {
@@ -128,7 +134,7 @@ static void add_detail(struct buf *details, const json_t *record,
 }
 
 /* Spells out the reasons that a reader could misunderstand. */
-static void add_reason(struct buf *details, json_t *record)
+void history_add_reason(struct buf *details, const json_t *record)
 {
     static const struct {
         const char *reason, *text;
@@ -141,23 +147,24 @@ static void add_reason(struct buf *details, json_t *record)
     struct bytes reason = json_get_bytes(record, "reason");
     for (size_t i = 0; i < sizeof meanings / sizeof *meanings; i++) {
         if (bytes_equal_str(reason, meanings[i].reason)) {
-            buf_add_str(details, meanings[i].text);
+            buf_printf(details, "%s%s", details->len > 0 ? ", " : "",
+                       meanings[i].text);
             return;
         }
     }
-    add_detail(details, record, "", "reason");
+    history_add_detail(details, record, "", "reason");
 }
 
 /* The fields that only some outcomes have share one column. */
 static void add_details(json_t *record)
 {
     struct buf details = {0};
-    add_reason(&details, record);
-    add_detail(&details, record, "", "error");
-    add_detail(&details, record, "jobs: ", "count");
-    add_detail(&details, record, "due ", "due_at");
-    add_detail(&details, record, "by ", "clientid");
-    add_detail(&details, record, "owner ", "owner");
+    history_add_reason(&details, record);
+    history_add_detail(&details, record, "", "error");
+    history_add_detail(&details, record, "jobs: ", "count");
+    history_add_detail(&details, record, "due ", "due_at");
+    history_add_detail(&details, record, "by ", "clientid");
+    history_add_detail(&details, record, "owner ", "owner");
     if (details.len > 0) {
         json_object_set_new(record, "details", json_bytes(buf_bytes(&details)));
     }
@@ -195,20 +202,26 @@ static void print_table(const struct control *c, json_t *records, bool more)
     }
 }
 
+void history_print_json(json_t *records, bool more)
+{
+    json_t *page =
+        json_pack("{s:O,s:{s:b}}", "data", records, "meta", "hasnext", more);
+    control_print_json(page);
+    json_decref(page);
+}
+
 int ctl_history(const struct control *c)
 {
     struct buf query = {0};
     uint64_t limit = PAGE_LIMIT_DEFAULT;
     json_t *records = json_array();
     bool more = false;
-    int rc = build_query(&query, &limit, c)
-                 ? fetch(c, (const char *)query.data, limit, records, &more)
-                 : USAGE;
+    int rc =
+        build_query(&query, &limit, c)
+            ? history_fetch(c, (const char *)query.data, limit, records, &more)
+            : USAGE;
     if (rc == DONE && c->json) {
-        json_t *page = json_pack("{s:O,s:{s:b}}", "data", records, "meta",
-                                 "hasnext", more);
-        control_print_json(page);
-        json_decref(page);
+        history_print_json(records, more);
     } else if (rc == DONE) {
         print_table(c, records, more);
     }
