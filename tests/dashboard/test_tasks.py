@@ -120,6 +120,29 @@ class TasksTest(TaskCase):
         self.wait(".facts .badge", "Connected")
         self.look("device-back")
 
+    def test_find_why_a_paid_order_was_not_shipped(self):
+        consumer = self.connect("shipper")
+        self.api(group("$queue/shipping/+"), "PUT", {"job_properties": True})
+        consumer.subscribe("$queue/shipping/+", 1)
+        for order in "order-98", "order-99":
+            self.schedule(order)
+            self.api(NAMES + order + "/move", "POST", {"delayed_remaining": 600})
+            self.api("/publish", "POST", {"topic": "shipping/" + order, "payload": order, "qos": 1,
+                                          "dedup_id": "pay-" + order, "delayed_cancel": order})
+            consumer.message(ack=False)
+            job, = self.api(group("$queue/shipping/+") + "/inflight")["data"]
+            consumer.publish("$job/fail/" + job["job_id"], "no such address", 1)
+        with self.task():
+            self.press("nav a", "History")
+            self.search("Whole name, ID or dedup-id", "order-99\n")
+            self.expect(".events .badge",
+                        ["Scheduled", "Moved", "Settled", "Rejected", "Dead letter"])
+            self.wait(".events p", "By user:admin")
+            self.wait(".events p", "pay-order-99 · no such address")
+            self.look("paid-order")
+            self.press(".events a", "Show the dead letter")
+            self.expect("td .preview", ["order-99"])
+
     def test_find_order_4711_and_postpone_it(self):
         self.api("/publish/bulk", "POST", [
             {"name": f"order-{n}", "topic": "orders/close", "payload": {"order": n, "total": 19.99},

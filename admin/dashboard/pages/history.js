@@ -10,7 +10,9 @@ const MSGID = /^([0-9a-f]{16}){1,2}$/i;
 const COLOURS = {
   scheduled: "blue",
   replaced: "blue",
+  moved: "blue",
   fired: "blue",
+  settled: "good",
   acknowledged: "good",
   timed_out: "rust",
   rejected: "rust",
@@ -21,22 +23,38 @@ const COLOURS = {
 
 const span = (ms) => (ms < 1000 ? t("history.ms", {n: ms}) : duration(ms));
 
+/** The API keeps the outcomes `cancelled` and `replaced` for these two. */
+function eventOf({kind, outcome, reason}) {
+  if (kind === "timer" && reason === "step") return "settled";
+  return outcome === "replaced" && reason === "operator" ? "moved" : outcome;
+}
+
+/** As avocetctl's --owner takes it. */
+const ownerOf = ({owner}) => (/^(key|user):/.test(owner) ? owner : `mqtt:${owner}`);
+
 function details(record) {
-  const {reason, started_at: started} = record;
+  const {reason, caller, started_at: started} = record;
   return [
-    reason && textOr(`history.reason.${reason}`, textOr(`letter.${reason}`, reason)),
+    record.step && (record.dedup_id ? t("history.step.id", {id: record.dedup_id}) : t("history.step")),
+    caller ? t("history.caller", {name: caller})
+      : reason && textOr(`history.reason.${reason}`, textOr(`letter.${reason}`, reason)),
     record.error,
     record.due_at && t("history.due", {time: when(record.due_at)}),
     record.clientid && t("history.client", {name: record.clientid}),
-    record.owner && t("history.owner", {name: record.owner}),
+    record.owner && t("history.owner", {name: ownerOf(record)}),
     record.consumer && t("history.consumer", {name: record.consumer}),
     record.attempt && t("history.attempt", {n: number(record.attempt)}),
     started && t("history.held", {time: span(Date.parse(record.ended_at) - Date.parse(started))}),
   ].filter(Boolean);
 }
 
+/** The list of dead letters, narrowed to the record's topic and time. */
+const letterPage = ({group, topic, ended_at: ended}) =>
+  ["letters", group, topic, ended].map(encodeURIComponent).join("/");
+
 function event(record, previous) {
-  const {outcome, group, ended_at: ended} = record;
+  const {group, ended_at: ended} = record;
+  const outcome = eventOf(record);
   const colour = COLOURS[outcome] ?? "";
   const groupPage = `${outcome === "dead_letter" ? "letters" : "groups"}/${encodeURIComponent(group)}`;
   return h(
@@ -45,6 +63,7 @@ function event(record, previous) {
       previous && h("small", {}, `+${span(Date.parse(ended) - Date.parse(previous.ended_at))}`)),
     h("div", {}, badge(textOr(`history.${outcome}`, outcome), colour), " ",
       group ? link(groupPage, code(group)) : code(record.topic),
+      outcome === "dead_letter" && [" · ", link(letterPage(record), t("history.letter"))],
       h("p", {}, details(record).join(" · ")), record.msgid && h("small", {}, code(record.msgid))));
 }
 
@@ -60,7 +79,8 @@ async function find(text) {
 
 /** A search that takes long answers with a cursor and no records. */
 async function read(filter, cursor) {
-  const answer = await api.get(`/history${api.query({...filter, limit: PAGE_SIZE, cursor})}`);
+  const steps = filter.msgid ? {} : {with_steps: true};
+  const answer = await api.get(`/history${api.query({...filter, ...steps, limit: PAGE_SIZE, cursor})}`);
   return answer.data.length === 0 && answer.meta.hasnext ? read(filter, answer.meta.cursor) : answer;
 }
 

@@ -42,14 +42,22 @@ function summaryPage(page) {
   page.every(5, rows.refresh);
 }
 
-/** The search form. values() returns the API's query parameters. */
-function searchForm(changed) {
+/** The value of a datetime-local input for the minute of this time. */
+function localMinute(time) {
+  const date = new Date(time);
+  return new Date(date - date.getTimezoneOffset() * 60000).toISOString().slice(0, 16);
+}
+
+/** The search form, which may begin with a letter's topic and time. values() returns the API's query parameters. */
+function searchForm(changed, [wantedTopic, wantedTime]) {
   const oninput = settled(changed);
   const topic = input({type: "search", placeholder: "orders/#", oninput});
   const name = input({type: "search", oninput});
   const error = input({type: "search", oninput});
   const reason = select([["", t("letters.any")], ...REASONS.map((r) => [r, t(`letter.${r}`)])], {oninput});
   const [from, to] = [0, 1].map(() => input({type: "datetime-local", oninput}));
+  topic.value = wantedTopic ?? "";
+  if (Date.parse(wantedTime)) from.value = to.value = localMinute(wantedTime);
   const time = (control, extraMs) => control.value && new Date(Date.parse(control.value) + extraMs).toISOString();
   const values = () => ({
     topic: topic.value,
@@ -119,7 +127,7 @@ function lettersPage(page, name) {
   const selected = new Set();  // ids on the page that is shown
   const ownsList = ownTenant() === null || !GROUPLESS.has(name);
   let shown = [];
-  const form = searchForm(() => rows.restart());
+  const form = searchForm(() => rows.restart(), page.args.slice(1));
 
   // Without ids, these change all letters.
   const run = (request) => attempt(request).then(rows.restart);
@@ -222,6 +230,7 @@ function lettersPage(page, name) {
   page.aside(api.mayChange() && [replayMany, removeMany]);
   page.root.append(section("", form.element), section("", rows.element));
   const refresh = ownsList ? rows.refresh : sparingly(rows.refresh);
+  if (form.isUsed()) rows.restart();
   // A search may read every letter, so it is not repeated.
   page.every(5, async () => form.isUsed() || refresh());
 }
