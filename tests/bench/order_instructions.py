@@ -28,7 +28,11 @@ class CountedNode(keyload.Node):
     def command(self):
         return ["valgrind", "--tool=callgrind", "--dump-instr=yes", "--compress-strings=no",
                 "--compress-pos=no", f"--callgrind-out-file={self.config}.counts",
-                *super().command()]
+                "--instr-atstart=no", *super().command()]
+
+    def control(self, *words):
+        subprocess.run(["callgrind_control", *words, str(self.process.pid)], check=True,
+                       capture_output=True)
 
     def count(self, work):
         """Returns the instructions and the seconds of `work`."""
@@ -39,19 +43,19 @@ class CountedNode(keyload.Node):
         return instructions.total(self.dump())["all"], seconds
 
     def dump(self):
-        subprocess.run(["callgrind_control", "-d", str(self.process.pid)], check=True,
-                       capture_output=True)
+        self.control("-d")
         self.dumps += 1
         return f"{self.config}.counts.{self.dumps}"
 
 
-def measure(program, count):
+def measure(program, count, lines):
     """Returns the instructions for scheduling one order, and for paying it."""
     keys = list(range(count))
-    options = argparse.Namespace(nodes=1, option=OPTIONS, cancel=False, pay_rate=0)
+    options = argparse.Namespace(nodes=1, option=OPTIONS + lines, cancel=False, pay_rate=0)
     with contextlib.ExitStack() as stack:
         system = orders.Mqtt(stack, options, program)
         node, = system.nodes.nodes
+        node.control("-i", "on")  # not before, or hashing a password takes too long
         time.sleep(orders.CHECKPOINT_S)
         idle, idle_s = node.count(lambda: time.sleep(IDLE_S))
 
@@ -69,11 +73,13 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("programs", nargs="*", metavar="AVOCETD")
     parser.add_argument("--orders", type=int, default=20000)
+    parser.add_argument("--option", action="append", default=[],
+                        help="a line of configuration; 'max_queue_disk 40MiB' fills the history")
     args = parser.parse_args()
     keyload.Cluster.node = CountedNode
     print("| Build | Scheduling | Paying | Whole order |\n|---|---|---|---|")
     for program in [brokers.AVOCETD, *args.programs]:
-        schedule, pay = measure(program, args.orders)
+        schedule, pay = measure(program, args.orders, args.option)
         print(f"| {program} | {schedule:.0f} | {pay:.0f} | {schedule + pay:.0f} |", flush=True)
 
 
