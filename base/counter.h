@@ -209,6 +209,20 @@
     X(CLIENT_CLOSED_MEMORY, "client.closed.memory")                            \
     X(CLIENT_HELD_MEMORY, "client.held.memory")                                \
     X(CLIENT_HELD_SLOW_SUBSCRIBER, "client.held.slow_subscriber")              \
+    X(CLIENT_HELD_STARTUP, "client.held.startup")                              \
+    X(CLIENT_HELD_AUTHORIZATION, "client.held.authorization")                  \
+    X(CLIENT_HELD_SESSION, "client.held.session")                              \
+    X(CLIENT_HELD_NO_QUORUM, "client.held.no_quorum")                          \
+    X(CLIENT_HELD_UNACKNOWLEDGED, "client.held.unacknowledged")                \
+    X(CLIENT_HELD_SUBSCRIPTIONS, "client.held.subscriptions")                  \
+    X(CLIENT_HELD_ORDER, "client.held.order")                                  \
+    X(CLIENT_HELD_CLOSING, "client.held.closing")                              \
+    X(CLIENT_HELD_REPLICATION, "client.held.replication")                      \
+    X(CLIENT_HELD_LOG, "client.held.log")                                      \
+    X(CLIENT_HELD_FANOUT, "client.held.fanout")                                \
+    X(CLIENT_HELD_LINK, "client.held.link")                                    \
+    X(CLIENT_HELD_GROUP_LINK, "client.held.group_link")                        \
+    X(CLIENT_HELD_OTHER_WORKER, "client.held.other_worker")                    \
     X(WORKER_GATHER_SLEEPS, "worker.gather_sleeps")                            \
     X(SUBSCRIBE_REFUSED_MEMORY, "subscribe.refused.memory")                    \
     X(CLIENT_CLOSED_UNACKNOWLEDGED, "client.closed.unacknowledged")            \

@@ -327,7 +327,8 @@ static bool pace(struct worker *w)
 static bool wait(struct worker *w)
 {
     w->connections.awake = false;
-    if (connections_pending(&w->connections) || pace(w)) {
+    if (connections_pending(&w->connections) ||
+        session_host_has_work(&w->host) || pace(w)) {
         return false;
     }
     bool spinning = w->opt.busy_poll_us > 0;

@@ -98,9 +98,9 @@ static bool tenant_refuses(struct replica *r, struct exchange_batch *b,
     return refusal != NULL;
 }
 
-static bool is_detour(const struct exchange_batch *b, size_t i)
+static bool is_carried(const struct exchange_batch *b, size_t i)
 {
-    return b->waiters != NULL && b->waiters[i].order == LOGGED_DETOUR;
+    return b->waiters != NULL && b->waiters[i].is_carried;
 }
 
 /* Disk or memory is short: publishers are refused, and not kept waiting. `rest`
@@ -129,7 +129,7 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
                                       &b->results[i].timeout_state)) {
             b->results[i].duplicate = true;
             b->results[i].unlogged = true;
-        } else if (command_publishes(&c) && !is_detour(b, i) &&
+        } else if (command_publishes(&c) && !is_carried(b, i) &&
                    (replica_refuses_publish(r, &c.publish) ||
                     tenant_refuses(r, b, i, &c.publish))) {
             b->results[i].unlogged = true;

@@ -278,6 +278,7 @@ void replica_subscribe_applied(struct replica *r, struct subscribing *s,
         s->x->awaited = false;
         buf_add_u64(&r->subscriptions.applied, s->epoch);
         buf_add_u64(&r->subscriptions.applied, s->x->conn);
+        buf_add_u64(&r->subscriptions.applied, s->x->number);
         buf_add_u64(&r->subscriptions.applied, index);
     }
     replica_replay_applied(r, s);
@@ -342,6 +343,7 @@ static void announce_applied(struct replica *r)
         struct exchange_subscribed *x = mem_zalloc(1, sizeof(*x));
         x->item.type = EXCHANGE_SUBSCRIBED;
         x->conn = reader_u64(&applied);
+        x->number = reader_u64(&applied);
         x->index = reader_u64(&applied);
         replica_answer(r, EXCHANGE_CONN_WORKER(x->conn), &x->item);
         left = reader_left(&applied);

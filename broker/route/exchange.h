@@ -57,17 +57,6 @@ enum exchange_type {
 };
 
 /* ---- commands for the log */
-/* What a command means for the order of its connection's messages. */
-enum logged_as {
-    LOGGED_NONE, /* it is not a client's PUBLISH */
-    LOGGED_QOS0,
-    LOGGED_QOS1,
-    LOGGED_QOS2,
-    LOGGED_DELAYED,
-    LOGGED_DETOUR, /* it takes the log only for its order: never refused */
-    LOGGED_KINDS,
-};
-
 /* Commands PUBLISH, RELEASE, ACK encoded one behind the other; always through
  * the log. Comes back when this node has applied it (status 0), or the outcome
  * is unknown (ERR_UNKNOWN: the clients concerned must be closed). */
@@ -98,7 +87,10 @@ struct exchange_batch {
         uint64_t conn;
         uint32_t slot; /* what waits, see session */
         uint8_t kind;
-        uint8_t order; /* enum logged_as; the cluster thread reads it too */
+        /* It takes the log only for its order, so the cluster thread never
+         * refuses it. */
+        bool is_carried;
+        uint64_t sequence; /* of a client's PUBLISH; otherwise 0 */
     } * waiters; /* count elements */
     size_t waiter_cap;
     bool stores;       /* see command_stores_message() */
@@ -160,6 +152,7 @@ struct exchange_subscribe {
     unsigned worker;
     uint64_t conn, session;
     uint64_t replay_serial; /* with send_retained: its number, from 1 */
+    uint64_t number;        /* with awaited: returns in exchange_subscribed */
     bool durable;
     bool remove;        /* UNSUBSCRIBE */
     bool quiet;         /* no SUBACK: interest of a resumed or ended session */
@@ -182,7 +175,8 @@ struct exchange_subscribe {
 struct exchange_subscribed {
     struct inbox_item item;
     uint64_t conn;
-    uint64_t index; /* of the log */
+    uint64_t number; /* of its exchange_subscribe */
+    uint64_t index;  /* of the log */
 };
 
 /* A worker's request about the replays of retained messages of one connection.
@@ -414,6 +408,7 @@ struct exchange_reply {
  *   for all subscriptions   m        publisher  0         0
  *   for a group's member    m        publisher  group     member
  *   a run of packets        m        publisher  all ones  1: of 5.0
+ *   a probe                 topic    publisher  below that  cost
  *   credit                  NULL     publisher  0         cost */
 struct exchange_forward {
     struct inbox_item item;

@@ -11,7 +11,6 @@
  *
  * dispatch/    entry points for the worker
  *   session.c        life cycle of a session, input loop, packet dispatch
- *   overtake.c       which packets pass a deferred PUBLISH
  *   info.c           descriptions of sessions
  *   host.c           life cycle of the host, flush, tick
  *   host_inbox.c     items from other threads
@@ -21,7 +20,9 @@
  *   durable.c        the path through the log
  *   transient.h      the path that bypasses the log
  *   publishing.c     steps that these three share
- *   order.c          whether a message waits, or takes the log for its order
+ *   gate.c           packets that wait for the client's earlier subscriptions
+ *   line.c           transient messages that wait for earlier stored ones
+ *   queued.c         the copy of a message that waits in either
  *   delayed.c        schedules of delayed messages
  * control/     connections and subscriptions
  *   connect.c        CONNECT, OPEN and CLOSED
@@ -29,6 +30,7 @@
  *   authenticate.c   authentication, AUTH
  *   owner.c          a CONNECT with the client id of another user's session
  *   subscribe.c      SUBSCRIBE, UNSUBSCRIBE
+ *   subscribe_request.c  decodes and authorizes those
  *   stream.c         subscriptions of streams
  *   retained_lookup.c a SUBSCRIBE that reads one retained message
  *   apart.c          clients of a node without quorum
@@ -69,7 +71,7 @@
  *   host_state.c     struct host_state
  *   publication.c    struct publication
  *   hold.c           pauses and resumes input
- *   deferred.c       packets that wait while the input is still read
+ *   sequencer.c      the queues of gate.c and line.c
  *   reply.c          control packets, reason strings
  *   rights.c         authorization and its cache
  *   group_rights.c   rules that bar a client from a shared group
@@ -311,6 +313,9 @@ void session_host_close(struct session_host *h);
 /* End of the gather: posts batches and forwards. Before outboxes are flushed
  * for deliveries; acknowledgements that waited on nothing are in outboxes. */
 void session_host_flush(struct session_host *h);
+/* Whether the next session_host_flush() has work, so that the worker must not
+ * sleep. */
+bool session_host_has_work(const struct session_host *h);
 /* After outboxes are flushed: while the node is over pool.ledger.limit,
  * disconnects the subscribers with the largest backlogs. */
 void session_host_shed(struct session_host *h);
@@ -377,8 +382,9 @@ uint64_t session_idle_limit_ms(const struct session *s);
 /* The keep alive or connect timeout passed: DISCONNECT 0x8D goes to the outbox;
  * the connection closes after the flush. */
 void session_idle_expired(struct session *s);
-/* The client has gone, but messages of it wait for their turn. If this returns
- * true, hold() was called: keep the connection, and ask again after resume(). */
+/* The client has gone, but its messages wait or are paused. If this returns
+ * true, hold() was called: keep the connection, and ask again after resume().
+ */
 bool session_postpones_end(struct session *s);
 /* The connection is ended right after this: what the client has sent counts,
  * above all a DISCONNECT, which takes its will back [MQTT-3.14.4-3]. From a

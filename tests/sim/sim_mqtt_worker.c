@@ -333,6 +333,9 @@ void mq_worker_turn(struct mq_worker *w)
         write_some(w->conns[i], SOCKET_BYTES);
     }
     forget_closed(w);
+    if (session_host_has_work(&w->host)) {
+        sim_wake(sim_current->running, sim_current->thread);
+    }
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *arg)

@@ -52,12 +52,41 @@ static const struct {
      "Connections closed for not sending CONNECT in time."},
     {"client.connected", "Connections accepted."},
     {"client.disconnected", "Accepted connections that have ended."},
+    {"client.held.authorization", "Times a client was paused until a plugin "
+                                  "had authenticated or authorized it."},
+    {"client.held.closing",
+     "Times the end of a connection waited for its earlier messages."},
+    {"client.held.fanout", "Times a publisher was paused until its messages "
+                           "had reached their many receivers."},
+    {"client.held.group_link", "Times a publisher was paused because the link "
+                               "to a group's consumer was full."},
+    {"client.held.link",
+     "Times a publisher was paused because a link to another node was full."},
+    {"client.held.log", "Times a publisher was paused because too many "
+                        "messages awaited their commit."},
     {"client.held.memory",
      "Times a client was paused because memory was near its limit."},
     {"client.held.message_rate",
      "Times a client was paused by the message rate limit."},
+    {"client.held.no_quorum",
+     "Times a publisher was paused because the node had no quorum."},
+    {"client.held.order", "Times a client was paused because too many of its "
+                          "messages waited for their order."},
+    {"client.held.other_worker",
+     "Times a publisher was paused because another worker thread, or a "
+     "subscriber there, lagged."},
+    {"client.held.replication",
+     "Times a publisher was paused because a node was behind."},
+    {"client.held.session",
+     "Times a client was paused until its session was opened."},
     {"client.held.slow_subscriber",
      "Times a publisher was paused by backpressure from a subscriber."},
+    {"client.held.startup",
+     "Times a login waited because the node was starting."},
+    {"client.held.subscriptions", "Times a client was paused because too many "
+                                  "subscriptions were in progress."},
+    {"client.held.unacknowledged", "Times a publisher was paused because too "
+                                   "many of its messages were unacknowledged."},
     {"client.keepalive_timeout",
      "Connections closed by the keepalive timeout."},
     {"client.login_expired",

@@ -73,8 +73,7 @@ void succession_hurry(struct session_host *h, uint64_t conn)
 
 bool succession_postpones_takeover(struct session *s)
 {
-    if (s->state != SESSION_CONNECTED ||
-        (!s->deferring && s->hold != HOLD_ORDER) ||
+    if (s->state != SESSION_CONNECTED || !s->sequencing ||
         !pending_any(&s->publisher->pending, PENDING_MESH)) {
         return false;
     }

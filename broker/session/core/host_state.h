@@ -86,9 +86,10 @@ struct host_state {
     struct list refusers;         /* those that have refused a job */
     uint32_t refusers_generation; /* access_generation as those know it */
 
-    struct list deferred_waiting, deferred_ready; /* see deferred.h */
-    size_t deferred_bytes;
-    uint64_t deferred_check_ms;
+    struct list sequencers_ready, sequencers_idle; /* see sequencer.h */
+    size_t sequenced_bytes;
+    uint64_t sequencers_check_ms;
+    uint64_t carried_until_ms; /* see backpressure_probe() */
     /* See control/succession.c. */
     struct list late_wills, late_takeovers, successors;
     struct u64map late_wills_by_conn;

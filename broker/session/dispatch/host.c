@@ -14,7 +14,6 @@
 #include "broker/session/core/recheck.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
-#include "broker/session/dispatch/input.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/flow/forward.h"
@@ -23,6 +22,7 @@
 #include "broker/session/flow/replay.h"
 #include "broker/session/flow/resend.h"
 #include "broker/session/flow/returns.h"
+#include "broker/session/publish/gate.h"
 #include "broker/session/publish/publish.h"
 #include "broker/session/session.h"
 
@@ -41,8 +41,8 @@ void session_host_init(struct session_host *h)
     list_init(&st->replaying);
     list_init(&st->consumers);
     list_init(&st->refusers);
-    list_init(&st->deferred_waiting);
-    list_init(&st->deferred_ready);
+    list_init(&st->sequencers_idle);
+    list_init(&st->sequencers_ready);
     list_init(&st->late_wills);
     list_init(&st->late_takeovers);
     list_init(&st->successors);
@@ -157,12 +157,7 @@ static void release_rate(struct session_host *h)
         return;
     }
     st->rate_look_ms = h->now_ms + RATE_LOOK_MS;
-    LIST_FOREACH_SAFE (it, &st->held[HOLD_RATE]) {
-        struct session *s = container_of(it, struct session, hold_link);
-        if (publish_rate_ready(s)) {
-            hold_release(s);
-        }
-    }
+    hold_review_all(h, HOLD_RATE);
 }
 
 static void finish_takeovers(struct session_host *h)
@@ -186,7 +181,7 @@ void session_host_flush(struct session_host *h)
     startup_release(h);
     recheck_run(h);
     finish_takeovers(h);
-    input_run_deferred(h);
+    gate_run(h);
     /* First what needs no log: another worker should not see a later message
      * of the same publisher sooner, though no topic's order asks for it. */
     forward_post(h);
@@ -196,21 +191,26 @@ void session_host_flush(struct session_host *h)
     }
     returns_post(h);
     count_messages(h);
-    if (!list_empty(&st->held[HOLD_LOG]) && !batch_full(h)) {
-        hold_release_all(h, HOLD_LOG);
-    }
-    if (!list_empty(&st->held[HOLD_LEASE]) && host_has_lease(h)) {
-        hold_release_all(h, HOLD_LEASE);
+    static const enum session_hold polled[] = {HOLD_REPLICATION, HOLD_LOG,
+                                               HOLD_LEASE};
+    for (size_t i = 0; i < sizeof(polled) / sizeof(*polled); i++) {
+        if (!list_empty(&st->held[polled[i]])) {
+            hold_review_all(h, polled[i]);
+        }
     }
     backpressure_check(h);
-    h->pausing |= !list_empty(&st->deferred_waiting) ||
-                  !list_empty(&st->deferred_ready) ||
+    h->pausing |= !list_empty(&st->sequencers_idle) ||
                   !list_empty(&st->late_wills) ||
                   !list_empty(&st->late_takeovers);
     if (!list_empty(&st->held[HOLD_RATE])) {
         release_rate(h);
     }
     forward_post(h); /* credits that were found just now */
+}
+
+bool session_host_has_work(const struct session_host *h)
+{
+    return !list_empty(&host_state(h)->sequencers_ready);
 }
 
 /* ---- about once a second */
@@ -253,9 +253,8 @@ void session_host_tick(struct session_host *h)
     rights_refresh(h);
     apart_look(h);
     startup_tick(h);
-    if (!batch_full(h)) {
-        hold_release_all(h, HOLD_LOG);
-    }
+    hold_review_all(h, HOLD_REPLICATION);
+    hold_review_all(h, HOLD_LOG);
     end_overdue(h);
     end_unanswered(h);
     rights_end_overdue(h);

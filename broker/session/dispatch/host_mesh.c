@@ -116,19 +116,7 @@ void session_mesh_lost(void *host, struct message *m, uint64_t group,
 void session_mesh_room(void *host)
 {
     struct session_host *h = host;
-    struct host_state *st = host_state(h);
     publish_retry(h);
-    struct list paused;
-    list_init(&paused);
-    list_splice_back(&paused, &st->held[HOLD_MESH]);
-    while (!list_empty(&paused)) {
-        struct session *s =
-            container_of(paused.next, struct session, hold_link);
-        if (retries_have_publisher(&st->retries, s->id)) {
-            list_remove(&s->hold_link);
-            list_push_back(&st->held[HOLD_MESH], &s->hold_link);
-        } else {
-            hold_release(s);
-        }
-    }
+    hold_review_all(h, HOLD_GROUP_LINK);
+    hold_release_all(h, HOLD_LINK);
 }

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
+#include "broker/session/core/sequencer.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/forward.h"
 #include "broker/session/flow/overflow.h"
@@ -139,6 +140,46 @@ void backpressure_note(struct session *s)
     }
 }
 
+static void probe_members(struct session_host *h, const struct router_group *g)
+{
+    for (size_t i = 0; i < g->member_count; i++) {
+        const struct router_member *m = &g->members[i];
+        struct session *s = m->node == h->self_node
+                                ? session_connected(h, m->conn, m->session)
+                                : NULL;
+        if (s != NULL) {
+            backpressure_note(s);
+        }
+    }
+}
+
+void backpressure_probe(struct session_host *h,
+                        const struct router_match *match)
+{
+    struct host_state *st = host_state(h);
+    st->carried_until_ms = h->now_ms + SEQUENCER_STALL_MS;
+    st->one_subscriber =
+        match->only != NULL && match->only->receiver_count == 1;
+    for (size_t i = 0; i < match->count; i++) {
+        const struct router_entry *e = match->entries[i];
+        const struct router_receiver *v = router_receivers(e);
+        for (uint32_t k = 0; k < e->receiver_count; k++) {
+            if (session_of(&v[k])->state == SESSION_CONNECTED) {
+                backpressure_note(session_of(&v[k]));
+            }
+        }
+        for (const struct router_group *g = e->groups; g != NULL; g = g->next) {
+            probe_members(h, g);
+        }
+    }
+}
+
+bool backpressure_expects_carried(struct session *s)
+{
+    return s->host->now_ms < host_state(s->host)->carried_until_ms &&
+           (!s->lagging || keeps_pace(s));
+}
+
 void backpressure_engage(struct session_host *h, const struct pause *p)
 {
     assert(p->subscriber != 0);
@@ -150,7 +191,6 @@ int backpressure_pause(struct session *s)
 {
     s->publisher->pause = host_state(s->host)->pause;
     backpressure_engage(s->host, &s->publisher->pause);
-    counter_add(COUNTER_CLIENT_HELD_SLOW_SUBSCRIBER, 1);
     return hold_session(s, HOLD_SLOW, TAKEN_HOLD);
 }
 
@@ -182,9 +222,9 @@ void backpressure_check(struct session_host *h)
     st->allowance.in_use = false;
     h->pausing = false;
     LIST_FOREACH_SAFE (it, &st->held[HOLD_SLOW]) {
-        struct session *s = container_of(it, struct session, hold_link);
+        struct session *s = hold_session_of(it, HOLD_SLOW);
         if (!backpressure_continues(h, &s->publisher->pause)) {
-            hold_release(s);
+            hold_release_backpressure(s);
         }
     }
     forward_check(h);

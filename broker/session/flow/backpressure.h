@@ -68,6 +68,13 @@ static inline void backpressure_begin(struct session *s)
 /* Call after the backlog of `s` has grown. If the publisher of the current
  * message is to be paused for it, host_state.pause then says how. */
 void backpressure_note(struct session *s);
+/* The same for each receiver on this worker of a message that reaches it later,
+ * through the log (publish/line.h). */
+void backpressure_probe(struct session_host *h,
+                        const struct router_match *match);
+/* Whether `s` keeps pace, and the current message may be one of those. Their
+ * publisher is paused a commit later than on the ordinary path. */
+bool backpressure_expects_carried(struct session *s);
 /* Whether `s` keeps pace and gets the current message from another client
  * on this node. */
 bool backpressure_is_catching_up(struct session *s);

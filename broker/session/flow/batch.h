@@ -6,14 +6,10 @@
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 
-/* Publishers that need the log are held while this much is proposed. */
-#define BATCH_BYTES_MAX (4u << 20)
 /* A batch is posted before the end of the gather at this size. */
 #define BATCH_BYTES_POST (256u << 10)
 /* Or at so many commands, which bounds the work of one log entry. */
 #define BATCH_COMMANDS_POST 1000u
-/* A publisher is paused while its pending fan-outs hold this many bytes. */
-#define BATCH_FANOUT_BYTES_MAX (1 << 20)
 /* With this many on their way the next one gathers until one is back: in a
  * cluster each wakes up every node several times. */
 #define BATCHES_GATHER 8u
@@ -31,8 +27,7 @@ void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
                enum batch_waiter kind, uint32_t slot);
 void batch_add_for(struct session_host *h, const struct command *c,
                    struct exchange_waiter waiter);
-/* A node is behind, so publishers must wait. This implies batch_full(). */
-bool batch_paused(const struct session_host *h);
+/* Whether publishers must wait; see hold_for_log(). */
 bool batch_full(const struct session_host *h);
 /* What is gathered waits for more, even at the end of a turn. */
 bool batch_gathers(const struct session_host *h);

@@ -2,6 +2,7 @@
 
 #include "base/report/memory_groups.h"
 #include "base/report/mistake.h"
+#include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/handback.h"
 #include "broker/session/flow/job_list.h"
@@ -148,7 +149,7 @@ static void time_out(struct consumer *c)
     struct session *s = c->session;
     /* Acknowledgements may be waiting in a socket that the node does not read.
      */
-    if (s->hold != HOLD_NONE && s->hold != HOLD_RATE) {
+    if (hold_delays_acks(s)) {
         return;
     }
     struct list *from = NULL;

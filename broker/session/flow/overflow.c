@@ -5,6 +5,7 @@
 #include "broker/mqtt/message.h"
 #include "broker/session/containers/ledger.h"
 #include "broker/session/containers/outbox.h"
+#include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/backpressure.h"
@@ -59,6 +60,11 @@ static bool grace_is_used_up(const struct window_queue *q, uint64_t excess)
            excess * (q->bytes / q->live) >= OVERFLOW_GRACE_BYTES;
 }
 
+static bool has_grace(struct session *s)
+{
+    return backpressure_is_catching_up(s) || backpressure_expects_carried(s);
+}
+
 /* An exemption covers only what is still queued. */
 static void trim_exemption(struct window_queue *q)
 {
@@ -79,8 +85,7 @@ enum overflow overflow_check(struct session *s, const struct message *m)
     }
     uint32_t count = q->live - q->exempt;
     if (l->queued_max != 0 && count >= l->queued_max &&
-        (grace_is_used_up(q, count - l->queued_max) ||
-         !backpressure_is_catching_up(s))) {
+        (grace_is_used_up(q, count - l->queued_max) || !has_grace(s))) {
         return OVERFLOW_DROP;
     }
     uint64_t bytes = q->bytes - q->exempt_bytes + message_size(m);
@@ -89,8 +94,8 @@ enum overflow overflow_check(struct session *s, const struct message *m)
         full = overflow_live_bytes(q) + message_size(m) >
                overflow_queue_bytes(s->host);
     } else if (count > 0 && bytes > l->queued_bytes_max) {
-        full = bytes - l->queued_bytes_max > OVERFLOW_GRACE_BYTES ||
-               !backpressure_is_catching_up(s);
+        full =
+            bytes - l->queued_bytes_max > OVERFLOW_GRACE_BYTES || !has_grace(s);
     }
     return full || node_is_overrun(s) ? OVERFLOW_DISCONNECT : OVERFLOW_NONE;
 }
@@ -121,7 +126,9 @@ bool overflow_drops_qos0(struct session *s)
     bool drops = h->pool.ledger.pressure && bytes > OUTBOX_PRESSURE_BYTES;
     if (!drops && bytes > LAG_BYTES) {
         backpressure_note(s);
-        drops = bytes > h->limits.outbox_bytes_max || backpressure_gave_up(s);
+        uint64_t grace = backpressure_expects_carried(s) ? BATCH_BYTES_MAX : 0;
+        drops = bytes > h->limits.outbox_bytes_max + grace ||
+                backpressure_gave_up(s);
     }
     if (drops) {
         backpressure_lag(s)->dropped_qos0++;

@@ -16,6 +16,8 @@ static inline struct publisher *publish_state(struct session *s)
 {
     if (s->publisher == NULL) {
         s->publisher = mem_zalloc(1, sizeof(*s->publisher));
+        s->publisher->session = s;
+        list_init(&s->publisher->hold_link);
         s->publisher->log_index = host_state(s->host)->opened;
     }
     return s->publisher;
@@ -25,7 +27,7 @@ INLINED int go_on(struct session *s)
 {
     struct host_state *st = host_state(s->host);
     if (retries_have_publisher(&st->retries, s->id)) {
-        return hold_session(s, HOLD_MESH, TAKEN_HOLD);
+        return hold_session(s, HOLD_GROUP_LINK, TAKEN_HOLD);
     }
     if (s->publisher->forwarded > FORWARD_BYTES_MAX) {
         return hold_session(s, HOLD_FORWARD, TAKEN_HOLD);

@@ -2,6 +2,7 @@
 
 #include "base/hashmap.h"
 #include "base/mem.h"
+#include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/flow/job_report.h"
@@ -97,8 +98,7 @@ static void send_due(struct resender *r)
     /* The acknowledgement may wait in a socket that the node does not read, or
      * the message in one that the client does not read. */
     if (interval_ms == 0 || s->state != SESSION_CONNECTED ||
-        (s->hold != HOLD_NONE && s->hold != HOLD_RATE) ||
-        s->out->bytes > (size_t)OUTBOX_WRITE_AT) {
+        hold_delays_acks(s) || s->out->bytes > (size_t)OUTBOX_WRITE_AT) {
         return;
     }
     uint16_t window = s->window;

@@ -16,6 +16,7 @@
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/publication.h"
 #include "broker/session/core/rights.h"
+#include "broker/session/core/sequencer.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
@@ -295,6 +296,8 @@ static enum given give_elsewhere(struct session_host *h, struct publication *p,
         ticket = ticket_take(
             h, &(struct ticket){.conn = way->from->conn, .slot = *way->slot});
         acks_expect(way->from, *way->slot);
+    } else if (way->from != NULL && sequencer_of(way->from) != NULL) {
+        ticket = ticket_take_for_member(way->from);
     }
     const struct session *from = way->from;
     uint64_t after = from != NULL && from->publisher

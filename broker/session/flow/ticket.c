@@ -21,3 +21,12 @@ uint64_t ticket_take(struct session_host *h, const struct ticket *t)
     st->tickets[ticket & (st->ticket_cap - 1)] = *t;
     return ticket;
 }
+
+uint64_t ticket_take_for_member(struct session *from)
+{
+    const struct ticket t = {.conn = from->conn,
+                             .slot = pending_hash(bytes_str("$share")),
+                             .unanswered = true};
+    pending_add(&from->publisher->pending, t.slot, PENDING_MESH);
+    return ticket_take(from->host, &t);
+}

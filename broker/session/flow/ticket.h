@@ -13,5 +13,8 @@ struct ticket {
 };
 
 uint64_t ticket_take(struct session_host *h, const struct ticket *t);
+/* For a QoS 0 frame to a group's member, which a carried message must not
+ * overtake (publish/line.h). It holds up no stored message on its topic. */
+uint64_t ticket_take_for_member(struct session *from);
 
 #endif

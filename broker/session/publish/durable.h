@@ -6,9 +6,9 @@
 
 #include "broker/session/publish/publishing.h"
 
-/* Returns an enum session_taken, or a negated reason code. A detour
- * (order.h) is neither refused in a shortage nor stored. */
+/* Returns an enum session_taken, or a negated reason code. No message on its
+ * topic may be on the mesh. For `is_carried`, see line.h. */
 int publish_log(struct publishing *w, const struct router_match *match,
-                bool is_detour);
+                bool is_carried);
 
 #endif

@@ -64,8 +64,7 @@ static int acknowledge(struct publishing *w)
 {
     begin_qos2(w);
     if (w->packet.qos > 0) {
-        acks_ready(w->session, ack_type(w->packet.qos), w->packet.id,
-                   REASON_SUCCESS);
+        answer_now(w, REASON_SUCCESS);
     }
     return TAKEN;
 }
@@ -102,6 +101,11 @@ static int refuse(struct publishing *w, enum step_refusal refusal)
     counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
     audit_refused(s, AUDIT_STEP_REFUSED, w->packet.topic,
                   step_refusal_code(refusal), step_refusal_text(refusal));
+    if (publisher_gets_reason(w) && w->has_waited) {
+        acks_explain(s, w->slot, refusal);
+        acks_answer(s, w->slot, step_refusal_code(refusal));
+        return TAKEN;
+    }
     if (publisher_gets_reason(w)) {
         acks_refuse_step(s, ack_type(w->packet.qos), w->packet.id, refusal);
         return TAKEN;
@@ -136,8 +140,7 @@ static void propose(struct publishing *w, const struct held_job *job,
     w->topic.topic = p->topic;
     returns_post_now(s);
     job_report_failed(job, &failure);
-    returns_post_awaited(s, acks_reserve(s, ack_type(p->qos), p->id,
-                                         topic_hash(w), PENDING_LOG, 1));
+    returns_post_awaited(s, await_answer(w, PENDING_LOG));
 }
 
 int job_failure_handle(struct publishing *w)

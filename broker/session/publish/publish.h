@@ -10,7 +10,5 @@
 
 int publish_take(struct session *s, const struct packet_header *h,
                  struct bytes body);
-/* One held for HOLD_RATE may go on. */
-bool publish_rate_ready(struct session *s);
 
 #endif

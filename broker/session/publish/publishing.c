@@ -12,7 +12,7 @@ struct bytes filter_properties(const struct publishing *w)
     const struct properties *props = &w->packet.properties;
     bool scheduled =
         w->topic.kind == TOPIC_DELAYED && property_has(props, PROPERTY_USER);
-    if ((props->present & own) == 0 && !scheduled) {
+    if (w->has_waited || ((props->present & own) == 0 && !scheduled)) {
         return props->raw;
     }
     struct buf *out = &host_state(w->session->host)->properties;

@@ -116,6 +116,10 @@ void mesh_nodes(struct mesh *m, const struct exchange_nodes *nodes)
 void mesh_fence(struct mesh *m)
 {
 }
+bool mesh_is_idle(const struct mesh *m)
+{
+    return !rig.mesh_full;
+}
 void mesh_resume(struct mesh *m)
 {
     rig.mesh_resumed++;
@@ -454,7 +458,7 @@ static void rig_turn(void)
         inbox_drain(rig.other);
         inbox_drain(rig.own);
         struct inbox_item *item = NULL;
-        bool more = false;
+        bool more = session_host_has_work(&rig.host);
         while (!rig.manual && (item = rig_take()) != NULL) {
             rig_answer(item);
             more = true;

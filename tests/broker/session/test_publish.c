@@ -445,7 +445,7 @@ Test(publish, the_log_waits_for_frames_on_the_same_topic)
     publish_with(c, "u", "2", 1, 2, true, NULL); /* another topic */
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 1);
     publish_with(c, "t", "3", 1, 3, true, NULL);
-    cr_assert(c->held);
+    cr_assert_not(c->held);
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 1);
     session_mesh_acked(&rig.host, rig.mesh[0].ticket);
     rig_turn();
@@ -465,7 +465,7 @@ Test(publish, qos_0_keeps_its_order_over_a_change_of_path_too)
     publish(c, "u", "2", 1, 1); /* waits for nobody */
     expect_ack(c, PACKET_PUBACK, 1, REASON_NO_MATCHING_SUBSCRIBERS);
     publish_with(c, "t", "3", 0, 0, true, NULL);
-    cr_assert(c->held);
+    cr_assert_not(c->held);
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 0);
     session_mesh_acked(&rig.host, rig.mesh[0].ticket);
     rig_turn();

@@ -1,0 +1,54 @@
+/* The line, in which a connection's transient messages wait for its earlier
+ * stored ones, and then take the ordinary path.
+ *
+ * A later stored message does not pass them. It carries them into the log ahead
+ * of itself, so that alternating messages share their commits. A carried
+ * message is neither stored nor refused, and obeys its subscribers'
+ * backpressure. Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_PUBLISH_LINE_H
+#define BROKER_SESSION_PUBLISH_LINE_H
+
+#include "broker/session/publish/queued.h"
+
+/* A longer line is not carried: writing it to the log takes longer than the
+ * commit that it waits for. */
+#define LINE_CARRY_BYTES (1U << 20)
+/* A carried message is late or lost if the log has stalled, so a commit of its
+ * connection must be this recent. */
+#define LINE_COMMIT_MS 20U
+/* It could also overtake the connection's frames on the mesh. This is how long
+ * a node that does not acknowledge those may delay the other subscribers. */
+#define LINE_MESH_WAIT_MS 75U
+/* A connection's waiting messages leave in slices of so many bytes for each
+ * event-loop iteration. That is two reads, so that they outrun its input. */
+#define LINE_SLICE_BYTES (512U << 10)
+
+/* Whether a transient message has to enter the line. If so, *after is for
+ * queued_move_to_line(). */
+bool line_must_wait(struct publishing *w, const struct router_match *match,
+                    uint64_t *after);
+/* Publishes a transient message that need not wait, or may wait no longer.
+ * Returns an enum session_taken, or a negated reason code. */
+int line_send(struct publishing *w, const struct router_match *match);
+
+/* For the stored message at the front of the gate: carries the line if it can.
+ * Returns whether that message may enter the log now. Looks routes up. */
+bool line_clear_for(struct session *s, struct queued *stored);
+
+/* Publishes the first message of the line. False if that has to wait. */
+bool line_step(struct session *s);
+/* Repeats that, until the slice is used up or backpressure begins. Returns
+ * whether a message has left. */
+bool line_drain(struct session *s);
+/* Whether more of the session's waiting packets may be handled now. */
+bool line_may_go_on(const struct session *s);
+
+/* The connection ends, and no message waits any longer. Decides whether they
+ * take the log. `has_stored`: a stored message waits among them. */
+void line_end(struct session *s, bool has_stored);
+
+/* For the result of publishing a message that has waited: frees it unless it
+ * has to be tried again, which makes this return false. */
+bool line_conclude(struct session *s, struct queued *m, int taken);
+
+#endif
