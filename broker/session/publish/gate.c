@@ -115,36 +115,38 @@ static bool waits_for_subscription(struct session *s)
     return !q->is_stalled;
 }
 
-static bool step_stored(struct publishing *w, const struct router_match *match,
-                        struct queued *m)
+static const struct router_match *restore(struct publishing *w,
+                                          struct session *s, struct queued *m)
 {
-    struct session *s = w->session;
-    bool has_line = pending_any(&w->publisher->pending, PENDING_LINE);
+    queued_restore(w, s, m);
+    m->was_routed = true;
+    return find_route(w);
+}
+
+static bool step_stored(struct session *s, struct queued *m)
+{
     if (!line_clear_for(s, m)) {
         return false;
     }
-    if (has_line) { /* its messages have used the router and the buffers */
-        queued_restore(w, s, m);
-        match = find_route(w);
-    }
-    return !is_pending(w, PENDING_MESH) &&
-           line_conclude(s, m, publish_log(w, match, false));
+    struct publishing w;
+    const struct router_match *match = restore(&w, s, m);
+    return !is_pending(&w, PENDING_MESH) &&
+           line_conclude(s, m, publish_log(&w, match, false));
 }
 
 static bool step_message(struct session *s, struct queued *m)
 {
-    if (!m->is_job_request && waits_for_subscription(s)) {
-        return false;
-    }
     struct publishing w;
-    queued_restore(&w, s, m);
     if (m->is_job_request) {
+        queued_restore(&w, s, m);
         return line_conclude(s, m, job_failure_handle(&w));
     }
-    const struct router_match *match = find_route(&w);
-    m->was_routed = true;
-    if (takes_log(&w, match)) {
-        return step_stored(&w, match, m);
+    if (waits_for_subscription(s)) {
+        return false;
+    }
+    const struct router_match *match = m->is_stored ? NULL : restore(&w, s, m);
+    if (match == NULL || takes_log(&w, match)) {
+        return step_stored(s, m);
     }
     uint64_t after = 0;
     if (!line_must_wait(&w, match, &after)) {
