@@ -234,7 +234,10 @@ void backpressure_relieve(struct session *s)
 {
     if (s->lagging && !is_behind(s, 2)) {
         s->lagging = false;
+        /* This may follow the flush, which also sets it for other waits. */
+        bool was_pausing = s->host->pausing;
         backpressure_check(s->host);
+        s->host->pausing |= was_pausing;
     }
 }
 

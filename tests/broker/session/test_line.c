@@ -358,3 +358,15 @@ Test(line, a_packet_that_awaits_its_permission_holds_up_no_earlier_message)
     expect_publish(watcher, "event", "x", 0);
     cr_assert(device->held);
 }
+
+/* The worker writes to the sockets after the flush, and then sets its timer. */
+Test(line, a_wait_keeps_its_timer_when_a_subscriber_catches_up)
+{
+    send_pair(0, 0);
+    expect_nothing(watcher);
+    cr_assert(rig.host.pausing);
+    watcher->s->lagging = true;
+    session_writable(watcher->s);
+    cr_assert_not(watcher->s->lagging);
+    cr_assert(rig.host.pausing);
+}
