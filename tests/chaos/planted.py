@@ -62,6 +62,8 @@ SIMULATIONS = {
     "merge_clusters": ("D1", "mistakes"),
     "forget_stale": ("D1", "mistakes"),
     "step_moves_delays": ("C1", "clocks"),
+    "stay_paused": ("H1", "order"),
+    "miss_subscription": ("H2", "order"),
 }
 MIX_RUNS = 25
 # Bugs that need two features.

@@ -21,6 +21,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "tests/sim/pauses.h"
 #include "tests/support/logging.h"
 
 #include <getopt.h>
@@ -322,6 +323,7 @@ int main(int argc, char **argv)
         printf("seeds %" PRIu64 " to %" PRIu64 "\n", first, first + i - 1);
     }
     totals_print();
+    pauses_print_totals();
     printf("%" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed == 0 ? status : 1;
 }

@@ -294,6 +294,7 @@ static void mqtt_verdict(const void *m)
                      (unsigned long long)want);
         }
     }
+    pauses_verdict(n);
     if (!n->shared->checked) {
         n->shared->checked = true;
         mq_clients_verdict(n->shared);

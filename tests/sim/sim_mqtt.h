@@ -22,6 +22,7 @@
 #include "broker/session/session.h"
 #include "broker/state/ground/store/lane_read.h"
 #include "broker/state/machine/machine.h"
+#include "tests/sim/pauses.h"
 #include "tests/sim/sim_world.h"
 
 enum {
@@ -90,6 +91,7 @@ struct mq_conn {
     bool held, closing, blocked;
     uint64_t more_at; /* us: the rest of what the client wrote comes then */
     uint64_t session_id;
+    struct pause_watch pauses;
 };
 
 /* ---- clients */

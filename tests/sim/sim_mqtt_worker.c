@@ -56,13 +56,16 @@ static void on_close(void *connection, uint8_t reason)
 
 static void on_hold(void *connection)
 {
-    ((struct mq_conn *)connection)->held = true;
+    struct mq_conn *c = connection;
+    c->held = true;
+    pauses_note(c);
 }
 
 static void on_resume(void *connection)
 {
     struct mq_conn *c = connection;
     c->held = false;
+    pauses_note(c);
     mq_wake(c);
 }
 
@@ -333,6 +336,7 @@ void mq_worker_turn(struct mq_worker *w)
         write_some(w->conns[i], SOCKET_BYTES);
     }
     forget_closed(w);
+    pauses_check(w);
     if (session_host_has_work(&w->host)) {
         sim_wake(sim_current->running, sim_current->thread);
     }

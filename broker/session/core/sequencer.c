@@ -1,6 +1,7 @@
 #include "broker/session/core/sequencer.h"
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "broker/session/core/host_state.h"
 
 #include <assert.h>
@@ -176,7 +177,9 @@ void sequencer_subscribed(struct session *s, uint64_t number, uint64_t index)
     }
     q->is_stalled = false;
     q->is_unrouted = false;
-    sequencer_wake(s);
+    if (!PLANTED(miss_subscription)) {
+        sequencer_wake(s);
+    }
 }
 
 /* A refusal can return before the results of earlier messages, so only a commit

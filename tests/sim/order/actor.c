@@ -91,18 +91,20 @@ unsigned actor_publish(struct actor *a, const char *topic, uint8_t qos,
                        bool retain)
 {
     char name[NAME_SIZE];
-    uint8_t payload[8];
+    size_t size = sizeof(uint64_t) + a->padding;
+    uint8_t *payload = mem_zalloc(1, size);
     unsigned message = new_message(a->run, payload);
     const struct packet_publish publish = {
         .qos = qos,
         .retain = retain,
         .id = qos > 0 ? ++a->packet_id : 0,
         .topic = scene_name(a->run, "", topic, name),
-        .payload = bytes_of(payload, sizeof payload)};
+        .payload = bytes_of(payload, size)};
     sim_trace(a->run->sim, "client %u sends #%u on %s, QoS %u%s",
               (unsigned)a->conn->token, message, name, qos,
               retain ? ", retain" : "");
     packet_publish_encode(&a->conn->up, MQTT_5_0, &publish, (struct bytes){0});
+    mem_free(payload);
     a->unanswered += qos > 0;
     mq_wake(a->conn);
     return message;

@@ -30,6 +30,7 @@ struct actor {
     unsigned unanswered;
     unsigned will; /* its number */
     unsigned deliveries;
+    size_t padding; /* bytes after the number in its payloads */
     /* By message: which delivery brought it, from 1; 0: none. */
     unsigned position[ORDER_MESSAGES];
 };

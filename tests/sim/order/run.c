@@ -38,7 +38,8 @@ static void drive(struct sim *s)
     s->grows = true;
     s->lossy = s->reorder = s->storm = false;
     s->faults = 0;
-    s->cache_bytes = 1 << 20; /* a slow read of the log would stall commits */
+    /* A slow read of the log would stall commits, so a whole flood fits. */
+    s->cache_bytes = 32 << 20;
     settle(s);
     s->calm = false;
     for (; run->scene < ORDER_SCENES && !s->failed; run->scene++) {
@@ -52,6 +53,11 @@ static void drive(struct sim *s)
         sim_totals.scenes++;
     }
     settle(s);
+    for (unsigned id = 1; id <= s->opt.nodes && !s->failed; id++) {
+        if (s->nodes[id].machine != NULL) {
+            pauses_verdict(s->nodes[id].machine);
+        }
+    }
 }
 
 static void node_destroy(void *m)

@@ -4,6 +4,9 @@
 #include <stdio.h>
 
 #define BURST 24U
+/* Together, more than one connection may have waiting or proposed. */
+#define FLOOD       160U
+#define FLOOD_BYTES (32U << 10)
 
 static bool one_in(struct order_run *run, uint64_t count)
 {
@@ -169,6 +172,35 @@ static void burst(struct order_run *run)
     }
 }
 
+/* Reaches the bounds at which input is paused. */
+static void flood(struct order_run *run)
+{
+    struct actor *watcher = client(run, "watcher", false);
+    bool is_group = one_in(run, 4);
+    actor_subscribe(watcher, is_group ? "$share/g/" : "", "record", 1);
+    actor_await_answers(watcher);
+    struct actor *loader = client(run, "loader", false);
+    struct session_limits *limits = &loader->conn->worker->host.limits;
+    limits->client_messages_rate = one_in(run, 5) ? FLOOD / 2 : 0;
+    loader->padding = FLOOD_BYTES;
+    if (one_in(run, 2)) {
+        actor_subscribe(loader, "", "commands", 1);
+    }
+    static const unsigned periods[] = {1, 20, FLOOD};
+    unsigned period = periods[sim_below(run->sim, 3)];
+    for (unsigned i = 0; i < FLOOD; i++) {
+        (void)actor_publish(loader, "record", 1, i % period == 0);
+    }
+    for (unsigned i = 0; i < FLOOD; i++) {
+        actor_await(watcher, i, "one topic");
+        if (i > 0 && !is_group) {
+            actor_await_pair(watcher, i - 1, i, "one topic");
+        }
+    }
+    actor_await_answers(loader);
+    limits->client_messages_rate = 0;
+}
+
 static void last_words(struct order_run *run)
 {
     const struct actor_options options = {
@@ -198,7 +230,11 @@ void order_play_scene(struct order_run *run)
         request,  relayed_request, resumed_request, own_job,
         snapshot, newer_values,    burst,           last_words};
     run->message_count = run->actor_count = 0;
-    scenes[sim_below(run->sim, sizeof scenes / sizeof *scenes)](run);
+    if (run->scene == ORDER_SCENES - 1) { /* it costs as much as all others */
+        flood(run);
+    } else {
+        scenes[sim_below(run->sim, sizeof scenes / sizeof *scenes)](run);
+    }
     for (unsigned i = 0; i < run->actor_count; i++) {
         actor_hang_up(&run->actors[i]);
     }
