@@ -45,6 +45,29 @@ static void print_disconnects(const json_t *page)
     }
 }
 
+/* The reasons for a pause become one line, which other clients do not have. */
+static void print_session(const json_t *client)
+{
+    const json_t *reasons = json_object_get(client, "paused");
+    struct buf line = {0};
+    for (size_t i = 0; i < json_array_size(reasons); i++) {
+        const char *reason = "";
+        const char *message = "";
+        (void)json_unpack(json_array_get(reasons, i), "{s:s,s:s}", "reason",
+                          &reason, "message", &message);
+        buf_printf(&line, "%s%s: %s", i > 0 ? " " : "", reason, message);
+    }
+    json_t *fields = json_deep_copy(client);
+    json_object_del(fields, "paused");
+    if (line.len > 0) {
+        json_object_set_new(fields, "paused",
+                            json_stringn((const char *)line.data, line.len));
+    }
+    table_print_object(stdout, fields);
+    json_decref(fields);
+    buf_close(&line);
+}
+
 /* `client` is NULL if there is no session. `page` is NULL if the node has an
  * older version. */
 static void print_client(const struct control *c, const json_t *client,
@@ -53,7 +76,7 @@ static void print_client(const struct control *c, const json_t *client,
     json_t *rows = json_object_get(page, "data");
     if (!c->json) {
         if (client != NULL) {
-            table_print_object(stdout, client);
+            print_session(client);
         }
         print_disconnects(page);
     } else if (client != NULL) { /* scripts take any output for a session */

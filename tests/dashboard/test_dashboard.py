@@ -15,9 +15,11 @@ import urllib.request
 
 from selenium.common.exceptions import StaleElementReferenceException
 
+import system_modules  # noqa: F401
 from browser import Browser, Keys
 from factory import Factory, PASSWORD, mqtt, wait_until
 from webserver import WebServer
+from testlib.pauses import unread_output
 
 SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)),
                        "..", "..", "admin", "dashboard")
@@ -212,6 +214,19 @@ class DashboardTest(unittest.TestCase):
         with self.assertRaises(mqtt.Closed):
             client.receive(10)
         self.assertIsNone(self.browser.find("img[src=x]"))
+
+    def test_a_paused_client_shows_the_reason(self):
+        client = mqtt.Client(self.node.mqtt, "sleeper", keepalive=0)
+        self.addCleanup(client.close)
+        self.go("clients/sleeper")
+        self.wait(".facts .badge", "Connected")
+        self.assertIsNone(self.browser.find("[data-paused]"))
+        with unread_output(client):
+            for language, text in (("zh", "它没有读取"), ("en", "It does not read what the node sends")):
+                self.enter(language)
+                self.go("clients/sleeper")
+                self.wait("[data-paused=unread_output]", text, 60)
+            self.keep("client-paused", "en", "light", 1360)
 
     def test_control_and_bidirectional_characters_are_shown_escaped(self):
         name = "odd\u202e\x1b[2J\n\u2066id"

@@ -3,7 +3,7 @@ import {disconnectsPanel, readDisconnects, reasonBadge} from "../lib/disconnects
 import {h, put, show} from "../lib/dom.js";
 import {bytes, duration, number, when} from "../lib/format.js";
 import {may} from "../lib/permissions.js";
-import {t} from "../lib/text.js";
+import {t, textOr} from "../lib/text.js";
 import {attempt, badge, button, code, confirm, dialog, facts, field, fromBase64, input, link, pagedTable, payloadView, search, section, select, table} from "../lib/ui.js";
 
 import {banDialog} from "./banned.js";
@@ -157,6 +157,11 @@ export const subscriptionColumns = () =>
    },
 ];
 
+/** A node with a newer version may give a reason that has no text here. */
+const pauseNotice = ({reason, message}) => h(
+  "p", {class: "remedy", "data-paused": reason}, badge(t("client.paused"), "rust"), " ",
+  textOr(`client.paused.${reason}`, message), ` (${reason})`);
+
 const sessionFacts = (c) => facts([
   [t("state"), stateOf(c)],
   [t("node"), c.node ?? "–"],
@@ -248,7 +253,7 @@ function clientPage(page, id) {
     for (const part of ofSession) part.hidden = part === kept && !client.is_persistent;
     gone.hidden = true;
     add.disabled = kicks.disabled = !client.connected;
-    show(session, sessionFacts(client));
+    show(session, [sessionFacts(client), ...(client.paused ?? []).map(pauseNotice)]);
     show(traffic, trafficFacts(client));
     subscriptions.update(await api.get(api.path`/clients/${id}/subscriptions`));
     if (!client.is_persistent) return;

@@ -1,6 +1,7 @@
 /* Clients: the registry of the machine, with what their worker knows. */
 #include "admin/http/clients/handlers.h"
 #include "admin/http/clients/live.h"
+#include "admin/http/clients/paused.h"
 #include "admin/http/clients/sessions.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
@@ -242,12 +243,15 @@ struct live_job {
     uint64_t conn;
     bool found;
     struct session_info info; /* without the client id */
+    json_t *paused;
     struct buf row;
 };
 
 static void live_drop(struct job *j)
 {
-    buf_close(&((struct live_job *)j)->row);
+    struct live_job *l = (struct live_job *)j;
+    json_decref(l->paused);
+    buf_close(&l->row);
 }
 
 static void live_run(void *owner, struct job *j)
@@ -259,6 +263,7 @@ static void live_run(void *owner, struct job *j)
         l->found = true;
         session_info(s, &l->info);
         l->info.client_id = (struct bytes){0};
+        l->paused = paused_json(s);
     }
 }
 
@@ -268,7 +273,11 @@ static void live_done(struct request *q, struct job *j)
     struct reader r = reader_of(buf_bytes(&l->row));
     struct machine_session s;
     (void)client_next(&r, &s);
-    request_reply(q, 200, client_json(q->http, &s, l->found ? &l->info : NULL));
+    json_t *client = client_json(q->http, &s, l->found ? &l->info : NULL);
+    if (l->found) {
+        json_object_set(client, "paused", l->paused);
+    }
+    request_reply(q, 200, client);
 }
 
 static void ask_worker(struct request *q, const struct machine_session *s)

@@ -1,6 +1,7 @@
 #include "admin/http/clients/live.h"
 
 #include "admin/http/clients/handlers.h"
+#include "admin/http/clients/paused.h"
 #include "admin/http/clients/sessions.h"
 #include "admin/http/core/list_reply.h"
 #include "admin/http/core/peers.h"
@@ -9,7 +10,8 @@
 
 #define PEER_TIMEOUT_MS 1000u
 
-/* The order of the numbers that nodes exchange: only append to it. */
+/* The order of the numbers that nodes exchange. The field `paused` follows
+ * them, and later additions must follow that. */
 /* clang-format off */
 #define LIVE_FIELDS(X) \
     X(received_bytes) X(received_packets) X(received_messages) \
@@ -23,6 +25,7 @@ struct slot {
     uint64_t node, conn; /* node 0: offline */
     bool found;
     struct session_info info; /* without its strings */
+    json_t *paused;           /* NULL: not known */
 };
 
 struct live {
@@ -37,28 +40,35 @@ struct live {
 static void live_close(void *state)
 {
     struct live *live = state;
+    for (size_t i = 0; i < live->count; i++) {
+        json_decref(live->slots[i].paused);
+    }
     mem_free(live->slots);
     buf_close(&live->rows);
     json_decref(live->meta);
 }
 
-static json_t *pack(const struct session_info *info)
+static json_t *pack(const struct slot *slot)
 {
+    const struct session_info *info = &slot->info;
     json_t *numbers = json_array();
 #define PACK(field) json_array_append_new(numbers, json_uint(info->field));
     LIVE_FIELDS(PACK)
 #undef PACK
+    json_array_append(numbers, slot->paused);
     return numbers;
 }
 
-static void unpack(struct session_info *info, const json_t *numbers)
+static void unpack(struct slot *slot, const json_t *numbers)
 {
+    struct session_info *info = &slot->info;
     size_t i = 0;
 #define UNPACK(field)                                                          \
     info->field = (__typeof__(info->field))json_integer_value(                 \
         json_array_get(numbers, i++));
     LIVE_FIELDS(UNPACK)
 #undef UNPACK
+    slot->paused = json_incref(json_array_get(numbers, i));
 }
 
 /* ---- the response */
@@ -69,7 +79,11 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
     struct machine_session s;
     (void)client_next(in, &s);
     const struct slot *slot = &live->slots[live->next++];
-    return client_json(live->http, &s, slot->found ? &slot->info : NULL);
+    json_t *row = client_json(live->http, &s, slot->found ? &slot->info : NULL);
+    if (slot->paused != NULL) {
+        json_object_set(row, "paused", slot->paused);
+    }
+    return row;
 }
 
 static void reply_when_complete(struct request *q)
@@ -86,8 +100,7 @@ static void reply_when_complete(struct request *q)
     json_t *all = json_array();
     for (size_t i = 0; i < live->count; i++) {
         const struct slot *slot = &live->slots[i];
-        json_array_append_new(all,
-                              slot->found ? pack(&slot->info) : json_null());
+        json_array_append_new(all, slot->found ? pack(slot) : json_null());
     }
     request_reply(q, 200, all);
 }
@@ -119,6 +132,7 @@ static void worker_run(void *owner, struct job *j)
         if (s != NULL) {
             session_info(s, &slot->info);
             slot->info.client_id = (struct bytes){0};
+            slot->paused = paused_json(s);
             slot->found = true;
         }
     }
@@ -157,7 +171,7 @@ static void peer_done(struct request *q, struct job *j)
         if (slot->node == ask->node) {
             const json_t *numbers = json_array_get(ask->body, next++);
             slot->found = json_is_array(numbers);
-            unpack(&slot->info, numbers);
+            unpack(slot, numbers);
         }
     }
     reply_when_complete(q);

@@ -2,11 +2,13 @@
 #include "base/list.h"
 #include "broker/session/containers/alias.h"
 #include "broker/session/containers/alias_out.h"
+#include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/window.h"
 #include "broker/session/pacing/job_clock.h"
+#include "broker/session/pause.h"
 #include "broker/session/session.h"
 
 static bool owes_ack(const struct consumer *c)
@@ -76,6 +78,24 @@ void session_info(const struct session *s, struct session_info *out)
     if (consumer_of(s) != NULL) {
         add_job_info(consumer_of(s), out);
     }
+}
+
+size_t session_pauses(const struct session *s,
+                      const char *names[SESSION_PAUSES_MAX])
+{
+    size_t count = 0;
+    if (s->hold != HOLD_NONE) {
+        names[count++] = hold_name(s->hold);
+    }
+    if (s->backpressure != HOLD_NONE) {
+        names[count++] = hold_name(s->backpressure);
+    }
+    return count;
+}
+
+void *session_connection(const struct session *s)
+{
+    return s->connection;
 }
 
 uint64_t session_watch_window(struct session *s)
