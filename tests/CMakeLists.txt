@@ -326,6 +326,8 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(system_storage system_slow_nodes system_damaged_disks system_redirects
     system_syncs system_bridge_refusals system_order_costs system_starting_node PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
+  set_tests_properties(system_generated_loads PROPERTIES TIMEOUT 3000 PROCESSORS 3 ENVIRONMENT
+    "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
 
   # The fault campaign: tests/chaos/README.md.
   add_executable(delay_line chaos/delay_line.c)
@@ -431,6 +433,9 @@ if(TARGET avocetd AND PYTHON3)
   deep_only(deploy_new_ca deploy_host_changes)
   set_tests_properties(deploy_restore deploy_new_ca deploy_host_changes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
+  deep_only(deploy_loads_upgrade)
+  set_tests_properties(deploy_loads_upgrade PROPERTIES TIMEOUT 1200 ENVIRONMENT
+    "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
   # These start from a release before 0.8.0, which only the deep tier builds.
   deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade
             deploy_sinks_upgrade deploy_policies_upgrade deploy_keys_upgrade

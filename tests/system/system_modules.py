@@ -1,0 +1,1 @@
+../support/system_modules.py

@@ -1,0 +1,1 @@
+"""Generated loads. "Generated loads" in tests/system/README.md explains them."""
