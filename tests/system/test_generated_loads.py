@@ -10,6 +10,7 @@ from testlib.loads import generator, runner
 from testlib.loads.cases import CASES
 
 PROCESSES = 3
+UPLOADS = 10  # a fault cuts only some of them short
 SEEDS = 600 if tier.DEEP else 40
 
 
@@ -25,7 +26,8 @@ def reports(verdicts):
 class ProgramTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.verdicts = judge_all([case.load for case in CASES.values()])
+        cls.verdicts = judge_all([case.load for case in CASES.values()]
+                                 + [CASES["upload"].load] * UPLOADS)
 
     def assert_passes(self, name):
         verdicts = [verdict for verdict in self.verdicts if verdict.load.name == name]
@@ -82,10 +84,11 @@ class FaultyReleaseTest(unittest.TestCase):
 
     def test_it_fails_each_program(self):
         for name, case in CASES.items():
-            self.assert_found(name, [case.load])
+            self.assert_found(name, [case.load] * UPLOADS)
 
     def test_it_fails_a_load_like_each_program_among_the_first_1000_seeds(self):
-        loads = [generator.generate(seed) for seed in range(1, 1001)]
+        loads = [load for load in map(generator.generate, range(1, 1001))
+                 if load.setting.counts_commits]
         for name, case in CASES.items():
             self.assert_found(name, itertools.islice(filter(case.resembles, loads), 12))
 

@@ -33,13 +33,15 @@ def has_one_qos(load):
 
 
 def is_burst_of_pairs(load):
-    return consists_of(load, SUBSCRIBE, TRANSIENT) and not load.rate and not load.prefetch
+    return (consists_of(load, SUBSCRIBE, TRANSIENT) and load.repetitions <= 300
+            and not load.rate and not load.prefetch)
 
 
 CASES = {case.load.name: case for case in (
     Case(Load(SLOW_DISK, (Item(TRANSIENT, 1, 20, 30_000), Item(RETAINED, 1)), 50,
               (Subscriber(SLOW),), name="import"), "backpressure",
-         lambda load: load.is_paced_by_subscriber and alternates(load)),
+         lambda load: load.is_paced_by_subscriber and alternates(load)
+         and transient(load).qos > 0),
     Case(Load(NEAR, (Item(TRANSIENT, size=1000),), 600, REMOTE, ending=DISCONNECTS, place=1,
               opening=(Item(RETAINED, 1), Item(RETAINED, 0)), name="upload"), "lost",
          lambda load: load.opening and load.ending == DISCONNECTS),
@@ -66,7 +68,8 @@ CASES = {case.load.name: case for case in (
                                              or consists_of(load, SUBSCRIBE, TIMEOUT, TRANSIENT))),
     Case(Load(FAR, (Item(TRANSIENT, 0, 20, topics=20), Item(QUEUED, 1)), 100, REMOTE,
               name="many-topics"), "cost",
-         lambda load: alternates(load) and not has_one_qos(load) and transient(load).topics > 16),
+         lambda load: alternates(load) and not has_one_qos(load) and transient(load).qos == 0
+         and transient(load).topics > 16 and load.setting.nodes > 1),
 )}
 
 

@@ -18,6 +18,7 @@ STALL_S = 0.25
 TIME_LIMITED_RULES = {"stored-order", "transient-order", "done-order", "will-order", "reply"}
 
 # A steady load: the median wait that each packet needs on its own, and what order may add to it.
+# If no message is stored, order may add only the commit of a subscription.
 TRANSIENT_COMMITS, STORED_COMMITS, ORDER_COMMITS = 2, 3, 2
 # A burst: its fixed cost, and how much of each kind must share one further commit.
 BURST_COMMITS, REPETITIONS_PER_COMMIT, BYTES_PER_COMMIT = 10, 4, 512 << 10
@@ -146,10 +147,12 @@ def burst_allowance(load):
 
 def check_cost(load, record):
     if load.rate:
-        excess = []
+        stores = any(sent.item.kind != g.SUBSCRIBE and is_stored(load, sent)
+                     for sent in record.sent)
+        order_commits, excess = ORDER_COMMITS if stores else 1, []
         for (what, own), spans in waits(load, record).items():
             median = statistics.median(commits_between(record, *span) for span in spans)
-            excess.append((median - own - ORDER_COMMITS, median, what))
+            excess.append((median - own - order_commits, median, what))
         over, median, what = max(excess, default=(0, 0, ""))
         if over > 0:
             yield Finding("cost", f"{what} takes {median:.1f} commits in the median; "
