@@ -45,6 +45,11 @@ def is_stored(load, sent):
         s.kind == g.PERSISTENT and s.qos > 0 for s in load.subscribers))
 
 
+def needs_commit(load, sent):
+    """The packet ids of a persistent session's QoS 2 messages are stored too."""
+    return is_stored(load, sent) or load.persistent and sent.item.qos == 2
+
+
 def describe(record, number):
     if number == WILL:
         return "the will"
@@ -122,13 +127,13 @@ def waits(load, record):
     found = collections.defaultdict(list)
 
     def add(sent, what, further_commits, end):
-        own = STORED_COMMITS if is_stored(load, sent) else TRANSIENT_COMMITS
+        own = STORED_COMMITS if needs_commit(load, sent) else TRANSIENT_COMMITS
         own += further_commits + bool(load.bridge)
         found[f"{sent.item}: {what}", own].append((sent.at, end))
 
     for sent in record.sent:
         if sent.answered_at is not None:  # acknowledgements keep their order
-            add(sent, "the acknowledgement", not is_stored(load, sent), sent.answered_at)
+            add(sent, "the acknowledgement", not needs_commit(load, sent), sent.answered_at)
     for inbox in record.inboxes:
         for number, time in inbox.received:
             if number != WILL and record.sent[number].item.kind != g.DELAYED:
@@ -147,7 +152,7 @@ def burst_allowance(load):
 
 def check_cost(load, record):
     if load.rate:
-        stores = any(sent.item.kind != g.SUBSCRIBE and is_stored(load, sent)
+        stores = any(sent.item.kind != g.SUBSCRIBE and needs_commit(load, sent)
                      for sent in record.sent)
         order_commits, excess = ORDER_COMMITS if stores else 1, []
         for (what, own), spans in waits(load, record).items():

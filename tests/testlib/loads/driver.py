@@ -132,7 +132,7 @@ class Run:
         self.root = f"{top}/{self.id}"
         self.record = Record()
         self.connections, self.sessions, self.queues = [], [], []
-        self.backlog = collections.deque()  # (packet, whether it takes a place in the window)
+        self.backlog = collections.deque()  # (packet, its Sent if it takes a place in the window)
         self.window = RECEIVE_MAXIMUM if load.total(lambda item: item.qos == 2) else 1 << 16
         self.unanswered = {}  # by packet id
         self.continuations = {}  # by the packet id of an awaited SUBSCRIBE
@@ -246,8 +246,8 @@ class Run:
             return topic, sent_topic, struct.pack(">BH", 0x23, alias)
         return topic, topic, b""
 
-    def enqueue(self, kind, flags, body, takes_window=False):
-        self.backlog.append((mqtt.packet(kind, flags, body), takes_window))
+    def enqueue(self, kind, flags, body, sent=None):
+        self.backlog.append((mqtt.packet(kind, flags, body), sent))
 
     def properties(self, properties=b""):
         return mqtt.varint(len(properties)) + properties if self.load.version == 5 else b""
@@ -268,7 +268,7 @@ class Run:
         self.enqueue(mqtt.PUBLISH, item.qos << 1 | (item.kind in (g.RETAINED, g.MARKED)),
                      mqtt.text(sent_topic) + (self.new_id(sent) if item.qos else b"")
                      + self.properties(properties) + struct.pack(">I", number).ljust(item.size),
-                     item.qos > 0)
+                     sent if item.qos else None)
         return sent
 
     def send_items(self, items, repetition, now, job_id="", is_request=False):
@@ -323,10 +323,12 @@ class Run:
             # A driver that was kept waiting does not turn the load into a burst.
             self.due_at = max(self.due_at + 1 / self.load.rate, now)
         while self.backlog and len(self.publisher.output) < 1 << 20:
-            packet, takes_window = self.backlog[0]
-            if takes_window and not self.window:
+            packet, sent = self.backlog[0]
+            if sent and not self.window:
                 break
-            self.window -= takes_window
+            if sent:
+                self.window -= 1
+                sent.at = now
             self.publisher.send(packet)
             self.backlog.popleft()
 

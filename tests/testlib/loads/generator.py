@@ -144,6 +144,10 @@ class Load:
         return "\n  ".join(lines)
 
 
+def thinned(pattern, count):
+    return tuple(dataclasses.replace(item, count=min(item.count, count)) for item in pattern)
+
+
 class Draw(random.Random):
     """Each shape is a method. It draws every dimension that its purpose does not fix."""
 
@@ -200,6 +204,8 @@ class Draw(random.Random):
 
     def steady(self):
         pattern = self.pattern()
+        if any(item.qos == 2 for item in pattern):  # the broker's Receive Maximum limits the rate
+            pattern = thinned(pattern, 3)
         rate = self.choice((150, 200, 300) if sum(i.count for i in pattern) < 10 else (100, 150))
         return self.with_requests(self.base(pattern, rate * 2 // 3, rate=rate))
 
@@ -209,7 +215,7 @@ class Draw(random.Random):
         return self.with_requests(self.base(pattern, repetitions))
 
     def large(self):
-        pattern = [dataclasses.replace(item, count=1) for item in self.pattern()]
+        pattern = list(thinned(self.pattern(), 1))
         at = self.choice([n for n, item in enumerate(pattern) if item.kind != SUBSCRIBE])
         size = self.choice((20_000, 70_000, 300_000))
         pattern[at] = dataclasses.replace(pattern[at], size=size, topics=1)
@@ -218,8 +224,7 @@ class Draw(random.Random):
 
     def jobs(self):
         pattern = self.pattern({RETAINED: 3, QUEUED: 5, STEP: 3, TIMEOUT: 1, SUBSCRIBE: 1})
-        pattern = tuple(dataclasses.replace(item, count=min(item.count, 3)) for item in pattern)
-        load = self.base(pattern, 120, prefetch=self.weighted({1: 3, 4: 1}), version=5)
+        load = self.base(thinned(pattern, 3), 120, prefetch=self.weighted({1: 3, 4: 1}), version=5)
         if load.has(STEP) and self.chance(0.5):
             return dataclasses.replace(load, prefetch=40, completes_jobs=True)
         return load
@@ -228,8 +233,8 @@ class Draw(random.Random):
         """It fits into the broker's socket buffer, so a TCP reset discards none of it.
 
         QoS 2 would need the publisher to stay."""
-        pattern = tuple(dataclasses.replace(item, qos=min(item.qos, 1), count=min(item.count, 3),
-                                            size=32) for item in self.pattern())
+        pattern = tuple(dataclasses.replace(item, qos=min(item.qos, 1), size=32)
+                        for item in thinned(self.pattern(), 3))
         return self.base(pattern, self.choice((1, 3, 30)),
                          ending=self.choice((DISCONNECTS, CLOSES)))
 
