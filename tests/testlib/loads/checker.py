@@ -82,11 +82,11 @@ def check_order(load, record, inbox):
     latest, violations = {}, collections.defaultdict(list)
     for number in sorted(positions.keys() & inbox.expected):
         if number == WILL:
-            joins, follows = [], [("will-order", record.will_topic)]
+            joins, follows = [], [("will-order", record.will_topic, record.will_qos)]
         else:
             sent = record.sent[number]
             qos, stored = sent.item.qos, is_stored(load, sent)
-            joins = [("topic-order", sent.topic, qos), ("will-order", sent.topic)]
+            joins = [("topic-order", sent.topic, qos), ("will-order", sent.topic, qos)]
             follows = joins[:1]
             if sent.item.kind != g.DELAYED and not load.bridge:
                 joins += ([("stored-order", qos)] if stored else
@@ -147,6 +147,10 @@ def burst_allowance(load):
                  + load.bytes / BYTES_PER_COMMIT)
     if load.total(lambda item: item.qos == 2):  # each window of messages takes two exchanges
         allowance += 2 * STORED_COMMITS * load.total(lambda item: item.qos > 0) / RECEIVE_MAXIMUM
+    if load.prefetch and load.has(g.SUBSCRIBE) and any(
+            item.qos and item.kind != g.SUBSCRIBE for item in load.pattern):
+        # A job's PUBACK follows its result, which follows the subscription.
+        allowance += load.repetitions / load.prefetch
     return allowance
 
 

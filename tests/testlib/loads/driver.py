@@ -55,6 +55,7 @@ class Record:
     commits: list = dataclasses.field(default_factory=list)  # the clock's start, and its PUBACKs
     errors: list = dataclasses.field(default_factory=list)
     will_topic: str = ""
+    will_qos: int = 0
     lead_bytes: int = 0  # the most that was acknowledged, and not yet read by a slow subscriber
     repetitions: int = 0
     began: float = 0
@@ -195,7 +196,10 @@ class Run:
         will = None
         if load.ending != g.STAYS:
             self.record.will_topic = data + "transient/0"
-            will = {"topic": self.record.will_topic, "payload": struct.pack(">I", WILL)}
+            self.record.will_qos = next(
+                (item.qos for item in load.pattern if item.kind in (g.TRANSIENT, g.MARKED)), 0)
+            will = {"topic": self.record.will_topic, "qos": self.record.will_qos,
+                    "payload": struct.pack(">I", WILL)}
         self.publisher = self.connect(
             "publisher", self.remote if load.bridge == "in" else self.node(load.place),
             self.on_answer, load.persistent, load.version, will=will)

@@ -91,9 +91,9 @@ def judge(load, play):
 
 
 def judge_batch(program, loads):
-    verdicts = []
+    verdicts, stage = [], Stage(program, loads[0])
     try:
-        with Stage(program, loads[0]) as stage:
+        with stage:
             for load in loads:
                 verdicts.append(judge(load, stage.play))
     except (AssertionError, OSError, mqtt.Closed) as error:  # such as a node that has ended
