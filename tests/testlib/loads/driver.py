@@ -132,7 +132,7 @@ class Run:
         top = load.bridge or ("$aws" if load.dollar_topics else "load")
         self.root = f"{top}/{self.id}"
         self.record = Record()
-        self.connections, self.sessions, self.queues = [], [], []
+        self.connections = []
         self.backlog = collections.deque()  # (packet, its Sent if it takes a place in the window)
         self.window = RECEIVE_MAXIMUM if load.total(lambda item: item.qos == 2) else 1 << 16
         self.unanswered = {}  # by packet id
@@ -145,7 +145,7 @@ class Run:
         self.progress_at = self.due_at = 0
         self.clock_due_at = None
 
-    # ---- before and after
+    # ---- preparation
 
     def node(self, place):
         return self.nodes[place % len(self.nodes)]
@@ -154,7 +154,6 @@ class Run:
         name = f"{self.id}-{name}"
         if persistent:
             options.update(clean=False, expiry=600)
-            self.sessions.append((node, name))
         self.connections.append(Connection(name, node.mqtt, handle, version=version, **options))
         return self.connections[-1]
 
@@ -162,7 +161,6 @@ class Run:
         path = "/api/v5/shared_groups/" + urllib.parse.quote("$queue/" + topic_filter, safe="")
         status, answer = node.api(path, "PUT", dict(policy, declared=True), timeout=60)
         assert status == 200, answer
-        self.queues.append((node, path))
 
     def add_inbox(self, name, subscriber, prefix, share=""):
         inbox = Inbox(name, subscriber, prefix)
@@ -213,14 +211,6 @@ class Run:
         for _ in range(self.load.repetitions):
             producer.expect(mqtt.PUBACK)
         producer.disconnect()
-
-    def clean_up(self):
-        for client in self.connections:
-            client.close()
-        for node, name in self.sessions:
-            mqtt.Client(node.mqtt, name, timeout=60).disconnect()
-        for node, path in self.queues:
-            node.api(path + "/delete", "POST", {}, timeout=60)
 
     # ---- what the publisher sends
 
@@ -464,5 +454,6 @@ class Run:
             while len(self.record.commits) < enough and not (self.is_stuck() or self.record.errors):
                 self.turn()
         finally:
-            self.clean_up()
+            for client in self.connections:
+                client.close()
         return self.record

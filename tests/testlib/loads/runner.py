@@ -14,7 +14,7 @@ from testlib.loads import checker
 from testlib.loads.driver import Run
 
 ATTEMPTS = 3
-LOADS_PER_CLUSTER = 40  # its log and its retained messages grow
+LOADS_PER_CLUSTER = 40  # their queues, sessions and retained messages stay
 MEMORY_DISK, MEMORY_DISK_BYTES = "/dev/shm", 8 << 30
 # A busy machine must not cause elections.
 OPTIONS = ("cluster_election_timeout 1500", "cluster_lease 10000")
@@ -37,6 +37,13 @@ class Cluster(harness.Cluster):
         has_room = (os.path.isdir(MEMORY_DISK)
                     and shutil.disk_usage(MEMORY_DISK).free > MEMORY_DISK_BYTES)
         return tempfile.mkdtemp(prefix="avocet-test-", dir=MEMORY_DISK if has_room else None)
+
+    def __enter__(self):
+        try:
+            return super().__enter__()
+        except BaseException:
+            shutil.rmtree(self.dir)
+            raise
 
     def apply(self, setting):
         for node in self.nodes:
