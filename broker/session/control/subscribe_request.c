@@ -15,11 +15,6 @@
 
 #include <string.h>
 
-/* A filter with a wildcard is compared with each pending topic. After so many
- * comparisons in one event-loop iteration, a client's filters count as related.
- * Requests with a topic each cannot reach that within REQUESTS_BYTES_MAX. */
-#define COMPARISONS_MAX (1U << 22)
-
 /* ---- reading */
 
 /* Why the packet as a whole is refused, or 0. */
@@ -151,6 +146,7 @@ void subscribe_request_forget(struct session *s)
 
 /* ---- its place among the client's messages */
 
+/* Beyond the limit, the rest of this packet counts as related. */
 static bool may_compare_all(struct session *s)
 {
     struct sequencer *q = sequencer_get(s);
@@ -158,8 +154,8 @@ static bool may_compare_all(struct session *s)
         q->compared_ms = s->host->now_ms;
         q->compared = 0;
     }
-    q->compared += s->publisher->pending.cap;
-    return q->compared <= COMPARISONS_MAX;
+    q->compared += s->publisher->pending.cap + s->publisher->pending.name_bytes;
+    return q->compared <= COMPARED_BYTES_MAX;
 }
 
 static bool is_related(struct session *s, struct bytes full, bool remove)

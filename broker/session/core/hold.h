@@ -19,7 +19,10 @@
  * for one client and for all clients of a worker. */
 #define REQUESTS_BYTES_MAX      (256U << 10)
 #define HOST_REQUESTS_BYTES_MAX (16U << 20)
-/* HOLD_ORDER: memory of a worker's sequencers; see sequencer_is_full(). On a
+/* The same: what a client's wildcard filters may be compared with in one
+ * event-loop iteration; see pending_may_match(). */
+#define COMPARED_BYTES_MAX (4U << 20)
+/* HOLD_ORDER: memory of a worker's sequencers; see sequencer_fits(). On a
  * small node, or while memory is short, it is less. */
 #define SEQUENCED_BYTES_MAX (8U << 20)
 /* HOLD_LOG: what a worker has proposed, or gathered for that. */
@@ -47,6 +50,8 @@ struct session *hold_session_of(struct list *link, enum session_hold why);
 /* Whether the condition is met that ends this reason. The session need not be
  * held for it, but must have a publisher unless the reason is HOLD_REQUESTS. */
 bool hold_is_over(struct session *s, enum session_hold why);
+/* Whether its sequencer could take so many more bytes without HOLD_ORDER. */
+bool hold_has_room_to_wait(const struct session *s, size_t bytes);
 /* HOLD_REPLICATION or HOLD_LOG if no command may be added, else HOLD_NONE. */
 enum session_hold hold_for_log(const struct session_host *h);
 

@@ -37,6 +37,7 @@ static void insert(struct sequencer *q, struct sequenced *e, struct list *next)
     q->request_bytes += e->kind == SEQUENCED_REQUEST ? e->bytes : 0;
     q->preceding_acks += e->precedes_acks;
     q->acks += e->kind == SEQUENCED_ACK;
+    q->has_placeholder |= e->kind == SEQUENCED_PLACEHOLDER;
     host_state(s->host)->sequenced_bytes += e->bytes;
     s->sequencing = true;
 }
@@ -65,6 +66,7 @@ static void free_entry(struct sequencer *q, struct sequenced *e)
     q->request_bytes -= e->kind == SEQUENCED_REQUEST ? e->bytes : 0;
     q->preceding_acks -= e->precedes_acks;
     q->acks -= e->kind == SEQUENCED_ACK;
+    q->has_placeholder &= e->kind != SEQUENCED_PLACEHOLDER;
     host_state(q->session->host)->sequenced_bytes -= e->bytes;
     list_remove(&e->link);
     mem_free(e);
@@ -106,11 +108,11 @@ void sequencer_remove(struct sequencer *q, struct sequenced *e)
     }
 }
 
-bool sequencer_is_full(const struct session *s, size_t worker_bytes)
+bool sequencer_fits(const struct session *s, size_t more, size_t worker_bytes)
 {
-    return s->sequencing && s->publisher->sequencer->bytes +
-                                    host_state(s->host)->sequenced_bytes >
-                                worker_bytes;
+    size_t own = s->sequencing ? s->publisher->sequencer->bytes : 0;
+    return own + host_state(s->host)->sequenced_bytes + 2 * more <=
+           worker_bytes;
 }
 
 /* ---- when the first entries are tried */

@@ -24,6 +24,7 @@ enum sequenced_kind {
     SEQUENCED_ACK,
     SEQUENCED_REQUEST,      /* a SUBSCRIBE or UNSUBSCRIBE that has not begun */
     SEQUENCED_SUBSCRIPTION, /* marks the place of one that is in progress */
+    SEQUENCED_PLACEHOLDER,  /* of a PUBLISH that stays in the paused input */
 };
 
 /* The start of each entry, which is one allocation. */
@@ -48,6 +49,8 @@ struct sequencer {
     uint32_t preceding_acks;          /* entries with precedes_acks */
     uint32_t acks;                    /* SEQUENCED_ACK entries */
 
+    bool has_placeholder;
+
     bool is_ready;   /* its first entries are to be tried again */
     uint64_t due_ms; /* otherwise, they are tried then at the latest */
     size_t handled;  /* bytes of messages that have left in this turn */
@@ -71,6 +74,9 @@ struct sequencer {
     uint64_t commit_ms; /* of its latest message; 0 after a refusal */
     uint64_t mesh_due_ms;
     uint64_t silent_ticket;
+    /* The latest stored message that the line has waited for: until now, and
+     * until the last carry. */
+    uint64_t awaited, awaited_by_carried;
     uint64_t floor, floor_ms;
     bool carries_all;
 };
@@ -98,9 +104,10 @@ void sequencer_move_to_line(struct sequencer *q, struct sequenced *e);
 /* Frees it. */
 void sequencer_remove(struct sequencer *q, struct sequenced *e);
 
-/* Whether it has more than what is left of `worker_bytes`. So one connection
- * gets half of them at most, and n connections leave one part in n + 1. */
-bool sequencer_is_full(const struct session *s, size_t worker_bytes);
+/* Whether, with `more` bytes, it has at most what is then left of
+ * `worker_bytes`. So one connection gets half of them, and n connections leave
+ * one part in n + 1. */
+bool sequencer_fits(const struct session *s, size_t more, size_t worker_bytes);
 
 /* Something that the session may be waiting for has happened. */
 void sequencer_wake(struct session *s);

@@ -199,8 +199,7 @@ void session_host_flush(struct session_host *h)
         }
     }
     backpressure_check(h);
-    h->pausing |= !list_empty(&st->sequencers_idle) ||
-                  !list_empty(&st->late_wills) ||
+    h->pausing |= gate_needs_timer(h) || !list_empty(&st->late_wills) ||
                   !list_empty(&st->late_takeovers);
     if (!list_empty(&st->held[HOLD_RATE])) {
         release_rate(h);

@@ -5,6 +5,7 @@
 #include "broker/session/control/subscribe.h"
 #include "broker/session/control/subscribe_request.h"
 #include "broker/session/core/hold.h"
+#include "broker/session/core/hooks.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/flow/acks.h"
@@ -66,6 +67,40 @@ static bool is_closed(const struct session *s)
            may_await_subscription(s);
 }
 
+static bool is_too_large_to_wait(const struct publishing *w)
+{
+    const struct session *s = w->session;
+    return w->packet.payload.len > GATE_COPY_BYTES &&
+           !hold_has_room_to_wait(s, w->packet.payload.len) &&
+           (s->sequencing || may_await_subscription(s) || line_awaits_log(s));
+}
+
+/* The packet comes again when nothing is left for it to wait for. */
+static int add_placeholder(struct session *s)
+{
+    struct sequenced *e = mem_alloc(sizeof(*e));
+    *e = (struct sequenced){.bytes = sizeof(*e), .kind = SEQUENCED_PLACEHOLDER};
+    sequencer_add(s, e);
+    return hold_session(s, HOLD_ORDER, TAKEN_NOT);
+}
+
+bool gate_admits_to_hooks(struct publishing *w)
+{
+    struct session *s = w->session;
+    if ((s->sequencing && s->publisher->sequencer->request_bytes > 0) ||
+        is_too_large_to_wait(w)) {
+        (void)add_placeholder(s);
+        return false;
+    }
+    return true;
+}
+
+/* A plugin may have enlarged it. */
+static bool needs_placeholder(const struct publishing *w)
+{
+    return is_too_large_to_wait(w) && !hooked(w->session, SESSION_HOOK_PUBLISH);
+}
+
 /* A QoS 0 message needs a lease only if it is stored, and it needs it now. */
 static int add_message(struct publishing *w)
 {
@@ -75,6 +110,9 @@ static int add_message(struct publishing *w)
     }
     if (w->packet.qos == 0 && !may_promise(s) && takes_log(w, find_route(w))) {
         return apart_publish(s);
+    }
+    if (needs_placeholder(w)) {
+        return add_placeholder(s);
     }
     (void)queued_add(w, false);
     return added(s);
@@ -93,12 +131,27 @@ int gate_take_message(struct publishing *w, const struct router_match *match)
                    ? add_message(w)
                    : publish_log(w, match, false);
     }
-    uint64_t after = 0;
-    if (!line_must_wait(w, match, &after)) {
+    if (!line_must_wait(w, match)) {
         return line_send(w, match);
     }
-    queued_move_to_line(s, queued_add(w, false), after);
+    if (needs_placeholder(w)) {
+        return add_placeholder(s);
+    }
+    line_add(w, match, queued_add(w, false));
     return added(s);
+}
+
+/* Begins or continues the wait of the gate's first entry. False if it has
+ * lasted too long. */
+static bool waits_for_commit(struct sequencer *q)
+{
+    uint64_t now_ms = q->session->host->now_ms;
+    if (q->gate_due_ms == 0) {
+        q->gate_due_ms = now_ms + SEQUENCER_STALL_MS;
+    }
+    sequencer_wake_at(q, q->gate_due_ms);
+    q->is_stalled = now_ms >= q->gate_due_ms;
+    return !q->is_stalled;
 }
 
 static bool waits_for_subscription(struct session *s)
@@ -107,12 +160,19 @@ static bool waits_for_subscription(struct session *s)
     if (!may_await_subscription(s)) {
         return false;
     }
-    if (q->gate_due_ms == 0) {
-        q->gate_due_ms = s->host->now_ms + SEQUENCER_STALL_MS;
+    q->is_unrouted = !waits_for_commit(q);
+    return !q->is_unrouted;
+}
+
+static bool step_placeholder(struct session *s, struct sequenced *e)
+{
+    struct sequencer *q = s->publisher->sequencer;
+    if (waits_for_subscription(s) || !list_empty(&q->line) ||
+        (line_awaits_log(s) && waits_for_commit(q))) {
+        return false;
     }
-    sequencer_wake_at(q, q->gate_due_ms);
-    q->is_stalled = q->is_unrouted = s->host->now_ms >= q->gate_due_ms;
-    return !q->is_stalled;
+    sequencer_remove(q, e);
+    return true;
 }
 
 static const struct router_match *restore(struct publishing *w,
@@ -148,11 +208,10 @@ static bool step_message(struct session *s, struct queued *m)
     if (match == NULL || takes_log(&w, match)) {
         return step_stored(s, m);
     }
-    uint64_t after = 0;
-    if (!line_must_wait(&w, match, &after)) {
+    if (!line_must_wait(&w, match)) {
         return line_conclude(s, m, line_send(&w, match));
     }
-    queued_move_to_line(s, m, after);
+    line_add(&w, match, m);
     return true;
 }
 
@@ -282,7 +341,8 @@ static bool step_request(struct session *s, struct gate_request *first)
 {
     struct sequencer *q = s->publisher->sequencer;
     if (!list_empty(&q->line) ||
-        pending_any(&s->publisher->pending, PENDING_LOG)) {
+        (pending_any(&s->publisher->pending, PENDING_LOG) && !s->ending &&
+         !q->is_stalled && host_may_commit(s->host) && waits_for_commit(q))) {
         return false;
     }
     q->place = &first->entry.link;
@@ -355,6 +415,9 @@ static bool step(struct session *s)
     if (e->kind == SEQUENCED_ACK) {
         return step_ack(s, container_of(e, struct gate_ack, entry));
     }
+    if (e->kind == SEQUENCED_PLACEHOLDER) {
+        return step_placeholder(s, e);
+    }
     assert(e->kind == SEQUENCED_REQUEST);
     return step_request(s, request_of(e));
 }
@@ -391,13 +454,13 @@ static void wake_overdue(struct session_host *h)
         }
     }
     hold_review_all(h, HOLD_ORDER);
+    hold_review_all(h, HOLD_REQUESTS);
 }
 
 void gate_run(struct session_host *h)
 {
     struct host_state *st = host_state(h);
-    if (!list_empty(&st->sequencers_idle) &&
-        h->now_ms >= st->sequencers_check_ms) {
+    if (gate_needs_timer(h) && h->now_ms >= st->sequencers_check_ms) {
         wake_overdue(h);
     }
     struct list ready;
@@ -444,7 +507,7 @@ bool gate_flush(struct session *s)
         if (is_wanted && (is_in_line ? line_step(s) : step(s))) {
             continue;
         }
-        has_gap = true;
+        has_gap |= e->kind != SEQUENCED_PLACEHOLDER;
         if (m == NULL) {
             sequencer_remove(q, e);
             continue;

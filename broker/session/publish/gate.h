@@ -18,6 +18,13 @@
 /* Some clients take a PINGRESP as a sign that their messages were handled. */
 #define GATE_PING_MS 20U
 
+/* A larger payload is copied into a queue only if it fits. Otherwise it stays
+ * in its connection's buffer, whose memory broker/net bounds. */
+#define GATE_COPY_BYTES (64U << 10)
+
+/* Call before the plugins' `publish` hook, which must see a message once, and
+ * may answer it. False if the input is paused instead. */
+bool gate_admits_to_hooks(struct publishing *w);
 /* Publishes an authorized message, or lets it wait. `match` is its route, or
  * NULL if that has not been looked up. */
 int gate_take_message(struct publishing *w, const struct router_match *match);
@@ -32,6 +39,12 @@ int gate_take_request(struct session *s, const struct packet_header *h,
 int gate_take_ping(struct session *s, const struct packet_header *h,
                    struct bytes body);
 
+/* Whether gate_run() is to be called every SESSION_PAUSE_CHECK_MS. */
+static inline bool gate_needs_timer(const struct session_host *h)
+{
+    return !list_empty(&host_state(h)->sequencers_idle) ||
+           !list_empty(&host_state(h)->held[HOLD_REQUESTS]);
+}
 /* Handles the packets of all sessions whose wait is over. Once a turn. */
 void gate_run(struct session_host *h);
 /* The connection ends: handles what waits, and drops what cannot be handled

@@ -23,10 +23,13 @@
  * event-loop iteration. That is two reads, so that they outrun its input. */
 #define LINE_SLICE_BYTES (512U << 10)
 
-/* Whether a transient message has to enter the line. If so, *after is for
- * queued_move_to_line(). */
-bool line_must_wait(struct publishing *w, const struct router_match *match,
-                    uint64_t *after);
+/* Whether a transient message has to enter the line. */
+bool line_must_wait(struct publishing *w, const struct router_match *match);
+/* Moves it there from the front of the gate. */
+void line_add(const struct publishing *w, const struct router_match *match,
+              struct queued *m);
+/* Whether some transient message would have to wait for the log. */
+bool line_awaits_log(const struct session *s);
 /* Publishes a transient message that need not wait, or may wait no longer.
  * Returns an enum session_taken, or a negated reason code. */
 int line_send(struct publishing *w, const struct router_match *match);

@@ -1,29 +1,32 @@
 #include "broker/session/publish/queued.h"
 
 #include "base/mem.h"
+#include "broker/session/core/hooks.h"
+#include "broker/session/core/rights.h"
 #include "broker/session/flow/acks.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* What only a step, a delayed message or one under a mount point has. */
+/* What only a step, a delayed message, one under a mount point or one for the
+ * `published` hook needs. */
 struct queued_address {
     struct topic_publish topic;
     struct step step;
-    struct bytes packet_topic, address, compiled_cron;
+    struct bytes packet_topic, packet_properties, address, compiled_cron;
     const char *address_error;
     bool is_step;
 };
 
-#define ADDRESS_VIEWS 8U
+#define ADDRESS_VIEWS 9U
 
 static void list_views(struct queued_address *a,
                        struct bytes *views[ADDRESS_VIEWS])
 {
-    struct bytes *all[ADDRESS_VIEWS] = {&a->topic.id,       &a->topic.cron,
-                                        &a->topic.timezone, &a->step.key,
-                                        &a->step.cancel,    &a->packet_topic,
-                                        &a->address,        &a->compiled_cron};
+    struct bytes *all[ADDRESS_VIEWS] = {
+        &a->topic.id, &a->topic.cron,    &a->topic.timezone,
+        &a->step.key, &a->step.cancel,   &a->packet_topic,
+        &a->address,  &a->compiled_cron, &a->packet_properties};
     memcpy((void *)views, (const void *)all, sizeof(all));
 }
 
@@ -39,6 +42,9 @@ static struct queued_address address_of(const struct publishing *w)
     }
     if (a.topic.cron.len > 0) {
         a.compiled_cron = buf_bytes(&host_state(w->session->host)->cron);
+    }
+    if (hooked(w->session, SESSION_HOOK_PUBLISHED)) {
+        a.packet_properties = w->packet.properties.raw;
     }
     if (w->is_step) {
         a.step = w->step;
@@ -61,7 +67,8 @@ static struct queued *allocate(const struct publishing *w, size_t rest,
                                uint8_t **at)
 {
     bool has_address = w->is_step || w->topic.kind != TOPIC_PLAIN ||
-                       w->packet.topic.p != w->topic.topic.p;
+                       w->packet.topic.p != w->topic.topic.p ||
+                       hooked(w->session, SESSION_HOOK_PUBLISHED);
     struct queued_address a;
     struct bytes *views[ADDRESS_VIEWS];
     size_t bytes = sizeof(struct queued) + rest;
@@ -121,6 +128,7 @@ struct queued *queued_add(struct publishing *w, bool is_job_request)
     pending_add(&w->publisher->pending, m->hash, PENDING_GATE);
     pending_set_name(&w->publisher->pending, m->hash, topic);
     sequencer_add(s, &m->entry);
+    w->has_waited = true;
     return m;
 }
 
@@ -180,6 +188,26 @@ void queued_restore(struct publishing *w, struct session *s,
         !m->has_address && bytes_equal(topic, buf_bytes(&w->publisher->topic));
     /* Another topic's look-up overwrites what is kept with the cached route. */
     w->publisher->routed &= w->same_topic;
+}
+
+void queued_report(struct session *s, const struct queued *m)
+{
+    if (!m->has_address || m->is_job_request ||
+        !hooked(s, SESSION_HOOK_PUBLISHED)) {
+        return;
+    }
+    struct queued_address a;
+    memcpy(&a, m->data, sizeof(a));
+    const uint8_t *payload =
+        m->data + sizeof(a) + m->topic_len + m->properties_len;
+    if (a.address_error == NULL) {
+        hooks_published(s, &(struct packet_publish){
+                               .qos = m->qos,
+                               .retain = m->retain,
+                               .topic = a.packet_topic,
+                               .properties.raw = a.packet_properties,
+                               .payload = bytes_of(payload, m->payload_len)});
+    }
 }
 
 void queued_remove(struct session *s, struct queued *m)

@@ -31,13 +31,15 @@ static inline struct queued *queued_of(struct sequenced *e)
 }
 
 /* Appends a copy of `w` to the gate. It keeps the place of its acknowledgement,
- * and its packet id at QoS 2. */
+ * and its packet id at QoS 2. Sets w->has_waited. */
 struct queued *queued_add(struct publishing *w, bool is_job_request);
 /* Moves the first message of the gate to the line. */
 void queued_move_to_line(struct session *s, struct queued *m, uint64_t after);
 /* Fills `w` with views of `m`. The next call invalidates it. */
 void queued_restore(struct publishing *w, struct session *s,
                     const struct queued *m);
+/* Calls the plugins' `published` hook. */
+void queued_report(struct session *s, const struct queued *m);
 /* Frees it, after it has been published or dropped. */
 void queued_remove(struct session *s, struct queued *m);
 

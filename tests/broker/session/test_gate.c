@@ -148,6 +148,17 @@ Test(gate, a_stalled_subscription_costs_one_wait)
     cr_assert_eq(count_packets(watcher), 2);
 }
 
+Test(gate, a_stall_holds_up_a_related_subscription_for_one_wait)
+{
+    send_state(0, 0);
+    send_filter("state");
+    publish(device, "event", "x", 0, 0);
+    pass_time(SEQUENCER_STALL_MS - 1);
+    expect_nothing(watcher);
+    pass_time(SESSION_PAUSE_CHECK_MS);
+    expect_publish(watcher, "event", "x", 0);
+}
+
 Test(gate, a_step_and_a_schedule_keep_their_parts)
 {
     use_mqtt_5();
@@ -279,4 +290,67 @@ Test(gate, a_burst_after_a_subscribe_is_read_before_the_suback_is_sent)
     cr_assert_leq(sequenced_bytes(), SEQUENCED_BYTES_MAX / 2 + 2000);
     commit();
     cr_assert_eq(device->s->publisher->messages, 5000);
+}
+
+Test(gate, long_topics_bound_the_comparisons_of_one_iteration)
+{
+    static char topic[60000];
+    memset(topic, 't', sizeof(topic) - 1);
+    send_subscription();
+    for (char c = 'a'; c < 'z'; c++) {
+        topic[0] = c;
+        publish(device, topic, "x", 0, 0);
+    }
+    for (int i = 0; i < 10; i++) {
+        send_filter("+/y");
+    }
+    cr_assert_eq(device->s->hold, HOLD_REQUESTS);
+    cr_assert_lt(device->s->publisher->sequencer->compared,
+                 2 * COMPARED_BYTES_MAX);
+    for (int i = 0; i < 10; i++) {
+        pass_time(SESSION_PAUSE_CHECK_MS);
+    }
+    cr_assert_not(device->held);
+    commit_all();
+    cr_assert_eq(count_packets(device), 11);
+}
+
+/* What each hook saw: its calls, and the subscriptions at the latest. */
+static unsigned hook_calls[2], hook_subscriptions[2];
+
+static uint8_t has_hooks(void *ctx, unsigned listener)
+{
+    return 1U << SESSION_HOOK_PUBLISH | 1U << SESSION_HOOK_PUBLISHED;
+}
+
+static bool on_publish(void *ctx, const struct session_identity *who,
+                       struct session_message *m, struct buf *parts)
+{
+    hook_calls[0]++;
+    hook_subscriptions[0] = device->s->subscriptions.count;
+    return true;
+}
+
+static void on_published(void *ctx, const struct session_identity *who,
+                         const struct session_message *m)
+{
+    cr_assert(bytes_equal_str(m->payload, m->retain ? "on" : "x"));
+    hook_calls[1]++;
+    hook_subscriptions[1] = device->s->subscriptions.count;
+}
+
+Test(gate, plugins_see_a_message_once_and_after_its_subscriptions)
+{
+    rig.host.access.hooks = has_hooks;
+    rig.host.access.publish = on_publish;
+    rig.host.access.published = on_published;
+    use_mqtt_5();
+    send_pair(0, 0);
+    cr_assert(hook_calls[0] == 2 && hook_calls[1] == 1);
+    send_filter("state");
+    publish(device, "event", "x", 0, 0);
+    commit_all();
+    for (int i = 0; i < 2; i++) {
+        cr_assert(hook_calls[i] == 3 && hook_subscriptions[i] == 1);
+    }
 }

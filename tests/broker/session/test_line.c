@@ -370,3 +370,47 @@ Test(line, a_wait_keeps_its_timer_when_a_subscriber_catches_up)
     cr_assert_not(watcher->s->lagging);
     cr_assert(rig.host.pausing);
 }
+
+Test(line, carrying_ends_when_no_message_follows_a_stored_one_at_its_qos)
+{
+    send_pairs(3);
+    for (uint16_t id = 1; id < 100; id++) {
+        send_state(1, id);
+        publish(device, "event", "x", 0, 0);
+        if (id % 4 == 0) {
+            commit();
+        }
+    }
+    cr_assert_lt(carried, 12);
+    cr_assert_eq(count_packets(watcher), 3 + 99);
+}
+
+Test(line, two_qos_levels_on_one_topic_share_their_commits)
+{
+    for (uint16_t id = 1; id < 100; id++) {
+        publish_with(device, "event", "on", 1, id, true, NULL);
+        publish(device, "event", "x", 0, 0);
+    }
+    cr_assert_leq(commit_all(), 2);
+    cr_assert_eq(count_packets(watcher), 2 * 99);
+}
+
+Test(line, a_large_message_that_does_not_fit_waits_in_the_input)
+{
+    rig.host.memory = SESSION_MEMORY_TIGHT;
+    for (int stalls = 0; stalls < 2; stalls++) {
+        send_state(0, 0);
+        publish(device, "event", text_of(200000), 0, 0);
+        cr_assert_eq(device->s->hold, HOLD_ORDER);
+        cr_assert_lt(sequenced_bytes(), 100);
+        pass_time(SEQUENCER_STALL_MS - 1);
+        expect_nothing(watcher);
+        if (stalls) {
+            pass_time(SESSION_PAUSE_CHECK_MS);
+        } else {
+            commit();
+        }
+        cr_assert_eq(count_packets(watcher), 1);
+        cr_assert_not(device->held);
+    }
+}
