@@ -41,9 +41,10 @@ class RollingUpgradeTest(unittest.TestCase):
     def check_basic_rules(self, nodes, phase):
         load = next(filter(passes_on_the_release, self.loads))
         load = dataclasses.replace(load, repetitions=min(load.repetitions, 100))
-        findings = [finding for finding in checker.check(load, self.play(load, nodes))
-                    if finding.rule in BASIC_RULES]
-        self.note(runner.Verdict(load, findings, 1), nodes, phase)
+        record = self.play(load, nodes)
+        findings = [found for found in checker.check(load, record) if found.rule in BASIC_RULES]
+        self.note(runner.Verdict(load, findings, 1, max(checker.commit_times(record))),
+                  nodes, phase)
 
     def check_each_node(self):
         """A publisher on an upgraded node has all promises, whichever nodes its subscribers use."""

@@ -268,7 +268,8 @@ class Draw(random.Random):
         return dataclasses.replace(load, repetitions=total // load.bytes)
 
     def bridged(self):
-        pattern = self.pattern({RETAINED: 4, MARKED: 1, QUEUED: 2})
+        """The bridge's window limits the messages for each commit."""
+        pattern = thinned(self.pattern({RETAINED: 4, MARKED: 1, QUEUED: 2}), 3)
         rate = self.choice((0, 100))
         return self.base(pattern, 60 if rate else 100, rate=rate, dollar_topics=False,
                          subscribers=(self.subscriber(PLAIN),), bridge=self.choice(("in", "out")))

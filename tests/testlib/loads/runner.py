@@ -19,7 +19,7 @@ MEMORY_DISK, MEMORY_DISK_BYTES = "/dev/shm", 8 << 30
 # A busy machine must not cause elections.
 OPTIONS = ("cluster_election_timeout 1500", "cluster_lease 10000")
 
-Verdict = collections.namedtuple("Verdict", "load findings attempts")
+Verdict = collections.namedtuple("Verdict", "load findings attempts longest_commit_s")
 
 
 class Cluster(harness.Cluster):
@@ -94,7 +94,7 @@ def judge(load, play):
         findings = checker.check(load, record)
         if not findings or any(checker.is_certain(load, record, found) for found in findings):
             break
-    return Verdict(load, findings, attempt)
+    return Verdict(load, findings, attempt, max(checker.commit_times(record)))
 
 
 def judge_batch(program, loads):
@@ -105,7 +105,7 @@ def judge_batch(program, loads):
                 verdicts.append(judge(load, stage.play))
     except (AssertionError, OSError, mqtt.Closed) as error:  # such as a node that has ended
         failed, *rest = loads[len(verdicts):] or loads[-1:]
-        verdicts.append(Verdict(failed, [checker.Finding("error", repr(error))], 1))
+        verdicts.append(Verdict(failed, [checker.Finding("error", repr(error))], 1, 0))
         verdicts += judge_batch(program, rest) if rest else []
     return verdicts
 
@@ -134,5 +134,7 @@ def side_by_side(function, loads, processes):
 def report(verdict, program=None):
     return "\n".join([str(verdict.load),
                       *(f"  FAILED {rule}: {text}" for rule, text in verdict.findings),
+                      f"  at attempt {verdict.attempts}, whose longest commit took "
+                      f"{verdict.longest_commit_s * 1000:.0f} ms",
                       f"  replay: AVOCETD={program or harness.AVOCETD} "
                       f"tests/system/generated_loads.py {verdict.load.name}"])
