@@ -13,8 +13,8 @@ from testlib.loads.driver import RECEIVE_MAXIMUM, WILL
 Finding = collections.namedtuple("Finding", "rule text")
 # A busy machine can break these rules in one run, but not in each of several.
 STATISTICAL_RULES = {"cost", "backpressure"}
-# The broker gives up order, and its pauses for a slow subscriber, if a node stalls.
-STALL_S = 0.25
+# The broker ends a pause for a slow subscriber after a stall, and a wait for order at a limit.
+STALL_S, ORDER_LIMIT_S = 0.25, 1
 TIME_LIMITED_RULES = {"stored-order", "transient-order", "done-order", "will-order", "reply"}
 
 # A steady load: the median wait that each packet needs on its own, and what order may add to it.
@@ -185,6 +185,8 @@ def check(load, record):
     if (load.setting.counts_commits and len(record.commits) > 1
             and all(s.kind != g.SLOW for s in load.subscribers)):
         found += check_cost(load, record)
+    if any(b - a >= ORDER_LIMIT_S for a, b in zip(record.commits, record.commits[ORDER_COMMITS:])):
+        return [finding for finding in found if finding.rule not in TIME_LIMITED_RULES]
     return found
 
 

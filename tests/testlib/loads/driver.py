@@ -29,7 +29,7 @@ class Sent:
     item: g.Item
     topic: str
     repetition: int
-    at: float
+    at: float = None  # when the window let it go
     is_request: bool = False
     answered_at: float = None
     reason: int = 0
@@ -133,7 +133,7 @@ class Run:
         self.root = f"{top}/{self.id}"
         self.record = Record()
         self.connections = []
-        self.backlog = collections.deque()  # (packet, its Sent if it takes a place in the window)
+        self.backlog = collections.deque()  # (packet, its Sent or None)
         self.window = RECEIVE_MAXIMUM if load.total(lambda item: item.qos == 2) else 1 << 16
         self.unanswered = {}  # by packet id
         self.continuations = {}  # by the packet id of an awaited SUBSCRIBE
@@ -251,9 +251,9 @@ class Run:
         self.unanswered[packet_id] = sent
         return struct.pack(">H", packet_id)
 
-    def send_message(self, item, repetition, now, job_id):
+    def send_message(self, item, repetition, job_id):
         topic, sent_topic, properties = self.address(item, repetition, job_id)
-        sent, number = Sent(item, topic, repetition, now), len(self.record.sent)
+        sent, number = Sent(item, topic, repetition), len(self.record.sent)
         self.record.sent.append(sent)
         for inbox in self.record.inboxes:
             if item.kind != g.TIMEOUT and topic.startswith(inbox.prefix):
@@ -262,41 +262,41 @@ class Run:
         self.enqueue(mqtt.PUBLISH, item.qos << 1 | (item.kind in (g.RETAINED, g.MARKED)),
                      mqtt.text(sent_topic) + (self.new_id(sent) if item.qos else b"")
                      + self.properties(properties) + struct.pack(">I", number).ljust(item.size),
-                     sent if item.qos else None)
+                     sent)
         return sent
 
-    def send_items(self, items, repetition, now, job_id="", is_request=False):
+    def send_items(self, items, repetition, job_id="", is_request=False):
         for at, item in enumerate(items):
             if item.kind == g.SUBSCRIBE:
-                sent = Sent(item, f"{self.root}/reply/{repetition}", repetition, now)
+                sent = Sent(item, f"{self.root}/reply/{repetition}", repetition)
                 self.record.sent.append(sent)
                 self.enqueue(mqtt.SUBSCRIBE, 2, self.new_id(sent) + self.properties()
-                             + mqtt.text(sent.topic) + b"\0")
+                             + mqtt.text(sent.topic) + b"\0", sent)
                 is_request = self.load.replies
                 if self.load.awaits_suback:
                     self.continuations[self.publisher.next_id] = items[at + 1:]
                     return
                 continue
             for _ in range(item.count):
-                sent = self.send_message(item, repetition, now, job_id)
+                sent = self.send_message(item, repetition, job_id)
                 if is_request:
                     sent.is_request, is_request = True, False
                     self.requests[repetition] = sent
 
-    def repeat(self, now, job_id=""):
-        self.send_items(self.load.pattern, self.record.repetitions, now, job_id)
+    def repeat(self, job_id=""):
+        self.send_items(self.load.pattern, self.record.repetitions, job_id)
         self.record.repetitions += 1
 
     def begin(self):
         load, record = self.load, self.record
         for client in self.connections:
             client.start()
-        self.send_items(load.opening, -1, 0)
+        self.send_items(load.opening, -1)
         if load.prefetch:
             self.publisher.subscribe(f"$queue/{self.root}/jobs", 1, wait=False)
         elif not load.rate:
             for _ in range(load.repetitions):
-                self.repeat(0)
+                self.repeat()
         if load.ending == g.DISCONNECTS:
             self.enqueue(mqtt.DISCONNECT, 0, b"")
         for inbox in record.inboxes:
@@ -305,23 +305,22 @@ class Run:
                 inbox.missing += 1
         record.began = self.progress_at = self.due_at = self.clock_due_at = time.monotonic()
         record.commits.append(record.began)
-        for sent in record.sent:
-            sent.at = record.began
 
     def feed(self, now):
         if self.clock_due_at is not None and now >= self.clock_due_at:
             self.clock_due_at = None
             self.clock.publish("clock", "x", 1, retain=True, wait=False)
         if self.is_repeating() and now >= self.due_at:
-            self.repeat(now)
+            self.repeat()
             # A driver that was kept waiting does not turn the load into a burst.
             self.due_at = max(self.due_at + 1 / self.load.rate, now)
         while self.backlog and len(self.publisher.output) < 1 << 20:
             packet, sent = self.backlog[0]
-            if sent and not self.window:
-                break
             if sent:
-                self.window -= 1
+                takes_window = sent.item.qos > 0 and sent.item.kind != g.SUBSCRIBE
+                if takes_window and not self.window:
+                    break
+                self.window -= takes_window
                 sent.at = now
             self.publisher.send(packet)
             self.backlog.popleft()
@@ -358,7 +357,10 @@ class Run:
     def on_answer(self, client, packet, now):
         self.progress_at = self.record.ended = now
         if packet.kind == mqtt.PUBLISH:
-            (self.on_job if packet.topic.endswith("/jobs") else self.on_reply)(packet, now)
+            if packet.topic.endswith("/jobs"):
+                self.on_job(packet)
+            else:
+                self.on_reply(packet, now)
             return
         sent = self.unanswered.get(packet.id)
         if sent is None:  # the subscription to the jobs, or an UNSUBSCRIBE
@@ -377,16 +379,16 @@ class Run:
         if sent.item.kind == g.STEP and self.load.completes_jobs:
             self.enqueue(mqtt.PUBACK, 0, struct.pack(">H", self.jobs.pop(sent.repetition)))
         if packet.id in self.continuations:
-            self.send_items(self.continuations.pop(packet.id), sent.repetition, now,
+            self.send_items(self.continuations.pop(packet.id), sent.repetition,
                             is_request=self.load.replies)
 
-    def on_job(self, packet, now):
+    def on_job(self, packet):
         if self.load.completes_jobs:
             self.jobs[self.record.repetitions] = packet.id
             value = packet.properties.partition(b"\x26" + mqtt.text("job-id"))[2]
-            self.repeat(now, value[2:2 + value[1]].decode())
+            self.repeat(value[2:2 + value[1]].decode())
         else:
-            self.repeat(now)
+            self.repeat()
             self.enqueue(mqtt.PUBACK, 0, struct.pack(">H", packet.id))
 
     def on_reply(self, packet, now):
