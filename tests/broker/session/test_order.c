@@ -84,6 +84,18 @@ Test(order, a_takeover_loses_none_to_the_limit_for_batches)
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 2);
 }
 
+Test(order, a_takeover_sends_on_the_mesh_while_the_log_is_paused)
+{
+    static const _Atomic bool paused = true;
+    add_remote_subscriber();
+    send_subscription();
+    publish(device, "event", "x", 0, 0);
+    rig.host.paused = &paused;
+    take_over();
+    cr_assert_eq(rig.mesh_count, 1);
+    expect_publish(watcher, "event", "x", 0);
+}
+
 Test(order, a_kick_or_a_shutdown_loses_no_waiting_retained_message)
 {
     add_remote_subscriber();
