@@ -3,7 +3,7 @@
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/monitor.h"
 
-#define SAMPLE_MS ((json_int_t)MONITOR_FINE_S * 1000)
+#define SAMPLE_MS ((int64_t)MONITOR_FINE_S * 1000)
 #define KEPT_S    ((uint64_t)MONITOR_COARSE_S * MONITOR_COARSE_COUNT)
 
 static json_int_t stamp_of(const json_t *row)
