@@ -297,8 +297,8 @@ Test(gate, long_topics_bound_the_comparisons_of_one_iteration)
     static char topic[60000];
     memset(topic, 't', sizeof(topic) - 1);
     send_subscription();
-    for (char c = 'a'; c < 'z'; c++) {
-        topic[0] = c;
+    for (int c = 'a'; c < 'z'; c++) {
+        topic[0] = (char)c;
         publish(device, topic, "x", 0, 0);
     }
     for (int i = 0; i < 10; i++) {
@@ -306,7 +306,7 @@ Test(gate, long_topics_bound_the_comparisons_of_one_iteration)
     }
     cr_assert_eq(device->s->hold, HOLD_REQUESTS);
     cr_assert_lt(device->s->publisher->sequencer->compared,
-                 2 * COMPARED_BYTES_MAX);
+                 UINT64_C(2) * COMPARED_BYTES_MAX);
     for (int i = 0; i < 10; i++) {
         pass_time(SESSION_PAUSE_CHECK_MS);
     }
