@@ -1,4 +1,5 @@
 """A node out of touch with the quorum: who stays there, and what they have."""
+import contextlib
 import time
 import unittest
 
@@ -6,6 +7,7 @@ import mqtt
 from harness import Cluster, wait_until
 
 STAYING = 8  # so that they are on both workers
+MARK_MARGIN_S = 6  # workers look once a second, and the machine may be busy
 
 
 def tell_all(publisher, receivers, topic, payload):
@@ -92,6 +94,40 @@ class ApartTest(unittest.TestCase):
             self.assertEqual(guest.expect(mqtt.SUBACK, 20).reasons, [1])
             stay[0].subscribe("zero/#", 0)
             self.back(c, node, stay + [guest])
+
+    def schedules_a_time_out(self, client):
+        self.assertEqual(client.publish("$delayed/900/unpaid", "order", 1).reason, 0)
+
+    def test_an_idle_publisher_is_served_after_its_node_has_hung(self):
+        with Cluster(3) as c:
+            node = c.followers()[0]
+            idle = mqtt.Client(node.mqtt, "idle", version=5, keepalive=0)
+            began = time.monotonic()
+            node.pause()
+            time.sleep(4)
+            node.resume()
+            wait_until(lambda: node.log_count("was declared down"), 30, "it was declared down")
+            node.wait_serving(30)
+            time.sleep(5 + (time.monotonic() - began) + MARK_MARGIN_S)
+            self.schedules_a_time_out(idle)
+
+    def test_a_publisher_that_connected_before_the_quorum_is_served(self):
+        with Cluster(3) as c:
+            for node in c.nodes:
+                node.kill()
+            first = c.nodes[0]
+            first.start()
+
+            def connect():
+                with contextlib.suppress(OSError, mqtt.Closed):
+                    return mqtt.Client(first.mqtt, "early", version=5, keepalive=0)
+            early = wait_until(connect, 30, "the first node accepts a client")
+            self.assertEqual(early.connack.reason, 0)
+            for node in c.nodes[1:]:
+                node.start()
+            first.wait_serving(30)
+            time.sleep(5 + MARK_MARGIN_S)
+            self.schedules_a_time_out(early)
 
     def test_who_stays_on_a_node_that_was_declared_down(self):
         with Cluster(3, workers=2, relayed=True) as c:

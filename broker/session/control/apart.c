@@ -15,6 +15,8 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/session.h"
 
+#define LOOK_GAP_MAX_MS 3000U
+
 /* Nobody else has anything of it: no session, will or membership that others
  * take over, no promise of QoS >= 1 that others would break, and no message
  * whose outcome is unknown. Nor does it wait (for long, unless `closed`) to
@@ -230,6 +232,7 @@ static void send_away(struct session_host *h, bool all, bool closed)
         stay++;
         s->apart |= closed;
         s->stayed |= closed;
+        s->predates_outage |= closed && !s->unregistered;
         if (s->hold == HOLD_OPEN) {
             hold_release(s); /* nobody answers now */
         }
@@ -275,9 +278,53 @@ static void open_all(struct session_host *h)
     }
 }
 
+static uint64_t mark_end_ms(const struct apart *a, bool predates_outage)
+{
+    uint64_t ms = STAYED_MIN_MS;
+    if (predates_outage) {
+        assert(a->outage_ms <= a->registered_ms);
+        ms += a->registered_ms - a->outage_ms;
+    }
+    return a->registered_ms + (ms < STAYED_MAX_MS ? ms : STAYED_MAX_MS);
+}
+
+/* A connection that is held may still have an old packet waiting. */
+static bool may_unmark(const struct session *s)
+{
+    return s->state == SESSION_CONNECTED && !s->apart && s->hold == HOLD_NONE &&
+           s->backpressure == HOLD_NONE && !s->sequencing;
+}
+
+static void end_marks(struct session_host *h)
+{
+    struct apart *a = &host_state(h)->apart;
+    uint64_t again_ms = UINT64_MAX;
+    size_t cursor = 0;
+    struct session *s = NULL;
+    while ((s = next(h, &cursor)) != NULL) {
+        if (!s->stayed) {
+            continue;
+        }
+        uint64_t end_ms =
+            may_unmark(s) ? mark_end_ms(a, s->predates_outage) : h->now_ms + 1;
+        if (h->now_ms >= end_ms) {
+            s->stayed = false;
+            s->predates_outage = false;
+            s->unnamed_guest = false;
+        } else if (end_ms < again_ms) {
+            again_ms = end_ms;
+        }
+    }
+    a->unmark_ms = again_ms == UINT64_MAX ? 0 : again_ms;
+}
+
 void apart_look(struct session_host *h)
 {
     struct apart *a = &host_state(h)->apart;
+    /* After a pause, the worker may not have heard of an outage yet, nor have
+     * read what came meanwhile. */
+    bool was_paused = h->now_ms - a->looked_ms > LOOK_GAP_MAX_MS;
+    a->looked_ms = h->now_ms;
     if (h->redirects != NULL) {
         redirects_expire(h->redirects, h->now_ms);
     }
@@ -295,6 +342,13 @@ void apart_look(struct session_host *h)
         log_notice("session", "quorum restored worker=%u connections=%zu",
                    h->worker, h->by_conn.count);
     }
+    if (was_paused) {
+        return;
+    }
+    a->served_ms = h->now_ms;
+    if (a->unmark_ms != 0 && h->now_ms >= a->unmark_ms) {
+        end_marks(h);
+    }
 }
 
 /* ---- the registry forgets them, and learns of them again */
@@ -302,8 +356,15 @@ void apart_look(struct session_host *h)
 void apart_incarnation(struct session_host *h, const struct exchange_node *n)
 {
     struct apart *a = &host_state(h)->apart;
+    if (a->served_ms == 0) {
+        a->served_ms = h->now_ms; /* no client was served earlier */
+    }
     if (n->incarnation == 0) {
         a->removed |= n->node == 0;
+        if (a->unmark_ms == 0) {
+            a->outage_ms = a->served_ms;
+            a->unmark_ms = h->now_ms;
+        }
         send_away(h, n->node == 0, true);
         return;
     }
@@ -319,6 +380,9 @@ void apart_opened(struct session *s, const struct exchange_opened *o)
     if (s->host->mesh != NULL) {
         mesh_fence(s->host->mesh);
     }
+    struct apart *a = &host_state(s->host)->apart;
+    a->registered_ms = s->host->now_ms;
+    a->unmark_ms = mark_end_ms(a, false);
     s->apart = false;
     s->unregistered = false;
     if (o->present) {

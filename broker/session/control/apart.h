@@ -10,9 +10,13 @@
  * connection (any more).
  *
  * Who has `stayed` while the registry did not know it publishes nothing that
- * has to be acknowledged or stored, as long as the connection lives: its client
- * may have been elsewhere meanwhile, and what it sent here before, and gave up,
- * would come behind what it said there. It is sent away when it tries.
+ * has to be acknowledged or stored for a while: its client may have been
+ * elsewhere meanwhile, and what it sent here before, and gave up, would come
+ * behind what it said there. It is sent away when it tries.
+ *
+ * That mark ends when the connection has been registered again for
+ * STAYED_MIN_MS. If it predates the outage, the outage's length is added,
+ * because TCP's back-off can delay a retransmission by as much.
  *
  * With limits.refuse_without_quorum a member tells nobody to use another server
  * for that, and once clients were sent away no publish is held: it is refused,
@@ -34,6 +38,9 @@ struct session_host;
 /* A node without a lease sends clients away after this (and a tick); and then
  * who waits for as long to publish at QoS >= 1. */
 #define FENCE_GRACE_MS 1500u
+#define STAYED_MIN_MS  5000U
+/* The longest pause between two retransmissions of TCP. */
+#define STAYED_MAX_MS 120000U
 /* See apart_subscribe(). */
 #define SUBACK_PATIENCE_MS 15000u
 

@@ -21,6 +21,12 @@ struct apart {
     bool told;            /* clients were sent away, and the log says so */
     bool removed;         /* the node was removed from the cluster */
     bool hears_leader, catching_up; /* from exchange_nodes, while it starts */
+    uint64_t looked_ms;             /* the last apart_look() */
+    uint64_t served_ms; /* the last one with a lease, unless after a pause */
+    /* For the connections that have the mark `stayed`: */
+    uint64_t outage_ms;     /* since when some may have sent in vain */
+    uint64_t registered_ms; /* when the last of them was registered again */
+    uint64_t unmark_ms; /* when to look for marks that have ended; 0: never */
 };
 
 struct host_state {

@@ -153,6 +153,112 @@ Test(apart, who_stayed_through_a_closed_incarnation_publishes_qos_0_only)
     expect_closed(c, REASON_USE_ANOTHER_SERVER);
 }
 
+static void wait_s(unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++) {
+        wait_ms(1000);
+    }
+}
+
+static void begin_outage(void)
+{
+    wait_s(2);
+    atomic_store(&rig.lease, 0);
+    give_incarnation(SELF_NODE, 0);
+}
+
+static void end_outage(void)
+{
+    atomic_store(&rig.lease, UINT64_MAX);
+    give_incarnation(SELF_NODE, rig.host.incarnation + 1);
+}
+
+/* `early` publishes a second too soon, and `late` after so many seconds. */
+static void expect_mark_for(unsigned seconds, struct client *early,
+                            struct client *late)
+{
+    wait_s(seconds - 1);
+    publish(early, "t", "x", 1, 1);
+    expect_closed(early, REASON_USE_ANOTHER_SERVER);
+    wait_s(1);
+    size_t proposed = count_proposed(COMMAND_PUBLISH);
+    publish_with(late, "t", "x", 1, 1, true, NULL);
+    cr_assert(!late->closed);
+    cr_assert_eq(count_proposed(COMMAND_PUBLISH), proposed + 1);
+}
+
+Test(apart, the_mark_ends_after_5_s_and_the_length_of_the_outage)
+{
+    struct client *early = connected(MQTT_5_0, "early");
+    struct client *late = connected(MQTT_5_0, "late");
+    begin_outage();
+    wait_s(20);
+    end_outage();
+    expect_mark_for(25, early, late);
+}
+
+Test(apart, the_mark_lasts_two_minutes_at_most)
+{
+    struct client *early = connected(MQTT_5_0, "early");
+    struct client *late = connected(MQTT_5_0, "late");
+    begin_outage();
+    wait_s(600);
+    end_outage();
+    expect_mark_for(120, early, late);
+}
+
+Test(apart, the_mark_of_a_connection_made_in_the_outage_lasts_5_s)
+{
+    struct client *old = connected(MQTT_5_0, "old");
+    begin_outage();
+    wait_s(60);
+    struct client *early = connected(MQTT_5_0, "early");
+    struct client *late = connected(MQTT_5_0, "late");
+    end_outage();
+    expect_mark_for(5, early, late);
+    publish(old, "t", "x", 1, 1);
+    expect_closed(old, REASON_USE_ANOTHER_SERVER);
+}
+
+Test(apart, a_pause_of_the_worker_counts_as_outage)
+{
+    struct client *early = connected(MQTT_5_0, "early");
+    struct client *late = connected(MQTT_5_0, "late");
+    wait_s(2);
+    wait_ms(30000); /* the lease is already that of the next incarnation */
+    give_incarnation(SELF_NODE, 0);
+    end_outage();
+    expect_mark_for(35, early, late);
+}
+
+Test(apart, an_outage_before_the_first_look_counts_from_the_start)
+{
+    give_incarnation(SELF_NODE, 7);
+    struct client *early = connected(MQTT_5_0, "early");
+    struct client *late = connected(MQTT_5_0, "late");
+    wait_ms(4000);
+    give_incarnation(SELF_NODE, 0);
+    end_outage();
+    expect_mark_for(9, early, late);
+}
+
+Test(apart, a_short_second_outage_does_not_shorten_the_mark)
+{
+    struct client *early = connected(MQTT_5_0, "early");
+    struct client *late = connected(MQTT_5_0, "late");
+    begin_outage();
+    wait_s(20);
+    end_outage();
+    begin_outage();
+    end_outage();
+    expect_mark_for(27, early, late);
+
+    struct client *next = connected(MQTT_5_0, "next");
+    begin_outage();
+    end_outage();
+    expect_mark_for(5, next, late);
+}
+
 Test(apart, who_went_before_the_registry_knew_it_is_closed_there)
 {
     struct client *c = connected(MQTT_5_0, "c");
