@@ -100,7 +100,7 @@ def main():
     parser.add_argument("--first", type=int, default=1, help="the first seed; default: %(default)s")
     parser.add_argument("--count", type=int, default=200,
                         help="seeds, if no LOAD is given; default: %(default)s")
-    parser.add_argument("--rounds", type=int, default=3,
+    parser.add_argument("--rounds", type=int, default=5,
                         help="for a load that differs; default: %(default)s")
     parser.add_argument("--processes", type=int, default=3,
                         help="loads that run side by side; default: %(default)s")
