@@ -1,6 +1,5 @@
 """Generated loads, and programs that a release has broken, are judged by counts. See README.md."""
 import functools
-import itertools
 import unittest
 
 import system_modules  # noqa: F401
@@ -90,7 +89,8 @@ class FaultyReleaseTest(unittest.TestCase):
         loads = [load for load in map(generator.generate, range(1, 1001))
                  if load.setting.counts_commits]
         for name, case in CASES.items():
-            self.assert_found(name, itertools.islice(filter(case.resembles, loads), 12))
+            similar = list(filter(case.resembles, loads))[:12]
+            self.assert_found(name, similar * (UPLOADS if name == "upload" else 1))
 
 
 if __name__ == "__main__":

@@ -44,7 +44,9 @@ CASES = {case.load.name: case for case in (
          and transient(load).qos > 0),
     Case(Load(NEAR, (Item(TRANSIENT, size=1000),), 600, REMOTE, ending=DISCONNECTS, place=1,
               opening=(Item(RETAINED, 1), Item(RETAINED, 0)), name="upload"), "lost",
-         lambda load: load.opening and load.ending == DISCONNECTS),
+         lambda load: load.ending == DISCONNECTS and load.bytes > 500_000
+         and any(item.qos for item in load.opening)
+         and any((item.kind, item.qos) == (RETAINED, 0) for item in load.opening + load.pattern)),
     Case(Load(NEAR, (SUBSCRIPTION, Item(TRANSIENT)), 150, REMOTE, rate=200, awaits_suback=True,
               replies=True, name="requests"), "cost",
          lambda load: load.awaits_suback and consists_of(load, SUBSCRIBE, TRANSIENT)
