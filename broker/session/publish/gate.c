@@ -5,7 +5,6 @@
 #include "broker/session/control/subscribe.h"
 #include "broker/session/control/subscribe_request.h"
 #include "broker/session/core/hold.h"
-#include "broker/session/core/hooks.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/flow/acks.h"
@@ -36,8 +35,8 @@ static struct gate_request *request_of(struct sequenced *e)
     return container_of(e, struct gate_request, entry);
 }
 
-/* A packet has been added. Its connection is paused only after that, because
- * plugins must not see it twice. */
+/* A packet has been added. Its connection is paused only after that, so that
+ * plugins do not see it twice. */
 static int added(struct session *s)
 {
     return hold_is_over(s, HOLD_ORDER)
@@ -67,38 +66,43 @@ static bool is_closed(const struct session *s)
            may_await_subscription(s);
 }
 
-static bool is_too_large_to_wait(const struct publishing *w)
-{
-    const struct session *s = w->session;
-    return w->packet.payload.len > GATE_COPY_BYTES &&
-           !hold_has_room_to_wait(s, w->packet.payload.len) &&
-           (s->sequencing || may_await_subscription(s) || line_awaits_log(s));
-}
-
 /* The packet comes again when nothing is left for it to wait for. */
-static int add_placeholder(struct session *s)
+static int add_placeholder(struct session *s, bool is_stored, uint32_t hash)
 {
-    struct sequenced *e = mem_alloc(sizeof(*e));
-    *e = (struct sequenced){.bytes = sizeof(*e), .kind = SEQUENCED_PLACEHOLDER};
-    sequencer_add(s, e);
+    struct queued *m = mem_alloc(sizeof(*m));
+    *m = (struct queued){
+        .entry = {.bytes = sizeof(*m), .kind = SEQUENCED_PLACEHOLDER},
+        .hash = hash,
+        .is_stored = is_stored};
+    sequencer_add(s, &m->entry);
     return hold_session(s, HOLD_ORDER, TAKEN_NOT);
 }
 
-bool gate_admits_to_hooks(struct publishing *w)
+bool gate_admits_to_hooks(struct session *s)
 {
-    struct session *s = w->session;
-    if ((s->sequencing && s->publisher->sequencer->request_bytes > 0) ||
-        is_too_large_to_wait(w)) {
-        (void)add_placeholder(s);
+    if (s->sequencing && s->publisher->sequencer->request_bytes > 0) {
+        (void)add_placeholder(s, true, 0);
         return false;
     }
     return true;
 }
 
-/* A plugin may have enlarged it. */
-static bool needs_placeholder(const struct publishing *w)
+/* Adds a placeholder if the message is too large to be copied, and waits for
+ * something that a placeholder can wait for. */
+static bool stays_in_input(struct publishing *w)
 {
-    return is_too_large_to_wait(w) && !hooked(w->session, SESSION_HOOK_PUBLISH);
+    struct session *s = w->session;
+    if (w->packet.payload.len <= GATE_COPY_BYTES ||
+        hold_has_room_to_wait(s, w->packet.payload.len)) {
+        return false;
+    }
+    bool is_stored = takes_log(w, find_route(w));
+    if (!s->sequencing && !may_await_subscription(s) &&
+        (is_stored || !line_awaits_log(s))) {
+        return false;
+    }
+    (void)add_placeholder(s, is_stored, topic_hash(w));
+    return true;
 }
 
 /* A QoS 0 message needs a lease only if it is stored, and it needs it now. */
@@ -111,8 +115,8 @@ static int add_message(struct publishing *w)
     if (w->packet.qos == 0 && !may_promise(s) && takes_log(w, find_route(w))) {
         return apart_publish(s);
     }
-    if (needs_placeholder(w)) {
-        return add_placeholder(s);
+    if (stays_in_input(w)) {
+        return TAKEN_NOT;
     }
     (void)queued_add(w, false);
     return added(s);
@@ -134,8 +138,8 @@ int gate_take_message(struct publishing *w, const struct router_match *match)
     if (!line_must_wait(w, match)) {
         return line_send(w, match);
     }
-    if (needs_placeholder(w)) {
-        return add_placeholder(s);
+    if (stays_in_input(w)) {
+        return TAKEN_NOT;
     }
     line_add(w, match, queued_add(w, false));
     return added(s);
@@ -164,14 +168,18 @@ static bool waits_for_subscription(struct session *s)
     return !q->is_unrouted;
 }
 
-static bool step_placeholder(struct session *s, struct sequenced *e)
+static bool step_placeholder(struct session *s, struct queued *m)
 {
     struct sequencer *q = s->publisher->sequencer;
-    if (waits_for_subscription(s) || !list_empty(&q->line) ||
-        (line_awaits_log(s) && waits_for_commit(q))) {
+    if (waits_for_subscription(s)) {
         return false;
     }
-    sequencer_remove(q, e);
+    if (m->is_stored ? !line_clear_for(s, m)
+                     : !list_empty(&q->line) ||
+                           (line_awaits_log(s) && waits_for_commit(q))) {
+        return false;
+    }
+    sequencer_remove(q, &m->entry);
     return true;
 }
 
@@ -416,7 +424,7 @@ static bool step(struct session *s)
         return step_ack(s, container_of(e, struct gate_ack, entry));
     }
     if (e->kind == SEQUENCED_PLACEHOLDER) {
-        return step_placeholder(s, e);
+        return step_placeholder(s, queued_of(e));
     }
     assert(e->kind == SEQUENCED_REQUEST);
     return step_request(s, request_of(e));

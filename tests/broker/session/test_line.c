@@ -414,3 +414,15 @@ Test(line, a_large_message_that_does_not_fit_waits_in_the_input)
         cr_assert_not(device->held);
     }
 }
+
+Test(line, large_stored_messages_that_do_not_fit_still_carry)
+{
+    rig.host.memory = SESSION_MEMORY_TIGHT;
+    for (int i = 0; i < 10; i++) {
+        publish_with(device, "image", text_of(200000), 0, 0, true, NULL);
+        publish(device, "event", "x", 0, 0);
+    }
+    cr_assert_lt(sequenced_bytes(), 1000);
+    cr_assert_eq(commit_all(), 2);
+    cr_assert_eq(count_packets(watcher), 10);
+}
