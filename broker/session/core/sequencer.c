@@ -186,7 +186,8 @@ void sequencer_subscribed(struct session *s, uint64_t number, uint64_t index)
 
 /* A refusal can return before the results of earlier messages, so only a commit
  * shows that those are over too. */
-void sequencer_returned(struct session *s, uint64_t sequence, bool committed)
+void sequencer_returned(struct session *s, uint64_t sequence, uint64_t sent_ms,
+                        bool committed)
 {
     struct log_order *o = &s->publisher->logged;
     assert(o->open > 0 && sequence <= o->latest);
@@ -198,6 +199,11 @@ void sequencer_returned(struct session *s, uint64_t sequence, bool committed)
     struct sequencer *q = s->publisher->sequencer;
     if (q != NULL) {
         q->is_stalled = q->is_stalled && !committed;
+        uint64_t took_ms = s->host->now_ms - sent_ms;
+        if (took_ms < q->fastest_commit_ms ||
+            sent_ms >= q->commit_ms + SEQUENCER_STALL_MS) {
+            q->fastest_commit_ms = took_ms;
+        }
         q->commit_ms = committed ? s->host->now_ms : 0;
         sequencer_wake(s);
     }

@@ -72,6 +72,9 @@ struct sequencer {
 
     /* See publish/line.c. */
     uint64_t commit_ms; /* of its latest message; 0 after a refusal */
+    /* Since its last pause. Later commits would include the time for what they
+     * carry. */
+    uint64_t fastest_commit_ms;
     uint64_t mesh_due_ms;
     uint64_t silent_ticket;
     /* The latest stored message that the line has waited for: until now, and
@@ -129,8 +132,9 @@ static inline bool sequencer_awaits_subscription(const struct session *s)
 }
 
 /* The session's message with this exchange_waiter.sequence has returned from
- * the log, or was refused. */
-void sequencer_returned(struct session *s, uint64_t sequence, bool committed);
+ * the log, or was refused. Its batch was posted at `sent_ms`. */
+void sequencer_returned(struct session *s, uint64_t sequence, uint64_t sent_ms,
+                        bool committed);
 
 /* The queues must be empty. */
 void sequencer_close(struct session *s);

@@ -22,8 +22,9 @@
  * in its connection's buffer, whose memory broker/net bounds. */
 #define GATE_COPY_BYTES (64U << 10)
 
-/* Call before the plugins' `publish` hook. It may answer the message, so earlier
- * subscriptions must have begun. False if the input is paused instead. */
+/* Call before the plugins' `publish` hook. It may answer the message, so
+ * earlier subscriptions must have begun. False if the input is paused instead.
+ */
 bool gate_admits_to_hooks(struct session *s);
 /* Publishes an authorized message, or lets it wait. `match` is its route, or
  * NULL if that has not been looked up. */

@@ -10,9 +10,11 @@
 
 #include "broker/session/publish/queued.h"
 
-/* A longer line is not carried: writing it to the log takes longer than the
- * commit that it waits for. */
-#define LINE_CARRY_BYTES (1U << 20)
+/* A line is not carried if writing it to the log takes longer than the commit
+ * that it waits for. That is assumed beyond so many bytes, or so many messages
+ * for each millisecond that a commit of the connection begins. */
+#define LINE_CARRY_BYTES           (1U << 20)
+#define LINE_CARRY_MESSAGES_PER_MS 200U
 /* A carried message is late or lost if the log has stalled, so a commit of its
  * connection must be this recent. */
 #define LINE_COMMIT_MS 20U

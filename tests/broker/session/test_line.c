@@ -119,6 +119,31 @@ Test(line, a_long_line_takes_the_ordinary_path_before_the_stored_message)
     cr_assert_eq(carried, 0);
 }
 
+/* Returns how many of 5,000 readings were carried. */
+static unsigned send_sparse_flood(uint64_t commit_ms)
+{
+    carried = 0;
+    pass_time(SEQUENCER_STALL_MS);
+    for (int i = 0; i < 5000; i++) {
+        if (i % 1000 == 0) {
+            send_state(0, 0);
+        }
+        publish(device, "event", "x", 0, 0);
+    }
+    do {
+        pass_time(commit_ms);
+    } while (commit());
+    cr_assert_eq(count_packets(watcher), 5000);
+    return carried;
+}
+
+Test(line, many_messages_are_carried_only_if_commits_are_slow)
+{
+    cr_assert_eq(send_sparse_flood(1), 0);
+    cr_assert_geq(send_sparse_flood(20), 3000);
+    cr_assert_eq(send_sparse_flood(1), 0);
+}
+
 Test(line, a_slow_subscriber_pauses_the_publisher_of_carried_messages)
 {
     watcher->blocked = true;
