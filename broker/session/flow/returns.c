@@ -158,6 +158,14 @@ struct exchange_batch *returns_take_batch(struct session_host *h)
     return st->range_count > 0 ? take_ranges(h) : NULL;
 }
 
+/* The worker's open batch may have the results of the jobs that `b` completes.
+ */
+static void post_after_results(struct session_host *h, struct exchange_batch *b)
+{
+    batch_post(h);
+    inbox_post(h->cluster, &b->item);
+}
+
 void returns_post(struct session_host *h)
 {
     if (h->acks_weight == 0) {
@@ -171,7 +179,7 @@ void returns_post(struct session_host *h)
     }
     struct exchange_batch *b = returns_take_batch(h);
     if (b != NULL) {
-        inbox_post(h->cluster, &b->item);
+        post_after_results(h, b);
     }
 }
 
@@ -179,7 +187,7 @@ void returns_post_now(struct session *s)
 {
     returns_close(s);
     if (host_state(s->host)->range_count > 0) {
-        inbox_post(s->host->cluster, &take_ranges(s->host)->item);
+        post_after_results(s->host, take_ranges(s->host));
     }
 }
 

@@ -1,5 +1,7 @@
 #include "order_rig.h"
 
+#include "broker/session/flow/batch.h"
+
 TestSuite(gate, .init = order_rig_setup, .fini = rig_teardown);
 
 static void give_subscribed(struct inbox_item *item, uint64_t index)
@@ -239,6 +241,35 @@ Test(gate, a_job_is_not_acknowledged_before_its_result_is_proposed)
     cr_assert(hold_delays_acks(device->s) && !device->held);
     commit();
     cr_assert_eq(device->s->unacked, 0);
+}
+
+static void assert_result_precedes_ack(void)
+{
+    size_t first = rig.proposed_count;
+    rig.manual = false;
+    rig_turn();
+    cr_assert_eq(rig.proposed[first].c.type, COMMAND_PUBLISH);
+    cr_assert_eq(rig.proposed[first + 1].c.type, COMMAND_ACK);
+}
+
+Test(gate, a_result_precedes_its_acknowledgement_also_while_batches_gather)
+{
+    for (int subscribes = 0; subscribes < 2; subscribes++) {
+        uint16_t id = give_job();
+        rig.host.alone = false;
+        rig.lease = UINT64_MAX;
+        rig.host.batches_in_flight += BATCHES_GATHER;
+        rig.host.ack_delay_ms = subscribes ? SESSION_ACK_DELAY_MS : 0;
+        send_state(1, 1);
+        send_ack(device, PACKET_PUBACK, id, 0);
+        if (subscribes) {
+            send_subscribe(watcher, 1,
+                           &(struct packet_filter){.filter = bytes_str("r")}, 1,
+                           0);
+        }
+        rig.host.batches_in_flight -= BATCHES_GATHER;
+        assert_result_precedes_ack();
+    }
 }
 
 Test(gate, an_acknowledgement_passes_the_line)
