@@ -283,6 +283,9 @@ int gate_take_job_request(struct publishing *w)
     }
     w->topic.kind = TOPIC_PLAIN;
     w->topic.topic = w->packet.topic;
+    if (stays_in_input(w)) {
+        return TAKEN_NOT;
+    }
     (void)queued_add(w, true);
     return added(w->session);
 }
