@@ -496,7 +496,7 @@ export default {
   "client.paused.link": "A link to another node is full.",
   "client.paused.group_link": "The link to the node of a group's consumer is full.",
   "client.paused.other_worker": "Another worker thread, or a subscriber there, is behind with its messages.",
-  "client.paused.slow_subscriber": "A subscriber reads its messages more slowly than it publishes them.",
+  "client.paused.slow_subscriber": "It publishes faster than one of its subscribers reads.",
   "client.paused.byte_rate": "It sends more bytes than client_byte_rate allows.",
   "client.paused.memory": "The node has too little free memory for its next packet.",
   "client.paused.unread_output": "It does not read what the node sends to it.",

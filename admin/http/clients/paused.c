@@ -29,7 +29,7 @@ static const struct {
     {"other_worker", "Another worker thread, or a subscriber there, is behind "
                      "with its messages."},
     {"slow_subscriber",
-     "A subscriber reads its messages more slowly than it publishes them."},
+     "It publishes faster than one of its subscribers reads."},
     {"byte_rate", "It sends more bytes than client_byte_rate allows."},
     {"memory", "The node has too little free memory for its next packet."},
     {"unread_output", "It does not read what the node sends to it."},
