@@ -40,7 +40,10 @@ EXCUSED_OPTIONS = {
     "it would end or refuse the sessions that are checked; guests meet such limits instead": [
         "global_max_clients", "persistent_client_expiration"],
 }
-EXCUSED_PROPERTIES = {"only the OpenTelemetry sink reads it": ["traceparent"]}
+EXCUSED_PROPERTIES = {
+    "only the OpenTelemetry sink reads it": ["traceparent"],
+    "it changes no stored state; see tests/system/test_retained_lookup.py": ["retained-lookup"],
+}
 
 
 class CoverageTest(unittest.TestCase):
