@@ -5,6 +5,7 @@ Three nodes have one worker each. The publisher and the subscriber are on differ
 import argparse
 import functools
 import select
+import signal
 import statistics
 import time
 
@@ -75,6 +76,38 @@ def delivery_after_subscribe(nodes, _seconds):
     return {"median, ms": statistics.median(times) * 1000}
 
 
+def delay_beside_frozen_node(nodes, _seconds, pairs_per_s):
+    """The frozen node may be the leader, which stalls commits; so the best of two nodes counts."""
+    sender = mqtt.Client(nodes[0].port)
+    watcher, *others = (mqtt.Client(node.port) for node in nodes)
+    for client in watcher, *others:
+        client.subscribe("event")
+    longest = []
+    for frozen in nodes[1:]:
+        delays = []
+        for i in range(2 * pairs_per_s):
+            if i == pairs_per_s // 2:
+                frozen.process.send_signal(signal.SIGSTOP)
+            until = time.monotonic() + 1 / pairs_per_s
+            sender.send(publish_packet("state", retain=True))
+            sender.publish("event", str(time.monotonic()))
+            while select.select([watcher.sock], [], [], max(until - time.monotonic(), 0))[0]:
+                delays += receive_delays(watcher)
+        while len(delays) < 2 * pairs_per_s:
+            delays += receive_delays(watcher)
+        frozen.process.send_signal(signal.SIGCONT)
+        longest.append(max(delays))
+        time.sleep(2)
+    return {"longest, ms": min(longest) * 1000}
+
+
+def receive_delays(client):
+    messages = [client.expect(mqtt.PUBLISH)]
+    while message := client.receive(0):
+        messages.append(message)
+    return [time.monotonic() - float(message.payload) for message in messages]
+
+
 def rows():
     for qos in 0, 1:
         for title, every, topics in (("none retained", 0, 100),
@@ -85,6 +118,8 @@ def rows():
     yield "5,000 SUBSCRIBE packets", pipelined_subscribes, (b"",)
     yield "5,000 SUBSCRIBE and PUBLISH packets", pipelined_subscribes, (publish_packet("t"),)
     yield "a delivery just after a SUBSCRIBE", delivery_after_subscribe, ()
+    for rate in 200, 2000:
+        yield f"{rate} pairs a second beside a frozen node", delay_beside_frozen_node, (rate,)
 
 
 def measure(load, arguments, name):
