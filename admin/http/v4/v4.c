@@ -162,7 +162,8 @@ static const struct endpoint endpoints[] = {
            RESULT_NONE, NULL),
 };
 
-static const struct endpoint unknown = {.dialect = {NULL, translate_response}};
+static const struct endpoint unknown = {
+    .dialect = {.response = translate_response}};
 
 /* ---- responses */
 
