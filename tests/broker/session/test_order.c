@@ -96,6 +96,20 @@ Test(order, a_takeover_sends_on_the_mesh_while_the_log_is_paused)
     expect_publish(watcher, "event", "x", 0);
 }
 
+Test(order, on_one_node_a_takeover_lets_no_message_overtake_a_carried_one)
+{
+    watch("other", 0);
+    send_pair(0, 0);
+    send_state(0, 0);
+    publish(device, "other", "x", 0, 0);
+    commit();
+    take_over();
+    client_gone(device);
+    commit_all();
+    expect_publish(watcher, "event", "x", 0);
+    expect_publish(watcher, "other", "x", 0);
+}
+
 Test(order, a_kick_or_a_shutdown_loses_no_waiting_retained_message)
 {
     add_remote_subscriber();
