@@ -72,7 +72,7 @@ Test(clock, dates_stay_exact_through_a_sweep_with_changes_and_a_reload)
     (void)fixture_apply(
         f, 1,
         &(struct command){.type = COMMAND_MOVE,
-                          .move = {ids[MANY - 1], date_ms, true}});
+                          .move = {ids[MANY - 1], date_ms, true, {0}}});
     fixture_reload(f, 0);
     cr_assert(machine_clock_has_work(machine_clock(f->m[0])));
     apply_clock(CLOCK_CONTINUE, 0);
