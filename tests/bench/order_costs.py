@@ -4,14 +4,15 @@
 Three nodes have one worker each. The publisher and the subscriber are on different nodes."""
 import argparse
 import functools
+import itertools
 import select
-import signal
 import statistics
 import time
 
 import brokers
 import compare
-from brokers import mqtt
+from brokers import harness, mqtt
+from network import CONTROL, MESH
 
 BLOCK = 1000  # messages
 OUTSTANDING = 20_000
@@ -76,29 +77,32 @@ def delivery_after_subscribe(nodes, _seconds):
     return {"median, ms": statistics.median(times) * 1000}
 
 
-def delay_beside_frozen_node(nodes, _seconds, pairs_per_s):
-    """The frozen node may be the leader, which stalls commits; so the best of two nodes counts."""
-    sender = mqtt.Client(nodes[0].port)
-    watcher, *others = (mqtt.Client(node.port) for node in nodes)
-    for client in watcher, *others:
-        client.subscribe("event")
-    longest = []
-    for frozen in nodes[1:]:
+def delay_beside_frozen_node(pairs_per_s, name):
+    """The nodes are 3 ms apart, so that the pairs are faster than the commits."""
+    cluster = harness.Cluster(3, workers=1, relayed=True)
+    for node in cluster.nodes:
+        node.program = brokers.PROGRAMS[name][0]
+    with cluster:
+        leader, frozen = cluster.leader(), cluster.followers()[0]
+        for a, b in itertools.permutations(cluster.nodes, 2):
+            cluster.network.rule(a.number, b.number, False, 0.003, [CONTROL, MESH])
+        sender, watcher, other = (mqtt.Client(node.mqtt) for node in (leader, leader, frozen))
+        for client in watcher, other:
+            client.subscribe("event")
+        frozen.pause()
+        sender.publish("event", str(time.monotonic()))  # its frame is never acknowledged
         delays = []
-        for i in range(2 * pairs_per_s):
-            if i == pairs_per_s // 2:
-                frozen.process.send_signal(signal.SIGSTOP)
-            until = time.monotonic() + 1 / pairs_per_s
+        began = time.monotonic()
+        for i in range(1, 2 * pairs_per_s + 1):
             sender.send(publish_packet("state", retain=True))
             sender.publish("event", str(time.monotonic()))
-            while select.select([watcher.sock], [], [], max(until - time.monotonic(), 0))[0]:
-                delays += receive_delays(watcher)
-        while len(delays) < 2 * pairs_per_s:
+            while (left := began + i / pairs_per_s - time.monotonic()) > 0:
+                if select.select([watcher.sock], [], [], left)[0]:
+                    delays += receive_delays(watcher)
+        while len(delays) <= 2 * pairs_per_s:
             delays += receive_delays(watcher)
-        frozen.process.send_signal(signal.SIGCONT)
-        longest.append(max(delays))
-        time.sleep(2)
-    return {"longest, ms": min(longest) * 1000}
+        frozen.resume()
+    return {"longest, ms": max(delays) * 1000, "median, ms": statistics.median(delays) * 1000}
 
 
 def receive_delays(client):
@@ -118,13 +122,19 @@ def rows():
     yield "5,000 SUBSCRIBE packets", pipelined_subscribes, (b"",)
     yield "5,000 SUBSCRIBE and PUBLISH packets", pipelined_subscribes, (publish_packet("t"),)
     yield "a delivery just after a SUBSCRIBE", delivery_after_subscribe, ()
-    for rate in 200, 2000:
-        yield f"{rate} pairs a second beside a frozen node", delay_beside_frozen_node, (rate,)
 
 
 def measure(load, arguments, name):
     with brokers.cluster(3, name, workers=1) as nodes:
         return load(nodes, *arguments)
+
+
+def comparisons(seconds):
+    for title, load, arguments in rows():
+        yield title, functools.partial(measure, load, (seconds, *arguments))
+    for rate in 200, 2000:
+        yield (f"{rate:,} pairs a second beside a frozen node",
+               functools.partial(delay_beside_frozen_node, rate))
 
 
 def main():
@@ -136,10 +146,9 @@ def main():
     args = parser.parse_args()
     brokers.released_program(args.released)
     print("| Load | Figure | Previous release | This build | Rounds | Ratio |\n" + "|---" * 6 + "|")
-    for title, load, arguments in rows():
+    for title, measurement in comparisons(args.seconds):
         if args.only in title:
-            row = compare.Comparison(
-                title, functools.partial(measure, load, (args.seconds, *arguments)), args.rounds)
+            row = compare.Comparison(title, measurement, args.rounds)
             for _ in range(args.rounds):
                 row.add_round()
             row.show()
