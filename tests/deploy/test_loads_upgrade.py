@@ -55,7 +55,7 @@ class RollingUpgradeTest(unittest.TestCase):
                 continue
             load = next(self.loads)
             nodes = others[:load.place] + [node] + others[load.place:]
-            self.note(runner.judge(load, lambda load: self.play(load, nodes)), nodes,
+            self.note(runner.verify(load, lambda load: self.play(load, nodes)), nodes,
                       "between restarts")
 
     def restart_under_load(self, node):

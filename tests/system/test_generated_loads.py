@@ -1,4 +1,4 @@
-"""Generated loads, and programs that a release has broken, are judged by counts. See README.md."""
+"""Generated loads, and programs that a release has broken, are checked by counts. See README.md."""
 import functools
 import unittest
 

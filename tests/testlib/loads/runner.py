@@ -87,7 +87,7 @@ class Stage(contextlib.ExitStack):
         return Run(load, nodes, self.remote).play()
 
 
-def judge(load, play):
+def verify(load, play):
     """Plays the load again while a busy machine can explain all its findings."""
     for attempt in range(1, ATTEMPTS + 1):
         record = play(load)
@@ -102,7 +102,7 @@ def judge_batch(program, loads):
     try:
         with stage:
             for load in loads:
-                verdicts.append(judge(load, stage.play))
+                verdicts.append(verify(load, stage.play))
     except (AssertionError, OSError, mqtt.Closed) as error:  # such as a node that has ended
         failed, *rest = loads[len(verdicts):] or loads[-1:]
         verdicts.append(Verdict(failed, [checker.Finding("error", repr(error))], 1, 0))
