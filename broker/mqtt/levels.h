@@ -251,5 +251,9 @@
 #define STEP_HISTORY_LEVEL 9U
 /* The history names the API caller that moves a time-out, or cancels its id. */
 #define HISTORY_CALLER_LEVEL 9U
+/* A job that keeps being lost with its consumer's connection yields. */
+#define LOSS_YIELD_LEVEL 9U
+/* A stalled reservation is recalled once a later job has been finished. */
+#define OVERTAKEN_RECALL_LEVEL 9U
 
 #endif
