@@ -59,8 +59,7 @@ static void on_retry(evutil_socket_t fd, short what, void *arg)
             set_timer(l, LOOKUP_PATIENCE_MS);
         }
     } else if (l->state <= MESH_LINK_HELLO && !awaits_name(l) &&
-               (!l->mesh->misled[l->node] ||
-                l->state == MESH_LINK_CONNECTING)) {
+               !(l->mesh->misled[l->node] && l->is_answered)) {
         resolve(l); /* the cluster link's address has not worked so far */
     }
 }
@@ -84,6 +83,7 @@ static void hang_up(struct mesh_link *l)
         l->hello = NULL;
     }
     l->is_at_name = false;
+    l->is_answered = false;
     l->next = l->first; /* all of it, on the next connection */
 }
 
@@ -121,7 +121,7 @@ void mesh_dial_close(struct mesh_link *l)
 
 void mesh_dial_again(struct mesh_link *l)
 {
-    if (l->state > MESH_LINK_RESOLVING && l->state < MESH_LINK_UP) {
+    if (l->state > MESH_LINK_RESOLVING && l->state <= MESH_LINK_HELLO) {
         l->mesh->misled[l->node] = l->is_at_name;
     }
     if (awaits_name(l) && l->state > MESH_LINK_RESOLVING &&
@@ -134,8 +134,6 @@ void mesh_dial_again(struct mesh_link *l)
     if (l->state == MESH_LINK_UP) {
         complain(l, "connection lost");
         l->complained = false;
-    } else {
-        l->mesh->failures[l->node]++;
     }
     give_up(l);
     l->state = MESH_LINK_WAITING;
@@ -172,6 +170,10 @@ static void step(struct mesh_link *l)
     l->mesh->opt.dialer.end(l->hello);
     l->hello = NULL;
     end_lookup(l);
+    if (l->is_at_name) {
+        l->mesh->turns[l->node]--; /* this address again next time */
+        l->mesh->misled[l->node] = false;
+    }
     mesh_link_start(l);
 }
 
@@ -234,6 +236,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         connected(l); /* a refusal is readable too */
         return;
     }
+    l->is_answered = true;
     if (l->state == MESH_LINK_SECURING) {
         secure(l);
         return;
@@ -329,8 +332,6 @@ static void name_failed(struct mesh_link *l)
     set_timer(l, LOOKUP_PATIENCE_MS);
     if (l->state == MESH_LINK_RESOLVING && !dial_linked_host(l)) {
         mesh_dial_again(l);
-    } else if (l->state != MESH_LINK_WAITING) {
-        l->mesh->failures[l->node]++; /* the name's next address */
     }
 }
 
@@ -360,6 +361,7 @@ static void on_resolved(void *ctx, int rc, const struct endpoint *to)
         name_failed(l);
         return;
     }
+    l->mesh->turns[l->node]++;
     int fd =
         start_connect(l, (const struct sockaddr *)&l->named.addr, l->named.len);
     if (fd < 0) {
@@ -377,7 +379,7 @@ static void resolve(struct mesh_link *l)
 {
     struct mesh *m = l->mesh;
     l->lookup = endpoint_lookup_start(m->opt.base, l->address,
-                                      m->failures[l->node], on_resolved, l);
+                                      m->turns[l->node], on_resolved, l);
     if (l->lookup == NULL) {
         complain(l, strerror(errno));
         mesh_dial_again(l);

@@ -51,6 +51,7 @@ struct mesh_link {
     struct event *named_connect;    /* likewise; owns its socket */
     struct endpoint named;          /* the lookup's result; len 0: none */
     bool is_at_name;                /* the wire is connected to `named` */
+    bool is_answered;               /* the wire has had input */
     struct event *retry;            /* the next attempt or lookup */
     uint16_t port;                  /* of the name that this attempt dials */
     unsigned backoff_ms;
@@ -96,11 +97,12 @@ struct mesh {
     struct mesh_lost *lost;      /* to be told, in order */
     size_t lost_count, lost_cap;
     struct event *tick;
-    /* Of dialing, by node: whose turn it is, of several addresses. Not the
-     * link's: one silent address may take all of its life. */
-    unsigned failures[MESH_NODES_MAX];
+    /* By node: which of its name's addresses is next. It advances by one for
+     * each that is dialled in vain. Not the link's: one silent address may take
+     * all of its life. */
+    unsigned turns[MESH_NODES_MAX];
     /* By node: the last handshake that failed was at its name's address, which
-     * another host may have by now. */
+     * another host may have by now. A success at that address ends this. */
     bool misled[MESH_NODES_MAX];
 };
 

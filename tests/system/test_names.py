@@ -94,6 +94,15 @@ class NamesTest(unittest.TestCase):
                                   capture_output=True, text=True, timeout=30)
             self.assertRegex(done.stderr, r"answers at node[12]\.test")
 
+    def test_every_address_is_tried_if_links_come_from_another(self):
+        """As behind NAT: links come from 127.0.0.1, where no node listens, nor on ::1."""
+        addresses = [(n, a) for n, own in OLD_ADDRESSES for a in ("::1", own)]
+        with NamedCluster(3, addresses) as c:
+            for node in c.nodes:
+                wait_until(lambda: is_connected(node), 30, "node %d is connected" % node.number)
+                self.assert_qos0_arrives(node, [other for other in c.nodes if other is not node])
+            self.assertEqual([node.log_count("was declared down") for node in c.nodes], [0, 0, 0])
+
     def test_control_and_mesh_links_follow_a_changed_address(self):
         with NamedCluster(3, [(n, "127.0.0.1") for n in (1, 2, 3)]) as c:
             # The middle id has a peer that dials it, whether the lower or the higher id dials.

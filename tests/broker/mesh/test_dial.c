@@ -20,12 +20,15 @@
 #define PEER_NAME "peer.test"
 #define NAMED_IP  "127.0.0.1"
 #define LINKED_IP "127.0.0.2"
+#define DEAD_IP   "127.0.0.3"
 
 /* No attempt reaches its time limit during a test. */
 enum { SELF = 1, PEER = 2, UNREACHABLE_MS = 600000, WAIT_MAX_MS = 20000 };
 
 static _Atomic enum { ANSWERS, FAILS, HANGS } name_service;
 static atomic_uint lookups;
+static atomic_bool name_has_dead_address; /* before NAMED_IP */
+static bool hello_succeeds;
 
 static struct event_base *base;
 static struct mesh *mesh;
@@ -38,6 +41,8 @@ static uint16_t port; /* of both */
 int getaddrinfo(const char *host, const char *service,
                 const struct addrinfo *hints, struct addrinfo **found)
 {
+    __typeof__(getaddrinfo) *original = NULL;
+    *(void **)&original = dlsym(RTLD_NEXT, "getaddrinfo");
     if (host != NULL && strcmp(host, PEER_NAME) == 0 &&
         (hints->ai_flags & AI_NUMERICHOST) == 0) {
         lookups++;
@@ -48,13 +53,15 @@ int getaddrinfo(const char *host, const char *service,
             return EAI_AGAIN;
         }
         host = NAMED_IP;
+        if (name_has_dead_address &&
+            original(DEAD_IP, service, hints, found) == 0) {
+            found = &(*found)->ai_next;
+        }
     }
-    __typeof__(getaddrinfo) *original = NULL;
-    *(void **)&original = dlsym(RTLD_NEXT, "getaddrinfo");
     return original(host, service, hints, found);
 }
 
-/* The peer never answers a hello. */
+/* The peer never answers a hello; `hello_succeeds` needs no answer. */
 static void *hello_begin(void *ctx, uint64_t to_node, uint32_t worker)
 {
     return &mesh;
@@ -62,7 +69,7 @@ static void *hello_begin(void *ctx, uint64_t to_node, uint32_t worker)
 
 static int hello_step(void *hello, struct buf *in, struct buf *out)
 {
-    return 0;
+    return hello_succeeds;
 }
 
 static void hello_end(void *hello)
@@ -242,6 +249,79 @@ Test(dial, failed_handshakes_alternate_between_the_addresses)
         close(next_connection(named_listener));
         close(next_connection(linked_listener));
     }
+}
+
+/* Behind NAT, the linked host refuses too. */
+Test(dial, a_failing_linked_host_skips_no_address_of_the_name)
+{
+    name_has_dead_address = true;
+    cr_assert_eq(shutdown(linked_listener, SHUT_RD), 0);
+    announce_peer(PEER_NAME);
+    close(next_connection(named_listener));
+}
+
+Test(dial, the_name_is_tried_again_if_the_linked_host_never_answers)
+{
+    announce_peer(PEER_NAME);
+    close(next_connection(named_listener));
+    int silent = next_connection(linked_listener);
+    close(next_connection(named_listener));
+    close(silent);
+}
+
+Test(dial, a_slow_linked_host_is_kept_after_a_failed_handshake_at_the_name)
+{
+    announce_peer(PEER_NAME);
+    close(next_connection(named_listener));
+    int slow = next_connection(linked_listener);
+    unsigned before = lookups;
+    cr_assert_eq(send(slow, "x", 1, MSG_NOSIGNAL), 1);
+    for (int i = 0; i < 160; i++) {
+        turn();
+    }
+    cr_assert_eq(lookups, before);
+    close(slow);
+}
+
+/* Runs the mesh until it has ended its hello, and sends frames. */
+static void await_start(int fd)
+{
+    uint64_t until_ms = clock_mono_ms() + WAIT_MAX_MS;
+    char first = 0;
+    while (recv(fd, &first, 1, MSG_DONTWAIT) != 1) {
+        cr_assert_lt(clock_mono_ms(), until_ms, "the link does not start");
+        turn();
+    }
+}
+
+Test(dial, a_name_that_has_worked_is_dialled_first_again)
+{
+    announce_peer(PEER_NAME);
+    close(next_connection(named_listener));
+    int filler = silence(linked_listener, LINKED_IP);
+    hello_succeeds = true;
+    int working = next_connection(named_listener);
+    await_start(working);
+    close(next_connection(linked_listener)); /* the filler's */
+
+    close(working);
+    close(next_connection(named_listener));
+    cr_assert_lt(accept(linked_listener, NULL, NULL), 0);
+    close(filler);
+}
+
+Test(dial, an_address_that_has_worked_keeps_its_turn)
+{
+    name_has_dead_address = true;
+    hello_succeeds = true;
+    linked_host_clear(PEER);
+    announce_peer(PEER_NAME);
+    int working = next_connection(named_listener);
+    await_start(working);
+    unsigned before = lookups;
+    close(working);
+    close(next_connection(named_listener));
+    cr_assert_eq(lookups, before + 1);
 }
 
 /* The configuration accepts this form, but the resolver does not. */
