@@ -188,6 +188,8 @@ void connect_opened(struct session_host *h, struct exchange_opened *o)
     s->opened = true;
     s->apart = o->guest;
     s->stayed = o->guest;
+    s->unregistered = o->guest;
+    s->unnamed_guest &= o->guest;
     count_opened(s, o->present);
     if (!send_connack(s, o->present)) {
         s->discard_will = discard_will;

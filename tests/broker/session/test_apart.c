@@ -359,6 +359,37 @@ Test(apart, one_let_in_too_late_is_opened_at_once)
     cr_assert(!c->held);
 }
 
+/* The cluster thread has its quorum back before the worker knows it. */
+static struct client *registered_at_once(const char *client_id)
+{
+    rig.manual = true;
+    struct client *c = client_new(MQTT_5_0);
+    struct packet_connect p = connect_of(MQTT_5_0, client_id);
+    client_connect(c, &p);
+    struct exchange_command *x =
+        (struct exchange_command *)(void *)rig_take_type(EXCHANGE_COMMAND);
+    cr_assert(x->guest);
+    x->guest = false;
+    rig_answer(&x->item);
+    rig.manual = false;
+    rig_turn();
+    expect_connack(c, 0, NULL);
+    return c;
+}
+
+Test(apart, a_client_from_the_end_of_one_outage_predates_the_next)
+{
+    give_incarnation(SELF_NODE, 7);
+    lose_quorum();
+    struct client *early = registered_at_once("early");
+    struct client *late = registered_at_once("late");
+    atomic_store(&rig.lease, UINT64_MAX);
+    begin_outage();
+    wait_s(20);
+    end_outage();
+    expect_mark_for(25, early, late);
+}
+
 Test(apart, by_policy_a_publish_is_refused_and_its_client_stays)
 {
     rig.host.limits.refuse_without_quorum = true;
