@@ -13,6 +13,7 @@ import chart
 from chart_release import PATH
 
 TYPO = "max_conections 1000"
+SECRET = "/run/secrets/avocet"
 
 
 @unittest.skipUnless(shutil.which("helm"), "helm is not installed")
@@ -30,7 +31,8 @@ class CheckTest(unittest.TestCase):
         root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         objects = chart.objects(chart.render(**values))
         pod = objects["Job", "avocet-check"]["spec"]["template"]["spec"]
-        contents = {"config": objects["ConfigMap", "avocet-check"]["data"],
+        files, = (each["configMap"]["name"] for each in pod["volumes"] if each["name"] == "config")
+        contents = {"config": objects["ConfigMap", files]["data"],
                     "secret": self.secret if secret is None else secret}
         if previous is not None:
             installed = chart.objects(chart.render(**previous))
@@ -83,7 +85,32 @@ class CheckTest(unittest.TestCase):
         self.passes("warning: the environment variable NAME is not set",
                     config="plugin ${NAME}\nplugin_opt_a b\nmax_packet_size ${SIZE}")
 
+    def test_an_invalid_value_is_refused_even_if_it_names_the_secret(self):
+        self.refuses("sink_secrets_dir contains", config=f"sink_secrets_dir {SECRET}")
+        self.refuses("is a directory", config=f"acl_file {SECRET}")
+        self.refuses("must be an integer", config=f"max_connections {SECRET}/limit")
+
+    def test_the_upgrade_may_repair_a_file_in_the_secret(self):
+        secret = {**self.secret, "placeholder": "to do"}
+        for config in (f"acl_file {SECRET}/placeholder",
+                       f"plugin jwt\nplugin_opt_key RS256 {SECRET}/placeholder",
+                       f"plugin jwt\nplugin_opt_key RS256 {SECRET}/missing",
+                       "connection up\naddress 127.0.0.1:1\ntopic a out 1\n"
+                       f"bridge_cafile {SECRET}/placeholder"):
+            with self.subTest(config):
+                self.passes("warning: a pod cannot start", config=config, secret=secret)
+
+    def test_no_other_release_has_the_names_of_the_hooks(self):
+        def names(release):
+            rendered = chart.objects(chart.render(release=release))
+            pods = (each["spec"].get("template", each) for (kind, _), each in rendered.items()
+                    if kind in ("StatefulSet", "Pod", "Job"))
+            return {*rendered, *(pod["metadata"]["labels"]["app"] for pod in pods)}
+        for other in ("avocet-check", "avocet-test"):
+            self.assertEqual(names("avocet") & names(other), set())
+
     def test_a_warning_hides_no_typo(self):
+        self.refuses("max_conections", config="max_packet_size ${config}\n" + TYPO)
         self.refuses("max_conections", config=TYPO, secret={})
         self.refuses("max_conections", config="max_packet_size ${SIZE}\n" + TYPO)
 

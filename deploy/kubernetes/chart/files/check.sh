@@ -11,21 +11,27 @@ set -u
 . /etc/avocet/identity.sh
 config=/etc/avocet/avocet.conf
 unset_variable='.*: the environment variable ([A-Za-z0-9_]+) is not set.*'
-tolerated='/run/secrets/|cannot be (read|written)|cannot read|No such file'
+tolerated='cannot be (read|written)|cannot read|No such file'
+# Errors in the contents of a Secret's file. They name that file, or its option in a bridge.
+contents='/run/secrets/|^bridge .*: cannot use bridge_'
+# These may name such a file too, but they concern the value of an option.
+values="^$config:|^sink_secrets_dir "
 
 # avocetd skips a line whose variable is not set, which can make later lines invalid. So each such
 # variable gets a stand-in, and errors that this may cause do not count.
+stand_ins=
 while :; do
-    report=$(avocetd --config $config --test-config 2>&1)
+    # shellcheck disable=SC2086 # a list of words
+    report=$(env $stand_ins avocetd --config $config --test-config 2>&1)
     status=$?
     names=$(echo "$report" | sed -nE "s/$unset_variable/\1/p" | sort -u)
     [ -n "$names" ] || break
     for name in $names; do
         echo "warning: the environment variable $name is not set"
-        export "$name=1"
+        stand_ins="$stand_ins $name=1"
     done
-    for line in $(echo "$report" | grep -E "$unset_variable" | cut -d : -f 2); do
-        tolerated="$tolerated|^$config:$line: "
+    for place in $(echo "$report" | grep -E "$unset_variable" | cut -d : -f 1,2); do
+        tolerated="$tolerated|^$place: "
     done
     tolerated="$tolerated|^[^/]" # without a line number
 done
@@ -37,10 +43,25 @@ if [ "$status" -ne 3 ]; then
     exit 0
 fi
 
-notes='(^|: )warning: |^[0-9TZ:.-]+ (WARNING|NOTICE|INFO) '
-echo "$report" | grep -E "$notes"
-echo "$report" | grep -vE "$notes" | grep -E "$tolerated" | sed 's/^/warning: /'
-if echo "$report" | grep -vE "$notes|$tolerated"; then
+matches() { printf '%s\n' "$line" | grep -qE "$1"; }
+
+# Prints its input, with "warning: " before tolerated errors. Fails if there is any other error.
+classify() {
+    result=0
+    while read -r line; do
+        if ! matches '(^|: )warning: |^[0-9TZ:.-]+ (WARNING|NOTICE|INFO) '; then
+            if matches "$tolerated" || { matches "$contents" && ! matches "$values"; }; then
+                line="warning: $line"
+            else
+                result=1
+            fi
+        fi
+        printf '%s\n' "$line"
+    done
+    return $result
+}
+
+if ! printf '%s\n' "$report" | classify; then
     echo "the new configuration is invalid, so nothing was changed. Correct the value 'config'," \
         "or set checkConfig to false."
     exit 1

@@ -1,9 +1,10 @@
 {{- /* With --reuse-values, an older release lacks this value. */}}
 {{- if ne (toString .Values.checkConfig) "false" -}}
+# No release has a dot in its name, so this cannot replace the ConfigMap of another one.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-check
+  name: {{ .Release.Name }}.check
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-weight: "-2"
@@ -28,7 +29,7 @@ spec:
   ttlSecondsAfterFinished: 3600
   template:
     metadata:
-      labels: {{ merge (dict "app" (print .Release.Name "-check")) .Values.podLabels | toJson }}
+      labels: {{ merge (dict "app" (print .Release.Name ".check")) .Values.podLabels | toJson }}
       annotations: {kubectl.kubernetes.io/default-container: check}
     spec:
       restartPolicy: Never
@@ -65,7 +66,7 @@ spec:
         - name: data
           emptyDir: {}
         - name: config
-          configMap: {name: {{ .Release.Name }}-check}
+          configMap: {name: {{ .Release.Name }}.check}
         - name: previous
           configMap: {name: {{ .Release.Name }}, optional: true}
         - name: own-secret

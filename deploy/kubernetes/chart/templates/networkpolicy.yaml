@@ -18,7 +18,7 @@ spec:
         - podSelector: {matchLabels: {app: {{ .Release.Name }}-resize}}
         - podSelector: {matchLabels: {app: {{ .Release.Name }}-definitions}}
         - podSelector: {matchLabels: {app: {{ .Release.Name }}-backup}}
-        - podSelector: {matchLabels: {app: {{ .Release.Name }}-test}}
+        - podSelector: {matchLabels: {app: {{ .Release.Name }}.test}}
         {{- range .Values.networkPolicy.adminFrom }}
         - {{ toJson . }}
         {{- end }}

@@ -2,7 +2,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: {{ .Release.Name }}-test
-  labels: {{ merge (dict "app" (print .Release.Name "-test")) .Values.podLabels | toJson }}
+  labels: {{ merge (dict "app" (print .Release.Name ".test")) .Values.podLabels | toJson }}
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
