@@ -14,11 +14,12 @@ from certificates import Certificates
 from deployment import Deployment
 from duration_case import MARGIN_S, QUEUE, DurationCase
 from harness import PASSWORD
+from on_call import REACTION_S
 from test_access_durations import mqtt_connection
 from webserver import WebServer
 from testlib.bridge_case import BridgeCase, retained
 from testlib.clock import DAY, HOUR, MINUTE
-from testlib.stored_state import call
+from testlib.stored_state import call, group_path
 from testlib.teams import send
 from testlib.uplink import Link
 
@@ -38,6 +39,55 @@ class AlarmTest(DurationCase):
             self.publish("jobs")
         self.clock.settle()
         self.assert_lasts(5 * MINUTE, lambda: not self.severity("group_stalled"))
+
+    def test_job_that_keeps_disconnecting_its_consumer(self):
+        def disconnect():
+            consumer = self.connect("shop", version=4, clean=False)
+            consumer.subscribe(group, 1)
+            if self.unfinished(group) == 0:
+                self.publish("jobs")
+            consumer.message(ack=False)
+            consumer.close()
+            self.eventually(lambda: self.cluster.group(group)["online"] == 0, "it is offline")
+
+        group = "$share/shop/jobs"
+        self.start()
+        for _ in range(6):
+            disconnect()
+        self.clock.advance(MINUTE - MARGIN_S)
+        disconnect()
+        self.assertIsNone(self.cluster.group(group)["lost_job"])
+        self.clock.advance(MARGIN_S)
+        disconnect()
+        lost_at = self.clock.now()
+        job, = self.rows(group_path(group) + "/messages")
+        lost = self.eventually(lambda: self.cluster.group(group)["lost_job"], "the field")
+        self.assertEqual((lost["msgid"], lost["losses"]), (job["msgid"], 8))
+        alarm = self.eventually(lambda: self.cluster.alarms().get("job_crash_loop/" + group),
+                                "the alarm")
+        self.assertIn(job["msgid"], alarm["message"])
+        self.assert_lasts(10 * MINUTE, lambda: self.severity("job_crash_loop"), since=lost_at)
+        self.assertEqual(self.unfinished(group), 1)
+
+    def test_long_job_that_a_rolling_restart_passes_from_consumer_to_consumer(self):
+        def start(number):
+            consumer = self.connect(f"shop-{number}", version=4, clean=False)
+            consumer.subscribe(group, 1)
+            return consumer
+
+        group = "$share/shop/jobs"
+        self.start()
+        consumers = [start(number) for number in range(8)]
+        self.publish("jobs")
+        for number, consumer in enumerate(consumers):
+            consumer.message(ack=False)
+            self.clock.advance(15)
+            consumer.close()
+            self.eventually(lambda: self.cluster.group(group)["online"] == 7, "it is offline")
+            start(number)
+        time.sleep(REACTION_S)
+        self.assertIsNone(self.cluster.group(group)["lost_job"])
+        self.assertEqual(self.cluster.alarms(), {})
 
     def test_queue_that_has_stopped_growing(self):
         self.start()

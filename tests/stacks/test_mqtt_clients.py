@@ -1,9 +1,11 @@
 """Other projects' clients as the shop's workers: clean sessions, random ids and no policy."""
 import os
+import pathlib
 import re
 import subprocess
 import sys
 import unittest
+import urllib.parse
 
 import system_modules  # noqa: F401
 import harness
@@ -104,6 +106,54 @@ class Spring5Test(Foreign, ShopCase):
 
 class Spring3Test(Spring5Test):
     version = 4
+
+
+@tier.deep_only
+class SpringPersistentSessionTest(unittest.TestCase):
+    """The handler throws for one of 60 time-outs, which makes Paho reconnect."""
+    GROUP = "shared_groups/" + urllib.parse.quote(SHARE, safe="")
+
+    def group(self):
+        status, body = self.node.api("/api/v5/" + self.GROUP)
+        return body if status == 200 else {}
+
+    def close_the_other_orders(self, replicas):
+        command = java("SpringWorker")
+        cluster = self.enterContext(harness.Cluster(3))
+        self.node = cluster.nodes[0]
+        ledger = pathlib.Path(cluster.dir, "ledger")
+        ledger.touch()
+        for node in cluster.nodes[:replicas]:
+            replica = self.enterContext(subprocess.Popen(
+                [*command, str(node.mqtt), "4", "1", SHARE, ledger, f"shop-{node.number}"],
+                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+            self.addCleanup(replica.kill)
+        harness.wait_until(lambda: self.group().get("online") == replicas, 120, "they subscribe")
+        shop = mqtt.Client(self.node.mqtt)
+        self.addCleanup(shop.close)
+        orders = [*range(5), "broken", *range(6, 60)]
+        for order in orders:
+            shop.publish(f"$delayed/1s/orders/{order}/close", "", qos=1)
+        orders.remove("broken")
+        harness.wait_until(
+            lambda: set(ledger.read_text().splitlines()) == {f"{order} close" for order in orders},
+            PATIENCE_S, "the other orders are closed")
+        harness.wait_until(lambda: self.group()["unfinished"] == 1, PATIENCE_S, "one job is left")
+
+    def test_one_replica(self):
+        self.close_the_other_orders(1)
+
+    def test_two_replicas_and_the_alarm(self):
+        self.close_the_other_orders(2)
+        lost = harness.wait_until(lambda: self.group()["lost_job"], 180, "the field")
+        harness.wait_until(
+            lambda: any(row["kind"] == "job_crash_loop" and lost["msgid"] in row["message"]
+                        for row in call(self.node, "GET", "alarms")["data"]),
+            PATIENCE_S, "the alarm")
+        jobs = harness.wait_until(lambda: call(self.node, "GET", self.GROUP + "/messages")["data"],
+                                  PATIENCE_S, "the job waits")
+        self.assertEqual([(job["msgid"], job["topic"]) for job in jobs],
+                         [(lost["msgid"], "orders/broken/close")])
 
 
 class PahoForPythonTest(Foreign, ShopCase):

@@ -440,6 +440,7 @@ export default {
   "alarm.group_qos0": "QoS 0 on a queue",
   "alarm.qos2_unconfirmed": "Unconfirmed QoS 2 jobs",
   "alarm.group_stalled": "Queue stalled",
+  "alarm.job_crash_loop": "Job keeps disconnecting consumers",
   "alarm.blocked_keys_high": "Too many blocked job keys",
   "alarm.timeout_left_pending": "A repeated payment left a time-out pending",
   "alarm.tenant_share_high": "Tenant near its bound",

@@ -440,6 +440,7 @@ export default {
   "alarm.group_qos0": "队列使用了 QoS 0",
   "alarm.qos2_unconfirmed": "QoS 2 任务未确认",
   "alarm.group_stalled": "队列停滞",
+  "alarm.job_crash_loop": "任务反复导致消费者断开",
   "alarm.blocked_keys_high": "受阻的键过多",
   "alarm.timeout_left_pending": "重复的付款未取消新的超时",
   "alarm.tenant_share_high": "租户接近上限",

@@ -7,6 +7,7 @@
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/stream_gaps.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 /* ---- there */
@@ -30,6 +31,15 @@ static void put_counts(struct buf *out, const struct group_counts *c)
     }
 }
 
+static void put_lost_job(struct buf *out, const struct group *g)
+{
+    const struct lost_job *job = lost_job_of(g);
+    buf_add_u8(out, job != NULL);
+    if (job != NULL) {
+        buf_add(out, job, sizeof *job);
+    }
+}
+
 void group_row_put(struct buf *out, const struct group *g)
 {
     uint64_t online = 0;
@@ -50,6 +60,7 @@ void group_row_put(struct buf *out, const struct group *g)
     buf_add_uvarint(out, groups_linger_end_ms(g));
     buf_add_u8(out, group_is_abandoned(g));
     buf_add_u8(out, (uint8_t)group_wait_reason(g));
+    put_lost_job(out, g);
     put_policy(out, &g->policy);
     put_counts(out, &g->counts);
 }
@@ -75,6 +86,14 @@ static void take_counts(struct reader *r, struct group_counts *c)
     }
 }
 
+static void take_lost_job(struct reader *r, struct lost_job *job)
+{
+    *job = (struct lost_job){0};
+    if (reader_u8(r) != 0) {
+        memcpy(job, reader_bytes(r, sizeof *job).p, sizeof *job);
+    }
+}
+
 bool group_row_next(struct reader *r, struct group_row *out)
 {
     if (reader_left(r) == 0) {
@@ -94,6 +113,7 @@ bool group_row_next(struct reader *r, struct group_row *out)
     out->ends_ms = reader_uvarint(r);
     out->ending = reader_u8(r) != 0;
     out->wait_reason = reader_u8(r);
+    take_lost_job(r, &out->lost_job);
     take_policy(r, &out->policy);
     take_counts(r, &out->counts);
     return true;
@@ -119,6 +139,18 @@ void count_bound_set(json_t *o, const char *name, enum count_bound bound)
     if (bound != BOUND_EXACT) {
         set(o, name, json_string(count_bound_name(bound)));
     }
+}
+
+static json_t *lost_job_json(const struct lost_job *job, uint64_t now_ms)
+{
+    if (!lost_job_is_recent(job, now_ms)) {
+        return json_null();
+    }
+    json_t *o = json_object();
+    set(o, "msgid", json_id(job->message_id));
+    set(o, "job_id", json_sprintf("%" PRIu64, job->id));
+    set(o, "losses", json_uint(job->losses));
+    return o;
 }
 
 json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
@@ -153,6 +185,7 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     set(o, "wait_reason", json_pack("s?", wait_reason_name(row->wait_reason)));
     set(o, "wait_remedy",
         json_pack("s?", wait_remedy(remedy, row->wait_reason, &row->policy)));
+    set(o, "lost_job", lost_job_json(&row->lost_job, now_ms));
     set(o, "ends_at", json_deadline(row->ends_ms));
     set(o, "ending", json_boolean(row->ending));
     set(o, "delivered", json_uint(row->counts.delivered));

@@ -19,6 +19,7 @@ struct group_row {
     uint64_t ends_ms;   /* cluster time at which its wait ends; 0: none */
     bool ending;        /* it only disposes of its backlog */
     enum wait_reason wait_reason;
+    struct lost_job lost_job; /* its id is 0 if none is reported */
     struct group_counts counts;
 };
 

@@ -343,7 +343,11 @@ Test(job_attempts, without_max_deliveries_there_are_no_suspects)
     publish(3);
     for (unsigned i = 0; i < 4; i++) {
         struct member *a = join(0, 1, false);
-        EXPECT_JOBS(a, "1 2 3");
+        bool yields = i == 3 && HAS_LEVEL(LOSS_YIELD_LEVEL);
+        if (yields) {
+            pass_ms(100);
+        }
+        EXPECT_JOBS(a, yields ? "2 3 1" : "1 2 3");
         crash(a);
     }
 }

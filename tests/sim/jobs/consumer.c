@@ -306,7 +306,7 @@ static void work(struct jobs *j, struct job_consumer *c)
     for (size_t i = 0; i < c->task_count; i++) {
         struct task *t = &c->tasks[i];
         t->done = t->ends_at != 0 && t->ends_at <= j->sim->now;
-        if (t->done && is_bad(j, t, TROUBLE_POISON)) {
+        if (t->done && is_bad(j, t, TROUBLE_POISON) && !j->repaired) {
             consumer_hang_up(j, c);
             return;
         }

@@ -1,5 +1,5 @@
 /* Jobs runs: whole nodes serve one durable group to consumers that take time
- * over their jobs. See tests/sim/README.md for the invariants J1 to J12.
+ * over their jobs. See tests/sim/README.md for the invariants J1 to J13.
  *
  *   run.c       draws a scenario, publishes the jobs and causes the trouble
  *   node.c      a node as a struct sim_machine, and the reference machine
@@ -69,6 +69,7 @@ struct jobs_scenario {
     uint32_t longest_ms; /* of a job */
     uint32_t job_count;
     uint32_t bad_job; /* the poison or abandoned one; 0: none */
+    bool endless;     /* the poison job has no limit, and is repaired last */
 };
 
 /* A job's payload is its number, from 1. */
@@ -205,6 +206,7 @@ struct jobs {
     } reports[JOBS_REPORTS_MAX];
     size_t report_count;
 
+    bool repaired;        /* the poison job of an endless run succeeds */
     bool healed;          /* the trouble has ended */
     uint64_t stable_from; /* the nodes have recovered from the last crash */
     uint64_t keys_known_until; /* jobs are repeated only before this */

@@ -216,7 +216,7 @@ void jobs_oracle_command(struct jobs *j, uint64_t node, const struct command *c,
 static bool may_be_a_letter(const struct jobs_scenario *s, uint32_t number)
 {
     if (s->bad_job != 0) {
-        return number == s->bad_job;
+        return number == s->bad_job && !s->endless;
     }
     bool fragile = s->qos == 2 || s->max_deliveries == 1;
     return has_blame(s) || (has_node_faults(s) && fragile);

@@ -83,7 +83,8 @@ static void draw_scenario(struct jobs *j)
         s->bad_job = 1 + (uint32_t)sim_below(j->sim, s->job_count / 2);
         s->qos = 1;
         s->grace_s = 0;
-        s->max_deliveries = 2 + s->max_deliveries % 2;
+        s->endless = s->trouble == TROUBLE_POISON && s->max_deliveries == 0;
+        s->max_deliveries = s->endless ? 0 : 2 + s->max_deliveries % 2;
     }
     if (s->trouble == TROUBLE_ABANDONED) {
         s->ack_timeout_s = JOBS_TIMEOUT_S;
@@ -369,6 +370,25 @@ static bool all_ended(struct jobs *j)
            all_serve(j);
 }
 
+/* J13. An ordered group holds back the poison job's key, and an unordered
+ * sticky one is read as one sequence. */
+static bool others_passed(struct jobs *j)
+{
+    const struct jobs_scenario *s = &j->scenario;
+    if (!s->ordered && jobs_group(j)->policy.strategy == SHARE_STICKY) {
+        return true;
+    }
+    for (uint32_t number = 1; number <= j->published; number++) {
+        const struct job *job = &j->jobs[number];
+        bool may_wait = number == s->bad_job ||
+                        (s->ordered && job->key == j->jobs[s->bad_job].key);
+        if (!may_wait && job->rank != 0 && job->acknowledged_by == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Seven nodes are three voters and four replicas. */
 static void start_nodes(struct jobs *j)
 {
@@ -442,6 +462,11 @@ void jobs_drive(struct sim *s)
     }
     j->paused_at = 0;
     j->healed = true;
+    if (j->scenario.endless) {
+        wait_for(j, others_passed,
+                 "J13: the other jobs to pass the poison job");
+        j->repaired = true;
+    }
     wait_for(j, all_ended, "the last job to end");
     if (!s->failed) {
         jobs_oracle_finish(j);

@@ -8,15 +8,19 @@ import org.springframework.integration.mqtt.inbound.MqttPahoMessageDrivenChannel
 import org.springframework.integration.mqtt.inbound.Mqttv5PahoMessageDrivenChannelAdapter;
 import org.springframework.integration.mqtt.support.MqttHeaders;
 
-/** The inbound adapters of Spring Integration, with manual acknowledgement. */
+/**
+ * The inbound adapters of Spring Integration, with manual acknowledgement. A sixth argument is the
+ * client id of a persistent session in MQTT 3.1.1.
+ */
 @EnableIntegration
 @SuppressWarnings("removal") // 7.2 deprecates the adapters for Paho, which existing programs use
 final class SpringWorker {
   public static void main(String[] args) {
     String url = "tcp://127.0.0.1:" + args[0];
-    String id = UUID.randomUUID().toString();
+    String id = args.length > 5 ? args[5] : UUID.randomUUID().toString();
     var factory = new DefaultMqttPahoClientFactory();
     factory.getConnectionOptions().setAutomaticReconnect(true); // an exception disconnects 3.1.1
+    factory.getConnectionOptions().setCleanSession(args.length <= 5);
     var adapter = args[1].equals("5")
         ? new Mqttv5PahoMessageDrivenChannelAdapter(url, id, args[3])
         : new MqttPahoMessageDrivenChannelAdapter(url, id, factory, args[3]);

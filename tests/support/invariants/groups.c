@@ -184,6 +184,10 @@ static const char *check_member(struct group_member *m, struct recount *all,
     EXPECT(groups_member_find(gs, m->group, m->session) == m);
     EXPECT(m->online == (m->node != 0));
     CHECK(check_held_jobs(m, all));
+    EXPECT(!m->recallable ||
+           m->group->reserved_from_ms <=
+               container_of(m->entries.prev, struct group_entry, link)
+                   ->assigned_ms);
     CHECK(check_rules_of_member(m));
     sum->members++;
     sum->online += m->online;

@@ -95,6 +95,31 @@ static void check_progress(struct findings *out, const struct machine *m,
     buf_close(&full);
 }
 
+static void check_losses(struct findings *out, const struct group *g,
+                         uint64_t now_ms)
+{
+    const struct lost_job *job = lost_job_of(g);
+    if (job == NULL || !lost_job_is_recent(job, now_ms)) {
+        return;
+    }
+    struct buf full = {0};
+    groups_full(&full, g);
+    struct bytes name = buf_bytes(&full);
+    struct finding *f = findings_add_for(
+        out, owners_of_group(g), ALARM_JOB_CRASH_LOOP, SEVERITY_WARNING, name,
+        "consumers of queue \"%s\" keep disconnecting while they hold job "
+        "%016" PRIX64 " (%" PRIu32 " times)",
+        BYTES_TEXT(name), job->message_id, job->losses);
+    finding_advise(f,
+                   "look for an exception or a crash in the consumers' logs");
+    if (g->durable && g->policy.max_deliveries == 0) {
+        finding_advise(f, "to make such a job a dead letter, run");
+        finding_command(f, "avocetctl groups set %s max_deliveries=10",
+                        SHELL_WORD(name));
+    }
+    buf_close(&full);
+}
+
 /* An undeclared $queue may carry only QoS 0 messages, which is harmless. */
 static uint64_t count_qos0_members(const struct group *g)
 {
@@ -150,6 +175,7 @@ void group_alarms_sample_group(struct findings *out, const struct machine *m,
                                uint32_t silence_s)
 {
     check_progress(out, m, g, now_ms, silence_s);
+    check_losses(out, g, now_ms);
     check_members(out, g);
     check_stream(out, g);
 }

@@ -50,6 +50,8 @@ const struct alarm_kind_info alarm_kinds[ALARM_KINDS] = {
 
     [ALARM_GROUP_STALLED] = {"group_stalled", SEVERITY_WARNING, .limit = 32,
                              .object = OBJECT_GROUP},
+    [ALARM_JOB_CRASH_LOOP] = {"job_crash_loop", SEVERITY_WARNING, .limit = 16,
+                              .object = OBJECT_GROUP},
     [ALARM_QUEUE_ABANDONED] = {"queue_abandoned", SEVERITY_NOTICE, .limit = 32,
                                .object = OBJECT_GROUP},
     [ALARM_GROUP_ENDED] = {"group_ended", SEVERITY_WARNING, .limit = 64,

@@ -41,6 +41,7 @@ enum alarm_kind {
     ALARM_UNENFORCED,
     /* Groups and consumers */
     ALARM_GROUP_STALLED,
+    ALARM_JOB_CRASH_LOOP,
     ALARM_QUEUE_ABANDONED,
     ALARM_GROUP_ENDED,
     ALARM_GROUP_FULL,

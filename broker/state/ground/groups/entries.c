@@ -403,6 +403,7 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
     if (e == NULL || e->group != g) {
         return ERR_NOTFOUND;
     }
+    groups_recall_overtaken(gs, e);
     job_end(e);
     groups_serve(gs, g);
     groups_group_review(gs, g);

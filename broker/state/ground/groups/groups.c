@@ -2,10 +2,11 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "broker/state/ground/groups/by_name.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/groups/by_name.h"
 #include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/groups/totals.h"
+#include "broker/state/ground/groups/yield.h"
 
 #include <assert.h>
 
@@ -647,6 +648,7 @@ static struct group_member *member_new(struct groups *gs, struct group *g,
     groups_member_set(m, options);
     online_now(gs, m);
     groups_member_link(gs, g, m);
+    groups_yield_again(g);
     return m;
 }
 
@@ -764,6 +766,7 @@ void groups_member_online(struct groups *gs, struct group_member *m,
     groups_member_hold(gs, m, false);
     groups_member_serves_changed(m);
     groups_member_arm(gs, m);
+    groups_yield_again(m->group);
     groups_serve(gs, m->group);
 }
 
@@ -776,6 +779,7 @@ void groups_member_offline(struct groups *gs, struct group_member *m)
     m->node = 0;
     m->conn = 0;
     m->changed_ms = gs->now_ms;
+    lost_job_note_offline(m);
     bool crashes = groups_member_may_be_crashing(m);
     if (m->end != GROUP_END_EXCUSED) {
         m->lost_upto = m->last_number;

@@ -22,6 +22,7 @@
 #include "broker/state/ground/groups/charge.h"
 #include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/groups/life.h"
+#include "broker/state/ground/groups/lost_job.h"
 #include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
 #include "broker/state/ground/store/lanes.h"
@@ -207,6 +208,10 @@ struct group_entry {
     /* Not replicated, and only while it waits. */
     bool refilled : 1; /* see groups_note_refilled() */
     bool awaited : 1;  /* it is the after_id of a key lane that waits for it */
+
+    /* From level 9 on: see yield.h. */
+    bool lost_alone : 1; /* at a strike, its connection had no other job */
+    uint8_t strikes;     /* stays at the highest */
 };
 
 struct group {
@@ -277,6 +282,11 @@ struct group {
 
     struct group_stream stream;
     struct group_charge charge;
+
+    /* No recallable member was assigned its newest job earlier. Replicas may
+     * have different bounds; see overtaken.c. */
+    uint64_t reserved_from_ms;
+    struct lost_job lost_job;
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)

@@ -4,6 +4,7 @@
  * command_report.h).
  *
  *   pace.c      windows, numbered assignments, recalls and returns
+ *   overtaken.c recalls of reservations that later jobs have passed
  *   suspects.c  lost connections, and jobs that may crash their consumer
  *   refusals.c  refusals that lapse
  *   leaving.c   members that have unsubscribed and still hold jobs

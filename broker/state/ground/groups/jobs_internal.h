@@ -39,6 +39,12 @@ struct group_entry *groups_rebalance(struct groups *gs, struct group *g,
 void groups_notify(struct groups *gs, const struct group_member *m,
                    enum group_notice notice);
 
+/* ---- overtaken.c */
+/* Call when the member's jobs or `recallable` have changed. */
+void groups_overtaken_review(const struct group_member *m);
+/* The entry is about to end, because it was finished. */
+void groups_recall_overtaken(struct groups *gs, const struct group_entry *e);
+
 /* ---- suspects.c */
 static inline bool groups_is_suspect(const struct group_entry *e)
 {

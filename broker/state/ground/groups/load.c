@@ -62,9 +62,11 @@ enum {
 
     JOB_LOSSES_MASK = 0x03,
     JOB_PARKED = 0x04,
-    JOB_ANSWERED = 0x08,  /* from level 4 on */
-    JOB_HAS_ERROR = 0x10, /* the same */
-    JOB_MASK = 0x1f,
+    JOB_ANSWERED = 0x08,    /* from level 4 on */
+    JOB_HAS_ERROR = 0x10,   /* the same */
+    JOB_HAS_STRIKES = 0x20, /* from level 9 on */
+    JOB_LOST_ALONE = 0x40,  /* only with that */
+    JOB_MASK = 0x7f,
 };
 
 static unsigned member_job_flags(const struct group_member *m)
@@ -147,7 +149,8 @@ static uint32_t entry_generation(const struct group_entry *e)
 static bool entry_has_level_3(const struct group_entry *e)
 {
     return e->losses != 0 || e->parked || e->answered || e->number != 0 ||
-           e->due_ms != 0 || entry_generation(e) != 0 || e->error != NULL;
+           e->due_ms != 0 || entry_generation(e) != 0 || e->error != NULL ||
+           e->strikes != 0;
 }
 
 static void encode_group(void *ctx, const struct row *row, struct buf *out)
@@ -277,6 +280,8 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
     if (entry_has_level_3(e)) {
         buf_add_u8(out, (uint8_t)(e->losses | (e->parked ? JOB_PARKED : 0) |
                                   (e->error != NULL ? JOB_HAS_ERROR : 0) |
+                                  (e->strikes != 0 ? JOB_HAS_STRIKES : 0) |
+                                  (e->lost_alone ? JOB_LOST_ALONE : 0) |
                                   (e->answered ? JOB_ANSWERED : 0)));
         buf_add_uvarint(out, e->number);
         buf_add_uvarint(out, e->due_ms);
@@ -284,6 +289,9 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
     }
     if (e->error != NULL) {
         buf_add_blob(out, groups_last_error(e));
+    }
+    if (e->strikes != 0) {
+        buf_add_u8(out, e->strikes);
     }
     for (size_t i = 0; e->seen != NULL && i < e->seen->count; i++) {
         buf_add_uvarint(out, e->seen->sessions[i]);
@@ -494,6 +502,7 @@ struct entry_value {
     bool volatile_member;
     bool offered;
     uint8_t job_flags;
+    uint8_t strikes;
     uint32_t generation;
     uint64_t number, due_ms;
     struct bytes error;
@@ -529,6 +538,11 @@ static bool history_decode(const struct groups *gs, struct reader r,
         r.failed |= out->error.len == 0 || out->error.len > JOB_TRACE_MAX ||
                     !utf8_valid(out->error);
     }
+    if ((out->job_flags & JOB_HAS_STRIKES) != 0) {
+        out->strikes = reader_u8(&r);
+        r.failed |= gs->level < LOSS_YIELD_LEVEL || out->strikes == 0;
+    }
+    r.failed |= (out->job_flags & JOB_LOST_ALONE) != 0 && out->strikes == 0;
     out->seen = r;
     while (!r.failed && reader_left(&r) > 0) {
         (void)reader_uvarint(&r);
@@ -610,6 +624,8 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
     e->node = v->node;
     e->losses = v->job_flags & 3u;
     e->answered = (v->job_flags & JOB_ANSWERED) != 0;
+    e->lost_alone = (v->job_flags & JOB_LOST_ALONE) != 0;
+    e->strikes = v->strikes;
     e->due_ms = v->due_ms;
     struct reader seen = v->seen;
     while (reader_left(&seen) > 0) {

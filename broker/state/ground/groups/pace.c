@@ -164,6 +164,7 @@ void groups_pace_review(struct group_member *m)
     set_counted(&m->recallable, &g->recallable_count,
                 m->pace.stalled && m->has_reserved && !m->recalled &&
                     !is_pinned(g) && m->assigned > affinity_jobs(m));
+    groups_overtaken_review(m);
     if (m->parked > 0 && m->parked == m->assigned) {
         groups_member_arm(g->groups, m); /* see entry_deadline() */
     }

@@ -4,6 +4,7 @@
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/verdict.h"
+#include "broker/state/ground/groups/yield.h"
 
 #include <assert.h>
 
@@ -163,12 +164,16 @@ void groups_entry_take_back(struct groups *gs, struct group_entry *e, bool gone)
 void groups_member_take_back(struct groups *gs, struct group_member *m,
                              bool gone)
 {
+    enum group_cause cause = cause_of(gs, m);
+    uint64_t struck = cause == GROUP_CAUSE_LOST ? groups_job_to_strike(m) : 0;
+    lost_job_note_unclaimed(m);
     LIST_FOREACH_SAFE (it, &m->entries) {
         struct group_entry *e = container_of(it, struct group_entry, link);
         if (gone || e->state == GROUP_ENTRY_ASSIGNED) {
-            take_back(gs, e, gone, gone, cause_of(gs, m));
+            take_back(gs, e, gone, gone, cause);
         }
     }
+    groups_strike(m, struck);
 }
 
 void groups_adopt_sent(struct groups *gs, struct group_entry *e,

@@ -188,6 +188,7 @@ void groups_shelve(struct groups *gs, struct group_entry *e)
 {
     struct group *g = e->group;
     uint64_t moved_ms = g->moved_ms;
+    lost_job_note_shelved(e, true);
     groups_remove(gs, e);
     g->moved_ms = moved_ms; /* this is no progress */
 }
@@ -221,6 +222,7 @@ struct group_entry *groups_unshelve(struct groups *gs, struct group *g,
     }
     struct group_entry *e = groups_entry(gs, id);
     rows_touch(gs->rows, &e->row);
+    lost_job_note_shelved(e, false);
     return e;
 }
 

@@ -12,7 +12,13 @@ static const struct group_entry *last_rival(const struct group_entry *e)
 {
     const struct group *g = e->group;
     if (!g->policy.ordered || e->key == NULL) {
-        return ordered_last(&g->waiting);
+        const struct group_entry *last = ordered_last(&g->waiting);
+        if (last != e) {
+            return last;
+        }
+        return g->waiting.count > 1
+                   ? ordered_nth(&g->waiting, g->waiting.count - 2)
+                   : NULL;
     }
     const struct group_member *home = e->key->home;
     const struct ordered *keys = home != NULL ? &home->keys : &g->keys->pool;
@@ -23,15 +29,21 @@ static const struct group_entry *last_rival(const struct group_entry *e)
     return k != NULL ? key_first(k) : NULL;
 }
 
-/* Apply cannot read the jobs on disk, so they count as untried. */
-static unsigned lead_of(const struct group_entry *e)
+static unsigned attempts_of(const struct group_entry *e, enum group_cause cause)
 {
+    return cause == GROUP_CAUSE_LOST ? e->strikes : e->deliveries;
+}
+
+/* Apply cannot read the jobs on disk, so they count as untried. */
+static unsigned lead_of(const struct group_entry *e, enum group_cause cause)
+{
+    unsigned attempts = attempts_of(e, cause);
     if (group_next_lane(e->group, NULL) != NULL || group_unread(e->group) > 0) {
-        return e->deliveries;
+        return attempts;
     }
     const struct group_entry *rival = last_rival(e);
-    return rival != NULL && rival->deliveries < e->deliveries
-               ? (unsigned)(e->deliveries - rival->deliveries)
+    return rival != NULL && attempts_of(rival, cause) < attempts
+               ? attempts - attempts_of(rival, cause)
                : 0;
 }
 
@@ -42,12 +54,17 @@ static bool is_sequential(const struct share_policy *p)
                            p->max_inflight == 1);
 }
 
-uint64_t groups_yield_ms(const struct group_entry *e)
+static bool is_exempt(const struct group *g)
+{
+    return groups_max_deliveries(g) != 0 || is_sequential(&g->policy);
+}
+
+static uint64_t yield_ms(const struct group_entry *e, enum group_cause cause)
 {
     const struct group *g = e->group;
-    unsigned lead = lead_of(e);
+    unsigned lead = lead_of(e, cause);
     if (g->groups->level < JOB_YIELD_LEVEL || lead < YIELD_LEAD ||
-        groups_max_deliveries(g) != 0 || is_sequential(&g->policy)) {
+        is_exempt(g)) {
         return 0;
     }
     /* A job that fails alone collects attempts quickly, so its age bounds the
@@ -59,4 +76,87 @@ uint64_t groups_yield_ms(const struct group_entry *e)
         ms *= 2;
     }
     return ms;
+}
+
+uint64_t groups_yield_ms(const struct group_entry *e)
+{
+    return yield_ms(e, GROUP_CAUSE_FAILED);
+}
+
+/* ---- lost connections */
+
+/* A serial consumer has crashed in its oldest job. In a pool, the older jobs
+ * yield in turn until the cause is the oldest, or is lost alone. */
+static bool is_likelier(const struct group_entry *a,
+                        const struct group_entry *b)
+{
+    return a->lost_alone != b->lost_alone ? a->lost_alone
+                                          : a->row.key < b->row.key;
+}
+
+uint64_t groups_job_to_strike(const struct group_member *m)
+{
+    const struct group_entry *best = NULL;
+    LIST_FOREACH_LINK (it, &m->entries) {
+        const struct group_entry *e =
+            container_of(it, const struct group_entry, link);
+        if (job_state_of(e) == JOB_STATE_ASSIGNED &&
+            (best == NULL || is_likelier(e, best))) {
+            best = e;
+        }
+    }
+    return best != NULL ? best->row.key : 0;
+}
+
+static bool counts_strikes(const struct group *g)
+{
+    return g->groups->level >= LOSS_YIELD_LEVEL && !is_exempt(g);
+}
+
+/* Returns whether the waiting job has begun a delay. */
+static bool yield_for_strikes(struct group_entry *e)
+{
+    uint64_t ms = yield_ms(e, GROUP_CAUSE_LOST);
+    if (ms != 0) {
+        job_move(e,
+                 &(struct job_place){.state = JOB_STATE_BACKOFF,
+                                     .time_ms = e->group->groups->now_ms + ms});
+    }
+    return ms != 0;
+}
+
+void groups_strike(const struct group_member *m, uint64_t id)
+{
+    struct groups *gs = m->group->groups;
+    struct group_entry *e = id != 0 ? groups_entry(gs, id) : NULL;
+    if (e != NULL && job_state_of(e) == JOB_STATE_WAITING &&
+        counts_strikes(e->group)) {
+        rows_touch(gs->rows, &e->row);
+        if (e->strikes < UINT8_MAX) {
+            e->strikes++;
+        }
+        e->lost_alone |= m->end == GROUP_END_ONE_JOB;
+        e->group->counts.retried += yield_for_strikes(e);
+    }
+}
+
+void groups_yield_again(struct group *g)
+{
+    if (g->online != 1 || !counts_strikes(g)) {
+        return;
+    }
+    struct group_entry *struck[GROUP_PASSED_MAX];
+    size_t count = 0;
+    struct group_entry *e = NULL;
+    struct ordered_pos pos = ordered_first();
+    for (size_t n = 0;
+         n < GROUP_PASSED_MAX && (e = ordered_at(&g->waiting, pos)) != NULL;
+         n++, pos = ordered_next(&g->waiting, pos)) {
+        if (e->strikes >= YIELD_LEAD) {
+            struck[count++] = e;
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        (void)yield_for_strikes(struck[i]);
+    }
 }
