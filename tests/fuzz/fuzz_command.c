@@ -5,7 +5,8 @@
  *
  * Input: a batch of the log; and the same bytes as steps of {what u8, who u8,
  * how u8}. The low 5 bits of `what` are a command (scene.h) or a STEP_…; with
- * 0x80 a damage to the command follows (damage.h). */
+ * 0x80 a damage to the command follows (damage.h). An input of odd length runs
+ * at the highest feature level, and any other at level 4. */
 #include "base/hash.h"
 #include "tests/fuzz/damage.h"
 #include "tests/fuzz/scene.h"
@@ -174,6 +175,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     hash_init();
     struct world w = {.incarnations = {0, 1, 1}};
     w.lived = scene_create(&w.at);
+    if (size % 2 != 0) {
+        scene_upgrade(w.lived, &w.at);
+    }
     apply(&w, 1, bytes_of(data, size));
     struct reader in = reader_of(bytes_of(data, size));
     for (size_t i = 0; i < STEPS_MAX && !in.failed && reader_left(&in) > 0;

@@ -4,7 +4,8 @@
  *
  * Input: a byte; if it is even, rows of {table u8, key u8, length u8, value}
  * for those four; else changes to the checkpoint of a whole machine, {row u8,
- * what u8, damage (damage.h)}. */
+ * what u8, damage (damage.h)}. Changes of odd length meet a machine at the
+ * highest feature level, and others one at level 4. */
 #include "base/error.h"
 #include "base/hash.h"
 #include "broker/state/ground/delayed.h"
@@ -196,13 +197,17 @@ static void parts(struct bytes input)
 
 #define CHANGES_MAX 4u /* with more hardly anything loads */
 
-/* Made once; it has rows of every table. */
-static const struct tables_view *sound_disk(void)
+/* Each is made once, and has rows of every table. */
+static const struct tables_view *sound_disk(bool is_upgraded)
 {
-    static struct tables_view disk;
+    static struct tables_view disks[2];
+    struct tables_view disk = disks[is_upgraded];
     if (disk.n == 0) {
         struct machine_at at;
         struct machine *m = scene_create(&at);
+        if (is_upgraded) {
+            scene_upgrade(m, &at);
+        }
         scene_checkpoint(&disk, m);
         /* The scene removes nothing that is stored, so it writes no journal. */
         struct table_write page = {.table = ROW_DELAYED_GONE,
@@ -217,8 +222,9 @@ static const struct tables_view *sound_disk(void)
             tables |= 1u << disk.rows[i].table;
         }
         assert(tables == (1u << ROW_TABLES) - 1);
+        disks[is_upgraded] = disk;
     }
-    return &disk;
+    return &disks[is_upgraded];
 }
 
 /* A row is damaged, or lost, or has a damaged copy under another key. */
@@ -269,7 +275,7 @@ static void read_lanes(struct machine *m, struct tables_view *disk)
 
 static void whole(struct bytes input)
 {
-    const struct tables_view *sound = sound_disk();
+    const struct tables_view *sound = sound_disk(input.len % 2 != 0);
     struct tables_view disk = {0};
     for (size_t i = 0; i < sound->n; i++) {
         const struct scene_row *row = &sound->rows[i];

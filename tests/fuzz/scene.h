@@ -22,6 +22,9 @@ uint64_t scene_command(struct machine *m, struct scene_step step,
 /* A machine that has lived, up to *at; nodes 1 and 2 are in their first
  * incarnation. */
 struct machine *scene_create(struct machine_at *at);
+/* Raises that machine from level 4 to the highest, and gives it a job that
+ * yields after lost connections. */
+void scene_upgrade(struct machine *m, struct machine_at *at);
 /* Reads what workers and the API would, and asserts that it makes sense. */
 void scene_inspect(struct machine *m);
 

@@ -262,6 +262,39 @@ struct machine *scene_create(struct machine_at *at)
     return m;
 }
 
+static void count_struck(void *ctx, const struct row *row)
+{
+    unsigned *count = ctx;
+    *count += row->table == ROW_GROUP_ENTRY &&
+              container_of(row, const struct group_entry, row)->strikes > 0;
+}
+
+void scene_upgrade(struct machine *m, struct machine_at *at)
+{
+    static const struct scene_step steps[] = {
+        {COMMAND_SETTING, 0, 0},   /* groups have no limit of attempts */
+        {COMMAND_CLOSED, 2, 0x00}, /* c leaves the jobs to a */
+        {COMMAND_CLOSED, 0, 0x00}, {COMMAND_OPEN, 0, 0x04},
+        {COMMAND_CLOSED, 0, 0x00}, {COMMAND_OPEN, 0, 0x04},
+        {COMMAND_CLOSED, 0, 0x00}, {COMMAND_OPEN, 0, 0x04},
+    };
+    at->level = MACHINE_LEVEL_MAX;
+    at->index++;
+    machine_level_raised(m, at);
+    struct buf batch = {0};
+    for (size_t i = 0; i < COUNT(steps); i++) {
+        buf_clear(&batch);
+        at->node = scene_command(m, steps[i], &batch);
+        at->index++;
+        int n = machine_apply(m, at, buf_bytes(&batch), NULL, 0);
+        assert(n == 1);
+    }
+    buf_close(&batch);
+    unsigned struck = 0;
+    groups_rows(machine_groups(m), count_struck, &struck);
+    assert(struck > 0);
+}
+
 static bool on_subscription(void *ctx, const struct machine_subscription *s)
 {
     assert(s->qos <= 2 && s->retain_handling <= 2 && s->full.len > 0);
