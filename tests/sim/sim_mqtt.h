@@ -292,6 +292,7 @@ struct mq_packet {
     uint8_t type; /* enum packet_type */
     uint8_t reason, qos;
     bool dup, retain, present;
+    bool retained_sent; /* a SUBACK has retained-sent=true */
     uint16_t id;
     uint32_t attempt; /* job-attempt; 0: none */
     uint64_t job_id;  /* 0: none */

@@ -25,6 +25,18 @@ static uint64_t property_in(struct bytes properties, const char *name)
     return number;
 }
 
+static bool is_true(struct bytes properties, const char *name)
+{
+    struct reader r = reader_of(properties);
+    struct property p;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (p.id == PROPERTY_USER && bytes_equal_str(p.value, name)) {
+            return bytes_equal_str(p.pair, "true");
+        }
+    }
+    return false;
+}
+
 /* 0, or what the decoder says against it. */
 static int decode(struct mq_packet *out, const struct packet_header *h,
                   struct bytes body)
@@ -71,6 +83,7 @@ static int decode(struct mq_packet *out, const struct packet_header *h,
         rc = packet_suback_decode(&p.suback, h->type, MQTT_5_0, body);
         out->id = p.suback.id;
         out->reason = p.suback.reasons.p[0];
+        out->retained_sent = is_true(p.suback.properties.raw, "retained-sent");
         return rc;
     case PACKET_DISCONNECT:
         rc = packet_disconnect_decode(&p.disconnect, MQTT_5_0, body, false);

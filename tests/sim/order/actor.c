@@ -73,8 +73,9 @@ struct actor *actor_connect(struct order_run *run, struct actor_options options)
     return a;
 }
 
-void actor_subscribe(struct actor *a, const char *group, const char *filter,
-                     uint8_t qos)
+static void write_subscribe(struct actor *a, const char *group,
+                            const char *filter, uint8_t qos,
+                            struct bytes properties)
 {
     char name[NAME_SIZE];
     const struct packet_filter f = {
@@ -82,9 +83,25 @@ void actor_subscribe(struct actor *a, const char *group, const char *filter,
     sim_trace(a->run->sim, "client %u subscribes to %s, QoS %u",
               (unsigned)a->conn->token, name, qos);
     packet_subscribe_encode(&a->conn->up, MQTT_5_0, ++a->packet_id, &f, 1,
-                            (struct bytes){0});
+                            properties);
     a->unanswered++;
     mq_wake(a->conn);
+}
+
+void actor_subscribe(struct actor *a, const char *group, const char *filter,
+                     uint8_t qos)
+{
+    write_subscribe(a, group, filter, qos, (struct bytes){0});
+}
+
+void actor_look_up(struct actor *a, const char *topic, uint8_t qos)
+{
+    struct buf properties = {0};
+    property_put_pair(&properties, bytes_str("retained-lookup"),
+                      bytes_str("true"));
+    a->looks_up = true;
+    write_subscribe(a, "", topic, qos, buf_bytes(&properties));
+    buf_close(&properties);
 }
 
 unsigned actor_publish(struct actor *a, const char *topic, uint8_t qos,
@@ -130,6 +147,12 @@ static void read_packets(struct actor *a)
 {
     struct mq_packet p;
     while (!a->conn->client_gone && mq_read(a->conn, &p)) {
+        if (a->looks_up && p.type != PACKET_SUBACK) {
+            a->last = p;
+            if (p.retain && p.qos == 0) {
+                continue;
+            }
+        }
         if (p.reason == REASON_SESSION_TAKEN_OVER) {
             actor_hang_up(a);
         } else if (p.reason >= REASON_UNSPECIFIED) {
@@ -141,6 +164,10 @@ static void read_packets(struct actor *a)
             mq_write_ack(a->conn, PACKET_PUBREL, p.id);
         } else if (p.type == PACKET_PUBREL) {
             mq_write_ack(a->conn, PACKET_PUBCOMP, p.id);
+        } else if (p.type == PACKET_SUBACK) {
+            a->looks_up = false;
+            a->retained_sent = p.retained_sent;
+            a->unanswered--;
         } else {
             a->unanswered--;
         }

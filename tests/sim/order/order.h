@@ -9,7 +9,8 @@
 #include "tests/sim/sim_mqtt.h"
 
 enum {
-    ORDER_SCENES = 40,    /* in a run */
+    ORDER_SCENES = 44,    /* in a run */
+    ORDER_LOOKUPS = 4,    /* of those, the last ones */
     ORDER_ACTORS = 4,     /* connections in a scene, at most */
     ORDER_MESSAGES = 640, /* in a scene, at most */
 };
@@ -30,7 +31,10 @@ struct actor {
     unsigned unanswered;
     unsigned will; /* its number */
     unsigned deliveries;
-    size_t padding; /* bytes after the number in its payloads */
+    bool looks_up;         /* it awaits the SUBACK of actor_look_up() */
+    bool retained_sent;    /* as that SUBACK says */
+    struct mq_packet last; /* the last packet before it */
+    size_t padding;        /* bytes after the number in its payloads */
     /* By message: which delivery brought it, from 1; 0: none. */
     unsigned position[ORDER_MESSAGES];
 };
@@ -50,6 +54,10 @@ struct actor *actor_connect(struct order_run *run,
 /* `group` is a prefix such as "$queue/", or "". Does not wait. */
 void actor_subscribe(struct actor *a, const char *group, const char *filter,
                      uint8_t qos);
+/* Subscribes with retained-lookup=true. Does not wait. The retained copy goes
+ * into `last`, not `position`: a lagging node may also send that message live.
+ */
+void actor_look_up(struct actor *a, const char *topic, uint8_t qos);
 /* Returns the message's number. Does not wait. */
 unsigned actor_publish(struct actor *a, const char *topic, uint8_t qos,
                        bool retain);

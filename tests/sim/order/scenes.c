@@ -134,6 +134,28 @@ static void newer_values(struct order_run *run)
     }
 }
 
+/* The reader's node may not have applied the values that the worker's node has
+ * acknowledged. */
+static void lookup(struct order_run *run)
+{
+    struct actor *reader = client(run, "reader", one_in(run, 3));
+    struct actor *worker = client(run, "worker", false);
+    unsigned values = (unsigned)sim_below(run->sim, 3);
+    for (unsigned i = 0; i < values; i++) {
+        (void)actor_publish(worker, "result", 1, true);
+    }
+    actor_await_answers(worker);
+    actor_look_up(reader, "result", any_qos(run));
+    actor_await_answers(reader);
+    bool has_value = reader->last.retain;
+    if (has_value != (values > 0) || reader->retained_sent != has_value ||
+        (has_value && reader->last.message != values - 1)) {
+        sim_fail("lookup: scene %u does not get the last of %u values",
+                 run->scene, values);
+    }
+    actor_await(reader, actor_publish(worker, "result", 1, true), "lookup");
+}
+
 static void burst(struct order_run *run)
 {
     enum { RETAINED, ARCHIVED, TRANSIENT, TOPICS = 4 };
@@ -230,8 +252,10 @@ void order_play_scene(struct order_run *run)
         request,  relayed_request, resumed_request, own_job,
         snapshot, newer_values,    burst,           last_words};
     run->message_count = run->actor_count = 0;
-    if (run->scene == ORDER_SCENES - 1) { /* it costs as much as all others */
-        flood(run);
+    if (run->scene >= ORDER_SCENES - ORDER_LOOKUPS) {
+        lookup(run);
+    } else if (run->scene == ORDER_SCENES - ORDER_LOOKUPS - 1) {
+        flood(run); /* it costs as much as all others */
     } else {
         scenes[sim_below(run->sim, sizeof scenes / sizeof *scenes)](run);
     }
