@@ -21,6 +21,7 @@ static const char *const automatic_settings[] = {
     "queue_disk_scale",
     "queue_disk_voters",
     "queue_memory_auto",
+    "ended_disk_auto",
     "ended_memory_auto",
     DEDUP_MEMORY_SETTING,
     FULL_DISKS_SETTING,

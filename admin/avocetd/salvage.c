@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "broker/replica/crash/crash.h"
 #include "broker/state/ground/dedup.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/salvage/salvage.h"
 #include "cluster/offline/salvage.h"
 

@@ -251,6 +251,8 @@
 #define STEP_HISTORY_LEVEL 9U
 /* The history names the API caller that moves a time-out, or cancels its id. */
 #define HISTORY_CALLER_LEVEL 9U
+/* Ended names have digests of 96 bits, and more of them fit by default. */
+#define NAMES_ON_DISK_LEVEL 9U
 /* A job that keeps being lost with its consumer's connection yields. */
 #define LOSS_YIELD_LEVEL 9U
 /* A stalled reservation is recalled once a later job has been finished. */

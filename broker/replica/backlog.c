@@ -68,6 +68,12 @@ void replica_backlog_stop(struct replica *r)
     r->prefetch = NULL;
 }
 
+bool replica_can_read_name(struct replica *r, const struct timeout_name *name,
+                           uint64_t *ticket)
+{
+    return r->prefetch != NULL && prefetch_name(r->prefetch, name, ticket);
+}
+
 void replica_backlog_measure(struct replica *r)
 {
     struct tables_view *view = NULL;
@@ -75,6 +81,7 @@ void replica_backlog_measure(struct replica *r)
         return; /* the last measurement stays in effect */
     }
     struct lanes_footprint footprint = lanes_measure(view);
+    replica_bounds_measure(r, view);
     tables_view_close(view);
     cluster_set_page_percent(r->cluster,
                              backlog_scale_of(r->machine, footprint));

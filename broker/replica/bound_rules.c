@@ -1,6 +1,7 @@
 #include "broker/replica/bound_rules.h"
 
 #include "base/saturating.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/backlog.h"
 #include "cluster/space.h"
 
@@ -16,6 +17,11 @@
 /* The same for the ended names, which take less than half as much on disk. */
 #define NAMES_MEMORY_DIVISOR 10U
 #define NAMES_DISK_DIVISOR   2U
+/* Additional names may take this part of what the rest of the state leaves of
+ * the disk bound. The remainder gives them time to make way. */
+#define NAMES_SPARE_DIVISOR 2U
+/* Their space changes only by more than this part. */
+#define NAMES_NOISE_DIVISOR 8U
 /* A ZFS dataset changes its size all the time. */
 #define CEILING_NOISE_DIVISOR 32U
 
@@ -125,6 +131,24 @@ static uint64_t next_names(const struct bounds *old, uint64_t disk,
                    names_bound(majority_memory(f), disk));
 }
 
+/* It is at least 1. On a large disk, it stays at twice what the memory can
+ * index, and so needs no further proposals. */
+static uint64_t next_names_disk(uint64_t old, uint64_t names_memory,
+                                const struct bound_facts *f)
+{
+    if (f->least_usable == 0) {
+        return old;
+    }
+    uint64_t bound = space_backlog_bound(f->least_storage, f->least_usable);
+    uint64_t spare = saturating_sub(bound, f->other_pages);
+    uint64_t indexed = names_memory / ENDED_NAME_MEMORY_BYTES;
+    uint64_t now = min_u64(spare / NAMES_SPARE_DIVISOR,
+                           2 * indexed * ENDED_NAME_DISK_BYTES);
+    now = max_u64(now / MIB * MIB, 1);
+    uint64_t change = now > old ? now - old : old - now;
+    return change > old / NAMES_NOISE_DIVISOR ? now : old;
+}
+
 struct bounds bounds_next(const struct bounds *old, const struct bound_facts *f)
 {
     assert(f->least_storage != 0 && (f->current & ~f->voters) == 0);
@@ -138,9 +162,12 @@ struct bounds bounds_next(const struct bounds *old, const struct bound_facts *f)
     if (disk > old->disk) {
         fitted &= f->voters; /* the others have not seen this bound */
     }
+    uint64_t names = next_names(old, disk, f);
     return (struct bounds){.disk = disk,
                            .heads = heads_bound(f->least_memory, disk),
-                           .names = next_names(old, disk, f),
+                           .names = names,
+                           .names_disk =
+                               next_names_disk(old->names_disk, names, f),
                            .keys = names_bound(f->least_memory, disk),
                            .ceiling = next_ceiling(old->ceiling, f),
                            .fitted = fitted | newcomers};

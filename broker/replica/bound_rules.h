@@ -7,6 +7,8 @@
  *
  * A lower limit of ended names forgets names, so one node's memory does not
  * lower it. The other limits delete nothing, and follow the smallest voter.
+ * Additional names (ground/ended/ended.h) must never fill a disk, so their
+ * space does follow what the fullest node has left.
  *
  * Sizes are in bytes, and 0 stands for unknown. Sets of nodes have one bit per
  * id. Pure. */
@@ -22,6 +24,7 @@
 struct bounds {
     uint64_t disk;
     uint64_t heads, names, keys; /* the memory that these may take */
+    uint64_t names_disk;
     /* The smallest disk's bound when all voters had last reported. */
     uint64_t ceiling;
     /* The nodes whose capacity has been considered. A backup has them too, so
@@ -40,6 +43,9 @@ struct bound_facts {
     uint64_t least_storage, least_memory;
     uint64_t usable; /* a majority has at least this much */
     uint64_t stored; /* all data */
+    /* What the state can use on the fullest node, also if that is no voter. */
+    uint64_t least_usable;
+    uint64_t other_pages; /* of the leader's state, without the ended names */
     /* Would this disk bound delete a message? */
     bool (*deletes)(const void *ctx, uint64_t disk);
     const void *ctx;

@@ -4,7 +4,7 @@
 #include "broker/replica/bound_rules.h"
 #include "broker/replica/internal.h"
 #include "broker/state/backlog/space_forecast.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/routing/letter_threshold.h"
@@ -51,6 +51,15 @@ void replica_bounds_step(struct replica *r)
     }
 }
 
+void replica_bounds_measure(struct replica *r, const struct tables_view *view)
+{
+    r->bounds.state_pages = 0;
+    for (unsigned table = 0; table < ROW_TABLES; table++) {
+        r->bounds.state_pages += tables_view_bytes(view, (uint8_t)table);
+    }
+    r->bounds.name_pages = tables_view_bytes(view, ROW_ENDED);
+}
+
 bool replica_bounds_hold_timeouts(struct replica *r)
 {
     struct replica_bounds *b = &r->bounds;
@@ -73,6 +82,16 @@ static bool deletes(const void *machine, uint64_t disk)
     return f.letter_bytes > 0 || f.stream_bytes > 0;
 }
 
+/* A node's usable space includes its log, which is about as large as here. */
+static uint64_t least_for_state(const struct replica *r,
+                                const struct cluster_disk *disk)
+{
+    uint64_t least = cluster_stores(r->cluster)->usable_least;
+    uint64_t log = saturating_sub(disk->usable + disk->reserve,
+                                  disk->available + r->bounds.state_pages);
+    return least == 0 ? 0 : max_u64(saturating_sub(least, log), 1);
+}
+
 /* False if too little is known. Only from level 3 on do all voters report their
  * free space; a new leader then waits until a majority has. */
 static bool gather(struct replica *r, struct bound_facts *out)
@@ -81,14 +100,17 @@ static bool gather(struct replica *r, struct bound_facts *out)
     bool has_space = machine_level(r->machine) >= DISK_REPORTS_LEVEL;
     struct cluster_status status;
     cluster_status(r->cluster, &status);
-    *out = (struct bound_facts){.voters = stores->voters,
-                                .departed = r->bounds.departed,
-                                .least_storage = status.storage_capacity,
-                                .least_memory = status.memory_capacity,
-                                .usable = has_space ? stores->usable_min : 0,
-                                .stored = space_stored_bytes(r->machine),
-                                .deletes = deletes,
-                                .ctx = r->machine};
+    *out = (struct bound_facts){
+        .voters = stores->voters,
+        .departed = r->bounds.departed,
+        .least_storage = status.storage_capacity,
+        .least_memory = status.memory_capacity,
+        .usable = has_space ? stores->usable_min : 0,
+        .stored = space_stored_bytes(r->machine),
+        .least_usable = least_for_state(r, &status.disk),
+        .other_pages = r->bounds.state_pages - r->bounds.name_pages,
+        .deletes = deletes,
+        .ctx = r->machine};
     CLUSTER_FOREACH_NODE (id, stores->voters) {
         uint64_t bit = CLUSTER_NODE_BIT(id);
         out->storage[id] = cluster_least_storage(r->cluster, bit);
@@ -155,6 +177,9 @@ static void propose(struct replica *r, const struct bounds *next)
     if (level >= NAMES_MEMORY_LEVEL) {
         change(&c, ENDED_MEMORY_SETTING, next->names);
     }
+    if (level >= NAMES_ON_DISK_LEVEL) {
+        change(&c, ENDED_DISK_SETTING, next->names_disk);
+    }
     if (level >= DEDUP_SETTING_LEVEL) {
         change(&c, DEDUP_MEMORY_SETTING, next->keys);
     }
@@ -205,11 +230,12 @@ void replica_bounds_lead(struct replica *r, uint64_t now_ms)
         return;
     }
     const struct machine *m = r->machine;
-    const struct bounds old = {.disk = settings_number(m, DISK_SETTING),
-                               .names =
-                                   settings_number(m, ENDED_MEMORY_SETTING),
-                               .ceiling = settings_number(m, CEILING_SETTING),
-                               .fitted = settings_number(m, FITTED_SETTING)};
+    const struct bounds old = {
+        .disk = settings_number(m, DISK_SETTING),
+        .names = settings_number(m, ENDED_MEMORY_SETTING),
+        .names_disk = settings_number(m, ENDED_DISK_SETTING),
+        .ceiling = settings_number(m, CEILING_SETTING),
+        .fitted = settings_number(m, FITTED_SETTING)};
     const struct bounds next = bounds_next(&old, &facts);
     b->departed = 0;
     propose(r, &next);

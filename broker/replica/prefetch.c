@@ -4,10 +4,10 @@
 #include "base/inbox.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "broker/replica/prefetch_plan.h"
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/machine/machine.h"
-#include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/timeout_names.h"
 #include "cluster/cluster.h"
 
@@ -30,7 +30,8 @@
 struct fetch_job {
     struct inbox_item item;
     struct list link;
-    uint64_t index; /* of the log entry that waits for it */
+    uint64_t index; /* of the log entry that waits for it, or a call's ticket */
+    enum row_table table;
     uint64_t ids[JOB_IDS];
     size_t count;
     bool read_disk;
@@ -47,18 +48,24 @@ struct pool_reader {
 struct prefetch {
     struct cluster *cluster;
     struct tables *tables;
-    const struct machine *machine;
     struct delayed *delayed;
+    const struct ended *ended;
     struct pool_reader readers[READERS];
     unsigned next_reader;
     struct inbox *results;
     _Atomic bool stopping;
 
     struct list for_entries; /* unfinished jobs, by index */
+    struct list for_endings; /* of the next entry */
     struct list for_step;
+    struct list for_calls; /* by ticket */
+    uint64_t last_ticket;
     size_t job_count;
-    struct buf ids;
+    struct prefetch_plan plan;
     uint64_t scanned; /* log index */
+    /* The last scanned entry that ends messages, and the last one for whose
+     * endings the rows have been requested. */
+    uint64_t ends_index, endings_index;
     uint64_t step_ms; /* cluster time of the step that waits; 0: none */
     uint64_t cold_until_ms;
     size_t cached_ids; /* that the pool has read since its last disk read */
@@ -96,7 +103,8 @@ static void on_job(void *ctx, struct inbox_item *item)
     if (!atomic_load(&p->stopping) && tables_view_open(p->tables, &view) == 0) {
         for (size_t i = 0; i < job->count; i++) {
             struct bytes value;
-            (void)tables_view_get(view, ROW_DELAYED, job->ids[i], &value);
+            (void)tables_view_get(view, (uint8_t)job->table, job->ids[i],
+                                  &value);
         }
         tables_view_close(view);
     }
@@ -157,82 +165,86 @@ static void notice_disk_reads(struct prefetch *p)
     }
 }
 
-static size_t read_inline(struct prefetch *p, uint64_t id)
+static size_t read_inline(struct prefetch *p, enum row_table table, uint64_t id)
 {
     uint64_t began_us = clock_mono_us();
-    size_t bytes = delayed_preload(p->delayed, id);
+    size_t bytes = table == ROW_DELAYED ? delayed_preload(p->delayed, id)
+                                        : ended_preload(p->ended, id);
     if (clock_mono_us() - began_us >= SLOW_READ_US) {
         notice_disk_reads(p);
     }
     return bytes;
 }
 
-/* Reads the messages in p->ids, or appends jobs for them to `jobs`. */
-static void fetch(struct prefetch *p, struct list *jobs, uint64_t index)
+static void fetch_table(struct prefetch *p, enum row_table table,
+                        struct buf *keys, struct list *jobs, uint64_t index)
 {
-    struct reader ids = reader_of(buf_bytes(&p->ids));
+    struct reader ids = reader_of(buf_bytes(keys));
+    struct fetch_job *job = NULL;
+    uint64_t previous = 0;
     size_t bytes = 0;
-    while (reader_left(&ids) > 0 && bytes < INLINE_BYTES && !is_cold(p)) {
-        bytes += read_inline(p, reader_u64(&ids));
-    }
     while (reader_left(&ids) > 0) {
-        struct fetch_job *job = mem_zalloc(1, sizeof *job);
-        job->index = index;
-        while (job->count < JOB_IDS && reader_left(&ids) > 0) {
-            job->ids[job->count++] = reader_u64(&ids);
+        uint64_t id = reader_u64(&ids);
+        if (id == previous) {
+            continue; /* names that ended together share a row */
         }
-        list_push_back(jobs, &job->link);
+        previous = id;
+        if (job == NULL && bytes < INLINE_BYTES && !is_cold(p)) {
+            bytes += read_inline(p, table, id);
+            continue;
+        }
+        if (job == NULL) {
+            job = mem_alloc(sizeof *job);
+            *job = (struct fetch_job){.index = index, .table = table};
+            list_push_back(jobs, &job->link);
+        }
+        job->ids[job->count++] = id;
+        if (job->count == JOB_IDS) {
+            submit(p, job);
+            job = NULL;
+        }
+    }
+    if (job != NULL) {
         submit(p, job);
     }
-    buf_clear(&p->ids);
+    buf_clear(keys);
+}
+
+/* Reads the planned rows, or appends jobs for them to `jobs`. */
+static void fetch(struct prefetch *p, struct list *jobs, uint64_t index)
+{
+    fetch_table(p, ROW_DELAYED, &p->plan.delayed, jobs, index);
+    fetch_table(p, ROW_ENDED, &p->plan.ended, jobs, index);
+}
+
+static bool is_done(const struct list *jobs, uint64_t index)
+{
+    return list_empty(jobs) ||
+           container_of(jobs->next, const struct fetch_job, link)->index >
+               index;
 }
 
 /* ---- log entries */
 
-static void want_id(struct prefetch *p, uint64_t id)
+static void begin_plan(struct prefetch *p)
 {
-    if (delayed_is_on_disk(p->delayed, id)) {
-        buf_add_u64(&p->ids, id);
+    if (p->sampled) {
+        notice_disk_reads(p);
     }
-}
-
-static void want_name(struct prefetch *p, struct timeout_name n)
-{
-    struct delayed_owner peers[TENANT_MEMBERS_MAX];
-    size_t count = tenant_peers(p->machine, n.owner, peers);
-    uint64_t id = 0;
-    for (size_t i = 0; i < count && id == 0; i++) {
-        struct bytes user = peers[i].api ? (struct bytes){0} : peers[i].name;
-        id = delayed_named_on_disk(p->delayed, user, n.name);
-    }
-    if (id != 0) {
-        buf_add_u64(&p->ids, id);
-    }
-}
-
-static void want_for(struct prefetch *p, const struct command *c)
-{
-    if (c->type == COMMAND_PUBLISH || c->type == COMMAND_STEP) {
-        if (c->publish.delayed_id.len > 0) {
-            want_name(p, timeout_name_of(&c->publish));
-        }
-        if (c->publish.step.cancel.len > 0) {
-            want_name(p, timeout_name_of_step(&c->publish));
-        }
-    } else if (c->type == COMMAND_CANCEL) {
-        want_id(p, c->cancel.id);
-    } else if (c->type == COMMAND_MOVE) {
-        want_id(p, c->move.id);
-    }
+    p->plan.is_thorough = is_cold(p);
+    p->plan.has_skipped = false;
+    p->plan.misses = 0;
 }
 
 static void fetch_for(struct prefetch *p, struct reader *commands,
                       size_t ids_max, uint64_t index)
 {
     struct command c;
-    while (p->ids.len / sizeof(uint64_t) < ids_max &&
+    while (prefetch_plan_count(&p->plan) < ids_max &&
            command_next(commands, &c) == 1) {
-        want_for(p, &c);
+        if (prefetch_plan_command(&p->plan, &c)) {
+            p->ends_index = index;
+        }
     }
     fetch(p, &p->for_entries, index);
 }
@@ -240,14 +252,33 @@ static void fetch_for(struct prefetch *p, struct reader *commands,
 static void scan_entry(struct prefetch *p, struct bytes payload, uint64_t index)
 {
     struct reader commands = reader_of(payload);
-    if (p->sampled) {
-        notice_disk_reads(p);
-    }
+    begin_plan(p);
     fetch_for(p, &commands, SAMPLE_IDS, index);
     if (is_cold(p) || p->job_count > 0) {
+        p->plan.is_thorough = true;
         fetch_for(p, &commands, SIZE_MAX, index);
     }
-    p->sampled = reader_left(&commands) > 0;
+    p->sampled = reader_left(&commands) > 0 || p->plan.has_skipped;
+}
+
+/* Only the state just before an entry says which messages it ends. */
+static void scan_endings(struct prefetch *p, uint64_t index)
+{
+    struct bytes payload;
+    if (index > p->ends_index || index == p->endings_index ||
+        !ended_any_on_disk(p->ended) ||
+        !cluster_peek(p->cluster, index, &payload, NULL)) {
+        return;
+    }
+    p->endings_index = index;
+    begin_plan(p);
+    struct reader commands = reader_of(payload);
+    struct command c;
+    while (command_next(&commands, &c) == 1) {
+        prefetch_plan_endings(&p->plan, &c);
+    }
+    fetch(p, &p->for_endings, index);
+    p->sampled |= p->plan.has_skipped;
 }
 
 /* Looks at the entries up to `last` that are in the log, committed or not. */
@@ -257,7 +288,7 @@ static void scan(struct prefetch *p, uint64_t last)
     struct bytes payload;
     p->scanned = p->scanned > applied ? p->scanned : applied;
     while (p->scanned < last && p->job_count < JOBS_AHEAD &&
-           delayed_any_on_disk(p->delayed) &&
+           (delayed_any_on_disk(p->delayed) || ended_any_on_disk(p->ended)) &&
            cluster_peek(p->cluster, p->scanned + 1, &payload, NULL)) {
         scan_entry(p, payload, ++p->scanned);
     }
@@ -271,11 +302,14 @@ struct prefetch *prefetch_start(struct cluster *cluster, struct tables *tables,
     struct prefetch *p = mem_zalloc(1, sizeof *p);
     p->cluster = cluster;
     p->tables = tables;
-    p->machine = machine;
+    p->plan.machine = machine;
+    p->ended = timeout_ends(machine);
     p->delayed = machine_delayed(machine);
     p->results = inbox_create(cluster_base(cluster), on_result, p);
     list_init(&p->for_entries);
+    list_init(&p->for_endings);
     list_init(&p->for_step);
+    list_init(&p->for_calls);
     for (size_t i = 0; i < READERS; i++) {
         p->readers[i].prefetch = p;
         p->readers[i].jobs = inbox_create(NULL, on_job, &p->readers[i]);
@@ -287,9 +321,23 @@ bool prefetch_is_ready(struct prefetch *p)
 {
     uint64_t next = cluster_applied(p->cluster) + 1;
     scan(p, next);
-    return list_empty(&p->for_entries) ||
-           container_of(p->for_entries.next, struct fetch_job, link)->index >
-               next;
+    if (!is_done(&p->for_entries, next)) {
+        return false;
+    }
+    scan_endings(p, next);
+    return list_empty(&p->for_endings);
+}
+
+bool prefetch_name(struct prefetch *p, const struct timeout_name *name,
+                   uint64_t *ticket)
+{
+    if (*ticket == 0) {
+        *ticket = ++p->last_ticket;
+        p->plan.misses = 0;
+        prefetch_plan_name(&p->plan, name);
+        fetch(p, &p->for_calls, *ticket);
+    }
+    return is_done(&p->for_calls, *ticket);
 }
 
 bool prefetch_step(struct prefetch *p, uint64_t now_ms)
@@ -300,7 +348,8 @@ bool prefetch_step(struct prefetch *p, uint64_t now_ms)
     bool waited = p->step_ms != 0;
     if (!waited) {
         p->step_ms = now_ms;
-        delayed_approaching(p->delayed, now_ms + DELAYED_NEAR_MS, &p->ids);
+        delayed_approaching(p->delayed, now_ms + DELAYED_NEAR_MS,
+                            &p->plan.delayed);
         fetch(p, &p->for_step, 0);
     }
     if (!list_empty(&p->for_step)) {
@@ -326,6 +375,6 @@ void prefetch_stop(struct prefetch *p)
         inbox_destroy(reader->jobs);
     }
     inbox_destroy(p->results);
-    buf_close(&p->ids);
+    prefetch_plan_close(&p->plan);
     mem_free(p);
 }

@@ -10,13 +10,14 @@
 #include "broker/replica/crash/crash.h"
 #include "broker/replica/expected_clients.h"
 #include "broker/replica/internal.h"
-#include "broker/replica/pressure.h"
 #include "broker/replica/node_name.h"
 #include "broker/replica/prefetch.h"
+#include "broker/replica/pressure.h"
 #include "broker/replica/requests.h"
 #include "broker/replica/tenants.h"
 #include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/timeouts/timeout_names.h"
 #include "storage/snapshot.h"
 #include "storage/verify.h"
 
@@ -448,6 +449,7 @@ static bool before_sleep(void *ctx)
         more |=
             checkpoint_step(r->checkpoint, clock_boot_ms(), r->log_bytes, hold);
         more |= lanes_step(machine_lanes(r->machine));
+        more |= ended_step(timeout_ends(r->machine));
         uint64_t now_ms = replica_now_ms(r);
         more |= retained_step(machine_retained(r->machine), now_ms);
         more |= prefetch_step(r->prefetch, now_ms);

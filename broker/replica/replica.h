@@ -73,6 +73,10 @@ const _Atomic uint64_t *replica_retained(const struct replica *r);
 /* ---- cluster thread: for exchange_call functions (owner is the replica) */
 struct machine *replica_machine(struct replica *r);
 struct cluster *replica_cluster(struct replica *r);
+/* As prefetch_name(), and false while a snapshot is being loaded. */
+struct timeout_name;
+bool replica_can_read_name(struct replica *r, const struct timeout_name *name,
+                           uint64_t *ticket);
 /* cluster_status(), and whether the state finds no space. */
 void replica_status(const struct replica *r, struct cluster_status *out);
 uint64_t replica_now_ms(const struct replica *r); /* cluster time */

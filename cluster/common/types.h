@@ -186,6 +186,7 @@ struct cluster_stores {
     /* Bytes beyond the reserve. The current reports prove that a majority of
      * the voters can use at least so many (0: unknown). */
     uint64_t usable_min;
+    uint64_t usable_least; /* of all nodes with a current report */
     uint64_t voters;
     uint64_t reporting; /* the voters that have a current report */
     /* The voters' highest ratio of backlog pages to their estimate; 0: unknown.

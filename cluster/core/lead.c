@@ -422,7 +422,7 @@ static void summarize_stores(struct core *c)
 {
     uint64_t voters = consensus_voters(c->raft);
     uint64_t current = CLUSTER_NODE_BIT(c->opt.id);
-    CLUSTER_FOREACH_NODE (id, voters) {
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         if (has_asked_within_lease(c, id)) {
             current |= CLUSTER_NODE_BIT(id);
         }

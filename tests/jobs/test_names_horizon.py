@@ -9,11 +9,10 @@ from ctl import ctl
 from harness import Cluster, is_sanitized, wait_until
 from testlib.clock import DAY, HOUR, Clock
 from testlib.control_case import PATIENCE_S
+from testlib.names import end_names
 from testlib.step_case import pairs, step
 
 DUPLICATE = pairs(duplicate="true")
-BATCH = 1000
-PUBACK_BYTES = 4
 
 
 class HorizonTest(unittest.TestCase):
@@ -27,19 +26,6 @@ class HorizonTest(unittest.TestCase):
         client = mqtt.Client(self.node.mqtt, version=version, keepalive=0, timeout=PATIENCE_S)
         self.addCleanup(client.close)
         return client
-
-    def end_names(self, numbers):
-        def packets(n):
-            head = mqtt.text(f"$delayed/900;id=order-{n}/close") + b"\0\1"
-            return mqtt.packet(mqtt.PUBLISH, 2, head + b"x") + mqtt.packet(mqtt.PUBLISH, 2, head)
-
-        client = self.connect(4)
-        with client.sock.makefile("rb") as answers:
-            for at in range(0, len(numbers), BATCH):
-                batch = numbers[at:at + BATCH]
-                client.send(b"".join(map(packets, batch)))
-                size = 2 * PUBACK_BYTES * len(batch)
-                self.assertEqual(len(answers.read(size)), size)
 
     def alarm(self, name):
         rows = self.node.api("/api/v5/alarms")[1]["data"]
@@ -60,7 +46,7 @@ class HorizonTest(unittest.TestCase):
     @tier.deep_only
     def test_a_short_horizon_is_reported_with_a_limit_that_holds_a_week(self):
         self.start("max_ended_names 200")
-        self.end_names(range(300))
+        end_names(self.node, range(300))
         self.await_alarm("ended_names_horizon", "warning")
         self.clock.advance(2 * DAY)
         self.follow(self.await_alarm("ended_names_horizon", "notice"))
@@ -69,7 +55,7 @@ class HorizonTest(unittest.TestCase):
 
     def test_a_notice_comes_before_the_first_name_is_forgotten(self):
         self.start("max_ended_names 4000")
-        self.end_names(range(2200))
+        end_names(self.node, range(2200))
         notice = self.await_alarm("ended_names_horizon", "notice")
         self.assertIn("at the present rate", notice["message"])
         self.assertIn(DUPLICATE, step(self.client, "$delayed/1;id=order-0;once/close").body)
@@ -79,6 +65,12 @@ class HorizonTest(unittest.TestCase):
     def test_the_default_is_a_tenth_of_the_memory(self):
         self.start("memory_limit 1000MiB")
         wait_until(lambda: self.limit() == (100 << 20) // 64, PATIENCE_S, "the leader sets it")
+
+    def test_a_node_with_4_gib_has_room_for_a_week_of_60_orders_a_second(self):
+        self.start("memory_limit 3GiB")
+        wait_until(lambda: self.limit() == (307 << 20) // 64, PATIENCE_S, "the leader sets it")
+        capacity = self.node.api("/api/v5/nodes")[1][0]["ended_names_capacity"]
+        self.assertGreater(capacity, max(60 * 7 * DAY, 200 * 2 * DAY))
 
     def test_a_payment_is_a_repeat_for_seven_days_with_a_notice(self):
         def pay():
@@ -99,7 +91,7 @@ class HorizonTest(unittest.TestCase):
     @unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")
     def test_the_first_of_over_a_million_orders_is_remembered(self):
         self.start("memory_limit 1000MiB")
-        self.end_names(range(1_100_000))
+        end_names(self.node, range(1_100_000))
         self.node.kill()
         self.node.start()
         self.node.wait_serving(PATIENCE_S)

@@ -4,7 +4,7 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/share.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/quota/quota.h"
 #include "broker/state/routing/letters.h"
@@ -265,6 +265,7 @@ void mq_group_setting(struct mq_shared *s, const struct command_setting *c)
     if (c->name.p[0] == 'q' || bytes_equal_str(c->name, QUOTA_SHARED_SETTING) ||
         bytes_equal_str(c->name, QUOTA_SEVERAL_SETTING) ||
         bytes_equal_str(c->name, ENDED_MEMORY_SETTING) ||
+        bytes_equal_str(c->name, ENDED_DISK_SETTING) ||
         bytes_equal_str(c->name, DEDUP_MEMORY_SETTING)) {
         return; /* the nodes set these themselves */
     }

@@ -21,6 +21,12 @@ bool prefetch_is_ready(struct prefetch *p)
     return true;
 }
 
+bool prefetch_name(struct prefetch *p, const struct timeout_name *name,
+                   uint64_t *ticket)
+{
+    return true;
+}
+
 bool prefetch_step(struct prefetch *p, uint64_t now_ms)
 {
     struct buf ids = {0};

@@ -239,6 +239,11 @@ int tables_view_scan(struct tables_view *v, uint8_t table, uint64_t from_key,
     return rc;
 }
 
+uint64_t tables_view_bytes(const struct tables_view *v, uint8_t table)
+{
+    return 0;
+}
+
 struct lanes_footprint lanes_measure(struct tables_view *view)
 {
     return (struct lanes_footprint){0};

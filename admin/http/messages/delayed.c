@@ -16,6 +16,7 @@
 #include <stdio.h>
 
 #define PAYLOAD_SHOWN_MAX 2048u
+#define DISK_POLL_MS      5U
 #define NAMED_PAYLOAD_MAX (1u << 20)
 #define SETTING_MAX       "delayed_max"
 
@@ -140,6 +141,8 @@ struct delayed_job {
     struct bytes username, name; /* delayed_named_job() */
     enum timeout_state state;
     delayed_named_fn *then;
+    uint64_t ticket; /* see replica_can_read_name() */
+    bool is_read;
 };
 
 static void delayed_drop(struct job *j)
@@ -317,6 +320,33 @@ struct job *delayed_named_job(struct bytes username, struct bytes name,
     d->job.run = named_run;
     d->job.done = named_done;
     return &d->job;
+}
+
+static void look_up_run(void *owner, struct job *j)
+{
+    struct delayed_job *d = (struct delayed_job *)j;
+    const struct timeout_name name = timeout_name_of(&(struct command_publish){
+        .username = d->username, .delayed_id = d->name});
+    d->is_read = replica_can_read_name(owner, &name, &d->ticket);
+    if (d->is_read) {
+        named_run(owner, j);
+    }
+}
+
+static void look_up_done(struct request *q, struct job *j)
+{
+    if (((const struct delayed_job *)j)->is_read) {
+        named_done(q, j);
+    } else {
+        job_cluster_poll(j, DISK_POLL_MS);
+    }
+}
+
+void delayed_look_up(struct request *q, struct bytes username,
+                     struct bytes name, delayed_named_fn *then)
+{
+    job_cluster(q->http, q, delayed_named_job(username, name, then),
+                look_up_run, look_up_done);
 }
 
 struct settler_job {

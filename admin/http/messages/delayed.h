@@ -68,6 +68,9 @@ typedef void delayed_named_fn(struct request *q, json_t *row,
                               enum timeout_state state);
 struct job *delayed_named_job(struct bytes username, struct bytes name,
                               delayed_named_fn *then);
+/* Runs such a job, without making the cluster thread wait for the disk. */
+void delayed_look_up(struct request *q, struct bytes username,
+                     struct bytes name, delayed_named_fn *then);
 
 /* Answers 404 with `answer`, which it takes. It adds settled_for, if the name is
  * settled for any owner. `name` must outlive the request. */

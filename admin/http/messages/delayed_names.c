@@ -364,9 +364,7 @@ static void looked_up(struct request *q, json_t *row, enum timeout_state state)
 static void look_up(struct request *q)
 {
     const struct target *t = q->state;
-    struct job *read =
-        delayed_named_job(t->username, buf_bytes(&t->id), looked_up);
-    job_cluster(q->http, q, read, read->run, read->done);
+    delayed_look_up(q, t->username, buf_bytes(&t->id), looked_up);
 }
 
 /* ---- routes */

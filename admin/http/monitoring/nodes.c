@@ -151,6 +151,7 @@ static void set_budgets(json_t *o, const struct http *h)
     set(o, "dedup_keys_limit", json_uint(h->backlog.dedup_max));
     set(o, "ended_names", json_uint(h->backlog.ended_names));
     set(o, "ended_names_limit", json_uint(h->backlog.ended_max));
+    set(o, "ended_names_capacity", json_uint(h->backlog.ended_capacity));
     set(o, "ended_names_horizon_s", json_uint(h->backlog.ended_horizon_s));
 }
 

@@ -165,6 +165,8 @@ static void put_budgets(struct buf *out, const struct http *h)
         "Names of time-outs whose end the cluster remembers.");
     put(out, "gauge", "ended_names_limit", backlog->ended_max,
         "Effective max_ended_names.");
+    put(out, "gauge", "ended_names_capacity", backlog->ended_capacity,
+        "Ended names that fit now, with those beyond the default limit.");
     put(out, "gauge", "ended_names_horizon_seconds", backlog->ended_horizon_s,
         "How long the largest owner's ended names are remembered.");
 }

@@ -1,7 +1,7 @@
 #include "broker/state/backlog/result_footprint.h"
 
 #include "base/saturating.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/machine_internal.h"
 
 #include <assert.h>

@@ -1,7 +1,7 @@
 #include "broker/state/backlog/space_forecast.h"
 
 #include "base/saturating.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letters_private.h"
@@ -12,9 +12,10 @@ uint64_t space_stored_bytes(const struct machine *m)
 {
     struct backlog_status status;
     backlog_status(m, &status);
+    /* Additional names give way to everything else. */
+    uint64_t names = min_u64(status.ended_names, status.ended_max);
     return quota_total(m->quotas, QUOTA_DISK, NULL) + status.memory_bytes +
-           status.ended_names * ENDED_NAME_BYTES +
-           status.dedup_keys * DEDUP_KEY_BYTES;
+           names * ENDED_NAME_BYTES + status.dedup_keys * DEDUP_KEY_BYTES;
 }
 
 uint64_t space_resident_bytes(const struct machine *m)

@@ -1,12 +1,16 @@
 #include "broker/state/commands/propose.h"
 
 #include "broker/state/commands/settle.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/machine_internal.h"
 
 uint64_t machine_next_expire(struct machine *m)
 {
     if (m->clock.frozen) {
         return MACHINE_NEVER;
+    }
+    if (ended_needs_trim(m->ended)) {
+        return 0;
     }
     uint64_t sessions = wheel_next(m->timers);
     uint64_t retained = retained_next_expiry(m->retained);
@@ -116,7 +120,7 @@ bool machine_propose_expire(struct machine *m, uint64_t now_ms, uint32_t max,
     if (judge != NULL) {
         ask_due(&a, now_ms, max);
     }
-    bool some = judge == NULL || a.found > 0 ||
+    bool some = judge == NULL || a.found > 0 || ended_needs_trim(m->ended) ||
                 retained_next_expiry(m->retained) <= now_ms ||
                 dedup_next_expiry(m->dedup) <= now_ms ||
                 groups_next_due(m->groups) <= now_ms;

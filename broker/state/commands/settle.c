@@ -7,6 +7,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/open.h"
 #include "broker/state/commands/subscribe.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/will.h"
 
@@ -142,6 +143,7 @@ void machine_do_expire(struct machine *m, const struct command_expire *c,
         (void)retained_expire(m->retained, m->at.stamp_ms, left);
     }
     dedup_expire(m->dedup, m->at.stamp_ms);
+    ended_trim(m->ended, slice(c->max));
 }
 
 /* ---- REPLAY */

@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/machine/machine_load.h"
 #include "broker/state/machine/progress.h"
 #include "broker/state/model/backlog_private.h"
@@ -43,6 +43,7 @@ struct machine *machine_create(const struct machine_options *opt)
     m->fanouts = fanouts_create(m->rows, m->bodies);
     m->dedup = dedup_create(m->rows);
     m->ended = ended_create(m->rows);
+    ended_set_source(m->ended, (struct row_source){opt->read, opt->ctx});
     m->tenants = tenants_create();
     tenants_open_quotas(m);
     m->history = history_recorder_create();

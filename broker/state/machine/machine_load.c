@@ -2,9 +2,8 @@
 #include "broker/state/machine/machine_load.h"
 
 #include "base/error.h"
-#include "base/hash.h"
 #include "base/mem.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/ground/store/lane_stubs.h"
@@ -203,6 +202,12 @@ static int load_row(void *ctx, uint64_t key, struct bytes value)
     return l->loader->load(l->m, key, value);
 }
 
+static int read_loaded(void *view, uint8_t table, uint64_t key,
+                       struct bytes *out)
+{
+    return tables_view_get(view, table, key, out);
+}
+
 /* If this fails, the row that refers to the body reports the error. */
 static void load_skipped_body(void *ctx, uint64_t id)
 {
@@ -218,6 +223,10 @@ static int load_tables(struct machine *m, struct tables_view *v, char *error)
     struct loading l = {.m = m, .view = v};
     int status = 0;
     bodies_on_missing(m->bodies, load_skipped_body, &l);
+    /* This may run on another thread than machine_options.read. */
+    if (m->opt.read != NULL) {
+        ended_set_source(m->ended, (struct row_source){read_loaded, v});
+    }
     for (size_t i = 0; status == 0 && i < sizeof loaders / sizeof *loaders;
          i++) {
         l.loader = &loaders[i];
@@ -225,6 +234,7 @@ static int load_tables(struct machine *m, struct tables_view *v, char *error)
         status = tables_view_foreach(v, (uint8_t)l.loader->table, load_row, &l);
     }
     bodies_on_missing(m->bodies, NULL, NULL);
+    ended_set_source(m->ended, (struct row_source){m->opt.read, m->opt.ctx});
     removals_loaded(retained_gone(m->retained)->removals);
     if (status != 0) {
         (void)snprintf(error, ERROR_SIZE,
@@ -442,10 +452,7 @@ static void hash_row(void *ctx, const struct row *row)
     if (row->volatile_row) {
         return;
     }
-    buf_clear(&h->text);
-    buf_add_u64(&h->text, row->key);
-    rows_encode(h->m->rows, row, &h->text);
-    h->sum += hash_stable(row->table, h->text.data, h->text.len);
+    h->sum += rows_hash(h->m->rows, row, &h->text);
 }
 
 static int hash_filter(void *ctx, struct filter_node *node)
@@ -483,7 +490,7 @@ uint64_t machine_hash(struct machine *m)
     lanes_rows(m->lanes, hash_row, &h);
     fanouts_rows(m->fanouts, hash_row, &h);
     dedup_rows(m->dedup, hash_row, &h);
-    ended_rows(m->ended, hash_row, &h);
+    h.sum += ended_hash(m->ended);
     h.sum += m->level >= TENANT_LEVEL ? holdings_hash(m->quotas->holdings) : 0;
     buf_close(&h.text);
     return h.sum;

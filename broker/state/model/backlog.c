@@ -6,7 +6,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/streams_private.h"
@@ -321,7 +321,8 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
                                    .key_lanes_max = backlog_key_lanes_max(m),
                                    .fanouts = fanouts_count(m->fanouts),
                                    .ended_names = ended.names,
-                                   .ended_max = ended.limit,
+                                   .ended_max = ended.basic_limit,
+                                   .ended_capacity = ended.limit,
                                    .ended_horizon_s = ended.horizon_ms / 1000,
                                    .dedup_keys = dedup_count(m->dedup),
                                    .dedup_max = machine_dedup_max(m)};

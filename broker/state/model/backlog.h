@@ -50,7 +50,8 @@ struct backlog_status {
     uint64_t key_lanes, key_lanes_max; /* see backlog_key_lanes_max() */
     uint64_t fanouts; /* messages that some receivers still lack */
     uint64_t dedup_keys, dedup_max;
-    uint64_t ended_names, ended_max, ended_horizon_s; /* see ground/ended.h */
+    /* See struct ended_usage; ended_max is its basic_limit. */
+    uint64_t ended_names, ended_max, ended_capacity, ended_horizon_s;
 };
 void backlog_status(const struct machine *m, struct backlog_status *out);
 /* Its two bounds alone, in bytes, for callers that run in every iteration. */

@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_defaults.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
 #include "broker/state/model/history.h"
@@ -167,6 +167,10 @@ void settings_review_quotas(struct machine *m)
 {
     struct quotas *q = m->quotas;
     m->limits.dedup_max = dedup_limit(m); /* it depends on the level */
+    ended_set_disk(m->ended,
+                   m->level >= NAMES_ON_DISK_LEVEL && limit(m, "ended_max") == 0
+                       ? limit(m, ENDED_DISK_SETTING)
+                       : 0);
     q->share = tenant_share(m);
     q->shared_until_ms = limit(m, QUOTA_SHARED_SETTING);
     q->has_lone_login =

@@ -7,7 +7,8 @@
 
 struct machine;
 
-/* See ended_find_settler(). */
+/* Finds an owner for which the name without a mount point is settled, among
+ * those of ended_recent_owners(). The result is valid until the next change. */
 bool timeout_find_settler(const struct machine *m, struct bytes name,
                           uint64_t now_ms, struct delayed_owner *out);
 

@@ -2,7 +2,7 @@
 
 #include "broker/mqtt/step.h"
 #include "broker/state/ground/digest.h"
-#include "broker/state/ground/ended_owners.h"
+#include "broker/state/ground/ended/ended_owners.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/settlements.h"
@@ -135,16 +135,55 @@ static uint64_t settlement_fingerprint(const struct machine *m,
 
 /* ---- ends */
 
-static uint64_t digest_for(const struct timeout_name *n,
-                           struct delayed_owner owner)
+static struct name_digest digest_for(const struct machine *m,
+                                     const struct timeout_name *n,
+                                     struct delayed_owner owner)
 {
-    return digest_of(owner, n->mount, n->name).low;
+    const struct pair digest = digest_of(owner, n->mount, n->name);
+    uint32_t high = (uint32_t)digest.high;
+    high += high == 0;
+    return (struct name_digest){
+        digest.low, machine_level(m) >= NAMES_ON_DISK_LEVEL ? high : 0};
+}
+
+static struct timeout_name name_of_view(const struct delayed_view *v)
+{
+    return (struct timeout_name){.owner = delayed_owner_of(v),
+                                 .name = delayed_short_name(v->name),
+                                 .mount = mount_of(v)};
+}
+
+void timeout_name_rows_to_read(const struct machine *m,
+                               const struct timeout_name *n, struct buf *keys)
+{
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    size_t count = tenant_peers(m, n->owner, peers);
+    for (size_t i = 0; i < count; i++) {
+        const struct name_digest digest = digest_for(m, n, peers[i]);
+        if (ended_rows_to_read(m->ended, digest, keys)) {
+            settlements_rows_to_read(m->ended, digest, keys);
+        }
+    }
+}
+
+void timeout_ending_rows_to_read(const struct machine *m,
+                                 const struct delayed_view *v, struct buf *keys)
+{
+    if (v->name.len > 0) {
+        const struct timeout_name n = name_of_view(v);
+        timeout_name_rows_to_read(m, &n, keys);
+    }
+}
+
+struct ended *timeout_ends(struct machine *m)
+{
+    return m->ended;
 }
 
 void timeout_name_prefetch(struct machine *m, const struct timeout_name *n)
 {
     delayed_prefetch_name(m->delayed, n->owner, n->name);
-    ended_prefetch(m->ended, digest_for(n, n->owner));
+    ended_prefetch(m->ended, digest_for(m, n, n->owner));
 }
 
 struct name_end timeout_name_end(const struct machine *m,
@@ -154,15 +193,37 @@ struct name_end timeout_name_end(const struct machine *m,
     size_t count = tenant_peers(m, n->owner, peers);
     struct name_end end = {.state = TIMEOUT_UNKNOWN};
     for (size_t i = 0; i < count && end.state == TIMEOUT_UNKNOWN; i++) {
-        end = ended_get(m->ended, digest_for(n, peers[i]), now_ms);
+        end = ended_get(m->ended, digest_for(m, n, peers[i]), now_ms);
     }
     return end;
+}
+
+struct settler_search {
+    const struct machine *m;
+    struct timeout_name name; /* with the last owner that was tried */
+    uint64_t now_ms;
+    bool found;
+};
+
+static bool try_settler(void *ctx, struct delayed_owner owner)
+{
+    struct settler_search *s = ctx;
+    s->name.owner = owner;
+    const struct name_digest digest = digest_for(s->m, &s->name, owner);
+    s->found =
+        ended_get(s->m->ended, digest, s->now_ms).state == TIMEOUT_SETTLED;
+    return !s->found;
 }
 
 bool timeout_find_settler(const struct machine *m, struct bytes name,
                           uint64_t now_ms, struct delayed_owner *out)
 {
-    return ended_find_settler(m->ended, name, now_ms, out);
+    struct settler_search s = {.m = m,
+                               .name = {.name = name, .mount = bytes_str("")},
+                               .now_ms = now_ms};
+    ended_recent_owners(m->ended, try_settler, &s);
+    *out = s.name.owner;
+    return s.found;
 }
 
 enum settlement timeout_settlement(const struct machine *m,
@@ -194,8 +255,8 @@ bool timeout_settlement_repeats(const struct machine *m,
     struct delayed_owner peers[TENANT_MEMBERS_MAX];
     size_t count = tenant_peers(m, n.owner, peers);
     for (size_t i = 0; i < count; i++) {
-        if (settlements_contain(m->ended, digest_for(&n, peers[i]), fingerprint,
-                                now_ms)) {
+        if (settlements_contain(m->ended, digest_for(m, &n, peers[i]),
+                                fingerprint, now_ms)) {
             return true;
         }
     }
@@ -203,7 +264,7 @@ bool timeout_settlement_repeats(const struct machine *m,
 }
 
 static void replace_end(struct machine *m, struct delayed_owner owner,
-                        uint64_t digest, struct name_end end)
+                        struct name_digest digest, struct name_end end)
 {
     if (machine_level(m) >= REUSED_NAMES_LEVEL) {
         settlements_preserve(m->ended, owner, digest, end, m->at.stamp_ms);
@@ -214,13 +275,13 @@ static void replace_end(struct machine *m, struct delayed_owner owner,
 /* An earlier end under another member of the tenant is replaced too, because a
  * lookup may find that one first. */
 static void put_end(struct machine *m, const struct timeout_name *n,
-                    uint64_t own_digest, struct name_end end)
+                    struct name_digest own_digest, struct name_end end)
 {
     replace_end(m, n->owner, own_digest, end);
     struct delayed_owner peers[TENANT_MEMBERS_MAX];
     size_t count = tenant_peers(m, n->owner, peers);
     for (size_t i = 1; i < count; i++) {
-        uint64_t digest = digest_for(n, peers[i]);
+        const struct name_digest digest = digest_for(m, n, peers[i]);
         if (ended_get(m->ended, digest, m->at.stamp_ms).state !=
             TIMEOUT_UNKNOWN) {
             replace_end(m, peers[i], digest, end);
@@ -234,10 +295,8 @@ struct timeout_ending timeout_ending_begin(const struct machine *m,
     struct timeout_ending e = {0};
     if (v->name.len > 0 && machine_level(m) >= TIMEOUT_STATE_LEVEL) {
         e.message = v;
-        e.name.owner = delayed_owner_of(v);
-        e.name.name = delayed_short_name(v->name);
-        e.name.mount = mount_of(v);
-        e.digest = digest_for(&e.name, e.name.owner);
+        e.name = name_of_view(v);
+        e.digest = digest_for(m, &e.name, e.name.owner);
         ended_prefetch(m->ended, e.digest);
     }
     return e;
@@ -263,7 +322,7 @@ void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
                        delayed_owner_equal(e->name.owner, unowned))) {
         const struct timeout_name n =
             by_step ? timeout_name_of_step(by) : timeout_name_of(by);
-        put_end(m, &n, digest_for(&n, n.owner), end);
+        put_end(m, &n, digest_for(m, &n, n.owner), end);
     }
 }
 
@@ -323,7 +382,8 @@ bool timeout_schedule_is_duplicate(const struct machine *m,
     }
     const struct timeout_name n = timeout_name_of(p);
     const struct name_end end = timeout_name_end(m, &n, now_ms);
-    return end.state != TIMEOUT_UNKNOWN && !restarts_cron(m, p, end.state) &&
+    return end.state != TIMEOUT_UNKNOWN && end.state != TIMEOUT_NONE &&
+           !restarts_cron(m, p, end.state) &&
            (p->naming.once || end.schedule == fingerprint);
 }
 

@@ -8,7 +8,7 @@
 #define BROKER_STATE_TIMEOUTS_TIMEOUT_NAMES_H
 
 #include "broker/state/ground/delayed.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/events.h"
 
 /* A name as a command uses it. The views point into the command. */
@@ -31,7 +31,8 @@ struct timeout_name timeout_name_of_step(const struct command_publish *p);
 /* Finds the pending message. Needs feature level 3. */
 bool timeout_name_find(const struct machine *m, const struct timeout_name *n,
                        struct delayed_view *out);
-/* Only meaningful if the name is not pending. `now_ms` is cluster time. */
+/* Only meaningful if the name is not pending. `now_ms` is cluster time. The
+ * state is TIMEOUT_NONE if it cannot be read, as while a snapshot is loaded. */
 struct name_end timeout_name_end(const struct machine *m,
                                  const struct timeout_name *n, uint64_t now_ms);
 /* Returns the state to report for a cancellation that found nothing pending.
@@ -47,7 +48,7 @@ void timeout_name_record_end(struct machine *m, const struct delayed_view *v,
 struct timeout_ending {
     const struct delayed_view *message; /* NULL: nothing to record */
     struct timeout_name name;
-    uint64_t digest;
+    struct name_digest digest;
 };
 struct timeout_ending timeout_ending_begin(const struct machine *m,
                                            const struct delayed_view *v);
@@ -87,5 +88,14 @@ struct ended_usage timeout_names_usage(const struct machine *m,
 
 /* Starts to load the memory that a lookup of the name and of its end read. */
 void timeout_name_prefetch(struct machine *m, const struct timeout_name *n);
+/* These append the keys (u64) of the rows of ROW_ENDED that are read from the
+ * disk when the name is looked up, and when the message ends. */
+void timeout_name_rows_to_read(const struct machine *m,
+                               const struct timeout_name *n, struct buf *keys);
+void timeout_ending_rows_to_read(const struct machine *m,
+                                 const struct delayed_view *v,
+                                 struct buf *keys);
+/* For the upkeep of this node's memory. */
+struct ended *timeout_ends(struct machine *m);
 
 #endif

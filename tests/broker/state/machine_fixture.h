@@ -11,6 +11,7 @@
 #include "broker/mqtt/reason.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/timeouts/timeout_names.h"
 #include "storage/table.h"
 #include "tests/broker/state/effect.h"
 #include "tests/broker/state/levels/fixture_level.h"
@@ -386,11 +387,10 @@ static inline void fixture_forget_frozen(struct fixture *f, uint64_t frozen)
     fixture_load(loaded, f->tables[1]);
     cr_assert_eq(machine_hash(loaded), frozen);
     machine_destroy(loaded);
-    while (delayed_step(machine_delayed(f->m[1]), f->at.stamp_ms, 1)) {
-    }
-    while (retained_step(machine_retained(f->m[1]), f->at.stamp_ms)) {
-    }
-    while (lanes_step(machine_lanes(f->m[1]))) {
+    while (delayed_step(machine_delayed(f->m[1]), f->at.stamp_ms, 1) ||
+           retained_step(machine_retained(f->m[1]), f->at.stamp_ms) ||
+           lanes_step(machine_lanes(f->m[1])) ||
+           ended_step(timeout_ends(f->m[1]))) {
     }
 }
 

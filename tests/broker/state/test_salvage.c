@@ -541,7 +541,7 @@ Test(salvage, only_the_reported_ends_of_names_are_lost)
         rand_seed(&generator, seed);
         w = (struct world){0};
         f = fixture_open();
-        f->at.level = 4;
+        f->at.level = seed % 2 == 0 ? 4 : NAMES_ON_DISK_LEVEL;
         for (size_t i = 0; i < 3; i++) {
             record_timer(names[i]);
             cr_assert_eq(cancel_timer(names[i]), TIMEOUT_NONE);

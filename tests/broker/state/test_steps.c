@@ -4,7 +4,7 @@
 
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fanout.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/salvage/salvage.h"

@@ -1,7 +1,7 @@
 /* Recounts the totals that the limits are compared with. */
 #include "tests/support/invariants/checks.h"
 
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
@@ -176,39 +176,32 @@ static const char *check_fanouts(const struct fanouts *fs)
 
 /* ---- ended names */
 
-struct names {
-    const struct rows *rows;
-    struct u64map distinct;
-};
-
-/* A page has its time and its owner. Each end has flags, a name, and two
- * optional numbers. */
-static void count_names(void *ctx, const struct row *row)
+/* A page has its time and its owner. Each end has flags, 64 bits of a name,
+ * and three optional numbers. */
+static void count_names(void *distinct, uint64_t key, struct bytes value)
 {
-    enum { HAS_KEY = 4, HAS_SCHEDULE = 8 };
-    struct names *names = ctx;
-    struct buf value = {0};
-    rows_encode(names->rows, row, &value);
-    struct reader r = reader_of(buf_bytes(&value));
+    enum { HAS_KEY = 4, HAS_SCHEDULE = 8, HAS_HIGH = 16 };
+    struct reader r = reader_of(value);
     (void)reader_uvarint(&r);
     (void)reader_u8(&r);
     (void)reader_blob(&r);
     while (reader_left(&r) > 0 && !r.failed) {
         unsigned flags = reader_u8(&r);
-        (void)u64map_put(&names->distinct, reader_u64(&r), names);
+        (void)u64map_put(distinct, reader_u64(&r), distinct);
+        (void)reader_bytes(&r, (flags & HAS_HIGH) != 0 ? 4 : 0);
         (void)reader_bytes(&r, (flags & HAS_KEY) != 0 ? 8 : 0);
         (void)reader_bytes(&r, (flags & HAS_SCHEDULE) != 0 ? 8 : 0);
     }
-    buf_close(&value);
 }
 
-static uint64_t ended_names(const struct machine *m)
+/* The rows cannot be read while a snapshot is being loaded. */
+static bool ended_names_are_counted(const struct machine *m)
 {
-    struct names names = {.rows = m->rows};
-    ended_rows(m->ended, count_names, &names);
-    uint64_t count = names.distinct.count;
-    u64map_close(&names.distinct);
-    return count;
+    struct u64map distinct = {0};
+    bool agrees = !ended_rows(m->ended, count_names, &distinct) ||
+                  distinct.count == ended_usage(m->ended, 0).names;
+    u64map_close(&distinct);
+    return agrees;
 }
 
 const char *counts_violation(const struct machine *m)
@@ -220,7 +213,7 @@ const char *counts_violation(const struct machine *m)
            holdings_total(hs, USE_RETAINED_BYTES));
     EXPECT(delayed_count(m->delayed) == holdings_total(hs, USE_DELAYED));
     EXPECT(dedup_count(m->dedup) == holdings_total(hs, USE_KEYS));
-    EXPECT(ended_usage(m->ended, 0).names == ended_names(m));
+    EXPECT(ended_names_are_counted(m));
     CHECK(check_sessions(m));
     CHECK(check_links(m));
     CHECK(check_bodies(m));

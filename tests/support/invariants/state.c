@@ -1,6 +1,6 @@
 #include "tests/support/invariants/checks.h"
 
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/model/machine_internal.h"
 

@@ -19,18 +19,30 @@ static void advise_limit(struct finding *f, const struct ended_usage *usage,
                          uint64_t horizon_ms)
 {
     char size[UNITS_TEXT_SIZE];
+    char disk[UNITS_TEXT_SIZE];
     uint64_t horizon_s = horizon_ms / UNITS_SECOND_MS + 1;
     uint64_t week =
         usage->limit * (ENDED_KEEP_MS / UNITS_SECOND_MS) / horizon_s;
     uint64_t wanted = week * ADVISED_MARGIN_PERCENT / 100 + ENDED_PAGE_NAMES;
-    uint64_t fits = budget_limit() / ADVISED_MEMORY_DIVISOR / ENDED_NAME_BYTES;
+    uint64_t fits =
+        budget_limit() / ADVISED_MEMORY_DIVISOR / ENDED_NAME_MEMORY_BYTES;
     fits = fits < ENDED_NAMES_MAX ? fits : ENDED_NAMES_MAX;
-    finding_advise(f, "at this rate, a week needs %s on every node",
-                   units_format_size(week * ENDED_NAME_BYTES, size));
+    finding_advise(
+        f,
+        "at this rate, a week needs %s of memory and %s of disk on every node",
+        units_format_size(week * ENDED_NAME_MEMORY_BYTES, size),
+        units_format_size(week * ENDED_NAME_DISK_BYTES, disk));
     if (week > fits) {
         finding_advise(f, "if the rate lasts, give the nodes more memory");
     }
-    finding_advise(f, "raise max_ended_names (now %" PRIu64 ")", usage->limit);
+    /* An explicit limit would take no account of the disk. */
+    if (usage->lacks_disk) {
+        finding_advise(f, "the names have given way to other data: free or add "
+                          "disk space on the fullest node");
+        return;
+    }
+    finding_advise(f, "raise max_ended_names (%" PRIu64 " names fit now)",
+                   usage->limit);
     if (fits > usage->limit) {
         finding_command(f, "avocetctl config set max_ended_names=%" PRIu64,
                         wanted < fits ? wanted : fits);

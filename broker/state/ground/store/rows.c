@@ -286,6 +286,15 @@ void rows_encode(const struct rows *rs, const struct row *r, struct buf *out)
     e->fn(e->ctx, r, out);
 }
 
+uint64_t rows_hash(const struct rows *rs, const struct row *r,
+                   struct buf *scratch)
+{
+    buf_clear(scratch);
+    buf_add_u64(scratch, r->key);
+    rows_encode(rs, r, scratch);
+    return hash_stable(r->table, scratch->data, scratch->len);
+}
+
 /* Takes a frozen row as it is now; from here on the checkpoint has it. */
 static void encode_frozen(struct rows *rs, struct row *r)
 {

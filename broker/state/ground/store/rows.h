@@ -117,6 +117,9 @@ void rows_charge(struct rows *rs, size_t bytes);
 
 /* Appends the row's value as it is now; changes nothing. */
 void rows_encode(const struct rows *rs, const struct row *r, struct buf *out);
+/* A hash of its table, key and value that is equal on all nodes. */
+uint64_t rows_hash(const struct rows *rs, const struct row *r,
+                   struct buf *scratch);
 
 /* Grows whenever a row is added, touched or removed. Differs between nodes. */
 uint64_t rows_changes(const struct rows *rs);

@@ -2,7 +2,7 @@
  * forecasts that precede a loss. */
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/backlog/space_forecast.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/settings.h"

@@ -3,7 +3,7 @@
 #include "broker/calendar/cron.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/step.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/timeout_names.h"
 #include "tests/broker/state/levels/both_sides.h"
@@ -208,4 +208,79 @@ TEST_BOTH_SIDES(timeout_levels, the_limit_of_keys_follows_the_memory_for_names,
         cr_assert_eq(apply_with_key(c, key).refusal,
                      has_level || n < small_limit ? STEP_OK : STEP_KEYS_FULL);
     }
+}
+
+/* Schedules and cancels a time-out with this number as its name. Returns how
+ * the name had ended before. */
+static enum timeout_state end_numbered(unsigned number)
+{
+    char name[16];
+    (void)snprintf(name, sizeof name, "%u", number);
+    struct command c = timeout_of("shop");
+    c.publish.delayed_id = bytes_str(name);
+    c.publish.naming.once = true;
+    bool is_duplicate = apply(c).duplicate;
+    c.publish.message.payload = (struct bytes){0};
+    c.publish.naming.once = false;
+    enum timeout_state state = (enum timeout_state)apply(c).timeout_state;
+    cr_assert_eq(is_duplicate, state == TIMEOUT_CANCELLED);
+    return state;
+}
+
+static uint64_t ended_count(void)
+{
+    return timeout_names_usage(f->m[0], f->at.stamp_ms).names;
+}
+
+static void end_many_in_a_small_memory(void)
+{
+    set_limit("queue_memory_auto", "19200"); /* for 100 names */
+    set_limit(ENDED_DISK_SETTING, "1000000");
+    for (unsigned n = 0; n < 250; n++) {
+        cr_assert_eq(end_numbered(n), TIMEOUT_NONE);
+    }
+    fixture_forget(f);
+}
+
+TEST_BOTH_SIDES(timeout_levels, additional_names_use_spare_disk_space,
+                NAMES_ON_DISK_LEVEL)
+{
+    end_many_in_a_small_memory();
+    cr_assert_eq(end_numbered(0), has_level ? TIMEOUT_CANCELLED : TIMEOUT_NONE);
+    cr_assert_eq(machine_next_expire(f->m[0]), MACHINE_NEVER);
+    set_limit(ENDED_DISK_SETTING, "1");
+    cr_assert_eq(machine_next_expire(f->m[0]), has_level ? 0 : MACHINE_NEVER);
+    fixture_expire(f);
+    cr_assert_eq(machine_next_expire(f->m[0]), MACHINE_NEVER);
+    cr_assert(ended_count() > 90 && ended_count() <= 100);
+    cr_assert_eq(end_numbered(170), TIMEOUT_CANCELLED);
+    cr_assert_eq(end_numbered(1), TIMEOUT_NONE);
+}
+
+TEST_BOTH_SIDES(timeout_levels, an_explicit_limit_has_no_additional_names,
+                NAMES_ON_DISK_LEVEL)
+{
+    set_limit("ended_max", "50");
+    end_many_in_a_small_memory();
+    cr_assert(ended_count() > 40 && ended_count() <= 50);
+}
+
+Test(timeout_levels, an_end_keeps_its_answer_when_digests_become_wide)
+{
+    ONLY_BELOW(NAMES_ON_DISK_LEVEL);
+    open_at_level(NAMES_ON_DISK_LEVEL - 1);
+    (void)apply(timeout_of("shop"));
+    cr_assert_not(pay("first").duplicate);
+    (void)apply(timeout_of("shop"));
+    cr_assert_not(pay("second").duplicate);
+    fixture_forget(f);
+    f->at.level = NAMES_ON_DISK_LEVEL;
+    cr_assert(pay("first").duplicate && pay("second").duplicate);
+    (void)apply(timeout_of("shop"));
+    (void)cancel("shop");
+    fixture_forget(f);
+    cr_assert_eq(cancel("shop").timeout_state, TIMEOUT_CANCELLED);
+    cr_assert(pay("first").duplicate && pay("second").duplicate);
+    cr_assert_eq(ended_count(), 3);
+    world_close();
 }

@@ -6,7 +6,7 @@
 
 #include <criterion/criterion.h>
 
-#define NAME     42U
+#define NAME     ((struct name_digest){42, 7})
 #define PAYMENTS 5U
 
 struct settlement {

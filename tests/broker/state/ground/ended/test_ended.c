@@ -1,4 +1,4 @@
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 
 #include "base/error.h"
 #include "base/hash.h"
@@ -23,9 +23,9 @@ static void tear_down(void)
 
 TestSuite(ended, .init = set_up, .fini = tear_down);
 
-static uint64_t name_of(uint32_t owner, uint64_t number)
+static struct name_digest name_of(uint32_t owner, uint64_t number)
 {
-    return hash_u64((uint64_t)owner << 32 | number);
+    return (struct name_digest){hash_u64((uint64_t)owner << 32 | number), 1};
 }
 
 static void put_in(struct ended *e, uint32_t owner, uint64_t number,
@@ -141,12 +141,9 @@ Test(ended, a_checkpoint_writes_only_new_pages)
     cr_assert_eq(rows_dirty_count(rows), 2);
 }
 
-static void load_row(void *ctx, const struct row *row)
+static void load_row(void *loaded, uint64_t key, struct bytes value)
 {
-    struct buf value = {0};
-    rows_encode(rows, row, &value);
-    cr_assert_eq(ended_load(ctx, row->key, buf_bytes(&value)), 0);
-    buf_close(&value);
+    cr_assert_eq(ended_load(loaded, key, value), 0);
 }
 
 Test(ended, a_loaded_store_goes_on_like_the_original)
@@ -170,7 +167,7 @@ Test(ended, a_loaded_store_goes_on_like_the_original)
             last_put_ms[owner][number] = now_ms;
         }
         for (uint32_t i = 0; i < OWNERS * NAMES; i++) {
-            uint64_t name = name_of(i / NAMES, i % NAMES);
+            const struct name_digest name = name_of(i / NAMES, i % NAMES);
             uint64_t put_ms = ended_get(ended, name, now_ms).settled_by;
             cr_assert_eq(ended_get(other, name, now_ms).settled_by, put_ms);
             cr_assert(put_ms == 0 ||
@@ -181,6 +178,109 @@ Test(ended, a_loaded_store_goes_on_like_the_original)
     }
 }
 
+static enum timeout_state state_of(struct name_digest name)
+{
+    return ended_get(ended, name, 0).state;
+}
+
+static void put_digest(struct name_digest name, enum timeout_state state,
+                       uint64_t now_ms)
+{
+    ended_put(ended, (struct delayed_owner){.name = bytes_str("shop")}, name,
+              (struct name_end){.state = state}, now_ms);
+}
+
+Test(ended, names_that_share_64_bits_stay_apart)
+{
+    const struct name_digest first = {5, 1};
+    const struct name_digest second = {5, 2};
+    const struct name_digest third = {5, 3};
+    put_digest(first, TIMEOUT_FIRED, 0);
+    cr_assert_eq(state_of(second), TIMEOUT_UNKNOWN);
+    put_digest(second, TIMEOUT_SETTLED, 0);
+    put_digest(third, TIMEOUT_CANCELLED, 2 * (uint64_t)ENDED_SPAN_MS);
+    put_digest(first, TIMEOUT_CANCELLED, 2 * (uint64_t)ENDED_SPAN_MS);
+    cr_assert_eq(state_of(first), TIMEOUT_CANCELLED);
+    cr_assert_eq(state_of(second), TIMEOUT_SETTLED);
+    cr_assert_eq(state_of(third), TIMEOUT_CANCELLED);
+    cr_assert_eq(ended_usage(ended, 0).names, 3);
+}
+
+Test(ended, a_wide_digest_finds_and_replaces_a_narrow_one)
+{
+    put_digest((struct name_digest){5, 0}, TIMEOUT_FIRED, 0);
+    put_digest((struct name_digest){6, 0}, TIMEOUT_FIRED, 0);
+    cr_assert_eq(state_of((struct name_digest){5, 1}), TIMEOUT_FIRED);
+    put_digest((struct name_digest){5, 1}, TIMEOUT_SETTLED, 0);
+    cr_assert_eq(state_of((struct name_digest){5, 1}), TIMEOUT_SETTLED);
+    cr_assert_eq(state_of((struct name_digest){5, 2}), TIMEOUT_UNKNOWN);
+    cr_assert_eq(state_of((struct name_digest){6, 2}), TIMEOUT_FIRED);
+    cr_assert_eq(ended_usage(ended, 0).names, 2);
+}
+
+/* A tenth of the memory_limit of a node with 4 GiB. */
+#define NAMES_OF_4_GIB (UINT64_C(307) * 1024 * 1024 / ENDED_NAME_BYTES)
+
+Test(ended, the_memory_of_a_small_node_holds_a_week_of_60_orders_a_second)
+{
+    ended_set_limit(ended, NAMES_OF_4_GIB);
+    ended_set_disk(ended, UINT64_C(2) << 30U);
+    cr_assert_geq(ended_usage(ended, 0).limit, 60 * ENDED_KEEP_MS / 1000);
+    cr_assert_geq(ended_usage(ended, 0).limit, 200 * (48 * HOUR_MS) / 1000);
+    cr_assert_not(ended_usage(ended, 0).lacks_disk);
+}
+
+Test(ended, the_announced_limit_is_reached_and_kept)
+{
+    ended_set_limit(ended, 4000);
+    ended_set_disk(ended, UINT64_C(1) << 30U);
+    uint64_t limit = ended_usage(ended, 0).limit;
+    cr_assert_gt(limit, 30000);
+    for (uint64_t n = 0; n < 2 * limit; n++) {
+        put_in(ended, 1, n, n);
+        const struct ended_usage usage = ended_usage(ended, n);
+        cr_assert_leq(usage.names, limit);
+        cr_assert(usage.names > n || usage.names > limit - 200);
+        cr_assert(usage.names > n || usage.horizon_ms < limit);
+        cr_assert_not(ended_needs_trim(ended));
+    }
+}
+
+Test(ended, additional_names_give_way_without_further_ends)
+{
+    ended_set_limit(ended, 4000);
+    ended_set_disk(ended, UINT64_C(1) << 30U);
+    for (uint64_t n = 0; n < 20000; n++) {
+        put_in(ended, 1 + (n % 20 == 0), n, n);
+    }
+    const uint64_t disk_names[] = {10000, 0};
+    for (size_t i = 0; i < 2; i++) {
+        ended_set_disk(ended, 1 + disk_names[i] * ENDED_NAME_DISK_BYTES);
+        cr_assert(ended_usage(ended, 0).lacks_disk);
+        while (ended_needs_trim(ended)) {
+            ended_trim(ended, 10);
+        }
+        uint64_t kept = i == 0 ? 10000 : 4000;
+        cr_assert_leq(ended_usage(ended, 0).names, kept);
+        cr_assert_gt(ended_usage(ended, 0).names, kept - ENDED_PAGE_NAMES);
+    }
+    for (uint64_t n = 0; n < 20000; n += 20) {
+        cr_assert(is_known(2, n, 20000), "the small owner loses nothing");
+        cr_assert(n > 16000 || !is_known(1, n + 1, 20000));
+        cr_assert(n < 17000 || is_known(1, n + 1, 20000));
+    }
+}
+
+Test(ended, owners_with_one_name_each_get_no_more_memory)
+{
+    ended_set_limit(ended, 4000);
+    ended_set_disk(ended, UINT64_C(1) << 30U);
+    for (uint32_t owner = 0; owner < 5000; owner++) {
+        put_in(ended, owner, 0, 0);
+    }
+    cr_assert_eq(ended_usage(ended, 0).names, 4000 / ENDED_PAGE_WEIGHT_MIN);
+}
+
 Test(ended, malformed_pages_are_refused)
 {
     cr_assert_eq(ended_load(ended, 1, bytes_of("\1\0\0\1namename", 12)), 0);
@@ -188,6 +288,7 @@ Test(ended, malformed_pages_are_refused)
         bytes_of("\1\0\0", 3),                      /* no entry */
         bytes_of("\1\0\0\0no state", 12),           /* TIMEOUT_NONE */
         bytes_of("\1\0\0\5no a key", 12),           /* truncated */
+        bytes_of("\1\0\0\21too short", 13),         /* a wide digest */
         bytes_of("\1\0\0\1the same\1the same", 21), /* twice in a page */
         bytes_of("\1\1\0\1namename", 12)};          /* of two owners */
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {

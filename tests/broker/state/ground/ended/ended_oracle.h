@@ -1,11 +1,11 @@
 /* The rules by which feature levels 4 to 8 remember ended names, without any
  * index. Those levels are released, so these rules and numbers never change.
  * Owners are numbers below ORACLE_OWNERS, and each name has one owner. */
-#ifndef TESTS_STATE_GROUND_ENDED_ORACLE_H
-#define TESTS_STATE_GROUND_ENDED_ORACLE_H
+#ifndef TESTS_STATE_GROUND_ENDED_ENDED_ORACLE_H
+#define TESTS_STATE_GROUND_ENDED_ENDED_ORACLE_H
 
 #include "base/mem.h"
-#include "broker/state/ground/ended.h"
+#include "broker/state/ground/ended/ended.h"
 
 #define ORACLE_OWNERS     256U
 #define ORACLE_PAGE_NAMES 64U

@@ -1,0 +1,156 @@
+"""Ended names are read from the disk, and those beyond max_ended_names give way to other data."""
+import os
+import re
+import shutil
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+from ctl import ctl
+from harness import Cluster, wait_until
+from test_disk_bounds import LARGE, MIB, REVIEW_S, gauge, publish_each, publisher
+from test_disk_shortage import alarm, await_alarm
+from test_storage import daemon, data, small_disk
+from testlib.control_case import PATIENCE_S
+from testlib.incident import wait_logged, wait_whole
+from testlib.names import end_names
+from testlib.payments import NAMES, Payments, call, pay, schedule
+from testlib.step_case import pairs, step
+from tier import deep_only
+
+DUPLICATE = pairs(duplicate="true")
+
+
+def is_remembered(node, number):
+    """If it is not, the name is pending afterwards."""
+    client = mqtt.Client(node.mqtt, version=5, timeout=PATIENCE_S)
+    try:
+        return DUPLICATE in step(client, f"$delayed/900;id=order-{number};once/close").body
+    finally:
+        client.close()
+
+
+def back_up(node):
+    """This also takes a checkpoint."""
+    path = os.path.join(node.dir, "backup")
+    ctl(node, "backup", "--force", path)
+    return path
+
+
+class AnswersTest(unittest.TestCase):
+    @deep_only
+    def test_every_order_keeps_its_outcome_through_a_crash_and_a_snapshot(self):
+        with Cluster(3, options=["duplicate_window 1"]) as cluster:
+            with Payments(cluster.nodes) as payments:
+                payments.await_late_answers()
+                for loses_disk in False, True:
+                    node = cluster.leader()
+                    node.kill()
+                    if loses_disk:
+                        shutil.rmtree(data(node))
+                    cluster.leader()
+                    node.start()
+                    wait_whole(cluster)
+                    payments.await_late_answers()
+            self.assertGreater(node.log_count("the snapshot is in use"), 0)
+            for node in cluster.nodes:
+                payments.check(node)
+
+    def test_a_backup_has_the_names(self):
+        with Cluster(1) as cluster:
+            node, = cluster.nodes
+            end_names(node, range(5000))
+            end_names(node, range(0, 5000, 7))
+            path = back_up(node)
+            node.terminate()
+            shutil.rmtree(data(node))
+            self.assertEqual(daemon(node, "--restore", path).returncode, 0)
+            node.start()
+            node.wait_serving(PATIENCE_S)
+            self.assertEqual(gauge(node, "ended_names"), 5000)
+            self.assertEqual([n for n in range(0, 5100, 100) if not is_remembered(node, n)], [5000])
+
+    def test_a_damaged_row_is_a_data_fault_and_never_unknown(self):
+        with Cluster(3) as cluster:
+            node = cluster.leader()
+            for name in "first", "second":  # each is in a row of its own
+                self.assertEqual(schedule(node, name, 900)[0], 200)
+                self.assertLess(pay(node, name, "a")[0], 300)
+                for filler in range(64):
+                    schedule(node, f"{name}-{filler}", 900)
+                    node.api(f"{NAMES}{name}-{filler}", "DELETE")
+            back_up(node)
+            with open(data(node, "state/data.mdb"), "r+b", buffering=0) as file:
+                # The owner, and the flags of a settled name with a key and a wide digest.
+                places = [m.end() for m in re.finditer(rb"\x01\x0auser:admin[\x15-\x17]",
+                                                       file.read())]
+                self.assertTrue(places)
+                for at in places:
+                    os.pwrite(file.fileno(), bytes(8), at)
+            status, answer = call(node, NAMES + "first")
+            self.assertIn(answer.get("timeout_state"), (None, "settled"), (status, answer))
+            if status is None and not node.log_count("data is repaired"):
+                node.wait_ended()
+                self.assertIn("is damaged", node.tail())
+                node.start()
+            wait_logged(node, "data is repaired")
+            wait_whole(cluster)
+            for each in cluster.nodes:
+                self.assertEqual(each.api(NAMES + "first")[1]["timeout_state"], "settled")
+
+
+@deep_only
+class SpaceTest(unittest.TestCase):
+    def start(self, count):
+        cluster = Cluster(count, options=["memory_limit 120MiB"])
+        for node in cluster.nodes:
+            self.enterContext(small_disk(data(node), 256))
+        return self.enterContext(cluster)
+
+    def exceed_limit(self, node):
+        """Returns max_ended_names, and the larger number of names that have ended."""
+        wait_until(lambda: gauge(node, "ended_names_capacity") > gauge(node, "ended_names_limit"),
+                   PATIENCE_S, "the leader grants disk space")
+        limit = gauge(node, "ended_names_limit")
+        count = limit * 13 // 10
+        end_names(node, range(count))
+        self.assertEqual(gauge(node, "ended_names"), count)
+        self.assertTrue(is_remembered(node, 0))
+        return limit, count
+
+    def assert_gives_way(self, node, limit, count):
+        wait_until(lambda: gauge(node, "ended_names") <= limit, PATIENCE_S, "the names give way")
+        await_alarm(node, "ended_names_horizon", "add disk space")
+        self.assertEqual(gauge(node, "ended_names_limit"), limit)
+        self.assertTrue(is_remembered(node, count - limit + 64))
+        self.assertFalse(is_remembered(node, 1))
+
+    def test_additional_names_give_way_to_a_backlog(self):
+        node, = self.start(1).nodes
+        ctl(node, "groups", "set", "$queue/jobs", "declared=true")
+        limit, count = self.exceed_limit(node)
+        jobs = gauge(node, "backlog_disk_limit_bytes") * 8 // 10 // len(LARGE)
+        self.assertEqual(publish_each(publisher(node), ["jobs"] * jobs, LARGE), 0)
+        self.assert_gives_way(node, limit, count)
+
+    def test_additional_names_give_way_before_another_program_fills_one_disk(self):
+        cluster = self.start(3)
+        leader, follower = cluster.leader(), cluster.followers()[0]
+        limit, count = self.exceed_limit(leader)
+        with open(data(follower, "other"), "wb") as other:
+            for megabytes in range(32, 256, 8):
+                os.posix_fallocate(other.fileno(), 0, megabytes * MIB)
+                time.sleep(REVIEW_S)
+                if gauge(leader, "ended_names") <= limit:
+                    break
+        self.assertGreater(megabytes, 32, "at first there is room")
+        self.assert_gives_way(leader, limit, count)
+        self.assertIsNone(alarm(follower, "disk_full"))
+        os.unlink(other.name)
+        wait_until(lambda: gauge(leader, "ended_names_capacity") > count, PATIENCE_S,
+                   "the space is granted again")
+
+
+if __name__ == "__main__":
+    unittest.main()
