@@ -127,7 +127,8 @@ containers)
         slirp4netns debootstrap
     ;;
 all)
-    install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}" apache2-utils
+    install_missing "${build_packages[@]}" "${test_packages[@]}" "${ci_packages[@]}" apache2-utils \
+        python3-fusepy
     install_stopped "${ci_services[@]}" redis-server
     ;;
 *) die "usage: $0 build|package|release|test|ci|archive|containers|all" ;;
