@@ -94,12 +94,18 @@ class Release:
     def translate(self, text, pod):
         def address(port, of=pod):
             return "127.0.0.1:%d" % self.ports[port][of]
+
+        def port_of_node(port):
+            """A shell expression for the node $id."""
+            return "$(echo %s | cut -d ' ' -f $id)" % " ".join(map(str, self.ports[port]))
         text = re.sub(r"avocet-(\d+)\.avocet-nodes:7880", lambda m: address(7880, int(m[1])), text)
         text = re.sub(r"(?m)^listener (\d+)$",
                       lambda m: "listener %d 127.0.0.1" % self.ports[int(m[1])][pod], text)
         for old, new in {
             "${HOSTNAME}.avocet-nodes:7880": address(7880),
             "$HOSTNAME.$AVOCET_PEER_DOMAIN:7880": address(7880),
+            "$host:7880": "127.0.0.1:" + port_of_node(7880),
+            "$host/18083": "127.0.0.1/" + port_of_node(18083),
             "0.0.0.0:7880": address(7880),
             "0.0.0.0:18083": address(18083),
             "//avocet:18083": "//" + address(18083, 0),

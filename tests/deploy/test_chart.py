@@ -189,6 +189,29 @@ class ProcessTest(unittest.TestCase):
         with self.assertRaisesRegex(RuntimeError, "the Secret has no node7.crt"):
             release.upgrade(nodes=7, config=CONFIG)
 
+    def test_nodes_that_a_failed_upgrade_has_removed_are_added_again(self):
+        release = self.release
+        values = dict(nodes=3, replicas=1, config=CONFIG)
+        release.upgrade(**values)
+        release.wait_for_members(3, 1)
+        release.run_hook(chart.objects(chart.render(nodes=1))["Job", "avocet-resize"])
+        release.wait_for_members(1)
+        release.upgrade(**values)
+        release.wait_for_members(3, 1)
+
+    @tier.deep_only
+    def test_pods_can_be_added_without_a_quorum(self):
+        release = self.release
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+        # As after a new installation with too few nodes on the old volumes.
+        while len(release.pods) > 1:
+            release.delete_pod(release.pods.pop())
+        (release.volume("config", 0) / "size").write_text("1 1\n")
+        wait_until(lambda: release.control("status", check=False).returncode != 0, "no quorum")
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+
     def test_changed_configuration_and_secret_take_effect(self):
         release = self.release
         release.upgrade(nodes=3, config=CONFIG)

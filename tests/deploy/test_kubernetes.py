@@ -56,7 +56,7 @@ class KubernetesTest(unittest.TestCase):
 
     def helm_with_hook(self, verb, release, *words, phase="Succeeded"):
         """Runs helm, and ends each hook's pod once it has been admitted; the last with `phase`."""
-        hooks = {f"{release}-check": "Succeeded"} if verb == "upgrade" else {}
+        hooks = {f"{release}.check": "Succeeded"} if verb == "upgrade" else {}
         hooks[f"{release}-resize"] = phase
         earlier = {pod for app in hooks for pod in self.pods(app)}
         with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -93,6 +93,19 @@ class KubernetesTest(unittest.TestCase):
         self.helm_with_hook("rollback", "avocet", "1")
         self.expect_pods("avocet", 3)
         self.assertFalse(server.succeeds("kubectl", "get", "service/avocet-external"))
+
+    def test_no_node_is_removed_by_an_upgrade_that_kubernetes_refuses(self):
+        def scale_down(*options):
+            self.server.run("helm", "upgrade", "volumes", chart.CHART, "--reuse-values",
+                            "--dry-run=server", "--set=nodes=1", *options)
+        self.server.run("helm", "install", "volumes", chart.CHART, "--set=storage=1536Mi",
+                        "--set=resources.limits.memory=1Gi")
+        self.addCleanup(self.server.run, "helm", "uninstall", "volumes")
+        for same in ("1536Mi", "1.5Gi", "1610612736"):
+            scale_down(f"--set=storage={same}")
+        for change in ("storage=2Gi", "storage=1536M", "storageClass=fast"):
+            with self.assertRaisesRegex(RuntimeError, "keep storage at 1536Mi"):
+                scale_down(f"--set={change}")
 
     def report(self, pod, ready):
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs before an upgrade or rollback to AVOCET_PODS pods, of which the first AVOCET_VOTERS vote.
 # It changes the membership while all pods still run, so the cluster keeps its quorum.
+# It adds nodes again that a failed upgrade has removed.
 # It refuses a change that would take down a voter while another one is missing.
 set -u
 
@@ -56,6 +57,7 @@ check_voters() {
 }
 
 # Maintenance of all pods is a deliberate stop. Without a ready pod, there is no quorum to protect.
+members=
 if [ "$(echo "$AVOCET_MAINTENANCE" | wc -w)" -lt "$AVOCET_PODS" ]; then
     refusal=
     for pause in 1 2 4 0; do
@@ -69,8 +71,29 @@ if [ "$(echo "$AVOCET_MAINTENANCE" | wc -w)" -lt "$AVOCET_PODS" ]; then
     fi
 fi
 
-# An upgrade that keeps the size needs no quorum.
-[ "$(previous size)" = "$AVOCET_VOTERS $AVOCET_PODS" ] && exit 0
+# Prints the id and address of a node that runs and is wanted, but is not in $members. An upgrade
+# that failed after this hook leaves such nodes, and only a pod that starts joins by itself.
+removed_node() {
+    for id in $(seq "$AVOCET_PODS"); do
+        echo "$members" | grep -qE "\"id\": ?$id\b" && continue
+        echo "$AVOCET_MAINTENANCE " | grep -q -- "-$((id - 1)) " && continue
+        host=$AVOCET_RELEASE-$((id - 1)).$AVOCET_RELEASE-nodes
+        timeout 5 bash -c ": </dev/tcp/$host/18083" 2>/dev/null && echo "$id $host:7880" && return
+    done
+    return 1
+}
+
+# True if no pod goes, and none changes its role. New pods join by themselves.
+keeps_all_roles() {
+    size=$(previous size) || return
+    [ "$AVOCET_PODS" -ge "${size#* }" ] &&
+        [ "${size% *}" -eq $((AVOCET_VOTERS < ${size#* } ? AVOCET_VOTERS : ${size#* })) ]
+}
+
+# Such an upgrade needs no quorum, and may be the one that brings it back.
+[ -z "$members" ] && keeps_all_roles && exit 0
+keeps_size() { [ "$(previous size)" = "$AVOCET_VOTERS $AVOCET_PODS" ]; }
+keeps_size && ! removed_node >/dev/null && exit 0
 
 # Prints the next command for the members in the JSON on standard input, or nothing.
 # Promotions come first, so that the cluster never has fewer voters than it will keep.
@@ -92,13 +115,21 @@ next_change() {
 failures=0
 while [ $failures -lt 30 ]; do
     if control status >/dev/null && members=$(control --json cluster status); then
-        change=$(echo "$members" | next_change)
-        [ -z "$change" ] && exit 0
-        control cluster "${change% *}" "${change#* }" && continue
+        if node=$(removed_node); then
+            control cluster join --timeout 30s "${node% *}" "${node#* }" && continue
+        else
+            change=$(echo "$members" | next_change)
+            [ -z "$change" ] && exit 0
+            control cluster "${change% *}" "${change#* }" && continue
+        fi
     fi
     failures=$((failures + 1))
     sleep 2
 done
+if keeps_size; then
+    echo "warning: a removed node could not be added again; delete its pod" >&2
+    exit 0
+fi
 echo "the membership could not be changed. Keep the values 'nodes' and 'replicas'" \
     "until the cluster is available." >&2
 exit 1

@@ -138,6 +138,18 @@ its user's permissions, so with "auto" an upgrade adds no cluster-wide object. *
 {{ and (eq $wanted "true") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
 {{- end }}
 
+{{/* The number of bytes in a Kubernetes quantity. The API server may respell one. */}}
+{{- define "avocet.bytes" -}}
+{{- $text := toString . }}
+{{- $suffix := regexFind "[mkKMGTPE]i?$" $text }}
+{{- $bytes := trimSuffix $suffix $text | float64 }}
+{{- $powers := dict "k" 1 "K" 1 "M" 2 "G" 3 "T" 4 "P" 5 "E" 6 }}
+{{- range until (get $powers (trunc 1 $suffix) | int) }}
+{{- $bytes = mulf $bytes (hasSuffix "i" $suffix | ternary 1024 1000) }}
+{{- end -}}
+{{ divf $bytes (eq $suffix "m" | ternary 1000 1) | ceil | int64 }}
+{{- end }}
+
 {{/* Changes whenever an upgrade restarts the pods. */}}
 {{- define "avocet.revision" -}}
 {{ (include (print .Template.BasePath "/statefulset.yaml") . | fromYaml).spec.template | toJson | sha256sum }}

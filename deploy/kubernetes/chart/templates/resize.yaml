@@ -33,6 +33,7 @@ spec:
               {{- .Files.Get "files/resize.sh" | trim | nindent 14 }}
           env:
             {{- include "avocet.controlEnvironment" . | nindent 12 }}
+            - {name: AVOCET_RELEASE, value: {{ quote .Release.Name }}}
             - {name: AVOCET_VOTERS, value: "{{ .Values.nodes }}"}
             - {name: AVOCET_PODS, value: "{{ $pods }}"}
             - {name: AVOCET_REVISION, value: {{ include "avocet.revision" . | quote }}}

@@ -17,6 +17,19 @@
 {{- fail (printf "nodes and replicas must add up to at most 63, not %d" $pods) }}
 {{- end }}
 
+{{- /* Kubernetes would refuse other volumes only after the hook has changed the membership. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $size := dig "data" "size" "" (lookup "v1" "ConfigMap" $.Release.Namespace $.Release.Name) }}
+{{- if and .spec.volumeClaimTemplates (ne (trim $size) (printf "%v %d" $.Values.nodes $pods)) }}
+{{- $claim := (first .spec.volumeClaimTemplates).spec }}
+{{- $storage := $claim.resources.requests.storage }}
+{{- $class := default "" $claim.storageClassName }}
+{{- if or (ne (include "avocet.bytes" $storage) (include "avocet.bytes" $.Values.storage)) (ne $class (default $class $.Values.storageClass)) }}
+{{- fail (printf "Kubernetes cannot change the volumes of a StatefulSet; keep storage at %v and storageClass at %q, and expand each PersistentVolumeClaim instead" $storage $class) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- $enabled := list }}
 {{- $ports := list 18083 }}
 {{- range include "avocet.listeners" . | fromJsonArray }}
