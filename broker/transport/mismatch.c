@@ -39,6 +39,9 @@ const char *mismatch_advice(enum mismatch_protocol found,
         return "this looks like a PROXY header; the listener needs "
                "enable_proxy_protocol 2";
     }
+    if (expected == MISMATCH_PROXY_V1 || expected == MISMATCH_PROXY_V2) {
+        return "a direct client needs a listener without enable_proxy_protocol";
+    }
     if (found == MISMATCH_TLS) {
         return "the client seems to use TLS, which needs a listener with "
                "certfile and keyfile";

@@ -21,7 +21,7 @@ enum mismatch_protocol {
 enum mismatch_protocol mismatch_guess(struct bytes first);
 
 /* The likely cause and its remedy, as a static text; NULL if `found` is unknown
- * or what was expected. `expected` is TLS, HTTP or MQTT. */
+ * or what was expected. */
 const char *mismatch_advice(enum mismatch_protocol found,
                             enum mismatch_protocol expected);
 

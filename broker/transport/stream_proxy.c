@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/transport/identity.h"
+#include "broker/transport/mismatch.h"
 #include "broker/transport/proxy.h"
 
 #include <assert.h>
@@ -114,8 +115,13 @@ static enum stream_opened proxy_open(struct stream *s, struct stream_peer *peer)
             return take_header(s, &h, peer);
         }
         if (size < 0) {
-            return refuse(peer, size == ERR_TOOBIG ? "too long"
-                                                   : "missing or malformed");
+            (void)refuse(peer, size == ERR_TOOBIG ? "too long"
+                                                  : "missing or malformed");
+            mismatch_explain(peer->why, sizeof peer->why,
+                             mismatch_guess(buf_bytes(&p->header)),
+                             p->opt.version == 1 ? MISMATCH_PROXY_V1
+                                                 : MISMATCH_PROXY_V2);
+            return STREAM_OPEN_FAILED;
         }
     }
 }

@@ -38,11 +38,12 @@ class WrongProtocolTest(unittest.TestCase):
     def setUp(self):
         files = self.enterContext(tempfile.TemporaryDirectory())
         make_certificates(files, 1)
-        self.tls, self.ws = free_ports(2)
+        self.tls, self.ws, self.v1, self.v2 = free_ports(4)
         self.node, = self.enterContext(Cluster(1, workers=1, options=[
             f"listener {self.tls} 127.0.0.1", f"certfile {files}/node1.crt",
             f"keyfile {files}/node1.key", f"listener {self.ws} 127.0.0.1",
-            "protocol websockets"])).nodes
+            "protocol websockets", f"listener {self.v1} 127.0.0.1", "enable_proxy_protocol 1",
+            f"listener {self.v2} 127.0.0.1", "enable_proxy_protocol 2"])).nodes
 
     def refusals(self):
         return re.findall(r"connection refused .*", pathlib.Path(self.node.log).read_text())
@@ -67,6 +68,11 @@ class WrongProtocolTest(unittest.TestCase):
         ):
             for port, kind in listeners:
                 self.expect(port, kind, data, advice)
+
+    def test_the_other_version_of_the_proxy_header_is_named(self):
+        self.expect(self.v2, "tcp", PROXY_V1 + CONNECT, "enable_proxy_protocol 1")
+        self.expect(self.v1, "tcp", PROXY_V2 + CONNECT, "enable_proxy_protocol 2")
+        self.expect(self.v2, "tcp", CONNECT + CONNECT, "without enable_proxy_protocol")
 
     def test_the_line_is_rate_limited(self):
         began = time.monotonic()
