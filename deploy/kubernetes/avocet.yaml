@@ -96,7 +96,7 @@ data:
     done
     find "$target" -maxdepth 1 -xtype l -delete
   # These tell the next upgrade's hooks whether pods will restart, and whether that is safe.
-  revision: "93a016def238483f0438ad8fa2d125946ce3ba924ec4b1d65f62245b50aa6a6d"
+  revision: "ae5a0746b3592c29430c4b4a95b8f07978c004110a8c14933f061729b093b3d3"
   guarded: "true"
   # The pods whose broker is stopped, one on each line.
   maintenance: ""
@@ -169,11 +169,22 @@ data:
         done
     }
 
+    # All pods share the ConfigMap, so a rollout that has stopped at an invalid configuration would not
+    # protect the remaining pods. Each keeps a copy of the one with which its broker last started.
+    config=/etc/avocet/avocet.conf
+    started=/mnt/started/avocet.conf
+    if [ -e $started ] && ! cmp -s $config $started && ! avocetd --config $config --test-config; then
+        echo "warning: the ConfigMap's avocet.conf is invalid; starting with this pod's previous one"
+        config=$started
+    else
+        cp $config $started 2>/dev/null # a pod of an older chart has no such volume
+    fi
+
     watch_files "$(secret_checksum)" &
     if [ -d /var/lib/avocet/state ]; then
         rejoin_if_removed &
     fi
-    exec avocetd --config /etc/avocet/avocet.conf
+    exec avocetd --config $config
 
 ---
 # Source: avocet/templates/services.yaml
@@ -315,6 +326,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/avocet}
             - {name: config, mountPath: /etc/avocet}
+            - {name: started, mountPath: /mnt/started}
             - {name: own-secret, mountPath: /run/secrets/avocet, readOnly: true}
         - name: watch-secret
           command: [sh, /etc/avocet/secrets.sh, watch]
@@ -332,6 +344,8 @@ spec:
       volumes:
         - name: config
           configMap: {name: avocet}
+        - name: started
+          emptyDir: {}
         - name: secret
           secret: {secretName: "avocet", defaultMode: 0440}
         - name: own-secret

@@ -115,6 +115,7 @@ class Release:
             "/run/secrets/sinks": self.volume("sinks", pod),
             "/run/secrets/avocet": self.volume("own-secret", pod),
             "/etc/avocet": self.volume("config", pod),
+            "/mnt/started": self.volume("started", pod),
             "/var/lib/avocet": self.volume("data", pod),
         }.items():
             text = text.replace(old, str(new))
@@ -158,8 +159,9 @@ class Release:
     # ---- pods
 
     def create_pod(self, pod):
-        shutil.rmtree(self.volume("own-secret", pod), ignore_errors=True)
-        for name in ("own-secret", "data"):
+        for name in ("own-secret", "started"):
+            shutil.rmtree(self.volume(name, pod), ignore_errors=True)
+        for name in ("own-secret", "started", "data"):
             self.volume(name, pod).mkdir(exist_ok=True)
         for container in self.template["spec"]["initContainers"]:
             self.run(container, pod)

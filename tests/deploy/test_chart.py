@@ -19,7 +19,7 @@ import chart
 import mqtt
 import tier
 from audit import Audit
-from chart_release import Release, wait_until
+from chart_release import Release, stop, wait_until
 
 CONFIG = "allow_anonymous true\nworker_threads 1\n"
 ALL_PODS = ["avocet-0", "avocet-1", "avocet-2"]
@@ -123,7 +123,7 @@ class RenderTest(unittest.TestCase):
     def test_the_broker_and_the_hook_do_not_mount_all_keys(self):
         mounts = self.pod["containers"][0]["volumeMounts"]
         self.assertCountEqual([mount["name"] for mount in mounts],
-                              ["data", "config", "own-secret", "tls", "sinks"])
+                              ["data", "config", "started", "own-secret", "tls", "sinks"])
         self.assertCountEqual([item["key"] for item in self.hook["volumes"][1]["secret"]["items"]],
                               ["admin-password", "api-keys-with-backup", "ca.crt", "node5.crt"])
 
@@ -200,6 +200,25 @@ class ProcessTest(unittest.TestCase):
         release.wait_for_members(3, 1)
 
     @tier.deep_only
+    def test_the_hook_outlasts_the_readiness_of_a_removed_node(self):
+        release = self.release
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+        release.run_hook(chart.objects(chart.render(nodes=1))["Job", "avocet-resize"])
+        (release.volume("config", 0) / "size").write_text("1 1\n")
+
+        # The Service routes the first ten requests to the removed node 3, except the ninth.
+        count, removed = release.dir / "requests", release.ports[18083][2]
+        url = (f"$(n=$(wc -l <{count}); [ $n -eq 9 ] || [ $n -gt 10 ] ||"
+               f" echo AVOCET_URL=https://127.0.0.1:{removed})")
+        job = chart.objects(chart.render())["Job", "avocet-resize"]
+        command = job["spec"]["template"]["spec"]["containers"][0]["command"]
+        self.assertIn("{ avocetctl", command[2])
+        command[2] = command[2].replace("{ avocetctl", f"{{ echo >>{count}; env {url} avocetctl")
+        release.run_hook(job)
+        release.wait_for_members(3)
+
+    @tier.deep_only
     def test_pods_can_be_added_without_a_quorum(self):
         release = self.release
         release.upgrade(config=CONFIG)
@@ -211,6 +230,22 @@ class ProcessTest(unittest.TestCase):
         wait_until(lambda: release.control("status", check=False).returncode != 0, "no quorum")
         release.upgrade(config=CONFIG)
         release.wait_for_members(3)
+
+    def test_a_broker_restarts_although_the_next_configuration_is_invalid(self):
+        release = self.release
+        release.upgrade(nodes=1, config=CONFIG)
+        config = release.volume("config", 0) / "avocet.conf"
+        installed = config.read_text()
+
+        def reason_after_crash(line):
+            config.write_text(installed.replace("allow_anonymous true", line))
+            stop(release.pods[0]["avocet"])
+            release.pods[0]["avocet"] = release.start(release.broker, 0)
+            release.wait_ready(0)
+            return mqtt.Client(release.ports[1883][0], version=5).connack.reason
+        self.assertEqual(reason_after_crash("acl_file /run/secrets/avocet/missing"), 0)
+        self.assertNotEqual(reason_after_crash("allow_anonymous false"), 0)
+        self.assertNotEqual(reason_after_crash("allow_anonymous maybe"), 0)
 
     def test_changed_configuration_and_secret_take_effect(self):
         release = self.release

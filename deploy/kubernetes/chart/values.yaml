@@ -15,7 +15,8 @@ nodes: 3
 replicas: 0
 
 # Installs a ValidatingAdmissionPolicy that delays restarts while a pod is not ready, and refuses
-# "kubectl scale". It needs Kubernetes 1.30, and the permission to create that cluster-wide object.
+# "kubectl scale", except to 0, which stops the service. It needs Kubernetes 1.30, and the
+# permission to create that cluster-wide object.
 # true, false, or auto: a new release gets the policy, and "helm upgrade" keeps what a release has.
 # "helm uninstall" does not delete the policy. Without the policy, the upgrade hook refuses a rolling
 # restart while a voter is down. It checks only once, before the restarts, and not with --no-hooks.
@@ -40,7 +41,8 @@ auxiliaryResources:
   requests: {cpu: 10m, memory: 16Mi}
   limits: {cpu: 200m, memory: 64Mi}
 
-# Additional lines for avocet.conf, for example limits. A change restarts the pods.
+# Additional lines for avocet.conf, for example limits. A change restarts the pods. An option of a
+# listener, such as max_connections, applies only to the last one; use listeners.NAME.config.
 config: ""
 # Before an upgrade that restarts the pods, a hook checks the options with the new image.
 checkConfig: true

@@ -64,6 +64,7 @@ classify() {
 if ! printf '%s\n' "$report" | classify; then
     echo "the new configuration is invalid, so nothing was changed. Correct the value 'config'," \
         "or set checkConfig to false."
+    echo "Helm keeps this revision in its history, so always name a revision in 'helm rollback'."
     exit 1
 fi
 echo "warning: a pod cannot start until this upgrade has removed the causes above"

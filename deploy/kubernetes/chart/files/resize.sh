@@ -18,6 +18,12 @@ done
 
 control() { avocetctl --password-file /run/secrets/avocet/admin-password "$@"; }
 
+# Sets $members. The Service may briefly route to a node that was just removed, whose list is stale.
+read_members() {
+    control status >/dev/null && answer=$(control --json cluster status) &&
+        ! echo "$answer" | grep -qE '"lease": ?false' && members=$answer
+}
+
 # Prints the ids of the voters in $members that match all the patterns.
 voters() {
     rows=$(echo "$members" | tr -d ' \n' | tr '{' '\n' | grep '"role":"voter"')
@@ -60,9 +66,8 @@ check_voters() {
 members=
 if [ "$(echo "$AVOCET_MAINTENANCE" | wc -w)" -lt "$AVOCET_PODS" ]; then
     refusal=
-    for pause in 1 2 4 0; do
-        control status >/dev/null && members=$(control --json cluster status) &&
-            refusal=$(check_voters) && break
+    for pause in 1 1 1 1 1 1 1 0; do
+        read_members && refusal=$(check_voters) && break
         sleep $pause
     done
     if [ -n "$refusal" ]; then
@@ -90,10 +95,10 @@ keeps_all_roles() {
         [ "${size% *}" -eq $((AVOCET_VOTERS < ${size#* } ? AVOCET_VOTERS : ${size#* })) ]
 }
 
-# Such an upgrade needs no quorum, and may be the one that brings it back.
-[ -z "$members" ] && keeps_all_roles && exit 0
-keeps_size() { [ "$(previous size)" = "$AVOCET_VOTERS $AVOCET_PODS" ]; }
-keeps_size && ! removed_node >/dev/null && exit 0
+# An upgrade that keeps the size needs no quorum.
+if [ "$(previous size)" = "$AVOCET_VOTERS $AVOCET_PODS" ]; then
+    [ -n "$members" ] && removed_node >/dev/null || exit 0
+fi
 
 # Prints the next command for the members in the JSON on standard input, or nothing.
 # Promotions come first, so that the cluster never has fewer voters than it will keep.
@@ -111,10 +116,9 @@ next_change() {
         done | sort -s -k 1,1 | head -n 1 | cut -d ' ' -f 2-
 }
 
-# The Service may briefly route to a node that was just removed, so failures are retried.
 failures=0
 while [ $failures -lt 30 ]; do
-    if control status >/dev/null && members=$(control --json cluster status); then
+    if read_members; then
         if node=$(removed_node); then
             control cluster join --timeout 30s "${node% *}" "${node#* }" && continue
         else
@@ -126,8 +130,9 @@ while [ $failures -lt 30 ]; do
     failures=$((failures + 1))
     sleep 2
 done
-if keeps_size; then
-    echo "warning: a removed node could not be added again; delete its pod" >&2
+# Such an upgrade may be the one that brings the quorum back.
+if keeps_all_roles; then
+    echo "warning: the membership is unchanged; if a pod does not join the cluster, delete it" >&2
     exit 0
 fi
 echo "the membership could not be changed. Keep the values 'nodes' and 'replicas'" \

@@ -52,8 +52,19 @@ rejoin_if_removed() {
     done
 }
 
+# All pods share the ConfigMap, so a rollout that has stopped at an invalid configuration would not
+# protect the remaining pods. Each keeps a copy of the one with which its broker last started.
+config=/etc/avocet/avocet.conf
+started=/mnt/started/avocet.conf
+if [ -e $started ] && ! cmp -s $config $started && ! avocetd --config $config --test-config; then
+    echo "warning: the ConfigMap's avocet.conf is invalid; starting with this pod's previous one"
+    config=$started
+else
+    cp $config $started 2>/dev/null # a pod of an older chart has no such volume
+fi
+
 watch_files "$(secret_checksum)" &
 if [ -d /var/lib/avocet/state ]; then
     rejoin_if_removed &
 fi
-exec avocetd --config /etc/avocet/avocet.conf
+exec avocetd --config $config

@@ -7,15 +7,15 @@ queue="\$queue/$topic"
 
 control() { avocetctl --password-file /run/secrets/avocet/admin-password "$@"; }
 
-control queues set "$queue" declared=true
+control queues set "$queue" declared=true >/dev/null
 trap 'control queues delete "$queue" --yes --discard --undeclare >/dev/null 2>&1' EXIT
-control publish --qos 1 "\$delayed/2/$topic" arrived
+control publish --qos 1 "\$delayed/2/$topic" arrived >/dev/null
 
 for _ in $(seq 60); do
     sleep 1
     id=$(control queues jobs "$queue" | sed -n 's/ .* arrived *$//p')
     if [ -n "$id" ]; then
-        control queues delete-message "$queue" "$id"
+        control queues delete-message "$queue" "$id" >/dev/null
         echo "the delayed message has arrived"
         exit 0
     fi

@@ -100,6 +100,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/avocet}
             - {name: config, mountPath: /etc/avocet}
+            - {name: started, mountPath: /mnt/started}
             - {name: own-secret, mountPath: /run/secrets/avocet, readOnly: true}
             {{- if .Values.tlsSecret }}
             - {name: tls, mountPath: /run/secrets/tls, readOnly: true}
@@ -113,6 +114,8 @@ spec:
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name }}}
+        - name: started
+          emptyDir: {}
         - name: secret
           secret: {secretName: {{ quote .Values.secret }}, defaultMode: 0440}
         - name: own-secret
