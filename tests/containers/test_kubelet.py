@@ -17,6 +17,7 @@ import system_modules  # noqa: F401
 import mqtt
 from audit import Audit
 from harness import wait_until
+from testlib.releases import PREVIOUS_RELEASE, RELEASES
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SCRIPT = ROOT / "tests/containers/kubelet.sh"
@@ -188,6 +189,19 @@ class KubeletTest(unittest.TestCase):
         last_stop, = self.logs.lines("node=avocet@avocet-0 stopping")
         self.assertEqual([line for line in self.logs.lines("was declared down")
                           if line > last_stop], [])
+
+    def test_a_rollback_to_the_previous_release(self):
+        self.helm(chart=f"{HOME}/previous-chart.tgz", image="avocet:previous",
+                  config=f"{CONFIG}cluster_feature_level {RELEASES[PREVIOUS_RELEASE].level}\n")
+        self.await_voters(3)
+        before = {node["version"] for node in self.control("nodes")}
+        with self.losing_nothing():
+            self.helm(image="avocet:tested")
+            self.assertFalse(before & {node["version"] for node in self.control("nodes")})
+            run("helm", "rollback", "avocet", f"--timeout={PATIENCE_S}s")
+            run("kubectl", "rollout", "status", "statefulset/avocet", f"--timeout={PATIENCE_S}s")
+            self.await_voters(3)
+        self.assertEqual({node["version"] for node in self.control("nodes")}, before)
 
     def test_a_typo_is_refused_and_a_hung_broker_is_restarted(self):
         def restarts():
