@@ -43,6 +43,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.logging.Level;
 import java.util.logging.LogRecord;
@@ -148,6 +149,9 @@ final class Driver {
         return (futures ? client.async().result(name, wait).get() : client.result(name, wait))
             .map(Driver::describe).orElse(null);
       }
+      case "abandon_result" -> {
+        return abandonResult(name);
+      }
       case "results" -> {
         var calls = Arrays.stream(strings(args.get(0)))
             .map(topic -> client.async().result(topic, waitOf(options))).toList();
@@ -221,6 +225,21 @@ final class Driver {
 
   private static Duration waitOf(JsonNode options) {
     return options.has("wait") ? duration(options.get("wait")) : Duration.ZERO;
+  }
+
+  /** Gives up three calls after the command "release". Throws what the blocking one does. */
+  private static Object abandonResult(String topic) throws Exception {
+    Duration wait = Duration.ofHours(1);
+    final var cancelled = client.async().result(topic + "/1", wait);
+    final var late = client.async().result(topic + "/2", wait);
+    var blocking = new FutureTask<>(() -> client.result(topic + "/3", wait));
+    var thread = new Thread(blocking);
+    thread.start();
+    RELEASED.join();
+    cancelled.cancel(false);
+    late.orTimeout(1, TimeUnit.MILLISECONDS);
+    thread.interrupt();
+    return blocking.get();
   }
 
   private static Object describe(StoredResult found) {

@@ -65,6 +65,15 @@ class RepliesTest(Replies, LibraryCase):
 class BasicResultsTest(Basics, LibraryCase):
     library = JAVA_FUTURES
 
+    def test_a_call_that_is_given_up_leaves_no_subscription(self):
+        self.start()
+        call = self.client.send("abandon_result", self.result)
+        self.wait_for_readers(3)
+        self.client.call("release")
+        self.assertIn("interrupted", str(self.client.expect(id=call)))
+        self.wait_for_readers(0)
+        self.assertIsNone(self.read())
+
 
 @tier.deep_only
 class ResultsTest(Results, LibraryCase):

@@ -117,9 +117,12 @@ public final class AsyncClient {
     return result(topic, Duration.ZERO);
   }
 
-  /** See {@link AvocetClient#result(String, Duration)}. */
+  /** See {@link AvocetClient#result(String, Duration)}. Cancelling the future ends the wait. */
   public CompletableFuture<Optional<StoredResult>> result(String topic, Duration wait) {
-    return new ApplicationFuture<>(read(topic, wait));
+    var call = read(topic, wait);
+    var future = new ApplicationFuture<>(call);
+    future.whenComplete((result, error) -> call.cancel(false)); // also after orTimeout()
+    return future;
   }
 
   /** See {@link AvocetClient#work(WorkOptions, Handler)}. A job ends when its handler returns. */

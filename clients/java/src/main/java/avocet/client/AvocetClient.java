@@ -110,7 +110,12 @@ public final class AvocetClient implements AutoCloseable {
 
   /** The same, but waits for the value if there is none yet, for at most a day. */
   public Optional<StoredResult> result(String topic, Duration wait) {
-    return Futures.await(async.read(topic, wait), null);
+    var call = async.read(topic, wait);
+    try {
+      return Futures.await(call, null);
+    } finally {
+      call.cancel(false); // after an interrupt
+    }
   }
 
   /** Runs the jobs of {@code $queue/FILTER} one at a time. Returns when it has joined the group. */

@@ -51,18 +51,29 @@ final class Results {
     this.network = network;
   }
 
-  /** After the wait, a call without a connection has the client's time-out to get one. */
+  /**
+   * After the wait, a call without a connection has the client's time-out to get one. Cancelling
+   * the future ends the call.
+   */
   synchronized CompletableFuture<Optional<StoredResult>> read(String name, long waitMs) {
     if (failure != null) {
       return CompletableFuture.failedFuture(unavailable(name, failure));
     }
-    return network.call(() -> {
+    var found = new CompletableFuture<Optional<StoredResult>>();
+    Futures.forward(network.call(() -> {
       if (failure != null || count >= CALLS_MAX) {
         throw unavailable(
             name, failure != null ? failure : CALLS_MAX + " calls are already pending");
       }
-      return new Read(topics.computeIfAbsent(name, Topic::new)).start(waitMs);
-    }).thenApply(packet -> packet.map(found -> new StoredResult(found, settings.codec())));
+      var call = new Read(topics.computeIfAbsent(name, Topic::new));
+      found.whenComplete((result, error) -> {
+        if (found.isCancelled()) {
+          network.execute(() -> call.finish(null));
+        }
+      });
+      return call.start(waitMs);
+    }).thenApply(packet -> packet.map(kept -> new StoredResult(kept, settings.codec()))), found);
+    return found;
   }
 
   /** Fails the pending calls, which could wait for hours, and disconnects. */
