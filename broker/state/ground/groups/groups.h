@@ -287,6 +287,9 @@ struct group {
      * have different bounds; see overtaken.c. */
     uint64_t reserved_from_ms;
     struct lost_job lost_job;
+    /* Its last connection was lost with a job that has enough strikes to yield.
+     * From level 9 on: see yield.h. */
+    bool is_in_crash_loop;
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)

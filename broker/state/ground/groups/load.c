@@ -49,6 +49,7 @@
 #define GROUP_TAG_ALONE    116u /* the same: group.charge.standalone; level 5 */
 #define GROUP_TAG_JOINED   132u /* group.charge.keeps_tenant; level 6 */
 #define GROUP_TAG_CONSUMER 136u /* group.charge.consumer; level 6 */
+#define GROUP_TAG_CRASHES  140u /* group.is_in_crash_loop; level 9 */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -197,6 +198,9 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
         buf_add_u8(out, GROUP_TAG_CONSUMER);
         holder_id_encode(out, holder_id_of(g->charge.consumer));
     }
+    if (g->is_in_crash_loop) {
+        buf_add_u8(out, GROUP_TAG_CRASHES);
+    }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
@@ -344,6 +348,10 @@ static void rotors_take(struct reader *r, struct group *g,
             *consumer = holder_id_decode(r);
             continue;
         }
+        if (node == GROUP_TAG_CRASHES) {
+            g->is_in_crash_loop = true;
+            continue;
+        }
         if (node == GROUP_TAG_KEEPS) {
             g->keeps_backlog = true;
             continue;
@@ -421,6 +429,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->left_ms = gs->level >= LINGER_LEVEL ? rotors.left_ms : 0;
     g->keeps_backlog = rotors.keeps_backlog;
     g->is_job_queue = rotors.is_job_queue;
+    g->is_in_crash_loop = rotors.is_in_crash_loop;
     g->life = rotors.life;
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;

@@ -167,6 +167,7 @@ void groups_member_take_back(struct groups *gs, struct group_member *m,
     enum group_cause cause = cause_of(gs, m);
     uint64_t struck = cause == GROUP_CAUSE_LOST ? groups_job_to_strike(m) : 0;
     lost_job_note_unclaimed(m);
+    groups_yield_note_end(m);
     LIST_FOREACH_SAFE (it, &m->entries) {
         struct group_entry *e = container_of(it, struct group_entry, link);
         if (gone || e->state == GROUP_ENTRY_ASSIGNED) {

@@ -6,6 +6,7 @@
 #include "broker/state/ground/groups/internal.h"
 
 #include "base/planted.h"
+#include "broker/state/ground/groups/yield.h"
 
 #include <assert.h>
 
@@ -56,6 +57,7 @@ void groups_connection_ends(struct groups *gs, struct list *memberships,
             container_of(it, struct group_member, session_link);
         rows_touch(gs->rows, &m->row);
         m->end = (uint8_t)end;
+        groups_yield_note_end(m);
     }
 }
 

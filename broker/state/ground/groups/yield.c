@@ -1,6 +1,7 @@
 #include "broker/state/ground/groups/yield.h"
 
 #include "broker/state/ground/groups/key.h"
+#include "broker/state/ground/groups/waiting.h"
 
 /* A job yields once it has had this many attempts more than another. */
 #define YIELD_LEAD   3U
@@ -34,17 +35,23 @@ static unsigned attempts_of(const struct group_entry *e, enum group_cause cause)
     return cause == GROUP_CAUSE_LOST ? e->strikes : e->deliveries;
 }
 
-/* Apply cannot read the jobs on disk, so they count as untried. */
-static unsigned lead_of(const struct group_entry *e, enum group_cause cause)
+static unsigned lead_over(const struct group_entry *e,
+                          const struct group_entry *rival,
+                          enum group_cause cause)
 {
     unsigned attempts = attempts_of(e, cause);
-    if (group_next_lane(e->group, NULL) != NULL || group_unread(e->group) > 0) {
-        return attempts;
-    }
-    const struct group_entry *rival = last_rival(e);
     return rival != NULL && attempts_of(rival, cause) < attempts
                ? attempts - attempts_of(rival, cause)
                : 0;
+}
+
+/* Apply cannot read the jobs on disk, so they count as untried. */
+static unsigned lead_of(const struct group_entry *e, enum group_cause cause)
+{
+    if (group_next_lane(e->group, NULL) != NULL || group_unread(e->group) > 0) {
+        return attempts_of(e, cause);
+    }
+    return lead_over(e, last_rival(e), cause);
 }
 
 /* Such a group is read as one sequence, which a delay would break. */
@@ -59,10 +66,9 @@ static bool is_exempt(const struct group *g)
     return groups_max_deliveries(g) != 0 || is_sequential(&g->policy);
 }
 
-static uint64_t yield_ms(const struct group_entry *e, enum group_cause cause)
+static uint64_t yield_ms(const struct group_entry *e, unsigned lead)
 {
     const struct group *g = e->group;
-    unsigned lead = lead_of(e, cause);
     if (g->groups->level < JOB_YIELD_LEVEL || lead < YIELD_LEAD ||
         is_exempt(g)) {
         return 0;
@@ -80,7 +86,7 @@ static uint64_t yield_ms(const struct group_entry *e, enum group_cause cause)
 
 uint64_t groups_yield_ms(const struct group_entry *e)
 {
-    return yield_ms(e, GROUP_CAUSE_FAILED);
+    return yield_ms(e, lead_of(e, GROUP_CAUSE_FAILED));
 }
 
 /* ---- lost connections */
@@ -116,7 +122,7 @@ static bool counts_strikes(const struct group *g)
 /* Returns whether the waiting job has begun a delay. */
 static bool yield_for_strikes(struct group_entry *e)
 {
-    uint64_t ms = yield_ms(e, GROUP_CAUSE_LOST);
+    uint64_t ms = yield_ms(e, lead_of(e, GROUP_CAUSE_LOST));
     if (ms != 0) {
         job_move(e,
                  &(struct job_place){.state = JOB_STATE_BACKOFF,
@@ -125,24 +131,83 @@ static bool yield_for_strikes(struct group_entry *e)
     return ms != 0;
 }
 
+static bool is_due_before(const void *element, const void *ms)
+{
+    const struct group_entry *e = element;
+    return e->assigned_ms < *(const uint64_t *)ms;
+}
+
+/* A back-off lets all jobs pass, except those whose own ends with it. */
+static unsigned lead_in_backoff(const struct group_entry *e)
+{
+    const struct group *g = e->group;
+    unsigned lead = 0;
+    struct ordered_pos pos =
+        ordered_seek(&g->deferred, is_due_before, &e->assigned_ms);
+    for (size_t n = 0; n < GROUP_PASSED_MAX;
+         n++, pos = ordered_next(&g->deferred, pos)) {
+        const struct group_entry *other = ordered_at(&g->deferred, pos);
+        if (other == NULL || other->assigned_ms != e->assigned_ms) {
+            break;
+        }
+        bool is_rival = groups_is_in_backoff(other) &&
+                        (!g->policy.ordered || other->key != e->key);
+        unsigned over = is_rival ? lead_over(e, other, GROUP_CAUSE_LOST) : 0;
+        lead = over > lead ? over : lead;
+    }
+    return lead;
+}
+
+static void extend_backoff(struct group_entry *e)
+{
+    uint64_t ms = yield_ms(e, lead_in_backoff(e));
+    if (ms != 0) {
+        const struct job_place place = {.state = JOB_STATE_BACKOFF,
+                                        .time_ms = e->assigned_ms + ms};
+        job_requeue(e);
+        job_move(e, &place);
+    }
+}
+
+static void set_crash_loop(struct group *g, bool is_in_crash_loop)
+{
+    if (g->is_in_crash_loop != is_in_crash_loop) {
+        rows_touch(g->groups->rows, &g->row);
+        g->is_in_crash_loop = is_in_crash_loop;
+    }
+}
+
 void groups_strike(const struct group_member *m, uint64_t id)
 {
-    struct groups *gs = m->group->groups;
-    struct group_entry *e = id != 0 ? groups_entry(gs, id) : NULL;
-    if (e != NULL && job_state_of(e) == JOB_STATE_WAITING &&
-        counts_strikes(e->group)) {
-        rows_touch(gs->rows, &e->row);
-        if (e->strikes < UINT8_MAX) {
-            e->strikes++;
-        }
-        e->lost_alone |= m->end == GROUP_END_ONE_JOB;
-        e->group->counts.retried += yield_for_strikes(e);
+    struct group *g = m->group;
+    struct group_entry *e = id != 0 ? groups_entry(g->groups, id) : NULL;
+    if (e == NULL || !counts_strikes(g) ||
+        (job_state_of(e) != JOB_STATE_WAITING && !groups_is_in_backoff(e))) {
+        return;
+    }
+    rows_touch(g->groups->rows, &e->row);
+    if (e->strikes < UINT8_MAX) {
+        e->strikes++;
+    }
+    e->lost_alone |= m->end == GROUP_END_ONE_JOB;
+    set_crash_loop(g, e->strikes >= YIELD_LEAD);
+    if (groups_is_in_backoff(e)) {
+        extend_backoff(e);
+    } else {
+        g->counts.retried += yield_for_strikes(e);
+    }
+}
+
+void groups_yield_note_end(const struct group_member *m)
+{
+    if (m->node != 0 && m->assigned == 0) {
+        set_crash_loop(m->group, false);
     }
 }
 
 void groups_yield_again(struct group *g)
 {
-    if (g->online != 1 || !counts_strikes(g)) {
+    if (!g->is_in_crash_loop || g->online != 1 || !counts_strikes(g)) {
         return;
     }
     struct group_entry *struck[GROUP_PASSED_MAX];

@@ -184,6 +184,106 @@ Test(lost_job, an_older_long_job_gets_its_time_in_a_pool)
     }
 }
 
+/* Job 1 has ten strikes, and its consumer is away. */
+static struct member *strike_ten_times(void)
+{
+    struct member *m = join(0, 1, true);
+    publish(1);
+    for (unsigned loss = 1; loss < 10; loss++) {
+        work_until(m, 1, 60000);
+    }
+    crash(m);
+    return m;
+}
+
+Test(lost_job, a_consumer_that_runs_briefly_gets_it_again)
+{
+    struct member *m = strike_ten_times();
+    publish(1);
+    EXPECT_JOBS(open_member(0, true), "2");
+    ack(m, 0);
+    close_member(m, 0, false);
+    pass_ms(60000);
+    publish(1);
+    EXPECT_JOBS(open_member(0, true), "1 3");
+}
+
+Test(lost_job, so_does_one_that_leaves_with_another_job)
+{
+    struct member *m = strike_ten_times();
+    publish(2);
+    EXPECT_JOBS(open_member(0, true), "2 3");
+    ack(m, 0);
+    crash(m);
+    pass_ms(60000);
+    EXPECT_JOBS(open_member(0, true), "1 3");
+}
+
+Test(lost_job, so_does_one_that_unsubscribes)
+{
+    struct member *m = strike_ten_times();
+    publish(1);
+    EXPECT_JOBS(open_member(0, true), "2");
+    ack(m, 0);
+    (void)unsubscribe(m);
+    pass_ms(60000);
+    publish(1);
+    subscribe(m, GROUP, 1);
+    EXPECT_JOBS(m, "1 3");
+}
+
+Test(lost_job, the_others_pass_two_such_jobs_between_long_restarts)
+{
+    struct member *m = join(0, 1, true);
+    publish(10);
+    for (unsigned round = 0; round < 20; round++) {
+        work_until(m, m->count > 0 && job_at(m, 0) == 2 ? 2 : 1, 300000);
+    }
+    cr_assert_eq(group_unfinished(the_group()), 2);
+}
+
+/* The unfinished jobs after a minute in which job 1 is poison. */
+static uint64_t left_after_backoffs(const char *policy, uint64_t away_ms)
+{
+    set_policy(policy);
+    struct member *m = join(0, 1, true);
+    publish_to("t/a", 1, 1);
+    publish_to("t/b", 1, 1);
+    for (uint64_t end_ms = f->at.stamp_ms + 60000; f->at.stamp_ms < end_ms;) {
+        work_until(m, 1, away_ms);
+    }
+    cr_assert_eq(dead_letters(), 0);
+    return group_unfinished(the_group());
+}
+
+TEST_AT_AND_BELOW(a_job_with_the_same_backoff_passes, LOSS_YIELD_LEVEL)
+{
+    cr_assert_eq(left_after_backoffs("retry_min_s=1", 100), has_level ? 1 : 2);
+}
+
+Test(lost_job, it_passes_if_the_backoff_ends_before_the_restart)
+{
+    cr_assert_eq(left_after_backoffs("retry_min_s=1", 10000), 1);
+}
+
+Test(lost_job, another_key_with_the_same_backoff_passes)
+{
+    cr_assert_eq(left_after_backoffs("retry_min_s=1 ordered=true", 100), 1);
+}
+
+Test(lost_job, alone_it_keeps_its_backoff)
+{
+    set_policy("retry_min_s=1 retry_max_s=1");
+    struct member *m = join(0, 1, true);
+    publish(1);
+    for (unsigned loss = 0; loss < 10; loss++) {
+        crash(m);
+        EXPECT_JOBS(open_member(0, true), "");
+        pass_ms(1000);
+        EXPECT_JOBS(m, "1");
+    }
+}
+
 /* ---- the report of such a job */
 
 static uint64_t reported_job(void)
