@@ -56,16 +56,17 @@ class AlarmTest(DurationCase):
             disconnect()
         self.clock.advance(MINUTE - MARGIN_S)
         disconnect()
-        self.assertIsNone(self.cluster.group(group)["lost_job"])
+        self.assertIsNone(self.cluster.group(group)["crash_loop"])
         self.clock.advance(MARGIN_S)
         disconnect()
         lost_at = self.clock.now()
         job, = self.rows(group_path(group) + "/messages")
-        lost = self.eventually(lambda: self.cluster.group(group)["lost_job"], "the field")
-        self.assertEqual((lost["msgid"], lost["losses"]), (job["msgid"], 8))
+        lost = self.eventually(lambda: self.cluster.group(group)["crash_loop"], "the field")
+        self.assertEqual((lost["msgid"], lost["disconnects"]), (job["msgid"], 8))
         alarm = self.eventually(lambda: self.cluster.alarms().get("job_crash_loop/" + group),
                                 "the alarm")
         self.assertIn(job["msgid"], alarm["message"])
+        self.assertIn("keep disconnecting", self.cluster.group(group)["wait_remedy"])
         self.assert_lasts(10 * MINUTE, lambda: self.severity("job_crash_loop"), since=lost_at)
         self.assertEqual(self.unfinished(group), 1)
 
@@ -86,7 +87,7 @@ class AlarmTest(DurationCase):
             self.eventually(lambda: self.cluster.group(group)["online"] == 7, "it is offline")
             start(number)
         time.sleep(REACTION_S)
-        self.assertIsNone(self.cluster.group(group)["lost_job"])
+        self.assertIsNone(self.cluster.group(group)["crash_loop"])
         self.assertEqual(self.cluster.alarms(), {})
 
     def test_queue_that_has_stopped_growing(self):

@@ -145,7 +145,7 @@ class SpringPersistentSessionTest(unittest.TestCase):
 
     def test_two_replicas_and_the_alarm(self):
         self.close_the_other_orders(2)
-        lost = harness.wait_until(lambda: self.group()["lost_job"], 180, "the field")
+        lost = harness.wait_until(lambda: self.group()["crash_loop"], 180, "the field")
         harness.wait_until(
             lambda: any(row["kind"] == "job_crash_loop" and lost["msgid"] in row["message"]
                         for row in call(self.node, "GET", "alarms")["data"]),

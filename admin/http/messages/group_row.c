@@ -149,8 +149,21 @@ static json_t *lost_job_json(const struct lost_job *job, uint64_t now_ms)
     json_t *o = json_object();
     set(o, "msgid", json_id(job->message_id));
     set(o, "job_id", json_sprintf("%" PRIu64, job->id));
-    set(o, "losses", json_uint(job->losses));
+    set(o, "disconnects", json_uint(job->losses));
     return o;
+}
+
+/* Starting a consumer or ending a delay does not help against such a job. */
+static const char *remedy_of(char out[WAIT_REMEDY_SIZE],
+                             const struct group_row *row, uint64_t now_ms)
+{
+    if (lost_job_is_recent(&row->lost_job, now_ms) &&
+        (row->wait_reason == WAIT_NO_CONSUMER ||
+         row->wait_reason == WAIT_RETRY_DELAY)) {
+        return "consumers keep disconnecting while they hold the job in "
+               "crash_loop; look for an exception or a crash in their logs";
+    }
+    return wait_remedy(out, row->wait_reason, &row->policy);
 }
 
 json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
@@ -183,9 +196,8 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     set(o, "paused", json_boolean(row->durable && row->policy.paused));
     char remedy[WAIT_REMEDY_SIZE];
     set(o, "wait_reason", json_pack("s?", wait_reason_name(row->wait_reason)));
-    set(o, "wait_remedy",
-        json_pack("s?", wait_remedy(remedy, row->wait_reason, &row->policy)));
-    set(o, "lost_job", lost_job_json(&row->lost_job, now_ms));
+    set(o, "wait_remedy", json_pack("s?", remedy_of(remedy, row, now_ms)));
+    set(o, "crash_loop", lost_job_json(&row->lost_job, now_ms));
     set(o, "ends_at", json_deadline(row->ends_ms));
     set(o, "ending", json_boolean(row->ending));
     set(o, "delivered", json_uint(row->counts.delivered));

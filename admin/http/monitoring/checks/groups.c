@@ -107,15 +107,16 @@ static void check_losses(struct findings *out, const struct group *g,
     struct bytes name = buf_bytes(&full);
     struct finding *f = findings_add_for(
         out, owners_of_group(g), ALARM_JOB_CRASH_LOOP, SEVERITY_WARNING, name,
-        "consumers of queue \"%s\" keep disconnecting while they hold job "
-        "%016" PRIX64 " (%" PRIu32 " times)",
+        "consumers of queue \"%s\" keep disconnecting while they hold the job "
+        "with msgid %016" PRIX64 " (%" PRIu32 " times)",
         BYTES_TEXT(name), job->message_id, job->losses);
     finding_advise(f,
                    "look for an exception or a crash in the consumers' logs");
     if (g->durable && g->policy.max_deliveries == 0) {
         finding_advise(f, "to make such a job a dead letter, run");
-        finding_command(f, "avocetctl groups set %s max_deliveries=10",
-                        SHELL_WORD(name));
+        finding_command(f, "avocetctl queues set %s max_deliveries=10%s",
+                        SHELL_WORD(name),
+                        g->policy.declared ? "" : " declared=false");
     }
     buf_close(&full);
 }
