@@ -136,7 +136,8 @@ enum step_refusal step_set_cancel(struct step *step, struct bytes name)
     return valid ? set_text(&step->cancel, name) : STEP_BAD_NAME;
 }
 
-static enum step_refusal set_job(struct step *step, struct bytes text)
+static enum step_refusal set_job(struct step *step, struct bytes text,
+                                 bool keeps_job)
 {
     uint64_t id = 0;
     for (size_t i = 0; i < text.len; i++) {
@@ -149,10 +150,11 @@ static enum step_refusal set_job(struct step *step, struct bytes text)
     if (id == 0) {
         return STEP_BAD_JOB;
     }
-    if (step->job != 0 && step->job != id) {
+    if (step->job != 0 && (step->job != id || step->keeps_job != keeps_job)) {
         return STEP_CONFLICT;
     }
     step->job = id;
+    step->keeps_job = keeps_job;
     return STEP_OK;
 }
 
@@ -203,7 +205,7 @@ static inline bool is_named(const struct property *p, const char *name)
 
 static bool is_condition(const struct property *p)
 {
-    return is_named(p, STEP_JOB_PROPERTY) ||
+    return is_named(p, STEP_JOB_PROPERTY) || is_named(p, STEP_GUARD_PROPERTY) ||
            is_named(p, STEP_CANCEL_PROPERTY) ||
            is_named(p, STEP_REQUIRED_PROPERTY);
 }
@@ -217,7 +219,9 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
         if (is_named(&p, STEP_KEY_PROPERTY)) {
             refusal = step_set_key(step, p.pair);
         } else if (is_named(&p, STEP_JOB_PROPERTY)) {
-            refusal = set_job(step, p.pair);
+            refusal = set_job(step, p.pair, false);
+        } else if (is_named(&p, STEP_GUARD_PROPERTY)) {
+            refusal = set_job(step, p.pair, true);
         } else if (is_named(&p, STEP_CANCEL_PROPERTY)) {
             refusal = step_set_cancel(step, p.pair);
         } else if (is_named(&p, STEP_REQUIRED_PROPERTY)) {

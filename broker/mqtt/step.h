@@ -3,6 +3,7 @@
  *
  *   dedup-id, or $dedup/KEY/TOPIC  a repeat of this key has no effect
  *   job-ack                        completes the job with this job-id
+ *   if-job-unfinished              that job must be unfinished, and stays so
  *   delayed-cancel                 cancels the delayed message of this name
  *   job-required                   a durable group must store the message
  *
@@ -20,6 +21,7 @@
 
 #define STEP_KEY_PROPERTY      "dedup-id"
 #define STEP_JOB_PROPERTY      "job-ack"
+#define STEP_GUARD_PROPERTY    "if-job-unfinished"
 #define STEP_CANCEL_PROPERTY   "delayed-cancel"
 #define STEP_REQUIRED_PROPERTY "job-required"
 #define STEP_RELAYED_PROPERTY  "origin-dedup-id"
@@ -73,6 +75,7 @@ struct step {
     struct bytes key;
     struct bytes cancel;
     uint64_t job;
+    bool keeps_job; /* `job` is from if-job-unfinished */
     bool needs_group;
     bool misspelt_key, misspelt_cancel; /* such as dedup_id, delayedCancel */
 };

@@ -46,7 +46,7 @@ void replica_shortage_applied(struct replica *r, struct bytes batch)
     struct command c;
     while (command_next(&reader, &c) == 1) {
         if (c.type == COMMAND_STEP && c.publish.step.cancel.len > 0 &&
-            c.publish.step.job == 0) {
+            !command_step_completes_job(&c.publish.step)) {
             shortage_note_payment(&r->shortage, result_footprint_of_payment(
                                                     r->machine, &c.publish));
         }
@@ -106,13 +106,14 @@ static bool draws_on_reserve(struct replica *r,
 {
     const struct command_step *step = &publish->step;
     struct shortage_message message = {
-        .kind = message_class_of(step->cancel.len > 0, step->job != 0),
+        .kind = message_class_of(step->cancel.len > 0,
+                                 command_step_completes_job(step)),
         .size = message_parts_size(&publish->message)};
     if (message.kind == CLASS_ORDINARY) {
         return false; /* a flood of them must be cheap to refuse */
     }
     struct result_footprint result;
-    if (step->job != 0) {
+    if (command_step_completes_job(step)) {
         result = result_footprint_of(r->machine, publish);
         message.result = &result;
     }

@@ -81,6 +81,13 @@ class Basics:
         self.assertEqual(len(self.node.api(unreceived)[1]["data"]), 1)
         self.assertEqual(self.client.errors(), "")
 
+    def test_progress_does_not_replace_the_result_of_a_complete_job(self):
+        self.start()
+        self.assertEqual(
+            self.run_job(progress(self.result, data="half"), keep(self.result, data="done"),
+                         progress(self.result, data="stale")), [True, True, False])
+        self.assertEqual(self.read(), "done")
+
     def test_a_call_waits_for_the_result_or_returns_nothing(self):
         self.start()
         calls = [self.client.send("result", self.result, wait="1h") for _ in range(3)]
@@ -292,18 +299,18 @@ class GuideTest(LibraryCase):
         program.write_text("\n".join([
             "from avocet_client import Client, PermanentError",
             f"avocet = Client({libraries.urls(self.node)})",
-            "render, send = max, lambda invoice: 1 // invoice",
+            "render, send = max, lambda invoice: {1} if invoice == 2 else 1 // invoice",
             first.replace("10s", "60s"), second,
             "print(avocet.result('progress/reports/42').data)",
             "avocet.work('invoices', send_invoice, attempts=2, backoff=0)",
-            "for invoice in 1, 0:",
+            "for invoice in 1, 0, 2:",
             "    avocet.enqueue('invoices', invoice)",
             "    print(*avocet.result(f'results/invoices/{invoice}', wait='60s').data)",
             "avocet.close()"]))
         with libraries.start(program, stderr=subprocess.DEVNULL) as process:
             self.assertEqual(process.stdout.read().splitlines(),
-                             ["{'pages': 3}", "{'page': 3}", "number", "error"])
-        self.wait_for_group("invoices", dead_letters_stored=1, unfinished=0)
+                             ["{'pages': 3}", "{'page': 3}", "number", "error", "error"])
+        self.wait_for_group("invoices", dead_letters_stored=2, unfinished=0)
 
 
 class NodeTest(Results, LibraryCase):

@@ -56,6 +56,28 @@ class StepTest(StepCase):
         result = reader.message()
         self.assertEqual((result.payload, user_properties(result)), (b"done", {"note": "n"}))
 
+    def test_a_message_can_depend_on_an_unfinished_job(self):
+        self.declare(job_properties=True, ack_timeout_s=1)
+        reader, late = self.connect(), self.member(node=self.nodes[2], version=5)
+        reader.subscribe("state", 1)
+        self.publish(1)
+        job = user_properties(late.message(ack=False))["job-id"]
+        self.assert_refused(step(self.connect(), "state", if_job_unfinished=job), NOT_AUTHORIZED,
+                            "not delivered to this session")
+        self.assert_refused(step(late, "state", if_job_unfinished=job, job_ack=job), MALFORMED,
+                            "two different")
+        self.assertEqual(step(late, "state", "half", if_job_unfinished=job, note="n").reason, 0)
+        other = self.member(version=5)
+        self.assertEqual(user_properties(other.message(ack=False))["job-id"], job)
+        self.assertEqual(step(other, "state", "done", job_ack=job).reason, 0)
+        for member in late, other:
+            self.assert_refused(step(member, "state", "stale", if_job_unfinished=job), FINISHED,
+                                "already finished")
+        step(late, "state", "last")
+        received = [reader.message() for _ in range(3)]
+        self.assertEqual([(each.payload, user_properties(each)) for each in received],
+                         [(b"half", {"note": "n"}), (b"done", {}), (b"last", {})])
+
     def test_an_order_is_paid_or_closed(self):
         self.declare()
         shop, member = self.connect(username="shop"), self.member(version=5)

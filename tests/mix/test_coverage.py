@@ -43,6 +43,7 @@ EXCUSED_OPTIONS = {
 EXCUSED_PROPERTIES = {
     "only the OpenTelemetry sink reads it": ["traceparent"],
     "it changes no stored state; see tests/system/test_retained_lookup.py": ["retained-lookup"],
+    "it is the check of job-ack; see tests/jobs/test_steps.py": ["if-job-unfinished"],
 }
 
 

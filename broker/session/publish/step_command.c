@@ -10,6 +10,7 @@ void step_describe(struct command *c, const struct step *step,
     assert(c->type == COMMAND_PUBLISH && !step_is_empty(step));
     c->type = COMMAND_STEP;
     c->publish.step = (struct command_step){.job = step->job,
+                                            .keeps_job = step->keeps_job,
                                             .cancel = step->cancel,
                                             .owner = user.name,
                                             .api = user.api,

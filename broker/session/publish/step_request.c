@@ -20,6 +20,11 @@ enum step_refusal step_request_read(struct publishing *w)
     if (refusal == STEP_OK) {
         refusal = step_parse_properties(&w->step, p->properties.raw);
     }
+    /* Nodes below this level cannot check the condition, so it is ignored. */
+    if (w->step.keeps_job && w->session->host->level < STATE_FORMAT_10_LEVEL) {
+        w->step.job = 0;
+        w->step.keeps_job = false;
+    }
     w->is_step = !step_is_empty(&w->step);
     return refusal != STEP_OK ? refusal
                               : step_check(&w->step, p->topic, p->qos);

@@ -100,7 +100,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct message *msg = message_create(&parts);
     struct route_context context = {.publisher = p->client_id,
                                     .step = command_step_is_set(&p->step),
-                                    .completes_job = p->step.job != 0};
+                                    .completes_job =
+                                        command_step_completes_job(&p->step)};
     if (parts.retain || p->delayed) {
         context.login = machine_publisher_of(m, p);
     } else if (p->step.has_owner) {

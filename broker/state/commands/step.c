@@ -272,7 +272,7 @@ void step_end(struct machine *m, const struct command_publish *p,
     if (result->reason >= REASON_UNSPECIFIED) {
         result->reason = REASON_SUCCESS;
     }
-    if (p->step.job != 0) {
+    if (command_step_completes_job(&p->step)) {
         complete_job(m, p, plan->job_is_shared);
     }
     if (plan->delayed != 0) {

@@ -12,6 +12,7 @@ enum {
     SUBSCRIBED = 1U << 4,
     HAS_OWNER = 1U << 5,
     NEEDS_GROUP = 1U << 6,
+    KEEPS_JOB = 1U << 7,
 };
 
 static unsigned flags_of(const struct command_step *step)
@@ -21,6 +22,7 @@ static unsigned flags_of(const struct command_step *step)
     return (command_step_has_key(step) ? HAS_KEY : 0U) |
            (step->job != 0 ? HAS_JOB : 0U) | (cancels ? HAS_CANCEL : 0U) |
            (owned ? HAS_OWNER : 0U) | (step->needs_group ? NEEDS_GROUP : 0U) |
+           (step->job != 0 && step->keeps_job ? KEEPS_JOB : 0U) |
            ((cancels || owned) && step->api ? API_OWNER : 0U) |
            (step->subscribed && command_step_has_key(step) ? SUBSCRIBED : 0U);
 }
@@ -64,6 +66,7 @@ void command_step_decode(struct reader *r, struct command_step *step)
     }
     step->has_owner = (flags & HAS_OWNER) != 0;
     step->needs_group = (flags & NEEDS_GROUP) != 0;
+    step->keeps_job = (flags & KEEPS_JOB) != 0;
     step->subscribed = (flags & SUBSCRIBED) != 0;
     r->failed |= flags == 0 || flags != flags_of(step);
 }

@@ -20,6 +20,7 @@ struct command_step {
      * cannot tell, because a cluster of one does not log all of them. */
     bool subscribed;
     bool needs_group; /* job-required; needs a key, and machine level 4 */
+    bool keeps_job;   /* `job` is only checked; needs machine level 9 */
 };
 
 static inline bool command_step_has_key(const struct command_step *step)
@@ -29,6 +30,10 @@ static inline bool command_step_has_key(const struct command_step *step)
 static inline bool command_step_is_set(const struct command_step *step)
 {
     return (step->digest.high | step->job) != 0;
+}
+static inline bool command_step_completes_job(const struct command_step *step)
+{
+    return step->job != 0 && !step->keeps_job;
 }
 static inline bool command_step_has_condition(const struct command_step *step)
 {

@@ -173,7 +173,8 @@ export class Delivery extends BaseJob {
   }
 
   protected publishProgress(topic: string, payload: Buffer, keepS: number): Promise<boolean> {
-    const sent = this.#sendProgress({ topic, payload, properties: {}, keepS });
+    const properties = { ...this.id && { 'if-job-unfinished': this.id } };
+    const sent = this.#sendProgress({ topic, payload, properties, keepS });
     const ended = sent.catch(() => false);
     this.replied = this.replied?.then(() => ended) ?? ended;
     return sent;

@@ -22,7 +22,7 @@ export interface Codec {
 export const BROKER_PROPERTIES = new Set([
   'dedup-id', 'job-id', 'job-attempt', 'job-due', 'job-timeout-ms', 'job-delay-ms', 'job-ack',
   'job-required', 'delayed-id', 'delayed-once', 'delayed-every', 'delayed-times', 'delayed-until',
-  'delayed-cron', 'delayed-timezone', 'delayed-cancel',
+  'delayed-cron', 'delayed-timezone', 'delayed-cancel', 'if-job-unfinished',
 ]);
 
 const UNITS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
@@ -94,6 +94,9 @@ export function matches(filter: string, topic: string): boolean {
 }
 
 export function checkOptions<T extends object>(options: T, ...known: (keyof T & string)[]): void {
+  if (typeof options === 'string' && options !== '') {
+    throw new TypeError(`give the options as an object with ${known.join(', ')}, not a string`);
+  }
   const unknown = Object.keys(options).find((name) => !(known as string[]).includes(name));
   if (unknown) throw new TypeError(`unknown option '${unknown}'; use ${known.join(', ')}`);
 }

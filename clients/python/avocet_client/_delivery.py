@@ -156,8 +156,9 @@ class Delivery(Job):
         return answer.code != FAILURE
 
     def _publish_progress(self, topic: str, payload: bytes, keep_s: int) -> Future[bool]:
+        properties = {"if-job-unfinished": self.id} if self.id else {}
         return asyncio.run_coroutine_threadsafe(
-            self._send_progress(Message(topic, payload, {}, keep_s=keep_s)), self._loop)
+            self._send_progress(Message(topic, payload, properties, keep_s=keep_s)), self._loop)
 
     async def _send_progress(self, message: Message) -> bool:
         """Tries once, and never ends the connection, which could cost the job."""

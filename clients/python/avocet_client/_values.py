@@ -29,7 +29,7 @@ NOT_IN_FILTER = re.compile(r"^\$(queue|share)/|#.|[^/][+#]|\+[^/]")
 BROKER_PROPERTIES = frozenset((
     "dedup-id", "job-id", "job-attempt", "job-due", "job-timeout-ms", "job-delay-ms", "job-ack",
     "job-required", "delayed-id", "delayed-once", "delayed-every", "delayed-times", "delayed-until",
-    "delayed-cron", "delayed-timezone", "delayed-cancel"))
+    "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished"))
 
 
 def integer(what: str, value: int, least: int, most: int) -> int:

@@ -15,7 +15,7 @@ final class Checks {
   static final Set<String> BROKER_PROPERTIES = Set.of(
       "dedup-id", "job-id", "job-attempt", "job-due", "job-timeout-ms", "job-delay-ms", "job-ack",
       "job-required", "delayed-id", "delayed-once", "delayed-every", "delayed-times",
-      "delayed-until", "delayed-cron", "delayed-timezone", "delayed-cancel");
+      "delayed-until", "delayed-cron", "delayed-timezone", "delayed-cancel", "if-job-unfinished");
 
   private static final int LEVELS_MAX = 198; // the broker's fixed limit, less a prefix
   private static final Pattern NOT_IN_MQTT =

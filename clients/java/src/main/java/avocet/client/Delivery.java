@@ -272,6 +272,9 @@ final class Delivery {
 
   /** Tries once, and never ends the connection, which could cost the job. */
   private CompletableFuture<Boolean> publishProgress(Packet progress) {
+    if (job.id() != null) {
+      progress.properties().put("if-job-unfinished", job.id());
+    }
     return boundOrLost().thenCompose(ignored -> lost ? CompletableFuture.completedFuture(false)
         : connection.publish(progress, () -> {}).thenApply(answer -> {
           answer.requireSuccess(progress.topic());
