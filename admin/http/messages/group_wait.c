@@ -32,7 +32,8 @@ const char *wait_remedy(char out[WAIT_REMEDY_SIZE], enum wait_reason reason,
                      "that it acknowledges, or choose another strategy"
                    : "all consumers are busy; check that they acknowledge, or "
                      "add consumers; if one waits for a batch or has idle "
-                     "threads, set prefetch to the jobs that it takes at once";
+                     "threads, set prefetch to the jobs that it takes at once; "
+                     "if long jobs hold up short ones, set prefetch=1";
     case WAIT_PAUSED:
         return "the group is paused; continue with avocetctl groups resume";
     case WAIT_RATE_LIMIT:
