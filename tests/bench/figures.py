@@ -26,6 +26,7 @@ import consumer_rate
 import durable
 import failover
 import history_cost
+import java_race
 import loads
 import mosquitto
 import node_worker
@@ -395,6 +396,23 @@ def library_race(options):
                    *race.measure("Node.js", max(race.CALLS), seconds, 1, 3))
 
 
+def java_library_race(options):
+    yield ["System" + on_other_machine(), "Scheduled/s", "CPU: library; servers", "Burst",
+           "Fastest; slowest", "CPU: library; servers", "Other load"]
+    found = java_race.measure(java_race.parse_options(
+        ["--timeouts", str(scaled(java_race.TIMEOUTS, options)), "--rounds", str(options.rounds)]))
+    for title, results in found.items():
+        median = brokers.medians(results)
+        bursts_us = [1e6 * result["burst_s"] for result in results]
+        schedule_cpu, burst_cpu = (
+            f"{duration(median[phase + '_library'])}; {duration(median[phase + '_servers'])}"
+            for phase in ("schedule", "burst"))
+        yield [title, rounded(median["schedule_per_s"]), schedule_cpu,
+               duration(statistics.median(bursts_us)),
+               f"{duration(min(bursts_us))}; {duration(max(bursts_us))}", burst_cpu,
+               "%.0f %%" % median["others_percent"]]
+
+
 def bulk_calls(options):
     yield ["Library" + on_other_machine(), "Jobs/s", "BullMQ: jobs/s", "CPU: library; servers",
            "BullMQ: library; Redis"]
@@ -447,6 +465,7 @@ TABLES = {
     "race": ("The libraries beside BullMQ", library_race),
     "bulk": ("Calls for many jobs", bulk_calls),
     "worker": ("A Node.js consumer", worker_library),
+    "rocketmq": ("Time-outs beside RocketMQ", java_library_race),
     "durable": ("Durable messages", on_loopback),
     "zones": ("Across three zones", across_zones),
     "devices": ("Device traffic", devices),
