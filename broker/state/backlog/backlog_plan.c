@@ -374,11 +374,12 @@ static void use_shelf(struct building *b, const struct lane_item *item,
     struct bytes value = item->shelf_value;
     if (use == NULL) {
         use = mem_zalloc(1, sizeof *use);
-        use->receipt =
-            (struct shelf_receipt){.id = item->record.shelf,
-                                   .refs = item->shelf_refs,
-                                   .length = (uint32_t)value.len,
-                                   .crc = hash_crc32c(0, value.p, value.len)};
+        use->receipt = (struct shelf_receipt){
+            .id = item->record.shelf,
+            .refs = item->shelf_refs,
+            .length = (uint32_t)value.len,
+            .tag_bytes = lane_tag_bytes(&item->record.message),
+            .crc = hash_crc32c(0, value.p, value.len)};
         (void)u64map_put(&b->shelves, use->receipt.id, use);
     }
     if (b->with_values) {

@@ -48,12 +48,25 @@ static bool next_run(struct reader *r, struct refill_run *out)
     return !r->failed && action < REFILL_ACTIONS;
 }
 
+/* One number has both, since there are no tags below level 9. */
+static void put_length(struct buf *out, uint32_t length, uint32_t tag_bytes)
+{
+    buf_add_uvarint(out, (uint64_t)tag_bytes << 32U | length);
+}
+
+static uint32_t read_length(struct reader *r, uint32_t *tag_bytes)
+{
+    uint64_t both = reader_uvarint(r);
+    *tag_bytes = (uint32_t)min_u64(both >> 32U, (uint32_t)both);
+    return (uint32_t)both;
+}
+
 void refill_put_record(struct buf *out, const struct lane_receipt *receipt,
                        struct bytes value)
 {
     buf_add_u32(out, receipt->position);
     buf_add_uvarint(out, receipt->size);
-    buf_add_uvarint(out, receipt->length);
+    put_length(out, receipt->length, receipt->tag_bytes);
     buf_add_u32(out, receipt->crc);
     buf_add_u8(out, receipt->timed);
     buf_add_uvarint(out, receipt->shelf);
@@ -70,7 +83,7 @@ static bool next_record(struct reader *r, struct lane_receipt *out,
 {
     out->position = reader_u32(r);
     out->size = (uint32_t)reader_uvarint(r);
-    out->length = (uint32_t)reader_uvarint(r);
+    out->length = read_length(r, &out->tag_bytes);
     out->crc = reader_u32(r);
     out->timed = reader_u8(r) != 0;
     out->shelf = reader_uvarint(r);
@@ -84,7 +97,7 @@ void refill_put_shelf(struct buf *out, const struct shelf_receipt *receipt,
 {
     buf_add_uvarint(out, receipt->id);
     buf_add_uvarint(out, receipt->refs);
-    buf_add_uvarint(out, receipt->length);
+    put_length(out, receipt->length, receipt->tag_bytes);
     buf_add_u32(out, receipt->crc);
     buf_add_blob(out, value);
 }
@@ -110,7 +123,7 @@ static bool read_shelves(struct refilling *f, struct bytes list)
         struct shelf *s = mem_zalloc(1, sizeof *s);
         s->receipt.id = reader_uvarint(&r);
         s->receipt.refs = (uint32_t)reader_uvarint(&r);
-        s->receipt.length = (uint32_t)reader_uvarint(&r);
+        s->receipt.length = read_length(&r, &s->receipt.tag_bytes);
         s->receipt.crc = reader_u32(&r);
         s->value = reader_blob(&r);
         r.failed |= !is_intact(s->value, s->receipt.crc);

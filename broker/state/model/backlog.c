@@ -6,9 +6,11 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/settings.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/quota/disk.h"
 
@@ -25,6 +27,8 @@ static const struct head_size minimal_head = {16, 16u << 10};
 /* The journal of the write buffers is a few times their size. Only
  * queue_disk_scale accounts for it. */
 #define BUFFER_DISK_DIVISOR 32u
+/* The tags of steps may take this part of queue_disk_max in addition. */
+#define TAGS_DISK_DIVISOR 8U
 
 /* The default of max_queued_messages before machine level 2. */
 #define OLD_QUEUE_MAX 1000u
@@ -117,6 +121,12 @@ void backlog_review_limits(struct machine *m)
     uint64_t bytes = backlog_memory_max(m) / 8 * 3;
     uint64_t disk = m->limits.queue_disk_max / BUFFER_DISK_DIVISOR;
     lanes_set_buffer_limit(m->lanes, disk != 0 && disk < bytes ? disk : bytes);
+    uint64_t max = m->limits.queue_disk_max;
+    uint64_t automatic = settings_disk_auto(m);
+    max = min_u64(max != 0 ? max : UINT64_MAX,
+                  automatic != 0 ? automatic : UINT64_MAX);
+    lanes_set_tag_limit(m->lanes,
+                        m->limits.disks_are_full ? 0 : max / TAGS_DISK_DIVISOR);
 }
 
 static struct head_size capped(const struct machine *m, struct head_size size)

@@ -87,7 +87,7 @@ const char *lanes_violation(struct machine *m)
 
 struct sums {
     struct tables_view *view;
-    uint64_t disk_bytes, shelf_crc_sum;
+    uint64_t disk_bytes, tag_bytes, shelf_crc_sum;
     uint64_t references; /* the sum of a hash of each one's shelf */
 };
 
@@ -96,6 +96,8 @@ static const char *count_record(struct sums *all, struct lane *sum,
 {
     struct lane_record record;
     EXPECT(lane_record_decode(&record, value));
+    uint32_t tag_bytes = lane_tag_bytes(&record.message);
+    all->tag_bytes += tag_bytes;
     if (record.shelf != 0) {
         struct bytes shelf;
         EXPECT(tables_view_get(all->view, ROW_SHELF, record.shelf, &shelf) ==
@@ -107,7 +109,8 @@ static const char *count_record(struct sums *all, struct lane *sum,
     sum->timed += record.time_ms != 0;
     sum->bytes += message_parts_size(&record.message);
     sum->crc_sum += hash_crc32c(0, value.p, value.len);
-    sum->meter.current.own_bytes += lanes_disk_charge(value.len, false);
+    sum->meter.current.own_bytes +=
+        lanes_disk_charge(value.len - tag_bytes, false);
     return NULL;
 }
 
@@ -142,7 +145,11 @@ static const char *recount_lane(struct sums *all, const struct lane *lane)
 static int count_shelf(void *ctx, uint64_t key, struct bytes value)
 {
     struct sums *all = ctx;
-    all->disk_bytes += lanes_disk_charge(value.len, true);
+    struct message_parts message;
+    uint32_t tag_bytes =
+        lane_shelf_decode(&message, value) ? lane_tag_bytes(&message) : 0;
+    all->tag_bytes += tag_bytes;
+    all->disk_bytes += lanes_disk_charge(value.len - tag_bytes, true);
     all->shelf_crc_sum += hash_crc32c(0, value.p, value.len);
     return 0;
 }
@@ -171,6 +178,7 @@ const char *state_disk_violation(const struct machine *m,
     EXPECT(tables_view_foreach(view, ROW_SHELF_REFS, subtract_references,
                                &all) == 0);
     EXPECT(lanes_totals(m->lanes)->disk_bytes == all.disk_bytes);
+    EXPECT(lanes_totals(m->lanes)->tag_bytes == all.tag_bytes);
     EXPECT(m->lanes->shelf_crc_sum == all.shelf_crc_sum);
     EXPECT(all.references == 0);
     return NULL;

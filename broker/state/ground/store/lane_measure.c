@@ -11,7 +11,8 @@ struct lanes_footprint lanes_measure(struct tables_view *view)
     struct lanes stored = {0};
     struct reader r = reader_of(value);
     lanes_decode_totals(&stored, &r);
-    footprint.estimated_bytes = stored.totals.disk_bytes;
+    footprint.estimated_bytes =
+        stored.totals.disk_bytes + stored.totals.tag_bytes;
     for (unsigned table = ROW_LANE; table < ROW_LANE_TABLES_END; table++) {
         footprint.page_bytes += tables_view_bytes(view, (uint8_t)table);
     }

@@ -17,7 +17,7 @@ struct suspect_range {
 
 struct shelf_count {
     uint32_t refs; /* 0: the message is lost */
-    uint32_t size, length, crc;
+    uint32_t size, length, tag_bytes, crc;
     uint8_t encoded_refs[sizeof(uint32_t)];
 };
 
@@ -129,6 +129,7 @@ static uint32_t use_shelf(struct rewriting *w, struct lane_record *record)
             (struct shelf_count){.refs = 1,
                                  .size = size_of(record),
                                  .length = (uint32_t)value.len,
+                                 .tag_bytes = lane_tag_bytes(&record->message),
                                  .crc = hash_crc32c(0, value.p, value.len)};
     }
     return shelf->size;
@@ -144,6 +145,8 @@ static bool count_record(struct rewriting *w, struct lane *lane,
          w->repair->is_lost(w->repair->ctx, &record.message))) {
         return false;
     }
+    uint32_t tag_bytes = lane_tag_bytes(&record.message); /* not its shelf's */
+    uint64_t disk_bytes = lanes_disk_charge(value.len - tag_bytes, false);
     uint32_t size =
         record.shelf != 0 ? use_shelf(w, &record) : size_of(&record);
     if (size == 0) {
@@ -152,11 +155,11 @@ static bool count_record(struct rewriting *w, struct lane *lane,
     lane->count++;
     lane->timed += record.time_ms != 0;
     lane->bytes += size;
-    lane_meter_add(lane,
-                   (struct metered_record){lanes_disk_charge(value.len, false),
-                                           size, record.shelf != 0, position});
+    lane_meter_add(lane, (struct metered_record){disk_bytes, size,
+                                                 record.shelf != 0, position});
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
-    w->lanes->totals.disk_bytes += lanes_disk_charge(value.len, false);
+    w->lanes->totals.disk_bytes += disk_bytes;
+    w->lanes->totals.tag_bytes += tag_bytes;
     return true;
 }
 
@@ -271,7 +274,9 @@ static int repair_shelves(struct rewriting *w)
             continue;
         }
         w->lanes->shelf_crc_sum += shelf->crc;
-        w->lanes->totals.disk_bytes += lanes_disk_charge(shelf->length, true);
+        w->lanes->totals.disk_bytes +=
+            lanes_disk_charge(shelf->length - shelf->tag_bytes, true);
+        w->lanes->totals.tag_bytes += shelf->tag_bytes;
         (void)bytes_put_u32(shelf->encoded_refs, shelf->refs);
         add_write(w, (struct table_write){
                          .table = ROW_SHELF_REFS,
@@ -298,6 +303,7 @@ int lane_repair_run(struct lane_repair *r, struct lanes *ls)
     struct rewriting w = {.repair = r, .lanes = ls};
     lanes_next_epoch(ls);
     ls->totals.disk_bytes = 0;
+    ls->totals.tag_bytes = 0;
     int rc = tables_view_open(r->tables, &w.view);
     for (size_t i = 0; rc == 0 && i < count; i++) {
         rc = repair_lane(&w, lanes_get(ls, numbers[i]));

@@ -3,6 +3,10 @@
 #include "base/mem.h"
 #include "broker/state/ground/store/lanes_private.h"
 
+/* Precedes totals.tag_bytes, unless that is 0. No sweep begins with it. Needs
+ * machine level 9. */
+#define TAG_BYTES_MARK 0xffU
+
 static void encode_totals(const struct lanes *ls, struct buf *out)
 {
     buf_add_uvarint(out, ls->enabled_ms);
@@ -11,6 +15,10 @@ static void encode_totals(const struct lanes *ls, struct buf *out)
     buf_add_uvarint(out, ls->last_shelf);
     buf_add_uvarint(out, ls->shelf_crc_sum);
     buf_add_uvarint(out, ls->totals.disk_bytes);
+    if (ls->totals.tag_bytes > 0) {
+        buf_add_u8(out, TAG_BYTES_MARK);
+        buf_add_uvarint(out, ls->totals.tag_bytes);
+    }
     lane_sweeps_encode(ls, out);
 }
 
@@ -67,6 +75,11 @@ void lanes_decode_totals(struct lanes *ls, struct reader *r)
     ls->last_shelf = reader_uvarint(r);
     ls->shelf_crc_sum = reader_uvarint(r);
     ls->totals.disk_bytes = reader_uvarint(r);
+    struct reader ahead = *r;
+    if (reader_u8(&ahead) == TAG_BYTES_MARK) {
+        *r = ahead;
+        ls->totals.tag_bytes = reader_uvarint(r);
+    }
 }
 
 static int load_totals(struct lanes *ls, struct reader *r)

@@ -86,6 +86,17 @@ struct lane *lanes_spare(const struct lanes *ls)
     return ls->spare;
 }
 
+void lanes_set_tag_limit(struct lanes *ls, uint64_t bytes)
+{
+    ls->tag_limit = bytes;
+}
+
+uint32_t lane_tag_bytes(const struct message_parts *message)
+{
+    uint32_t length = (uint32_t)message->step_tag.len;
+    return length + (length > 0) + (length > INT8_MAX); /* it is a blob */
+}
+
 uint64_t lanes_counted_bytes(const struct lanes *ls)
 {
     return ls->spare == NULL
@@ -319,16 +330,28 @@ static struct cached_row *put_refs(struct lanes *ls, uint64_t shelf,
                          bytes_of(value, sizeof value));
 }
 
-static struct cached_row *shelve(struct lanes *ls,
-                                 const struct message_parts *message)
+/* Removes the tag if there is no room for it. Returns the bytes that it adds.
+ */
+static uint32_t admit_tag(struct lanes *ls, struct message_parts *message)
 {
+    if (ls->totals.tag_bytes >= ls->tag_limit) {
+        message->step_tag = (struct bytes){0};
+    }
+    ls->totals.tag_bytes += lane_tag_bytes(message);
+    return lane_tag_bytes(message);
+}
+
+static struct cached_row *shelve(struct lanes *ls, struct message_parts message)
+{
+    uint32_t tag_bytes = admit_tag(ls, &message);
     buf_clear(&ls->scratch);
-    message_parts_encode(&ls->scratch, message);
+    message_parts_encode(&ls->scratch, &message);
     struct bytes value = buf_bytes(&ls->scratch);
     uint64_t shelf = ++ls->last_shelf;
     (void)row_cache_add(&ls->cache, ROW_SHELF, shelf, value);
     ls->shelf_crc_sum += hash_crc32c(0, value.p, value.len);
-    ls->totals.disk_bytes += disk_bytes_of(value.len) + ROW_OVERHEAD;
+    ls->totals.disk_bytes +=
+        disk_bytes_of(value.len - tag_bytes) + ROW_OVERHEAD;
     return put_refs(ls, shelf, 0);
 }
 
@@ -345,7 +368,7 @@ static uint64_t share(struct lanes *ls, const struct lane_record *record)
         return 0;
     }
     if (stored == ls) {
-        stored = shelve(ls, &record->message);
+        stored = shelve(ls, record->message);
         (void)u64map_put(&ls->stored, record->id, stored);
     }
     /* This command created the row, so no checkpoint has encoded it. */
@@ -398,19 +421,20 @@ static void put(struct lane *lane, uint32_t position,
     struct lanes *ls = lane->lanes;
     struct lane_record stored = *record;
     stored.shelf = lane->pinned ? 0 : share(ls, record);
+    uint32_t tag_bytes = stored.shelf == 0 ? admit_tag(ls, &stored.message) : 0;
     buf_clear(&ls->scratch);
     lane_record_encode(&ls->scratch, &stored);
     struct bytes value = buf_bytes(&ls->scratch);
+    uint64_t disk_bytes = disk_bytes_of(value.len - tag_bytes);
     store(lane, position, value);
     lane->count++;
     lane->bytes += message_parts_size(&record->message);
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
     ls->totals.queued += lane_is_queue(lane);
-    ls->totals.disk_bytes += disk_bytes_of(value.len);
-    lane_meter_add(lane,
-                   (struct metered_record){disk_bytes_of(value.len),
-                                           message_parts_size(&record->message),
-                                           stored.shelf != 0, position});
+    ls->totals.disk_bytes += disk_bytes;
+    lane_meter_add(lane, (struct metered_record){
+                             disk_bytes, message_parts_size(&record->message),
+                             stored.shelf != 0, position});
     lane->timed += record->time_ms != 0;
     if (lane->kind == LANE_SIDE) {
         lane_side_recount(lane);
@@ -478,6 +502,7 @@ struct lane_receipt lane_receipt_of(uint32_t position, struct bytes value,
         .position = position,
         .size = (uint32_t)message_parts_size(&record->message),
         .length = (uint32_t)value.len,
+        .tag_bytes = record->shelf == 0 ? lane_tag_bytes(&record->message) : 0,
         .crc = hash_crc32c(0, value.p, value.len),
         .timed = record->time_ms != 0,
         .shelf = record->shelf};
@@ -485,8 +510,9 @@ struct lane_receipt lane_receipt_of(uint32_t position, struct bytes value,
 
 /* When a cluster of one replays its log, a dead letter may lack the name of its
  * consumer, and so be shorter than its receipt says. */
-static void release_disk(struct lanes *ls, uint64_t bytes)
+static void release_disk(struct lanes *ls, uint64_t bytes, uint32_t tag_bytes)
 {
+    ls->totals.tag_bytes = saturating_sub(ls->totals.tag_bytes, tag_bytes);
     uint64_t *used = &ls->totals.disk_bytes;
     *used -= bytes < *used ? bytes : *used;
 }
@@ -517,10 +543,11 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     lane->bytes -= receipt->size;
     lane->crc_sum -= receipt->crc;
     ls->totals.queued -= lane_is_queue(lane);
-    release_disk(ls, disk_bytes_of(receipt->length));
-    lane_meter_remove(lane, (struct metered_record){
-                                disk_bytes_of(receipt->length), receipt->size,
-                                receipt->shelf != 0, position});
+    uint64_t disk_bytes = disk_bytes_of(receipt->length - receipt->tag_bytes);
+    release_disk(ls, disk_bytes, receipt->tag_bytes);
+    lane_meter_remove(lane,
+                      (struct metered_record){disk_bytes, receipt->size,
+                                              receipt->shelf != 0, position});
     if (lane->kind == LANE_SIDE) {
         lane_stubs_remove(lane, position, position);
         lane_side_recount(lane);
@@ -537,7 +564,9 @@ void lanes_set_shelf(struct lanes *ls, const struct shelf_receipt *shelf)
     }
     row_cache_remove(&ls->cache, ROW_SHELF, shelf->id, false);
     ls->shelf_crc_sum -= shelf->crc;
-    release_disk(ls, disk_bytes_of(shelf->length) + ROW_OVERHEAD);
+    release_disk(ls,
+                 disk_bytes_of(shelf->length - shelf->tag_bytes) + ROW_OVERHEAD,
+                 shelf->tag_bytes);
 }
 
 bool lane_advance(struct lane *lane, uint32_t from, uint32_t span)

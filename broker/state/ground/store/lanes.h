@@ -114,8 +114,9 @@ struct lane_record {
 /* What must be known about a record to remove it without reading it. */
 struct lane_receipt {
     uint32_t position;
-    uint32_t size;   /* message_size() */
-    uint32_t length; /* of the row's value */
+    uint32_t size;      /* message_size() */
+    uint32_t length;    /* of the row's value */
+    uint32_t tag_bytes; /* of that length; see lane_tag_bytes() */
     uint32_t crc;
     bool timed;
     uint64_t shelf; /* 0: none */
@@ -124,13 +125,14 @@ struct lane_receipt {
 struct shelf_receipt {
     uint64_t id;
     uint32_t refs;
-    uint32_t length, crc;
+    uint32_t length, tag_bytes, crc;
 };
 
 struct lanes_totals {
     uint64_t lanes;
     uint64_t queued;       /* records of sessions and groups */
     uint64_t disk_bytes;   /* estimate of what all rows take in the file */
+    uint64_t tag_bytes;    /* the tags of steps, which that leaves out */
     uint64_t pinned_bytes; /* values in pinned tails */
     uint64_t memory_bytes; /* rows that wait for a checkpoint; not replicated */
 };
@@ -149,6 +151,11 @@ const struct lanes_totals *lanes_totals(const struct lanes *ls);
  * after a load. lanes_spare() returns NULL once it has ended. */
 void lane_set_spare(struct lane *lane);
 struct lane *lanes_spare(const struct lanes *ls);
+/* No bound counts the tags of steps (broker/mqtt/step_tag.h). Instead, a
+ * message is stored without its tag while all tags take so many bytes. */
+void lanes_set_tag_limit(struct lanes *ls, uint64_t bytes);
+/* What the message's tag adds to its row. */
+uint32_t lane_tag_bytes(const struct message_parts *message);
 /* lanes_totals.disk_bytes without the spare lane. */
 uint64_t lanes_counted_bytes(const struct lanes *ls);
 /* The epoch ends with every command that removes or prepends records. */

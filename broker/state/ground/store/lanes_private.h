@@ -20,6 +20,7 @@ struct lanes {
     uint64_t last_shelf;
     uint64_t shelf_crc_sum;
     struct lanes_totals totals;
+    uint64_t tag_limit;
     struct lane *spare;        /* may be NULL */
     struct lane_sweep *sweeps; /* the oldest first */
 
@@ -61,7 +62,8 @@ void lane_side_destroy(struct lane *lane);
 void lane_side_unlink(struct lane *lane);
 void lane_side_encode(const struct lane_side *side, struct buf *out);
 void lane_side_decode(struct lane_side *side, struct reader *r);
-/* What a record or a shelf of `length` bytes adds to totals.disk_bytes. */
+/* What a record or a shelf of `length` bytes, without its tag, adds to
+ * totals.disk_bytes. */
 uint64_t lanes_disk_charge(uint64_t length, bool shelf);
 /* The part of a lane's row between its name and `pinned`. */
 void lane_decode_counters(struct lane *lane, struct reader *r);

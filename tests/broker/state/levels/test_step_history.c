@@ -140,6 +140,46 @@ TEST_BOTH_SIDES(step_history, a_payment_counts_with_its_own_size,
                  9 * message_parts_size(&payment));
 }
 
+/* What the payments add to the queue's use of max_queue_disk. */
+static uint64_t disk_use_of_payments(unsigned first, unsigned count)
+{
+    const struct lane *lane = the_group()->lane;
+    uint64_t before = lane != NULL ? lane->meter.current.own_bytes : 0;
+    for (unsigned job = first; job < first + count; job++) {
+        cr_assert_eq(pay_order(job), REASON_SUCCESS);
+    }
+    return the_group()->lane->meter.current.own_bytes - before;
+}
+
+static uint64_t tag_bytes(void)
+{
+    return lanes_totals(machine_lanes(f->m[1]))->tag_bytes;
+}
+
+Test(step_history, tags_on_disk_count_towards_no_bound_and_have_their_own)
+{
+    open_at_level(STEP_HISTORY_LEVEL);
+    set_limit("queue_disk_max", "1000000");
+    set_limit("queue_head_max", "4");
+    set_policy("declared=true max_bytes=0");
+    (void)disk_use_of_payments(1, 9);
+    uint64_t tagged = disk_use_of_payments(10, 20);
+    uint64_t tags = tag_bytes();
+    cr_assert_gt(tags, 20 * strlen("order-10shop"));
+    set_limit("queue_disk_auto", "800"); /* an eighth of it is used up */
+    cr_assert_eq(disk_use_of_payments(30, 20), tagged);
+    cr_assert_eq(tag_bytes(), tags);
+    fixture_reload(f, 1);
+    cr_assert_eq(tag_bytes(), tags);
+    set_limit("queue_disk_auto", "100000000");
+    join(0, 1, false);
+    settle();
+    expect_acknowledged(1, 49);
+    cr_assert_eq(step_records(), 29);
+    cr_assert_eq(tag_bytes(), 0);
+    world_close();
+}
+
 TEST_BOTH_SIDES(step_history, the_option_turns_it_off, STEP_HISTORY_LEVEL)
 {
     set_limit(HISTORY_SETTING, "false");
