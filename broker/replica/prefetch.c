@@ -66,11 +66,13 @@ struct prefetch {
     /* The last scanned entry that ends messages, and the last one for whose
      * endings the rows have been requested. */
     uint64_t ends_index, endings_index;
-    uint64_t step_ms; /* cluster time of the step that waits; 0: none */
+    uint64_t step_ms;    /* cluster time of the step that waits; 0: none */
+    struct buf step_ids; /* its messages, until their endings are planned */
     uint64_t cold_until_ms;
-    size_t cached_ids; /* that the pool has read since its last disk read */
-    bool sampled;      /* apply may have read the disk since the last look */
-    long disk_reads;   /* of the cluster thread, at the last look */
+    size_t cached_ids;   /* that the pool has read since its last disk read */
+    bool sampled;        /* apply may have read the disk since the last look */
+    uint64_t name_reads; /* ended_reads(), at the last look */
+    long disk_reads;     /* of the cluster thread, at the last look */
 };
 
 static long own_disk_reads(void)
@@ -226,23 +228,24 @@ static bool is_done(const struct list *jobs, uint64_t index)
 
 /* ---- log entries */
 
-static void begin_plan(struct prefetch *p)
+/* Reads that were not planned tell whether the cache is cold. */
+static void review_reads(struct prefetch *p)
 {
-    if (p->sampled) {
+    if (p->sampled || p->name_reads != ended_reads(p->ended)) {
         notice_disk_reads(p);
     }
-    p->plan.is_thorough = is_cold(p);
-    p->plan.has_skipped = false;
-    p->plan.misses = 0;
+    p->sampled = false;
+    p->name_reads = ended_reads(p->ended);
 }
 
 static void fetch_for(struct prefetch *p, struct reader *commands,
                       size_t ids_max, uint64_t index)
 {
+    bool with_ends = ids_max == SIZE_MAX && ended_any_on_disk(p->ended);
     struct command c;
     while (prefetch_plan_count(&p->plan) < ids_max &&
            command_next(commands, &c) == 1) {
-        if (prefetch_plan_command(&p->plan, &c)) {
+        if (prefetch_plan_command(&p->plan, &c, with_ends) && with_ends) {
             p->ends_index = index;
         }
     }
@@ -251,34 +254,32 @@ static void fetch_for(struct prefetch *p, struct reader *commands,
 
 static void scan_entry(struct prefetch *p, struct bytes payload, uint64_t index)
 {
+    review_reads(p);
+    if (!is_cold(p) && p->job_count == 0 && ended_any_on_disk(p->ended)) {
+        prefetch_plan_sample(&p->plan, payload, SAMPLE_IDS);
+        fetch(p, &p->for_entries, index);
+    }
     struct reader commands = reader_of(payload);
-    begin_plan(p);
-    fetch_for(p, &commands, SAMPLE_IDS, index);
+    if (!is_cold(p) && p->job_count == 0 && delayed_any_on_disk(p->delayed)) {
+        fetch_for(p, &commands, SAMPLE_IDS, index);
+        p->sampled = reader_left(&commands) > 0;
+    }
     if (is_cold(p) || p->job_count > 0) {
-        p->plan.is_thorough = true;
+        commands = reader_of(payload);
         fetch_for(p, &commands, SIZE_MAX, index);
     }
-    p->sampled = reader_left(&commands) > 0 || p->plan.has_skipped;
 }
 
 /* Only the state just before an entry says which messages it ends. */
 static void scan_endings(struct prefetch *p, uint64_t index)
 {
     struct bytes payload;
-    if (index > p->ends_index || index == p->endings_index ||
-        !ended_any_on_disk(p->ended) ||
-        !cluster_peek(p->cluster, index, &payload, NULL)) {
-        return;
+    if (index <= p->ends_index && index != p->endings_index &&
+        cluster_peek(p->cluster, index, &payload, NULL)) {
+        p->endings_index = index;
+        prefetch_plan_endings(&p->plan, payload);
+        fetch(p, &p->for_endings, index);
     }
-    p->endings_index = index;
-    begin_plan(p);
-    struct reader commands = reader_of(payload);
-    struct command c;
-    while (command_next(&commands, &c) == 1) {
-        prefetch_plan_endings(&p->plan, &c);
-    }
-    fetch(p, &p->for_endings, index);
-    p->sampled |= p->plan.has_skipped;
 }
 
 /* Looks at the entries up to `last` that are in the log, committed or not. */
@@ -333,11 +334,36 @@ bool prefetch_name(struct prefetch *p, const struct timeout_name *name,
 {
     if (*ticket == 0) {
         *ticket = ++p->last_ticket;
-        p->plan.misses = 0;
+        review_reads(p);
         prefetch_plan_name(&p->plan, name);
         fetch(p, &p->for_calls, *ticket);
     }
     return is_done(&p->for_calls, *ticket);
+}
+
+/* A name that is used again has an old row. Read it now, while only the step
+ * waits, and not when the message fires. */
+static void fetch_endings(struct prefetch *p, size_t stride)
+{
+    struct reader ids = reader_of(buf_bytes(&p->step_ids));
+    for (size_t n = 0; reader_left(&ids) > 0; n++) {
+        uint64_t id = reader_u64(&ids);
+        if (n % stride == 0) {
+            prefetch_plan_ending(&p->plan, id);
+        }
+    }
+    fetch(p, &p->for_step, 0);
+}
+
+static void fetch_endings_of_step(struct prefetch *p)
+{
+    if (ended_any_on_disk(p->ended) && !is_cold(p)) {
+        fetch_endings(p, PREFETCH_SAMPLE_STRIDE);
+    }
+    if (ended_any_on_disk(p->ended) && is_cold(p)) {
+        fetch_endings(p, 1);
+    }
+    buf_clear(&p->step_ids);
 }
 
 bool prefetch_step(struct prefetch *p, uint64_t now_ms)
@@ -348,9 +374,12 @@ bool prefetch_step(struct prefetch *p, uint64_t now_ms)
     bool waited = p->step_ms != 0;
     if (!waited) {
         p->step_ms = now_ms;
-        delayed_approaching(p->delayed, now_ms + DELAYED_NEAR_MS,
-                            &p->plan.delayed);
+        delayed_approaching(p->delayed, now_ms + DELAYED_NEAR_MS, &p->step_ids);
+        buf_add(&p->plan.delayed, p->step_ids.data, p->step_ids.len);
         fetch(p, &p->for_step, 0);
+    }
+    if (list_empty(&p->for_step) && p->step_ids.len > 0) {
+        fetch_endings_of_step(p);
     }
     if (!list_empty(&p->for_step)) {
         return false;
@@ -376,5 +405,6 @@ void prefetch_stop(struct prefetch *p)
     }
     inbox_destroy(p->results);
     prefetch_plan_close(&p->plan);
+    buf_close(&p->step_ids);
     mem_free(p);
 }

@@ -1,29 +1,12 @@
 #include "broker/replica/prefetch_plan.h"
 
 #include "broker/state/ground/command.h"
+#include "broker/state/ground/command_step.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/tenants.h"
 #include "broker/state/timeouts/timeout_names.h"
 
-/* After so many names without an end on the disk, one in so many is tried. */
-#define SAMPLE_NAMES 16U
-
-/* Counts the name as a miss, until found_rows() says otherwise. */
-static bool tries_name(struct prefetch_plan *plan)
-{
-    size_t misses = plan->misses++;
-    bool tries = plan->is_thorough || misses < SAMPLE_NAMES ||
-                 misses % SAMPLE_NAMES == 0;
-    plan->has_skipped |= !tries;
-    return tries && ended_any_on_disk(timeout_ends(plan->machine));
-}
-
-static void found_rows(struct prefetch_plan *plan, size_t length_before)
-{
-    if (plan->ended.len > length_before) {
-        plan->misses = 0;
-    }
-}
+/* ---- pending messages */
 
 static void plan_id(struct prefetch_plan *plan, uint64_t id)
 {
@@ -32,7 +15,8 @@ static void plan_id(struct prefetch_plan *plan, uint64_t id)
     }
 }
 
-static void plan_pending(struct prefetch_plan *plan,
+/* Returns true if the name is probably pending, on the disk. */
+static bool plan_pending(struct prefetch_plan *plan,
                          const struct timeout_name *name)
 {
     const struct delayed *delayed = machine_delayed(plan->machine);
@@ -48,30 +32,51 @@ static void plan_pending(struct prefetch_plan *plan,
     if (id != 0) {
         buf_add_u64(&plan->delayed, id);
     }
+    return id != 0;
 }
+
+/* ---- names in commands */
 
 void prefetch_plan_name(struct prefetch_plan *plan,
                         const struct timeout_name *name)
 {
-    plan_pending(plan, name);
-    if (tries_name(plan)) {
-        size_t length = plan->ended.len;
-        timeout_name_rows_to_read(plan->machine, name, &plan->ended);
-        found_rows(plan, length);
+    (void)plan_pending(plan, name);
+    timeout_name_rows_to_read(plan->machine, name, &plan->ended);
+}
+
+/* A schedule reads its name's end only if it ends the name itself, or may be a
+ * duplicate of an ended one. */
+static bool reads_end(const struct command_publish *p, bool is_pending)
+{
+    return p->message.payload.len == 0 || p->delay == 0 ||
+           (!is_pending &&
+            (p->naming.once || timeout_schedule_fingerprint(p) != 0));
+}
+
+static void plan_publish(struct prefetch_plan *plan,
+                         const struct command_publish *p, bool with_ends)
+{
+    if (p->delayed_id.len > 0) {
+        const struct timeout_name name = timeout_name_of(p);
+        bool is_pending = plan_pending(plan, &name);
+        if (with_ends && reads_end(p, is_pending)) {
+            timeout_name_rows_to_read(plan->machine, &name, &plan->ended);
+        }
+    }
+    if (p->step.cancel.len > 0) {
+        const struct timeout_name name = timeout_name_of_step(p);
+        (void)plan_pending(plan, &name);
+        if (with_ends) {
+            timeout_name_rows_to_read(plan->machine, &name, &plan->ended);
+        }
     }
 }
 
-bool prefetch_plan_command(struct prefetch_plan *plan, const struct command *c)
+bool prefetch_plan_command(struct prefetch_plan *plan, const struct command *c,
+                           bool with_ends)
 {
     if (c->type == COMMAND_PUBLISH || c->type == COMMAND_STEP) {
-        if (c->publish.delayed_id.len > 0) {
-            const struct timeout_name name = timeout_name_of(&c->publish);
-            prefetch_plan_name(plan, &name);
-        }
-        if (c->publish.step.cancel.len > 0) {
-            const struct timeout_name name = timeout_name_of_step(&c->publish);
-            prefetch_plan_name(plan, &name);
-        }
+        plan_publish(plan, &c->publish, with_ends);
     } else if (c->type == COMMAND_CANCEL) {
         plan_id(plan, c->cancel.id);
     } else if (c->type == COMMAND_MOVE) {
@@ -80,41 +85,74 @@ bool prefetch_plan_command(struct prefetch_plan *plan, const struct command *c)
     return c->type == COMMAND_CANCEL || c->type == COMMAND_FIRE;
 }
 
-static void plan_ending(struct prefetch_plan *plan, uint64_t id)
+/* ---- names of the messages that end */
+
+void prefetch_plan_ending(struct prefetch_plan *plan, uint64_t id)
 {
     struct delayed_view v;
-    if (tries_name(plan) &&
-        delayed_get(machine_delayed(plan->machine), id, &v)) {
-        size_t length = plan->ended.len;
+    if (delayed_get(machine_delayed(plan->machine), id, &v)) {
         timeout_ending_rows_to_read(plan->machine, &v, &plan->ended);
-        found_rows(plan, length);
     }
 }
 
-static void plan_fire(struct prefetch_plan *plan, const struct command_fire *f)
+static void plan_fire(struct prefetch_plan *plan, const struct command_fire *f,
+                      uint32_t stride)
 {
-    for (struct reader ids = reader_of(f->released);
-         reader_left(&ids) > 0 && !ids.failed;) {
-        plan_ending(plan, reader_uvarint(&ids));
+    struct reader ids = reader_of(f->released);
+    for (uint32_t n = 1; reader_left(&ids) > 0 && !ids.failed; n++) {
+        uint64_t id = reader_uvarint(&ids);
+        if (n % stride == 0) {
+            prefetch_plan_ending(plan, id);
+        }
     }
     const struct delayed *delayed = machine_delayed(plan->machine);
     struct pair at = {0};
     for (uint32_t n = 0; n < f->max; n++) {
         at = delayed_upcoming(delayed, at);
-        /* The messages that are nearly due are in memory. */
-        if (at.high > f->until_ms || delayed_is_on_disk(delayed, at.low)) {
+        if (at.high > f->until_ms) {
             return;
         }
-        plan_ending(plan, at.low);
+        /* The messages that are nearly due are in memory. */
+        if ((n + 1) % stride == 0 && !delayed_is_on_disk(delayed, at.low)) {
+            prefetch_plan_ending(plan, at.low);
+        }
     }
 }
 
-void prefetch_plan_endings(struct prefetch_plan *plan, const struct command *c)
+static void plan_endings_of(struct prefetch_plan *plan, const struct command *c,
+                            uint32_t stride)
 {
     if (c->type == COMMAND_CANCEL) {
-        plan_ending(plan, c->cancel.id);
+        prefetch_plan_ending(plan, c->cancel.id);
     } else if (c->type == COMMAND_FIRE) {
-        plan_fire(plan, &c->fire);
+        plan_fire(plan, &c->fire, stride);
+    }
+}
+
+void prefetch_plan_endings(struct prefetch_plan *plan, struct bytes entry)
+{
+    struct reader commands = reader_of(entry);
+    struct command c;
+    while (command_next(&commands, &c) == 1) {
+        plan_endings_of(plan, &c, 1);
+    }
+}
+
+void prefetch_plan_sample(struct prefetch_plan *plan, struct bytes entry,
+                          size_t max)
+{
+    struct reader commands = reader_of(entry);
+    for (size_t n = 1; reader_left(&commands) > 0 && !commands.failed &&
+                       prefetch_plan_count(plan) < max;
+         n++) {
+        struct reader one = commands;
+        struct command c;
+        bool is_sampled = command_skip(&commands) == COMMAND_FIRE ||
+                          n % PREFETCH_SAMPLE_STRIDE == 0;
+        if (is_sampled && command_next(&one, &c) == 1 &&
+            prefetch_plan_command(plan, &c, true)) {
+            plan_endings_of(plan, &c, PREFETCH_SAMPLE_STRIDE);
+        }
     }
 }
 

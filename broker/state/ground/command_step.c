@@ -88,3 +88,11 @@ size_t command_step_peek_digests(struct reader commands, struct pair *digests,
     }
     return count;
 }
+
+uint8_t command_skip(struct reader *commands)
+{
+    uint8_t type = reader_u8(commands);
+    (void)reader_u8(commands); /* the version */
+    (void)reader_blob(commands);
+    return type;
+}

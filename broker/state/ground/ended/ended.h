@@ -97,6 +97,8 @@ struct ended_usage {
     uint64_t limit;
     uint64_t basic_limit; /* without the additional names */
     bool lacks_disk;      /* more disk space would allow more of those */
+    /* For each name of the limit, in pages like the present ones. */
+    uint64_t name_memory_bytes;
     /* The age at which the largest owner's names are forgotten. */
     uint64_t horizon_ms;
     /* The horizon that the rate of new names will lead to, once the newest ones
@@ -112,6 +114,8 @@ struct ended_usage ended_usage(const struct ended *e, uint64_t now_ms);
 /* Frees some rows that are written. True if it should be called again. */
 bool ended_step(struct ended *e);
 bool ended_any_on_disk(const struct ended *e);
+/* How many rows the lookups have read from the source. */
+uint64_t ended_reads(const struct ended *e);
 /* Appends the keys (u64) of the rows that a call with this name would read.
  * Returns false if the name has certainly not ended. */
 bool ended_rows_to_read(const struct ended *e, struct name_digest name,

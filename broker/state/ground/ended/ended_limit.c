@@ -170,12 +170,15 @@ struct ended_usage ended_usage(const struct ended *e, uint64_t now_ms)
                                 .lacks_disk =
                                     e->disk_bytes != 0 &&
                                     weight_by_disk(e) < weight_by_memory(e),
+                                .name_memory_bytes = ENDED_NAME_MEMORY_BYTES,
                                 .horizon_ms = ENDED_KEEP_MS,
                                 .forecast_ms = forecast_ms(e, now_ms)};
     const struct ended_page *victim = next_victim(e);
     if (victim == NULL) {
         return usage;
     }
+    usage.name_memory_bytes =
+        max_u64(ENDED_NAME_MEMORY_BYTES, e->memory_bytes / e->weight);
     usage.largest = victim->holder->owner;
     uint64_t age_ms = saturating_sub(now_ms, victim->first_ms);
     if (e->weight + ended_page_capacity(e) + ENDED_PAGE_WEIGHT_MIN > e->limit &&

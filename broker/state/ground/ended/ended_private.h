@@ -42,6 +42,7 @@ struct ended_values {
     struct ended_last_read {
         const struct ended_page *page; /* may be NULL */
         struct buf row;
+        uint64_t count; /* of all reads */
     } * last_read;
 };
 

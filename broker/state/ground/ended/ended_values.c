@@ -97,6 +97,7 @@ struct bytes ended_value_read(const struct ended_values *vs,
         buf_clear(&last->row);
         buf_add(&last->row, row.p, row.len);
         last->page = page;
+        last->count++;
     }
     return buf_bytes(&last->row);
 }
@@ -220,4 +221,9 @@ size_t ended_preload(const struct ended *e, uint64_t key)
     const struct row_source *source = &e->values.source;
     struct bytes row;
     return source->read(source->ctx, ROW_ENDED, key, &row) == 0 ? row.len : 0;
+}
+
+uint64_t ended_reads(const struct ended *e)
+{
+    return e->values.last_read->count;
 }

@@ -279,6 +279,7 @@ Test(ended, owners_with_one_name_each_get_no_more_memory)
         put_in(ended, owner, 0, 0);
     }
     cr_assert_eq(ended_usage(ended, 0).names, 4000 / ENDED_PAGE_WEIGHT_MIN);
+    cr_assert_gt(ended_usage(ended, 0).name_memory_bytes, ENDED_NAME_BYTES);
 }
 
 Test(ended, malformed_pages_are_refused)
