@@ -13,6 +13,8 @@
 #include <stdio.h>
 
 #define REVIEW_INTERVAL_MS 1000U
+/* See space_verdict.log_budget. */
+#define LOG_SPACE_DIVISOR 4U
 
 #define DISK_SETTING    "queue_disk_auto"
 #define HEADS_SETTING   "queue_memory_auto"
@@ -82,14 +84,14 @@ static bool deletes(const void *machine, uint64_t disk)
     return f.letter_bytes > 0 || f.stream_bytes > 0;
 }
 
-/* A node's usable space includes its log, which is about as large as here. */
+/* A node's usable space includes its log, which is about as large as here, but
+ * within its own budget. */
 static uint64_t least_for_state(const struct replica *r,
                                 const struct cluster_disk *disk)
 {
     uint64_t least = cluster_stores(r->cluster)->usable_least;
-    uint64_t log = saturating_sub(disk->usable + disk->reserve,
-                                  disk->available + r->bounds.state_pages);
-    return least == 0 ? 0 : max_u64(saturating_sub(least, log), 1);
+    uint64_t log = saturating_sub(disk->used, r->bounds.state_pages);
+    return least - min_u64(log, least / LOG_SPACE_DIVISOR);
 }
 
 /* False if too little is known. Only from level 3 on do all voters report their

@@ -9,7 +9,7 @@ import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
 from harness import Cluster, wait_until
-from test_disk_bounds import LARGE, MIB, REVIEW_S, gauge, publish_each, publisher
+from test_disk_bounds import LARGE, MIB, REVIEW_S, gauge, publish_each, publisher, take_space
 from test_disk_shortage import alarm, await_alarm
 from test_storage import daemon, data, small_disk
 from testlib.control_case import PATIENCE_S
@@ -102,10 +102,10 @@ class AnswersTest(unittest.TestCase):
 
 @deep_only
 class SpaceTest(unittest.TestCase):
-    def start(self, count):
+    def start(self, count, megabytes=(256, 256, 256)):
         cluster = Cluster(count, options=["memory_limit 120MiB"])
-        for node in cluster.nodes:
-            self.enterContext(small_disk(data(node), 256))
+        for node, size in zip(cluster.nodes, megabytes):
+            self.enterContext(small_disk(data(node), size))
         return self.enterContext(cluster)
 
     def exceed_limit(self, node):
@@ -133,6 +133,16 @@ class SpaceTest(unittest.TestCase):
         jobs = gauge(node, "backlog_disk_limit_bytes") * 8 // 10 // len(LARGE)
         self.assertEqual(publish_each(publisher(node), ["jobs"] * jobs, LARGE), 0)
         self.assert_gives_way(node, limit, count)
+
+    def test_a_small_change_on_a_large_disk_costs_a_small_node_no_name(self):
+        cluster = self.start(3, (16384, 16384, 256))
+        large = cluster.nodes[0]
+        cluster.leader().api("/api/v5/cluster/transfer", "POST", {"id": large.number})
+        wait_until(large.is_leader, PATIENCE_S, "a large node leads")
+        _, count = self.exceed_limit(large)
+        take_space(large, 240)
+        time.sleep(2 * REVIEW_S)
+        self.assertEqual(gauge(large, "ended_names"), count)
 
     def test_additional_names_give_way_before_another_program_fills_one_disk(self):
         cluster = self.start(3)
