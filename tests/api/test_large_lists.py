@@ -110,6 +110,14 @@ class SlicesTest(ApiCase):
         self.assertEqual(len(own), self.COUNT)
         self.assertEqual(paged["data"], own[4000:8000])
 
+    def test_no_list_times_out_in_the_queue_and_a_shorter_one_passes(self):
+        waiting = [self.request(self.prefix + self.LIST) for _ in range(10)]
+        select.select([each.sock for each in waiting], [], [], 60)
+        self.assertEqual(len(self.get("/shared_groups?limit=500")["data"]), 500)
+        answered = select.select([each.sock for each in waiting], [], [], 0)[0]
+        self.assertLess(len(answered), len(waiting))
+        self.assertEqual([each.getresponse().status for each in waiting], [200] * len(waiting))
+
     def test_version_4_has_its_own_frame(self):
         body = send(self.node, "GET", f"/api/v4/subscriptions?_limit={self.COUNT}").body
         self.assertEqual(list(body), ["code", "data", "meta"])

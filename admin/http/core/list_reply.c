@@ -7,6 +7,9 @@
 #include <assert.h>
 #include <event2/buffer.h>
 
+/* A list passes the waiting ones that take more than so many times as long. */
+#define SHORT_LIST_DIVISOR 4U
+
 struct list_writer {
     struct job job;
     struct list link; /* in http->long_lists, whose first one is written */
@@ -19,8 +22,21 @@ struct list_writer {
     list_row_fn *row;
     struct job *source; /* may be NULL */
     size_t count;
+    size_t slices; /* that the rows after its first slice will take, about */
     struct evbuffer *out; /* the rows so far, with commas between them */
 };
+
+/* The queue moves, so none of its requests is stuck. */
+static void renew_deadlines(const struct list *queue)
+{
+    for (const struct list *it = queue->next; it != queue; it = it->next) {
+        struct request *q =
+            container_of(it, struct list_writer, link)->job.request;
+        if (!q->answered) {
+            request_hurry(q, REQUEST_TIMEOUT_MS);
+        }
+    }
+}
 
 static void writer_drop(struct job *j)
 {
@@ -41,9 +57,16 @@ static void writer_drop(struct job *j)
     evbuffer_free(w->out);
 }
 
+/* In rows or in bytes. */
+static size_t work_left(const struct list_writer *w)
+{
+    return w->array != NULL ? json_array_size(w->array) - w->count
+                            : reader_left(&w->in);
+}
+
 static bool has_rows(const struct list_writer *w)
 {
-    return reader_left(&w->in) > 0 || w->count < json_array_size(w->array);
+    return work_left(w) > 0;
 }
 
 static json_t *take_row(struct request *q, struct list_writer *w)
@@ -100,6 +123,9 @@ static void go_on(struct request *q, struct job *j)
     if (!w->has_turn && !request_page_fits(q, q->page_bytes)) {
         return;
     }
+    if (!w->has_turn) {
+        renew_deadlines(&q->http->long_lists);
+    }
     w->has_turn = true;
     request_hurry(q, REQUEST_TIMEOUT_MS);
     write_slice(q, w);
@@ -125,9 +151,16 @@ static void reply_to_peer(struct request *q, struct list_writer *w)
 static void enqueue(struct request *q, const struct list_writer *begun)
 {
     struct list_writer *w = mem_dup(begun, sizeof *begun);
-    bool is_first = list_empty(&q->http->long_lists);
+    struct list *queue = &q->http->long_lists;
+    bool is_first = list_empty(queue);
+    struct list *before = queue->prev;
+    while (before != queue->next &&
+           container_of(before, struct list_writer, link)->slices >
+               w->slices * SHORT_LIST_DIVISOR) {
+        before = before->prev;
+    }
     w->is_queued = true;
-    list_push_back(&q->http->long_lists, &w->link);
+    list_insert_between(before, before->next, &w->link);
     if (w->source != NULL) {
         job_keep(w->source);
     }
@@ -146,8 +179,10 @@ static void begin(struct request *q, json_t *meta, struct list_writer *w)
     if (q->client == NULL) {
         reply_to_peer(q, w);
     } else {
+        size_t all = work_left(w);
         write_slice(q, w);
         if (has_rows(w)) {
+            w->slices = all / (all - work_left(w) + 1) + 1;
             enqueue(q, w);
             return;
         }

@@ -2,8 +2,8 @@
  * are made, written and freed one after the other, in slices of TIME_SLICE_US.
  *
  * A list that needs more than one slice waits for the earlier ones, so that
- * only one long response is being built at a time. Its request can time out
- * while it waits, but not while it is written.
+ * only one long response is being built at a time. It passes much longer ones
+ * that also wait. Its request does not time out while the lists take turns.
  * Owner: the admin thread. */
 #ifndef ADMIN_HTTP_CORE_LIST_REPLY_H
 #define ADMIN_HTTP_CORE_LIST_REPLY_H
