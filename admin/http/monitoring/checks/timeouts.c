@@ -3,6 +3,7 @@
 #include "admin/http/core/tenant_json.h"
 #include "base/budget.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "base/units.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/timeouts/repeats.h"
@@ -10,13 +11,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The advised limit has this margin over a week, and takes at most this part of
- * memory_limit. */
+/* The advised limit has this margin over a week, and takes at most these parts
+ * of memory_limit and of the automatic max_queue_disk. */
 #define ADVISED_MARGIN_PERCENT 125U
 #define ADVISED_MEMORY_DIVISOR 4U
+#define ADVISED_DISK_DIVISOR   2U
 
-static void advise_limit(struct finding *f, const struct ended_usage *usage,
-                         uint64_t horizon_ms)
+static void advise_limit(struct finding *f, const struct machine *m,
+                         const struct ended_usage *usage, uint64_t horizon_ms)
 {
     char size[UNITS_TEXT_SIZE];
     char disk[UNITS_TEXT_SIZE];
@@ -24,15 +26,18 @@ static void advise_limit(struct finding *f, const struct ended_usage *usage,
     uint64_t week =
         usage->limit * (ENDED_KEEP_MS / UNITS_SECOND_MS) / horizon_s;
     uint64_t wanted = week * ADVISED_MARGIN_PERCENT / 100 + ENDED_PAGE_NAMES;
-    uint64_t fits =
-        budget_limit() / ADVISED_MEMORY_DIVISOR / ENDED_NAME_MEMORY_BYTES;
-    fits = fits < ENDED_NAMES_MAX ? fits : ENDED_NAMES_MAX;
-    finding_advise(
-        f,
-        "at this rate, a week needs %s of memory and %s of disk on every node",
-        units_format_size(week * ENDED_NAME_MEMORY_BYTES, size),
-        units_format_size(week * ENDED_NAME_DISK_BYTES, disk));
-    if (week > fits) {
+    uint64_t by_memory =
+        budget_limit() / ADVISED_MEMORY_DIVISOR / usage->name_memory_bytes;
+    uint64_t disk_bytes = settings_disk_auto(m) / ADVISED_DISK_DIVISOR;
+    uint64_t by_disk =
+        disk_bytes != 0 ? disk_bytes / ENDED_NAME_DISK_BYTES : UINT64_MAX;
+    uint64_t fits = min_u64(min_u64(by_memory, by_disk), ENDED_NAMES_MAX);
+    finding_advise(f,
+                   "at this rate, a week needs %s of memory and %s of disk on "
+                   "every node, for the names alone",
+                   units_format_size(week * usage->name_memory_bytes, size),
+                   units_format_size(week * ENDED_NAME_DISK_BYTES, disk));
+    if (week > by_memory) {
         finding_advise(f, "if the rate lasts, give the nodes more memory");
     }
     /* An explicit limit would take no account of the disk. */
@@ -41,15 +46,19 @@ static void advise_limit(struct finding *f, const struct ended_usage *usage,
                           "disk space on the fullest node");
         return;
     }
-    finding_advise(f, "raise max_ended_names (%" PRIu64 " names fit now)",
-                   usage->limit);
+    if (week > by_disk) {
+        finding_advise(f, "if the rate lasts, give the nodes larger disks");
+    }
+    finding_advise(
+        f, "raise max_ended_names above the %" PRIu64 " names that fit now",
+        usage->limit);
     if (fits > usage->limit) {
         finding_command(f, "avocetctl config set max_ended_names=%" PRIu64,
                         wanted < fits ? wanted : fits);
     }
 }
 
-static void sample_forecast(struct findings *out,
+static void sample_forecast(struct findings *out, const struct machine *m,
                             const struct ended_usage *usage)
 {
     if (usage->forecast_ms >= ENDED_KEEP_MS) {
@@ -62,7 +71,7 @@ static void sample_forecast(struct findings *out,
         "at the present rate, the ended time-outs of %s will be remembered for "
         "only %s instead of 7 days",
         owner, units_format_duration(usage->forecast_ms, time));
-    advise_limit(f, usage, usage->forecast_ms);
+    advise_limit(f, m, usage, usage->forecast_ms);
     mem_free(owner);
 }
 
@@ -71,7 +80,7 @@ static void sample_horizon(struct findings *out, const struct machine *m,
 {
     const struct ended_usage usage = timeout_names_usage(m, now_ms);
     if (usage.horizon_ms >= ENDED_KEEP_MS) {
-        sample_forecast(out, &usage);
+        sample_forecast(out, m, &usage);
         return;
     }
     char time[UNITS_TEXT_SIZE];
@@ -83,7 +92,7 @@ static void sample_horizon(struct findings *out, const struct machine *m,
         "the ended time-outs of %s are remembered for only %s instead of 7 "
         "days, so a later repeat of a payment or a schedule is not recognized",
         owner, units_format_duration(usage.horizon_ms, time));
-    advise_limit(f, &usage, usage.horizon_ms);
+    advise_limit(f, m, &usage, usage.horizon_ms);
     mem_free(owner);
 }
 
