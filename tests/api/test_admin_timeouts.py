@@ -68,6 +68,14 @@ class TimeoutTest(ApiCase):
         self.call(403, "GET", NAMES + "mine?username=ann", user=shop)
         self.call(204, "DELETE", NAMES + "mine", user=shop)
 
+    def test_another_owner_in_the_body_gets_a_warning(self):
+        for owner, warnings in ("user:admin", 0), ("key:shop", 1):
+            answer = self.call(200, "PUT", NAMES + "copied", dict(LATER, owner=owner))
+            self.assertEqual(answer.body["owner"], "user:admin")
+            self.assertEqual("".join(answer.warnings).count("?owner=key:shop"), warnings,
+                             answer.warnings)
+        self.call(204, "DELETE", NAMES + "copied")
+
     def test_an_administrator_can_use_the_names_of_an_mqtt_user(self):
         ann = self.subscriber("ann/#", username="ann")
         ann.publish("$delayed/3600;id=hers/ann/1", b"x", qos=1)

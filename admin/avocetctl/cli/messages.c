@@ -178,7 +178,8 @@ const struct ctl_command commands_messages[] = {
             "ended the time-out. Each attempt at that payment's job follows, "
             "as the attempts at the time-out's own job follow 'fired'.\n"
             "Without --owner, it shows the time-outs of all owners that have "
-            "this NAME. It shows up to 1,000 records by default.",
+            "this NAME. Here --limit is the number of records, and its default "
+            "is 1,000.",
         .examples = "avocetctl timeouts history order-17",
     },
     {

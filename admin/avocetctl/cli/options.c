@@ -48,7 +48,7 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_USERNAME] = {"username", 0, "NAME", AT(username),
                          "Select the messages of this MQTT user."},
     [OPTION_OWNER] = {"owner", 0, "OWNER", AT(owner),
-                      "Select a pending time-out of key:API_KEY, user:API_USER "
+                      "Select the time-out of key:API_KEY, user:API_USER "
                       "or mqtt:MQTT_USER."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
                      "Only messages of the time-out with this name."},

@@ -172,7 +172,8 @@ static void print_story(json_t *records, bool more)
     } else if (has_text(last, "event", "settled") ||
                has_text(last, "event", "fired")) {
         (void)fputs("No attempt at its job is recorded. The job may be waiting "
-                    "or running, or no queue has stored it.\n",
+                    "or running, no queue may have stored it, or its records "
+                    "may have been deleted.\n",
                     stderr);
     }
 }

@@ -275,6 +275,19 @@ static const char *parse_timeout(struct api_message *m, const struct request *q)
     return api_timing_parse(m, q->body, &limits, q->now_ms);
 }
 
+/* The answer of a GET has this field, so a program may send its own back. */
+static void warn_of_other_owner(struct request *q, const struct target *t)
+{
+    const struct bytes named = json_get_bytes(q->body, "owner");
+    if (named.len > 0 && !t->by_owner && t->username.p == NULL &&
+        !bytes_equal(named, owner_of(t).name)) {
+        request_warn(q,
+                     "owner in the body is ignored, so this time-out belongs "
+                     "to the caller; for another login's, add ?owner=%s",
+                     LOG_TEXT(named.p, named.len));
+    }
+}
+
 static void put(struct request *q)
 {
     const struct target *t = q->state;
@@ -286,6 +299,7 @@ static void put(struct request *q)
         if (m.step.request.key.len > 0) {
             step_describe(&m.command, &m.step.request, owner_of(t));
         }
+        warn_of_other_owner(q, t);
         /* A payment may have ended it since it was read. */
         m.command.publish.naming.once |= t->by_owner;
         submit(q, &m.command, scheduled);
