@@ -96,6 +96,7 @@ struct endpoint_lookup {
     int fd;
     endpoint_lookup_fn *done;
     void *ctx;
+    struct endpoints all;
 };
 
 struct lookup_job { /* the thread's */
@@ -107,6 +108,7 @@ struct lookup_job { /* the thread's */
 struct lookup_answer {
     int rc;
     struct endpoint endpoint;
+    struct endpoints all;
 };
 
 static void *lookup_run(void *arg)
@@ -118,6 +120,7 @@ static void *lookup_run(void *arg)
     answer.rc = endpoint_resolve(job->text, &all);
     if (answer.rc == 0) {
         answer.endpoint = all.v[job->turn % all.count];
+        answer.all = all;
     }
     /* Fails when the lookup was cancelled. */
     (void)send(job->fd, &answer, sizeof answer, MSG_NOSIGNAL);
@@ -163,6 +166,7 @@ static void on_answer(evutil_socket_t fd, short what, void *ctx)
         memset(&answer, 0, sizeof answer);
         answer.rc = ERR_NOTFOUND;
     }
+    l->all = answer.all;
     l->done(l->ctx, answer.rc, &answer.endpoint); /* may free l */
 }
 
@@ -200,6 +204,12 @@ struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
         return NULL;
     }
     return l;
+}
+
+const struct endpoints *
+endpoint_lookup_addresses(const struct endpoint_lookup *l)
+{
+    return &l->all;
 }
 
 void endpoint_lookup_cancel(struct endpoint_lookup *l)

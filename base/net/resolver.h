@@ -40,6 +40,10 @@ struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
                                               const char *text, unsigned turn,
                                               endpoint_lookup_fn *done,
                                               void *ctx);
+/* All addresses of the name. Call it from `done`; it is valid until the lookup
+ * is freed, and empty if that has failed. */
+const struct endpoints *
+endpoint_lookup_addresses(const struct endpoint_lookup *l);
 /* Frees a lookup, finished or not. May be called from `done`, and with NULL. */
 void endpoint_lookup_cancel(struct endpoint_lookup *l);
 

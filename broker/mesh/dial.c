@@ -1,7 +1,8 @@
 /* Connects a mesh link. If the peer has a name, the name's address is
  * preferred. But a name server may be slow, fail, or give an old address. Until
  * the name has led to a connection, the address of the peer's cluster link is
- * therefore dialled too. */
+ * therefore dialled too. So are the name's further addresses, while the earlier
+ * ones are silent. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -26,6 +27,9 @@
  * is dialled. If the name fails, it is tried again after the same time while
  * that attempt lasts. */
 #define LOOKUP_PATIENCE_MS 100U
+/* After so long without a connection, the name's next address is dialled too
+ * (RFC 8305's connection attempt delay). */
+#define NEXT_ADDRESS_MS 250U
 
 static bool dial_linked_host(struct mesh_link *l);
 static void resolve(struct mesh_link *l);
@@ -46,7 +50,7 @@ static void complain(struct mesh_link *l, const char *what)
 
 static bool awaits_name(const struct mesh_link *l)
 {
-    return l->lookup != NULL || l->named_connect != NULL;
+    return l->lookup != NULL || l->named.pending != 0;
 }
 
 static void on_retry(evutil_socket_t fd, short what, void *arg)
@@ -87,11 +91,12 @@ static void hang_up(struct mesh_link *l)
     l->next = l->first; /* all of it, on the next connection */
 }
 
-static int take_named_socket(struct mesh_link *l)
+static int take_named_socket(struct mesh_named *n, unsigned index)
 {
-    int fd = event_get_fd(l->named_connect);
-    event_free(l->named_connect);
-    l->named_connect = NULL;
+    int fd = event_get_fd(n->connects[index]);
+    event_free(n->connects[index]);
+    n->connects[index] = NULL;
+    n->pending--;
     return fd;
 }
 
@@ -99,8 +104,15 @@ static void end_lookup(struct mesh_link *l)
 {
     endpoint_lookup_cancel(l->lookup);
     l->lookup = NULL;
-    if (l->named_connect != NULL) {
-        (void)close(take_named_socket(l)); /* never used */
+    struct mesh_named *n = &l->named;
+    for (unsigned i = 0; i < ENDPOINTS_MAX; i++) {
+        if (n->connects[i] != NULL) {
+            (void)close(take_named_socket(n, i)); /* never used */
+        }
+    }
+    if (n->next != NULL) {
+        event_free(n->next);
+        n->next = NULL;
     }
 }
 
@@ -173,6 +185,7 @@ static void step(struct mesh_link *l)
     if (l->is_at_name) {
         l->mesh->turns[l->node]--; /* this address again next time */
         l->mesh->misled[l->node] = false;
+        l->mesh->overtook[l->node] = false;
     }
     mesh_link_start(l);
 }
@@ -313,14 +326,23 @@ static bool split(const char *text, char host[HOST_MAX], const char **port)
     return true;
 }
 
+static bool is_dialled(const struct mesh_named *n, const struct endpoint *to)
+{
+    for (unsigned i = 0; i < n->dialled; i++) {
+        const struct endpoint *e = &n->all.v[(n->first + i) % n->all.count];
+        if (e->len == to->len && memcmp(&e->addr, &to->addr, e->len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns false if the cluster link to that node is down, or if this attempt
  * has dialled the same address by name. */
 static bool dial_linked_host(struct mesh_link *l)
 {
     struct endpoint to;
-    if (!linked_host_get(l->node, l->port, &to) ||
-        (to.len == l->named.len &&
-         memcmp(&to.addr, &l->named.addr, to.len) == 0)) {
+    if (!linked_host_get(l->node, l->port, &to) || is_dialled(&l->named, &to)) {
         return false;
     }
     open_wire(l, start_connect(l, (const struct sockaddr *)&to.addr, to.len));
@@ -338,22 +360,66 @@ static void name_failed(struct mesh_link *l)
 static void on_named_connect(evutil_socket_t fd, short what, void *arg)
 {
     struct mesh_link *l = arg;
+    struct mesh_named *n = &l->named;
     assert(l->state >= MESH_LINK_RESOLVING && l->state <= MESH_LINK_HELLO);
+    unsigned index = 0;
+    while (n->connects[index] == NULL ||
+           event_get_fd(n->connects[index]) != fd) {
+        index++;
+        assert(index < n->all.count);
+    }
+    (void)take_named_socket(n, index); /* that is `fd` */
     if (!is_connected(fd)) {
-        end_lookup(l);
-        name_failed(l);
+        (void)close(fd); /* never used */
+        if (n->pending == 0) {
+            end_lookup(l);
+            name_failed(l);
+        }
         return;
     }
+    l->mesh->turns[l->node] = index + 1;
+    l->mesh->overtook[l->node] = index != n->first;
+    end_lookup(l);
     (void)event_del(l->retry); /* fails only without a base */
     hang_up(l); /* the cluster link's address may lead to a silent host */
     l->is_at_name = true;
-    open_wire(l, take_named_socket(l));
+    open_wire(l, fd);
+}
+
+static void dial_named(struct mesh_link *l)
+{
+    struct mesh_named *n = &l->named;
+    unsigned index = (n->first + n->dialled++) % (unsigned)n->all.count;
+    l->mesh->turns[l->node] = index + 1;
+    const struct endpoint *to = &n->all.v[index];
+    int fd = start_connect(l, (const struct sockaddr *)&to->addr, to->len);
+    if (fd < 0) {
+        return;
+    }
+    struct event *e =
+        event_new(l->mesh->opt.base, fd, EV_WRITE, on_named_connect, l);
+    if (e == NULL || event_add(e, NULL) != 0) {
+        fatal("mesh", "cannot add an event to the event base");
+    }
+    n->connects[index] = e;
+    n->pending++;
+}
+
+static void on_next_address(evutil_socket_t fd, short what, void *arg)
+{
+    struct mesh_link *l = arg;
+    if (l->named.dialled < l->named.all.count) {
+        dial_named(l);
+    }
 }
 
 static void on_resolved(void *ctx, int rc, const struct endpoint *to)
 {
     struct mesh_link *l = ctx;
-    l->named = rc == 0 ? *to : (struct endpoint){0};
+    struct mesh *m = l->mesh;
+    struct mesh_named *n = &l->named;
+    n->all = *endpoint_lookup_addresses(l->lookup);
+    n->dialled = 0;
     end_lookup(l);
     assert(l->state >= MESH_LINK_RESOLVING && l->state <= MESH_LINK_HELLO);
     if (rc != 0) {
@@ -361,25 +427,25 @@ static void on_resolved(void *ctx, int rc, const struct endpoint *to)
         name_failed(l);
         return;
     }
-    l->mesh->turns[l->node]++;
-    int fd =
-        start_connect(l, (const struct sockaddr *)&l->named.addr, l->named.len);
-    if (fd < 0) {
+    bool alone = m->overtook[l->node] || n->all.count == 1;
+    m->overtook[l->node] = false;
+    n->first = m->turns[l->node] % (unsigned)n->all.count;
+    dial_named(l);
+    if (n->pending == 0) {
         name_failed(l);
-        return;
-    }
-    l->named_connect =
-        event_new(l->mesh->opt.base, fd, EV_WRITE, on_named_connect, l);
-    if (l->named_connect == NULL || event_add(l->named_connect, NULL) != 0) {
-        fatal("mesh", "cannot add an event to the event base");
+    } else if (!alone) {
+        struct timeval period = clock_timeval(NEXT_ADDRESS_MS);
+        n->next = event_new(m->opt.base, -1, EV_PERSIST, on_next_address, l);
+        if (n->next == NULL || event_add(n->next, &period) != 0) {
+            fatal("mesh", "cannot add an event to the event base");
+        }
     }
 }
 
 static void resolve(struct mesh_link *l)
 {
-    struct mesh *m = l->mesh;
-    l->lookup = endpoint_lookup_start(m->opt.base, l->address,
-                                      m->turns[l->node], on_resolved, l);
+    l->lookup =
+        endpoint_lookup_start(l->mesh->opt.base, l->address, 0, on_resolved, l);
     if (l->lookup == NULL) {
         complain(l, strerror(errno));
         mesh_dial_again(l);
@@ -392,7 +458,7 @@ void mesh_dial(struct mesh_link *l)
 {
     l->began_ms = clock_boot_ms();
     l->handshake_ms = 0;
-    l->named.len = 0;
+    l->named.dialled = 0;
     l->state = MESH_LINK_RESOLVING;
     char host[HOST_MAX];
     const char *port = NULL;

@@ -39,6 +39,17 @@ enum mesh_link_state {
     MESH_LINK_UP,
 };
 
+/* The addresses of a peer's name, and the connections to them that have not
+ * been established yet. */
+struct mesh_named {
+    struct endpoints all; /* count 0: no lookup has succeeded */
+    unsigned first;       /* the index that was dialled first */
+    unsigned dialled;     /* so many, from `first` on */
+    unsigned pending;     /* entries of `connects` */
+    struct event *connects[ENDPOINTS_MAX]; /* by index; each owns its socket */
+    struct event *next;                    /* dials one more */
+};
+
 /* To one incarnation of one node. */
 struct mesh_link {
     struct mesh *mesh;
@@ -48,9 +59,8 @@ struct mesh_link {
     struct mesh_wire wire;
     void *hello;
     struct endpoint_lookup *lookup; /* until it ends, or the hello does */
-    struct event *named_connect;    /* likewise; owns its socket */
-    struct endpoint named;          /* the lookup's result; len 0: none */
-    bool is_at_name;                /* the wire is connected to `named` */
+    struct mesh_named named;        /* likewise */
+    bool is_at_name;                /* the wire leads to one of those */
     bool is_answered;               /* the wire has had input */
     struct event *retry;            /* the next attempt or lookup */
     uint16_t port;                  /* of the name that this attempt dials */
@@ -97,13 +107,17 @@ struct mesh {
     struct mesh_lost *lost;      /* to be told, in order */
     size_t lost_count, lost_cap;
     struct event *tick;
-    /* By node: which of its name's addresses is next. It advances by one for
-     * each that is dialled in vain. Not the link's: one silent address may take
-     * all of its life. */
+    /* By node: which of its name's addresses is next, modulo their number. That
+     * is the one that has worked, or else the one after the last that was
+     * tried. Not the link's: one silent address may take all of its life. */
     unsigned turns[MESH_NODES_MAX];
     /* By node: the last handshake that failed was at its name's address, which
      * another host may have by now. A success at that address ends this. */
     bool misled[MESH_NODES_MAX];
+    /* By node: an address overtook slower ones, and has not completed a
+     * handshake. The next one is then dialled alone, so that a near host that
+     * is not the peer cannot hide a distant one that is. */
+    bool overtook[MESH_NODES_MAX];
 };
 
 /* True of an incarnation that was live here and is not any more. */

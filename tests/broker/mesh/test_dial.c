@@ -21,13 +21,15 @@
 #define NAMED_IP  "127.0.0.1"
 #define LINKED_IP "127.0.0.2"
 #define DEAD_IP   "127.0.0.3"
+#define SPARE_IP  "127.0.0.4"
 
 /* No attempt reaches its time limit during a test. */
 enum { SELF = 1, PEER = 2, UNREACHABLE_MS = 600000, WAIT_MAX_MS = 20000 };
 
 static _Atomic enum { ANSWERS, FAILS, HANGS } name_service;
 static atomic_uint lookups;
-static atomic_bool name_has_dead_address; /* before NAMED_IP */
+static atomic_bool name_has_dead_address;  /* before NAMED_IP */
+static atomic_bool name_has_spare_address; /* between those two */
 static bool hello_succeeds;
 
 static struct event_base *base;
@@ -55,6 +57,10 @@ int getaddrinfo(const char *host, const char *service,
         host = NAMED_IP;
         if (name_has_dead_address &&
             original(DEAD_IP, service, hints, found) == 0) {
+            found = &(*found)->ai_next;
+        }
+        if (name_has_spare_address &&
+            original(SPARE_IP, service, hints, found) == 0) {
             found = &(*found)->ai_next;
         }
     }
@@ -258,6 +264,59 @@ Test(dial, a_failing_linked_host_skips_no_address_of_the_name)
     cr_assert_eq(shutdown(linked_listener, SHUT_RD), 0);
     announce_peer(PEER_NAME);
     close(next_connection(named_listener));
+}
+
+/* Two time limits in a row would get the node declared down. */
+Test(dial, silent_addresses_do_not_hold_up_the_next_one)
+{
+    name_has_dead_address = true;
+    name_has_spare_address = true;
+    int first = listen_on(DEAD_IP);
+    int second = listen_on(SPARE_IP);
+    int first_filler = silence(first, DEAD_IP);
+    int second_filler = silence(second, SPARE_IP);
+    cr_assert_eq(shutdown(linked_listener, SHUT_RD), 0);
+    announce_peer(PEER_NAME);
+    close(next_connection(named_listener));
+    close(first_filler);
+    close(second_filler);
+    close(first);
+    close(second);
+}
+
+Test(dial, a_slow_address_is_not_given_up_for_the_next_one)
+{
+    name_has_dead_address = true;
+    int slow = listen_on(DEAD_IP);
+    int slow_filler = silence(slow, DEAD_IP);
+    int filler = silence(named_listener, NAMED_IP);
+    linked_host_clear(PEER);
+    announce_peer(PEER_NAME);
+    for (int i = 0; i < 120; i++) {
+        turn();
+    }
+    close(next_connection(slow)); /* the filler's */
+    close(next_connection(slow));
+    close(filler);
+    close(slow_filler);
+    close(slow);
+}
+
+Test(dial, a_fast_address_that_fails_does_not_hide_a_slow_one)
+{
+    name_has_dead_address = true;
+    int slow = listen_on(DEAD_IP);
+    int filler = silence(slow, DEAD_IP);
+    linked_host_clear(PEER);
+    announce_peer(PEER_NAME);
+    close(next_connection(named_listener));
+    for (int i = 0; i < 120; i++) {
+        turn();
+    }
+    close(next_connection(slow)); /* the filler's */
+    close(next_connection(slow));
+    close(filler);
+    close(slow);
 }
 
 Test(dial, the_name_is_tried_again_if_the_linked_host_never_answers)
