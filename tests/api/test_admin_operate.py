@@ -43,6 +43,20 @@ class LeaveTest(unittest.TestCase):
             self.assertIn("has left", told)
             self.assertNotIn(gone.number, self.members(other))
 
+    def test_the_alarm_of_a_removed_node_names_the_removal(self):
+        with Cluster(3) as c:
+            gone, other = c.followers()
+            control(other, "cluster", "leave", str(gone.number))
+
+            def alarm():
+                rows = gone.api(API + "/alarms")[1].get("data", [])
+                return next((json.dumps(a) for a in rows
+                             if a["name"] == "no_quorum"), "")
+            wait_until(alarm, 20, "the removed node raises no_quorum")
+            self.assertIn("was removed from the cluster", alarm())
+            self.assertIn("cluster join %d " % gone.number, alarm())
+            self.assertNotIn("recover", alarm())
+
     def test_a_node_can_be_told_itself(self):
         with Cluster(3) as c:
             gone, other = c.followers()

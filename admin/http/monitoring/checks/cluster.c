@@ -57,6 +57,15 @@ static void check_quorum(struct http *h, struct findings *out)
             "founded only when all listed nodes are running and empty",
             __builtin_ctzll(s->founders_missing));
         finding_advise(f, "start that node");
+    } else if (!s->lease && s->removed) {
+        struct finding *f = findings_add(
+            out, ALARM_NO_QUORUM, NO_SUBJECT,
+            "this node was removed from the cluster and acknowledges no "
+            "messages");
+        finding_advise(f,
+                       "stop it, or to add it again, run on a member: "
+                       "avocetctl cluster join %llu ADDRESS",
+                       (unsigned long long)http_self(h));
     } else if (!s->lease && s->member_count == 0) {
         struct finding *f = findings_add(
             out, ALARM_NO_QUORUM, NO_SUBJECT,
