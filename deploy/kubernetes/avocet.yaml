@@ -96,8 +96,10 @@ data:
     done
     find "$target" -maxdepth 1 -xtype l -delete
   # These tell the next upgrade's hooks whether pods will restart, and whether that is safe.
-  revision: "ae5a0746b3592c29430c4b4a95b8f07978c004110a8c14933f061729b093b3d3"
+  revision: "5f9b288e81a9835356809dbf8d8874160816e02939caeb1c78200f99c5382449"
   guarded: "true"
+  # Tells a pod whether avocet.conf is the one for which it was created.
+  settings: "f30efc30b18474244bba35d0a7caf549b71a051e08489d00b76b2ce6d48af9b6"
   # The pods whose broker is stopped, one on each line.
   maintenance: ""
   offline.sh: |
@@ -130,19 +132,48 @@ data:
     fi
 
     is_running() { kill -0 $$ 2>/dev/null; }
-    secret_checksum() { cksum /run/secrets/avocet/* /run/secrets/tls/* 2>/dev/null; }
+
+    # $origin is "own" if the ConfigMap has the settings for which this pod was created.
+    read_files() {
+        secret=$(cksum /run/secrets/avocet/* /run/secrets/tls/* 2>/dev/null)
+        origin=$(grep -qsxF "${AVOCET_SETTINGS-}" /etc/avocet/settings && echo own)
+        offer=$(cksum </etc/avocet/avocet.conf)
+    }
+
+    # All pods share the ConfigMap, so a rollout that has stopped at an invalid configuration would
+    # keep the remaining brokers from restarting, and from reloading the Secret. So a broker reads a
+    # link, which leads to a copy of its previous configuration while the ConfigMap's is invalid.
+    config=/mnt/started/avocet.conf
+    previous=/mnt/started/previous.conf
+    [ -d /mnt/started ] || config=/etc/avocet/avocet.conf # a pod of an older chart
+    select_config() {
+        [ -d /mnt/started ] || return 0
+        if [ -e $previous ] && ! cmp -s /etc/avocet/avocet.conf $previous &&
+            ! avocetd --config /etc/avocet/avocet.conf --test-config; then
+            echo "warning: the ConfigMap's avocet.conf is invalid; using this pod's previous one"
+            ln -sf $previous $config
+        else
+            cat /etc/avocet/avocet.conf >$previous
+            ln -sf /etc/avocet/avocet.conf $config
+        fi
+    }
 
     # Kubernetes updates the files of a mounted Secret or ConfigMap, but does not tell the process.
+    # A new configuration waits for the rollout, except in a broker that uses the copy. A rollback
+    # does not restart the pods that the rollout had not reached, although they may have loaded it.
     watch_files() {
-        loaded=$1
         while sleep 2 && is_running; do
             if in_maintenance; then
                 kill -TERM $$
                 return
             fi
-            current=$(secret_checksum)
-            [ "$current" = "$loaded" ] || kill -HUP $$
-            loaded=$current
+            old_secret=$secret old_offer=$offer old_origin=$origin
+            read_files
+            if [ "$secret" != "$old_secret" ] || [ "$old_origin/$origin" = /own ] ||
+                { [ "$offer" != "$old_offer" ] && [ "$(readlink $config)" = $previous ]; }; then
+                select_config
+                kill -HUP $$
+            fi
         done
     }
 
@@ -169,18 +200,9 @@ data:
         done
     }
 
-    # All pods share the ConfigMap, so a rollout that has stopped at an invalid configuration would not
-    # protect the remaining pods. Each keeps a copy of the one with which its broker last started.
-    config=/etc/avocet/avocet.conf
-    started=/mnt/started/avocet.conf
-    if [ -e $started ] && ! cmp -s $config $started && ! avocetd --config $config --test-config; then
-        echo "warning: the ConfigMap's avocet.conf is invalid; starting with this pod's previous one"
-        config=$started
-    else
-        cp $config $started 2>/dev/null # a pod of an older chart has no such volume
-    fi
-
-    watch_files "$(secret_checksum)" &
+    read_files
+    select_config
+    watch_files &
     if [ -d /var/lib/avocet/state ]; then
         rejoin_if_removed &
     fi
@@ -289,6 +311,7 @@ spec:
             - {name: AVOCET_URL, value: "https://avocet:18083"}
             - {name: AVOCET_CAFILE, value: /run/secrets/avocet/ca.crt}
             - {name: AVOCET_PEER_DOMAIN, value: avocet-nodes}
+            - {name: AVOCET_SETTINGS, value: "f30efc30b18474244bba35d0a7caf549b71a051e08489d00b76b2ce6d48af9b6"}
           ports:
             - {name: mqtt, containerPort: 1883}
             - {name: http, containerPort: 18083}
@@ -409,14 +432,14 @@ spec:
         !variables.isRestart || (variables.podIsReady ? variables.ready >= variables.size
         : variables.ready >= variables.size - 1 || variables.ready == 0)
       message: >-
-        another pod is not ready, so restarting this one could cost the quorum;
+        another pod is not ready, so the cluster could lose its quorum if this one restarts;
         repair that pod, or delete it to give it the new revision
     - expression: >-
         request.kind.kind == 'Pod' || variables.size == 0 ||
         dyn(object).spec.?replicas.orValue(0) in
         [0, variables.size, int(dyn(oldObject).spec.?replicas.orValue(0))]
       message: >-
-        scaling the StatefulSet does not change Avocet's membership, and can cost the quorum;
+        scaling the StatefulSet does not change Avocet's membership, so the cluster can lose its quorum;
         set the chart's values 'nodes' and 'replicas' with 'helm upgrade' instead
 ---
 # Source: avocet/templates/guard.yaml

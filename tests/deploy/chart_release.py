@@ -192,16 +192,18 @@ class Release:
                     shutil.copy(self.dir / "secret" / item["key"], f"{mounted}/{item['path']}")
             self.run(json.loads(json.dumps(container).replace("/run/secrets/avocet", mounted)), 0)
 
+    def apply_config_map(self, config_map, pod):
+        self.volume("config", pod).mkdir(exist_ok=True)
+        for name, text in config_map["data"].items():
+            write_atomically(self.volume("config", pod) / name, self.translate(text, pod).encode())
+
     def upgrade(self, **values):
         objects = chart.objects(chart.render(**values))
         self.run_hook(objects["Job", "avocet-resize"])  # also before the first pod, as in Argo CD
 
         spec = objects["StatefulSet", "avocet"]["spec"]
         for pod in range(spec["replicas"]):
-            self.volume("config", pod).mkdir(exist_ok=True)
-            for name, text in objects["ConfigMap", "avocet"]["data"].items():
-                write_atomically(self.volume("config", pod) / name,
-                                 self.translate(text, pod).encode())
+            self.apply_config_map(objects["ConfigMap", "avocet"], pod)
         while len(self.pods) > spec["replicas"]:
             self.delete_pod(self.pods.pop())
         outdated = range(len(self.pods)) if spec["template"] != self.template else []

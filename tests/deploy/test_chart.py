@@ -3,6 +3,7 @@ test_kubernetes.py installs it on an API server."""
 import base64
 import contextlib
 import http.client
+import json
 import re
 import shutil
 import signal
@@ -10,6 +11,7 @@ import socket
 import ssl
 import subprocess
 import tempfile
+import time
 import unittest
 
 import yaml
@@ -199,6 +201,43 @@ class ProcessTest(unittest.TestCase):
         release.upgrade(**values)
         release.wait_for_members(3, 1)
 
+    def test_voters_that_a_failed_upgrade_has_demoted_are_promoted_again(self):
+        release = self.release
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+        release.run_hook(chart.objects(chart.render(nodes=1, replicas=2))["Job", "avocet-resize"])
+        release.wait_for_members(1, 2)
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+
+    @tier.deep_only
+    def test_an_upgrade_keeps_roles_that_were_swapped_by_hand(self):
+        release = self.release
+        values = dict(nodes=3, replicas=1, config=CONFIG)
+        release.upgrade(**values)
+        release.wait_for_members(3, 1)
+        release.control("cluster", "promote", "4")
+        release.control("cluster", "demote", "2")
+        release.upgrade(**values)
+        members = json.loads(release.control("--json", "cluster", "status").stdout)["members"]
+        self.assertEqual([m["id"] for m in members if m["role"] == "replica"], [2])
+
+    @tier.deep_only
+    def test_a_removed_node_that_cannot_join_blocks_no_upgrade(self):
+        release = self.release
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+        release.run_hook(chart.objects(chart.render(nodes=1))["Job", "avocet-resize"])
+        release.wait_for_members(1)
+        hung = release.pods[1]["avocet"]
+        hung.send_signal(signal.SIGSTOP)
+        try:
+            release.run_hook(chart.objects(chart.render(config=CONFIG))["Job", "avocet-resize"])
+        finally:
+            hung.send_signal(signal.SIGCONT)
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+
     @tier.deep_only
     def test_the_hook_outlasts_the_readiness_of_a_removed_node(self):
         release = self.release
@@ -246,6 +285,49 @@ class ProcessTest(unittest.TestCase):
         self.assertEqual(reason_after_crash("acl_file /run/secrets/avocet/missing"), 0)
         self.assertNotEqual(reason_after_crash("allow_anonymous false"), 0)
         self.assertNotEqual(reason_after_crash("allow_anonymous maybe"), 0)
+
+    def stall_rollout(self, config):
+        """Changes the ConfigMap, as an upgrade or rollback does before it reaches pod 0."""
+        objects = chart.objects(chart.render(nodes=1, config=config))
+        self.release.apply_config_map(objects["ConfigMap", "avocet"], 0)
+
+    def wait_for_login(self, accepted, **login):
+        def outcome():
+            client = mqtt.Client(self.release.ports[1883][0], version=5, **login)
+            client.close()
+            return client.connack.reason == 0
+        wait_until(lambda: time.sleep(0.5) or outcome() == accepted,
+                   f"the login {login} is {'accepted' if accepted else 'refused'}")
+
+    def set_password(self, password):
+        release = self.release
+        release.control("passwd", release.files / "passwd", "alice", stdin=password + "\n")
+        release.apply_secret()
+        self.wait_for_login(True, username="alice", password=password)
+
+    def test_the_secret_takes_effect_although_the_next_configuration_is_invalid(self):
+        self.release.upgrade(nodes=1, config=CONFIG)
+        self.stall_rollout("acl_file /run/secrets/avocet/missing")
+        self.set_password("first")
+        self.wait_for_login(True)
+
+    def test_a_rollback_reaches_a_pod_that_it_does_not_restart(self):
+        self.release.upgrade(nodes=1, config="worker_threads 1")
+        self.stall_rollout(CONFIG)
+        self.set_password("first")  # this reloads the next configuration too
+        self.wait_for_login(True)
+        self.stall_rollout("worker_threads 1")
+        self.wait_for_login(False)
+
+    def test_a_broker_returns_to_the_config_map_once_that_is_valid(self):
+        release = self.release
+        release.upgrade(nodes=1, config=CONFIG)
+        self.stall_rollout("allow_anonymous maybe")
+        stop(release.pods[0]["avocet"])
+        release.pods[0]["avocet"] = release.start(release.broker, 0)
+        release.wait_ready(0)
+        self.stall_rollout("worker_threads 1")
+        self.wait_for_login(False)
 
     def test_changed_configuration_and_secret_take_effect(self):
         release = self.release

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs before an upgrade or rollback to AVOCET_PODS pods, of which the first AVOCET_VOTERS vote.
 # It changes the membership while all pods still run, so the cluster keeps its quorum.
-# It adds nodes again that a failed upgrade has removed.
+# It adds and promotes nodes again that a failed upgrade has removed or demoted.
 # It refuses a change that would take down a voter while another one is missing.
 set -u
 
@@ -32,7 +32,7 @@ voters() {
 }
 
 refuse() {
-    echo "this change would $1 while voter $missing is missing, which can cost the quorum." \
+    echo "this change would $1 while voter $missing is missing, so the cluster could lose its quorum." \
         "Repair the pod with ordinal $((missing - 1)) first, or see 'Scale and upgrade' in" \
         "operations/kubernetes.md."
     exit 1
@@ -95,9 +95,10 @@ keeps_all_roles() {
         [ "${size% *}" -eq $((AVOCET_VOTERS < ${size#* } ? AVOCET_VOTERS : ${size#* })) ]
 }
 
-# An upgrade that keeps the size needs no quorum.
+# An upgrade that keeps the size needs no quorum, and keeps roles that were swapped by hand.
 if [ "$(previous size)" = "$AVOCET_VOTERS $AVOCET_PODS" ]; then
-    [ -n "$members" ] && removed_node >/dev/null || exit 0
+    [ -n "$members" ] || exit 0
+    [ "$(voters | grep -c .)" -lt "$AVOCET_VOTERS" ] || removed_node >/dev/null || exit 0
 fi
 
 # Prints the next command for the members in the JSON on standard input, or nothing.
@@ -116,23 +117,27 @@ next_change() {
         done | sort -s -k 1,1 | head -n 1 | cut -d ' ' -f 2-
 }
 
-failures=0
-while [ $failures -lt 30 ]; do
-    if read_members; then
-        if node=$(removed_node); then
-            control cluster join --timeout 30s "${node% *}" "${node#* }" && continue
-        else
-            change=$(echo "$members" | next_change)
-            [ -z "$change" ] && exit 0
-            control cluster "${change% *}" "${change#* }" && continue
-        fi
+# Makes one change. Exits if there is none left.
+advance() {
+    read_members || return
+    if node=$(removed_node); then
+        control cluster join --timeout 30s "${node% *}" "${node#* }"
+    else
+        change=$(echo "$members" | next_change)
+        [ -n "$change" ] || exit 0
+        control cluster "${change% *}" "${change#* }"
     fi
-    failures=$((failures + 1))
-    sleep 2
+}
+
+# A command that fails can take long, so the limit is a time: Helm waits only five minutes.
+changed_at=$(date +%s)
+while [ $(($(date +%s) - changed_at)) -lt 75 ]; do
+    if advance; then changed_at=$(date +%s); else sleep 2; fi
 done
 # Such an upgrade may be the one that brings the quorum back.
 if keeps_all_roles; then
-    echo "warning: the membership is unchanged; if a pod does not join the cluster, delete it" >&2
+    echo "warning: the membership could not be changed. Check 'avocetctl cluster status'," \
+        "and delete a pod that does not join the cluster." >&2
     exit 0
 fi
 echo "the membership could not be changed. Keep the values 'nodes' and 'replicas'" \

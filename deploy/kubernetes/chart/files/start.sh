@@ -13,19 +13,48 @@ if in_maintenance; then
 fi
 
 is_running() { kill -0 $$ 2>/dev/null; }
-secret_checksum() { cksum /run/secrets/avocet/* /run/secrets/tls/* 2>/dev/null; }
+
+# $origin is "own" if the ConfigMap has the settings for which this pod was created.
+read_files() {
+    secret=$(cksum /run/secrets/avocet/* /run/secrets/tls/* 2>/dev/null)
+    origin=$(grep -qsxF "${AVOCET_SETTINGS-}" /etc/avocet/settings && echo own)
+    offer=$(cksum </etc/avocet/avocet.conf)
+}
+
+# All pods share the ConfigMap, so a rollout that has stopped at an invalid configuration would
+# keep the remaining brokers from restarting, and from reloading the Secret. So a broker reads a
+# link, which leads to a copy of its previous configuration while the ConfigMap's is invalid.
+config=/mnt/started/avocet.conf
+previous=/mnt/started/previous.conf
+[ -d /mnt/started ] || config=/etc/avocet/avocet.conf # a pod of an older chart
+select_config() {
+    [ -d /mnt/started ] || return 0
+    if [ -e $previous ] && ! cmp -s /etc/avocet/avocet.conf $previous &&
+        ! avocetd --config /etc/avocet/avocet.conf --test-config; then
+        echo "warning: the ConfigMap's avocet.conf is invalid; using this pod's previous one"
+        ln -sf $previous $config
+    else
+        cat /etc/avocet/avocet.conf >$previous
+        ln -sf /etc/avocet/avocet.conf $config
+    fi
+}
 
 # Kubernetes updates the files of a mounted Secret or ConfigMap, but does not tell the process.
+# A new configuration waits for the rollout, except in a broker that uses the copy. A rollback
+# does not restart the pods that the rollout had not reached, although they may have loaded it.
 watch_files() {
-    loaded=$1
     while sleep 2 && is_running; do
         if in_maintenance; then
             kill -TERM $$
             return
         fi
-        current=$(secret_checksum)
-        [ "$current" = "$loaded" ] || kill -HUP $$
-        loaded=$current
+        old_secret=$secret old_offer=$offer old_origin=$origin
+        read_files
+        if [ "$secret" != "$old_secret" ] || [ "$old_origin/$origin" = /own ] ||
+            { [ "$offer" != "$old_offer" ] && [ "$(readlink $config)" = $previous ]; }; then
+            select_config
+            kill -HUP $$
+        fi
     done
 }
 
@@ -52,18 +81,9 @@ rejoin_if_removed() {
     done
 }
 
-# All pods share the ConfigMap, so a rollout that has stopped at an invalid configuration would not
-# protect the remaining pods. Each keeps a copy of the one with which its broker last started.
-config=/etc/avocet/avocet.conf
-started=/mnt/started/avocet.conf
-if [ -e $started ] && ! cmp -s $config $started && ! avocetd --config $config --test-config; then
-    echo "warning: the ConfigMap's avocet.conf is invalid; starting with this pod's previous one"
-    config=$started
-else
-    cp $config $started 2>/dev/null # a pod of an older chart has no such volume
-fi
-
-watch_files "$(secret_checksum)" &
+read_files
+select_config
+watch_files &
 if [ -d /var/lib/avocet/state ]; then
     rejoin_if_removed &
 fi

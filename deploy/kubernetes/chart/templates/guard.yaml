@@ -51,14 +51,14 @@ spec:
         !variables.isRestart || (variables.podIsReady ? variables.ready >= variables.size
         : variables.ready >= variables.size - 1 || variables.ready == 0)
       message: >-
-        another pod is not ready, so restarting this one could cost the quorum;
+        another pod is not ready, so the cluster could lose its quorum if this one restarts;
         repair that pod, or delete it to give it the new revision
     - expression: >-
         request.kind.kind == 'Pod' || variables.size == 0 ||
         dyn(object).spec.?replicas.orValue(0) in
         [0, variables.size, int(dyn(oldObject).spec.?replicas.orValue(0))]
       message: >-
-        scaling the StatefulSet does not change Avocet's membership, and can cost the quorum;
+        scaling the StatefulSet does not change Avocet's membership, so the cluster can lose its quorum;
         set the chart's values 'nodes' and 'replicas' with 'helm upgrade' instead
 ---
 apiVersion: admissionregistration.k8s.io/v1

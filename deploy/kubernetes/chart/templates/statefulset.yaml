@@ -61,6 +61,7 @@ spec:
           env:
             {{- include "avocet.controlEnvironment" . | nindent 12 }}
             - {name: AVOCET_PEER_DOMAIN, value: {{ .Release.Name }}-nodes}
+            - {name: AVOCET_SETTINGS, value: {{ include "avocet.settings" . | sha256sum | quote }}}
           ports:
             {{- range include "avocet.listeners" . | fromJsonArray }}
             - {name: {{ .name }}, containerPort: {{ .containerPort }}}
