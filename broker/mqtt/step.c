@@ -310,6 +310,9 @@ bool step_put_relayed(struct buf *out, struct bytes list)
     struct reader r = reader_of(list);
     struct property p;
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (is_named(&p, STEP_GUARD_PROPERTY)) {
+            continue; /* a node that ignores it has forwarded it */
+        }
         if (is_condition(&p)) {
             return false;
         }

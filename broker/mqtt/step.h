@@ -109,7 +109,7 @@ struct bytes step_key_of(struct bytes list);
 /* Appends the properties for a bridge or a plugin that publishes a message
  * again. A key is scoped by its first publisher's user, so it is renamed to
  * STEP_RELAYED_PROPERTY. False if there is a condition, which cannot be
- * relayed. */
+ * relayed. Only if-job-unfinished is left out instead. */
 bool step_put_relayed(struct buf *out, struct bytes list);
 
 /* Part of a stored settlement, so it must never change. */

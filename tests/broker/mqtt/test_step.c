@@ -147,6 +147,13 @@ Test(step, a_relay_renames_the_key_and_takes_no_condition)
     cr_assert_not(step_put_relayed(&out, LIST("delayed-cancel", "n")));
 }
 
+/* Subscribers get it while the cluster ignores it. */
+Test(step, a_relay_removes_the_condition_of_progress)
+{
+    cr_assert(step_put_relayed(&out, LIST("if-job-unfinished", "1", "a", "b")));
+    cr_assert(bytes_equal(buf_bytes(&out), LIST("a", "b")));
+}
+
 Test(step, the_codes_of_the_two_final_outcomes_are_unique)
 {
     for (enum step_refusal r = STEP_OK + 1; r < STEP_REFUSALS; r++) {
