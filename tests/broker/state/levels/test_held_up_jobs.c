@@ -232,6 +232,31 @@ Test(lost_job, so_does_one_that_unsubscribes)
     EXPECT_JOBS(m, "1 3");
 }
 
+Test(lost_job, so_does_one_that_unsubscribes_with_another_job)
+{
+    struct member *m = strike_ten_times();
+    publish(2);
+    EXPECT_JOBS(open_member(0, true), "2 3");
+    ack(m, 0);
+    (void)unsubscribe(m);
+    crash(m);
+    pass_ms(60000);
+    publish(1);
+    m = join(1, 1, true);
+    cr_assert(m->count > 0 && job_at(m, 0) == 1);
+}
+
+Test(lost_job, so_does_one_that_leaves_before_another_job_is_sent)
+{
+    struct member *m = strike_ten_times();
+    publish(2);
+    EXPECT_JOBS(open_member(0, true), "2 3");
+    ack(m, 0);
+    close_member(m, 0, false);
+    pass_ms(60000);
+    EXPECT_JOBS(open_member(0, true), "1 3");
+}
+
 Test(lost_job, the_others_pass_two_such_jobs_between_long_restarts)
 {
     struct member *m = join(0, 1, true);

@@ -2,6 +2,7 @@
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/quota/disk.h"
+#include "broker/state/salvage/salvage.h"
 #include "tests/broker/state/levels/both_sides.h"
 
 static uint64_t schedule(const char *name)
@@ -22,8 +23,9 @@ static uint64_t schedule(const char *name)
 }
 
 /* The payment is that job of the world's queue. */
-static uint8_t pay_order(unsigned job)
+static uint8_t pay_sized(unsigned job, int size)
 {
+    char *payload = mem_printf("%-*u", size, job);
     char *name = mem_printf("order-%u", job);
     (void)schedule(name);
     const struct command c = {
@@ -34,13 +36,19 @@ static uint8_t pay_order(unsigned job)
                              .owner = bytes_str("shop")},
                     .naming.has_mount = true,
                     .message = {.topic = bytes_str("t/a"),
-                                .payload = bytes_str(name + strlen("order-")),
+                                .payload = bytes_str(payload),
                                 .qos = 1}}};
     note_effects();
     uint8_t reason = fixture_apply(f, 1, &c).reason;
     note_effects();
     mem_free(name);
+    mem_free(payload);
     return reason;
+}
+
+static uint8_t pay_order(unsigned job)
+{
+    return pay_sized(job, 0);
 }
 
 static uint32_t count_of(const struct lane *lane)
@@ -178,6 +186,98 @@ Test(step_history, tags_on_disk_count_towards_no_bound_and_have_their_own)
     cr_assert_eq(step_records(), 29);
     cr_assert_eq(tag_bytes(), 0);
     world_close();
+}
+
+#define SECOND_QUEUE "$share/h/t/#"
+#define THIRD_QUEUE  "$share/i/t/#"
+
+/* Three queues store the payments 1 to 60. The larger ones share a shelf, and
+ * some are about half a page. The second half finds no room for its tags. */
+static void store_large_payments(void)
+{
+    static const int sizes[] = {10, 300, 1960, 1990, 2020, 5000};
+    open_at_level(STEP_HISTORY_LEVEL);
+    set_limit("queue_head_max", "4");
+    set_policy("declared=true");
+    set_limit("shared_group/h/t/#", "declared=true");
+    set_limit("shared_group/i/t/#", "declared=true");
+    for (unsigned job = 1; job <= 60; job++) {
+        if (job == 31) {
+            cr_assert_gt(tag_bytes(), 0);
+            set_limit("queue_disk_max", "100000000");
+            set_limit("queue_disk_auto", "800");
+            fixture_check(f);
+        }
+        cr_assert_eq(pay_sized(job, sizes[job % 6]), REASON_SUCCESS);
+    }
+    set_limit("queue_disk_auto", "");
+    fixture_check(f);
+}
+
+static void purge(const char *queue)
+{
+    const struct command c = {
+        .type = COMMAND_DRAIN,
+        .drain = {.group = bytes_str(queue), .max = 1000}};
+    note_effects();
+    cr_assert_not(fixture_apply(f, 1, &c).ignored);
+    settle();
+    fixture_check(f);
+}
+
+/* Each fixture_check() recounts the rows. */
+static void expect_tags_to_leave_with_their_payments(void)
+{
+    purge(SECOND_QUEUE);
+    consumers[0].answer = reject_all;
+    join(0, 1, false);
+    settle();
+    cr_assert_eq(read_letters(GROUP), 60);
+    fixture_check(f);
+    purge(THIRD_QUEUE);
+    cr_assert_gt(tag_bytes(), 0);
+    leave(0);
+    (void)request_letters(GROUP, true, 0);
+    settle();
+    fixture_check(f);
+    join(0, 1, false);
+    settle();
+    cr_assert_eq(read_letters(GROUP), 60);
+    (void)request_letters(GROUP, false, 0);
+    settle();
+    fixture_check(f);
+    cr_assert_eq(tag_bytes(), 0);
+    world_close();
+}
+
+Test(step_history, tags_are_counted_on_shelves_and_in_dead_letters)
+{
+    store_large_payments();
+    expect_tags_to_leave_with_their_payments();
+}
+
+Test(step_history, a_salvage_recounts_the_tags)
+{
+    store_large_payments();
+    uint64_t tags = tag_bytes();
+    char error[256] = "";
+    char directory[sizeof f->dirs[1]] = "/tmp/salvage-XXXXXX";
+    struct tables *from = f->tables[1];
+    f->tables[1] = fixture_tables(directory);
+    struct salvage *s = salvage_create();
+    cr_assert_eq(salvage_load(s, from, f->tables[1], error), 0, "%s", error);
+    cr_assert_eq(salvage_finish(s, &f->at, bytes_str("at"), error), 0);
+    salvage_destroy(s);
+    for (size_t i = 0; i < 2; i++) {
+        machine_destroy(f->m[i]);
+        f->m[i] = fixture_machine(f, i);
+        fixture_load(f->m[i], f->tables[1]);
+    }
+    tables_close(from);
+    fixture_remove(f->dirs[1]);
+    memcpy(f->dirs[1], directory, sizeof directory);
+    cr_assert_eq(tag_bytes(), tags);
+    expect_tags_to_leave_with_their_payments();
 }
 
 TEST_BOTH_SIDES(step_history, the_option_turns_it_off, STEP_HISTORY_LEVEL)
