@@ -78,6 +78,17 @@ class StepTest(StepCase):
         self.assertEqual([(each.payload, user_properties(each)) for each in received],
                          [(b"half", {"note": "n"}), (b"done", {}), (b"last", {})])
 
+    def test_such_a_message_without_a_subscriber_is_no_dead_letter(self):
+        self.declare(job_properties=True)
+        member = self.member(version=5)
+        self.publish(1)
+        job = user_properties(member.message(ack=False))["job-id"]
+        self.assertLess(step(member, "unread", "half", if_job_unfinished=job).reason, 0x80)
+        self.assertEqual(step(member, "unread", "done", job_ack=job).reason & 0x80, 0)
+        lists = self.nodes[0].api("/api/v5/dead_letters")[1]["data"]
+        self.assertEqual([(each["subscription"], each["count"]) for each in lists],
+                         [("$delayed", 1)])
+
     def test_an_order_is_paid_or_closed(self):
         self.declare()
         shop, member = self.connect(username="shop"), self.member(version=5)

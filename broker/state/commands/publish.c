@@ -72,6 +72,13 @@ static bool has_deadline(const struct machine *m,
     return p->deadline_ms != 0 && machine_level(m) >= REQUEST_LEVEL;
 }
 
+/* The retained message stores it, so it needs no queue with room. */
+static bool is_retained_progress(const struct command_publish *p)
+{
+    return p->step.keeps_job && p->message.retain &&
+           !command_step_has_key(&p->step);
+}
+
 /* `whole`: at a limit it goes to nobody. */
 static uint8_t publish(struct machine *m, const struct command_publish *p,
                        bool whole, struct bytes step_tag,
@@ -98,8 +105,9 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         parts.publisher = machine_fire_at_once(m, p, result->id, tag);
     }
     struct message *msg = message_create(&parts);
+    bool is_step = command_step_is_set(&p->step);
     struct route_context context = {.publisher = p->client_id,
-                                    .step = command_step_is_set(&p->step),
+                                    .step = is_step && !is_retained_progress(p),
                                     .completes_job =
                                         command_step_completes_job(&p->step)};
     if (parts.retain || p->delayed) {
@@ -107,7 +115,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     } else if (p->step.has_owner) {
         context.login = holder_login(p->step.api, p->step.owner);
     }
-    context.conditional = command_step_has_condition(&p->step);
+    context.conditional = command_step_is_outcome(&p->step);
     context.is_request = has_deadline(m, p);
     context.keep_unmatched = is_kept_if_unmatched(m, p);
     context.settles =
@@ -115,7 +123,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     context.needs_group =
         p->step.needs_group && machine_level(m) >= JOB_REQUEST_LEVEL;
     context.needs_no_queue =
-        p->step.subscribed && !command_step_has_condition(&p->step);
+        p->step.subscribed && !command_step_is_outcome(&p->step);
     if (p->delayed) { /* it is due already */
         context.due_ms = p->delay_absolute ? p->delay : machine_date(m);
         context.adds_publisher = true;
@@ -142,7 +150,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         result->reason = step_refusal_code(STEP_NO_GROUP);
     }
     result->fanout_bytes = r.fanout_bytes;
-    bool accepts_miss = context.step || context.keep_unmatched;
+    bool accepts_miss = is_step || context.keep_unmatched;
     result->on_miss = accepts_miss        ? MACHINE_MISS_ACCEPT
                       : p->packet_id == 0 ? MACHINE_MISS_REFUSE
                       : whole             ? MACHINE_MISS_RELEASE

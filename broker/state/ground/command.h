@@ -234,7 +234,7 @@ static inline bool command_stores_message(const struct command_publish *p)
 /* A time-out, or the result of a step: it is kept if no subscriber gets it. */
 static inline bool command_needs_subscriber(const struct command_publish *p)
 {
-    return p->delayed || command_step_has_condition(&p->step);
+    return p->delayed || command_step_is_outcome(&p->step);
 }
 
 /* A group gave it to a member while it was transient; now that it is durable

@@ -35,6 +35,11 @@ static inline bool command_step_completes_job(const struct command_step *step)
 {
     return step->job != 0 && !step->keeps_job;
 }
+/* Its message is all that remains of a job or a time-out, unlike progress. */
+static inline bool command_step_is_outcome(const struct command_step *step)
+{
+    return command_step_completes_job(step) || step->cancel.len > 0;
+}
 static inline bool command_step_has_condition(const struct command_step *step)
 {
     return step->job != 0 || step->cancel.len > 0;

@@ -2,6 +2,7 @@
  * handed over obeys the rules of a session. */
 #include "tests/broker/state/bridges/random_bridge.h"
 #include "tests/broker/state/random_groups.h"
+#include "tests/broker/state/random_steps.h"
 #include "tests/broker/state/random_tenants.h"
 #include "tests/broker/state/random_world.h"
 
@@ -153,25 +154,6 @@ static void do_subscribe(void)
     put(c->node, below(4) == 0 ? &unsub : &sub);
     buf_close(&list);
     buf_close(&names);
-}
-
-/* Few keys, so that they repeat; often a job that a client was assigned. */
-static void make_step(struct command *cmd)
-{
-    static const char *const names[6] = {"a", "b"}; /* others: none */
-    struct command_publish *p = &cmd->publish;
-    size_t recent = w->job_count < JOBS_KNOWN ? w->job_count : JOBS_KNOWN;
-    if (recent > 0 && below(2) == 0) {
-        const struct effect *job = &w->jobs[below(recent)];
-        p->step.job = job->job;
-        p->session = p->packet_id == 0 ? job->session : p->session;
-    }
-    if (p->step.job == 0 || below(2) == 0) {
-        p->step.digest = (struct pair){1 + below(60), 0};
-        p->step.cancel = bytes_str(names[below(6)]);
-        p->step.subscribed = below(2) == 0;
-    }
-    cmd->type = COMMAND_STEP;
 }
 
 static void do_publish(void)
@@ -565,6 +547,9 @@ static void step(void)
     if (w->f->at.level >= CLOCK_LEVEL && below(50) == 0) {
         do_clock();
     }
+    if (w->f->at.level >= STATE_FORMAT_10_LEVEL && below(8) == 0) {
+        random_progress();
+    }
     random_bridge(filters);
     uint64_t what = below(100);
     if (what < 8) {
@@ -700,7 +685,9 @@ static void run(uint64_t seed, size_t steps, size_t again)
     for (size_t i = 0; i < steps; i++) {
         if (seed >= LEVEL_3_SEED && i == seed % 3 * 200 && !is_current_run()) {
             flush();
-            w->f->at.level = seed >= LEVEL_4_SEED ? 4 : 3;
+            w->f->at.level = seed >= LEVEL_9_SEED   ? STATE_FORMAT_10_LEVEL
+                             : seed >= LEVEL_4_SEED ? 4
+                                                    : 3;
         }
         if (w->f->at.level >= 4 && i % 200 == 0) {
             flush();
@@ -779,6 +766,15 @@ Test(random, streams_on_a_full_disk_leave_replicas_and_loaded_states_equal)
     for (uint64_t seed = 0; seed < 4; seed++) {
         run_again(FULL_DISK_SEED + seed);
     }
+}
+
+Test(random, progress_is_published_only_while_its_job_is_unfinished)
+{
+    for (uint64_t seed = 0; seed < 3; seed++) {
+        run_again(LEVEL_9_SEED + seed);
+    }
+    cr_assert(progress.accepted > 0 && progress.too_late > 0 &&
+              progress.not_delivered > 0);
 }
 
 /* The seed can be given, to search longer or to repeat. */

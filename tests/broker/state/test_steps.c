@@ -29,7 +29,7 @@ struct request {
     const struct consumer *by;
     uint64_t delay_ms, until_ms;
     uint16_t packet_id;
-    bool api, retain, delayed, subscribed;
+    bool api, retain, delayed, subscribed, keeps_job;
 };
 #define STEP(...) step(&(const struct request){__VA_ARGS__})
 
@@ -53,6 +53,7 @@ static struct command command_of(const struct request *r)
                         .retain = r->retain},
             .step = {.digest = {r->key, 7},
                      .job = r->job,
+                     .keeps_job = r->keeps_job,
                      .cancel = bytes_str(r->cancel),
                      .owner = bytes_str(r->owner),
                      .api = r->api,
@@ -289,6 +290,21 @@ Test(steps, a_key_alone_passes_a_full_session_that_is_offline)
     expect_refused(STEP(.key = 1, .topic = "short"), 0x97, STEP_OK);
     expect_accepted(STEP(.key = 1, .topic = "short", .subscribed = true));
     cr_assert(keys() == 1 && session_of(f, "s0").queued == 1);
+}
+
+Test(steps, a_full_session_does_not_stop_retained_progress)
+{
+    f->at.level = STATE_FORMAT_10_LEVEL;
+    struct request progress = {.job = hold_job("declared=true", false),
+                               .keeps_job = true,
+                               .by = &consumers[0],
+                               .topic = "short"};
+    add_short_queue(0, "short");
+    (void)publish_job(0, "short", 1, 0);
+    expect_refused(step(&progress), 0x97, STEP_OK);
+    progress.retain = true;
+    expect_accepted(step(&progress));
+    cr_assert_eq(retained_count(machine_retained(f->m[0])), 1);
 }
 
 Test(steps, one_queue_with_room_is_enough)
