@@ -13,6 +13,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+from unittest import mock
 
 import yaml
 
@@ -21,7 +22,7 @@ import chart
 import mqtt
 import tier
 from audit import Audit
-from chart_release import Release, stop, wait_until
+from chart_release import PATH, Release, stop, wait_until
 
 CONFIG = "allow_anonymous true\nworker_threads 1\n"
 ALL_PODS = ["avocet-0", "avocet-1", "avocet-2"]
@@ -310,6 +311,24 @@ class ProcessTest(unittest.TestCase):
         self.stall_rollout("acl_file /run/secrets/avocet/missing")
         self.set_password("first")
         self.wait_for_login(True)
+
+    def test_a_failed_write_does_not_damage_the_previous_configuration(self):
+        release = self.release
+        release.upgrade(nodes=1, config=CONFIG)
+
+        def restart():
+            stop(release.pods[0]["avocet"])
+            release.pods[0]["avocet"] = release.start(release.broker, 0)
+            release.wait_ready(0)
+        # Like a full disk, this leaves an incomplete copy that is still valid.
+        cat = release.dir / "cat"
+        cat.write_text('#!/bin/sh\nsed "/allow_anonymous/d" "$@"; exit 1\n')
+        cat.chmod(0o755)
+        with mock.patch("chart_release.PATH", f"{release.dir}:{PATH}"):
+            restart()
+        self.stall_rollout("allow_anonymous maybe")
+        restart()
+        self.assertEqual(mqtt.Client(release.ports[1883][0], version=5).connack.reason, 0)
 
     def test_a_rollback_reaches_a_pod_that_it_does_not_restart(self):
         self.release.upgrade(nodes=1, config="worker_threads 1")

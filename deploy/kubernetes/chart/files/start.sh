@@ -34,7 +34,7 @@ select_config() {
         echo "warning: the ConfigMap's avocet.conf is invalid; using this pod's previous one"
         ln -sf $previous $config
     else
-        cat /etc/avocet/avocet.conf >$previous
+        cat /etc/avocet/avocet.conf >$previous.new && mv $previous.new $previous
         ln -sf /etc/avocet/avocet.conf $config
     fi
 }
