@@ -12,6 +12,7 @@
 #include "broker/auth/access.h"
 #include "broker/cluster_secrets.h"
 #include "broker/limits/admission.h"
+#include "broker/mqtt/levels.h"
 #include "broker/net/worker.h"
 #include "broker/replica/policies/policy_file.h"
 #include "broker/replica/repair.h"
@@ -31,20 +32,14 @@
 #define BROKER_STOP_GRACE_MS  2000u
 #define BROKER_MESH_BYTES_MAX (32u << 20)
 
-/* What nodes say to one another and write into the log. Whatever an older
- * program does not know is for a higher level: the cluster rises to it when
- * every node offers it. Tests build a program with another one. */
-#ifndef BROKER_MACHINE_LEVEL
-#define BROKER_MACHINE_LEVEL MACHINE_LEVEL_MAX
-#endif
-
 _Static_assert(CONFIG_FEATURE_LEVEL_MAX == MACHINE_LEVEL_MAX,
                "by default, a node offers its highest level");
 
+/* The cluster rises to a level when every node offers it. */
 static uint32_t offered_level(const struct config *cfg)
 {
     if (cfg->feature_level >= CONFIG_FEATURE_LEVEL_MAX) {
-        return BROKER_MACHINE_LEVEL;
+        return MACHINE_LEVEL_MAX;
     }
     log_warning("cluster",
                 "cluster_feature_level limits this node to level %u; remove "

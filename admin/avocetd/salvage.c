@@ -3,6 +3,7 @@
 #include "admin/avocetd/salvage.h"
 
 #include "base/text.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/crash/crash.h"
 #include "broker/state/ground/dedup.h"
 #include "broker/state/ground/ended/ended.h"

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "broker/replica/crash/crash.h"
 #include "broker/state/ground/command_name.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/stalls/stalls.h"
 
 #include <errno.h>

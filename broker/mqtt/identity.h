@@ -9,7 +9,6 @@
 #ifndef BROKER_MQTT_IDENTITY_H
 #define BROKER_MQTT_IDENTITY_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/timer_tag.h"
 

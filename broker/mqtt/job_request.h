@@ -11,7 +11,6 @@
 #ifndef BROKER_MQTT_JOB_REQUEST_H
 #define BROKER_MQTT_JOB_REQUEST_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_job.h"
 #include "broker/mqtt/step.h"
 

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/units.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_fields.h"
 #include "broker/mqtt/tenant_name.h"
 #include "broker/mqtt/topic.h"

@@ -4,28 +4,10 @@
 #define BROKER_MQTT_SHARE_H
 
 #include "base/bytes.h"
-#include "broker/mqtt/levels.h"
+#include "broker/mqtt/share_strategy.h"
 
 #include <stdbool.h>
 #include <stdint.h>
-
-/* In snapshots and between threads by number. A member that is offline or whose
- * window is full is passed over, but for STICKY and the hash strategies, which
- * wait for theirs. */
-enum share_strategy {
-    SHARE_ROUND_ROBIN,    /* the next one after the last one served */
-    SHARE_RANDOM,         /* each with the same probability */
-    SHARE_LEAST_INFLIGHT, /* who has the fewest unacknowledged messages */
-    SHARE_STICKY,        /* the one that is online for longest, until it goes */
-    SHARE_HASH_CLIENTID, /* by publisher; a member that joins or leaves one of
-                            n moves about 1/n of the keys */
-    SHARE_HASH_TOPIC,    /* by topic, or by the user property `key` */
-    SHARE_LOCAL,         /* round robin on the publisher's node, if it has one
-                            with room, else over all */
-    SHARE_STRATEGIES
-};
-/* "round_robin" …; NULL for a number that is none. */
-const char *share_strategy_name(unsigned strategy);
 
 /* What becomes of a message for a group that is full. */
 enum share_overflow {
@@ -116,7 +98,6 @@ struct share_policy {
 #define SHARE_PREFETCH_MAX      1024U
 #define SHARE_RATE_MESSAGES_MAX 1000000000U
 #define SHARE_RATE_PERIOD_MAX_S 86400U
-#define SHARE_PRIORITY_MAX      2U
 
 /* Round robin, reject, a rate period of 1 s, and no limits except those of the
  * dead letters. */

@@ -4,7 +4,6 @@
 #ifndef BROKER_MQTT_SHARE_DEFAULTS_H
 #define BROKER_MQTT_SHARE_DEFAULTS_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 
 #define SHARE_DEFAULTS_SETTING "durable_queues"

@@ -12,7 +12,6 @@
 #define BROKER_MQTT_STEP_H
 
 #include "base/bytes.h"
-#include "broker/mqtt/levels.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -7,7 +7,6 @@
 #define BROKER_MQTT_STREAM_FILTER_H
 
 #include "base/bytes.h"
-#include "broker/mqtt/levels.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -3,7 +3,6 @@
 #define BROKER_MQTT_TENANT_NAME_H
 
 #include "base/bytes.h"
-#include "broker/mqtt/levels.h"
 
 #define TENANT_NAME_MAX  64U /* bytes */
 #define TENANT_NAME_HINT "use up to 64 letters, digits, '-', '_', '.' or '@'"

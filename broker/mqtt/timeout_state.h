@@ -2,8 +2,6 @@
 #ifndef BROKER_MQTT_TIMEOUT_STATE_H
 #define BROKER_MQTT_TIMEOUT_STATE_H
 
-#include "broker/mqtt/levels.h"
-
 #define TIMEOUT_STATE_PROPERTY   "timeout-state"
 #define TIMEOUT_PENDING_PROPERTY "timeout-pending"
 /* Replaces timeout-state in the answer to a duplicate schedule, a success. */

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/prefetch.h"

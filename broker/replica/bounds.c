@@ -1,6 +1,7 @@
 #include "broker/replica/bounds.h"
 
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/bound_rules.h"
 #include "broker/replica/internal.h"
 #include "broker/state/backlog/space_forecast.h"

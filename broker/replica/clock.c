@@ -1,6 +1,7 @@
 #include "broker/replica/clock.h"
 
 #include "base/log.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/clock.h"
 

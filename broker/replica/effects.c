@@ -8,6 +8,7 @@
 #include "broker/replica/job_properties.h"
 #include "broker/replica/lateness.h"
 #include "broker/replica/settings_version.h"
+#include "broker/state/ground/groups/jobs.h"
 #include "broker/state/quota/refusals.h"
 
 #include <assert.h>

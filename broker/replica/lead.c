@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "broker/config/config.h"
 #include "broker/config/switch.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"

@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/units.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/settings.h"
 

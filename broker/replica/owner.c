@@ -7,6 +7,7 @@
  *
  * It also returns an OPEN with `may_inherit` to its worker, for the plugins. */
 #include "base/hash.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 
 unsigned *replica_opens_in_flight(struct replica *r, struct bytes client_id)

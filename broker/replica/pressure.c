@@ -4,6 +4,7 @@
 #include "base/counter.h"
 #include "base/saturating.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"

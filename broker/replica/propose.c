@@ -1,6 +1,7 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/downgrade.h"

@@ -1,6 +1,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/share_rate.h"
 #include "broker/replica/internal.h"
+#include "broker/state/ground/groups/groups.h"
 
 #include <assert.h>
 

@@ -1,5 +1,6 @@
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/tenants.h"
 #include "broker/state/ground/retained.h"

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/tls/ticket_keys.h"
+#include "broker/mqtt/levels.h"
 #include "cluster/cluster.h"
 
 #include <assert.h>

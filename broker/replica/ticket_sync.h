@@ -7,7 +7,6 @@
 #define BROKER_REPLICA_TICKET_SYNC_H
 
 #include "base/bytes.h"
-#include "broker/mqtt/levels.h"
 
 /* Marks the cookies of its cluster_request() calls. */
 #define TICKET_SYNC_COOKIE (UINT64_C(1) << 63)

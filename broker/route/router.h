@@ -13,7 +13,7 @@
 #include "base/bytes.h"
 #include "base/list.h"
 #include "broker/filter/index.h"
-#include "broker/mqtt/share.h"
+#include "broker/mqtt/share_strategy.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,5 +1,6 @@
 #include "broker/sinks/level.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/sinks/definition.h"
 #include "broker/state/model/presence_sinks.h"

@@ -4,9 +4,11 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/runner.h"
 #include "broker/state/backlog/set_aside.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/stream_gaps.h"
 #include "broker/state/stalls/stalls.h"
 

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/sink.h"

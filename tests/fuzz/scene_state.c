@@ -2,6 +2,7 @@
 #include "tests/fuzz/scene.h"
 
 #include "base/error.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog.h"

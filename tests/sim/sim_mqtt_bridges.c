@@ -7,6 +7,7 @@
 
 #include "base/hash.h"
 #include "broker/auth/access.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/held_plan.h"
 #include "broker/state/model/bridges.h"
 

@@ -3,6 +3,7 @@
 #include "tests/sim/sim_mqtt.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/reason.h"
 #include "broker/state/commands/revoke.h"
 

@@ -3,6 +3,7 @@
 #include "tests/sim/sim_mqtt.h"
 
 #include "base/counter.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/settings.h"

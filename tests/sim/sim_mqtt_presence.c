@@ -5,6 +5,8 @@
 #include "tests/sim/sim_mqtt.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/presence_sinks.h"
 
 #include <stdlib.h>

@@ -3,8 +3,10 @@
  * delivered or as a dead letter, whatever happens to the nodes. */
 #include "tests/sim/sim_mqtt.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/backlog/sink_hold.h"
+#include "broker/state/ground/groups/groups.h"
 
 #define NAME   "k"
 #define FILTER "g/#"

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/events.h"
 #include "cluster/core/internal.h"
 #include "tests/sim/hardware/hardware.h"

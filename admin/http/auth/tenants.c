@@ -7,6 +7,7 @@
 #include "admin/http/core/tenant_json.h"
 #include "base/mem.h"
 #include "base/units.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 
 /* ---- reading */

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
+#include "broker/mqtt/levels.h"
 #include "plugins/database/database.h"
 
 static void put_owner(struct buf *out, enum account_kind kind,

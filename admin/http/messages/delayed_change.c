@@ -3,6 +3,7 @@
 #include "admin/http/core/dates.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
+#include "broker/mqtt/levels.h"
 
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish_timing.h"

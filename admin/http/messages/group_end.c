@@ -8,6 +8,7 @@
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/backlog.h"
 #include "broker/state/commands/end_group.h"
 #include "broker/state/routing/letters.h"

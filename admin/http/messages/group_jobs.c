@@ -6,6 +6,7 @@
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/tickets.h"

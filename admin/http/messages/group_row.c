@@ -2,6 +2,7 @@
 
 #include "admin/http/core/dates.h"
 #include "admin/http/messages/group_wait.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_fields.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/groups/waiting.h"

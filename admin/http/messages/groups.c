@@ -10,6 +10,7 @@
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/handlers.h"
+#include "broker/mqtt/levels.h"
 
 #include "admin/http/messages/policies.h"
 #include "base/mem.h"

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/time/calendar.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/delayed.h"

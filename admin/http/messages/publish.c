@@ -9,6 +9,7 @@
 #include "admin/http/messages/publish_timing.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/typos.h"

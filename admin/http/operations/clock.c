@@ -3,6 +3,7 @@
 #include "admin/http/core/job.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/operations/handlers.h"
+#include "broker/mqtt/levels.h"
 
 static void applied(struct request *q, struct job *j)
 {

@@ -2,6 +2,7 @@
  * from, and setting them for all nodes while they run. */
 #include "admin/http/core/settings.h"
 #include "admin/http/operations/config_text.h"
+#include "broker/mqtt/levels.h"
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/definition.h"

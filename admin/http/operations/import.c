@@ -7,6 +7,7 @@
 #include "admin/http/core/routes_barrier.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/import.h"
 
 struct batch {

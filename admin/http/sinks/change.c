@@ -5,6 +5,7 @@
 #include "admin/http/sinks/draft.h"
 #include "admin/http/sinks/handlers.h"
 #include "admin/http/sinks/leader.h"
+#include "broker/mqtt/levels.h"
 #include "broker/sinks/definition.h"
 #include "broker/sinks/level.h"
 #include "broker/state/model/presence_sinks.h"

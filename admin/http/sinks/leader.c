@@ -1,6 +1,7 @@
 #include "admin/http/sinks/leader.h"
 
 #include "admin/http/dispatch/dispatch.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/sinks.h"
 
 bool sink_request_is_local(struct request *q)

@@ -1,6 +1,7 @@
 #include "admin/http/sinks/sample.h"
 
 #include "base/mem.h"
+#include "broker/state/ground/groups/groups.h"
 
 static void sample_group(struct sink_sample *s, struct replica *r,
                          const struct group *g)

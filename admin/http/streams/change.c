@@ -7,6 +7,7 @@
 #include "admin/http/streams/handlers.h"
 #include "admin/http/streams/sample.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/tenant_name.h"
 
 /* The request's state. The body is freed while a command is pending, so this

@@ -4,6 +4,7 @@
 #include "admin/http/core/stream_offset.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/streams/handlers.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/stream_filter.h"
 
 static void committed(struct request *q, struct job *j)

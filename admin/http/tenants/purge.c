@@ -4,6 +4,7 @@
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/reason.h"
 #include "broker/state/ground/groups/by_name.h"
 #include "broker/state/ground/groups/leftover.h"

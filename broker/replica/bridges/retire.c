@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "broker/mqtt/bridge_names.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/bridges/private.h"
 
 #include <inttypes.h>

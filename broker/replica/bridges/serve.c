@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/utf8.h"
 #include "broker/mqtt/id_set.h"
+#include "broker/mqtt/levels.h"
 #include "broker/replica/bridges/private.h"
 #include "broker/state/backlog/held_plan.h"
 

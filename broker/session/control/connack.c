@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/connect.h"
 #include "broker/session/control/subscribe.h"

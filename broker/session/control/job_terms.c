@@ -1,6 +1,7 @@
 #include "broker/session/control/job_terms.h"
 
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/digest.h"
 

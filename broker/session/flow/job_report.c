@@ -1,6 +1,7 @@
 #include "broker/session/flow/job_report.h"
 
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/job_list.h"
 #include "broker/session/flow/returns.h"

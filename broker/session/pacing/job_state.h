@@ -7,7 +7,7 @@
 
 #include "base/hashmap.h"
 #include "base/list.h"
-#include "broker/mqtt/share.h"
+#include "broker/mqtt/share_strategy.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/pacing/job_window.h"

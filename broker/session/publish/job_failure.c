@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/job_report.h"

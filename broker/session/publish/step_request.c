@@ -1,6 +1,7 @@
 #include "broker/session/publish/step_request.h"
 
 #include "base/counter.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/step.h"

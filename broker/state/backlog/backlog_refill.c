@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "base/saturating.h"
 #include "broker/mqtt/identity.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/incoming_plan.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/backlog/unusable.h"

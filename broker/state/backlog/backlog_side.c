@@ -1,6 +1,7 @@
 #include "broker/state/backlog/backlog_side.h"
 
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/ground/groups/waiting.h"

@@ -1,5 +1,6 @@
 /* SHELVE_BLOCKED, which only level 3 has. Apply chooses the jobs here, so no
  * number may change. SET_ASIDE replaces it. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/commands/handlers.h"

@@ -1,6 +1,7 @@
 #include "broker/state/backlog/sink_hold.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/admission.h"

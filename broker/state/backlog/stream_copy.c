@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/ground/groups/stream_marks.h"

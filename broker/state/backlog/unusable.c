@@ -1,5 +1,6 @@
 #include "broker/state/backlog/unusable.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/stalls/stalls.h"
 

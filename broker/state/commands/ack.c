@@ -1,4 +1,5 @@
 /* ACK: what receivers have finished. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"

@@ -13,6 +13,7 @@
 
 #include "base/planted.h"
 #include "broker/calendar/cron.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
 

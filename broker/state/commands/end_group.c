@@ -1,6 +1,7 @@
 /* END_GROUP: an operator deletes a group, or moves its jobs to another one. */
 #include "broker/state/commands/end_group.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/drain.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/settings.h"

@@ -1,6 +1,7 @@
 /* FANOUT: copies pending messages to a bounded number of their receivers. */
 #include "broker/state/commands/fanout.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"

@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/planted.h"
 #include "broker/calendar/cron.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/state/commands/clock.h"
 #include "broker/state/commands/handlers.h"

@@ -1,6 +1,7 @@
 /* JOBS: an operator retries or deletes waiting jobs. A job that is not in
  * memory becomes a request on the group's lanes, which the leader searches. */
 #include "broker/mqtt/identity.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_sweeps.h"

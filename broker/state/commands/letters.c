@@ -1,5 +1,6 @@
 /* LETTERS: records a request to replay or delete dead letters. */
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/letters_private.h"

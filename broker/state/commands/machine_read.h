@@ -3,7 +3,6 @@
 #define BROKER_STATE_COMMANDS_MACHINE_READ_H
 
 #include "broker/state/ground/delayed.h"
-#include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/retained.h"
 #include "broker/state/model/events.h"
 

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/report/mistake.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/ground/groups/departures.h"

@@ -2,6 +2,7 @@
  * leader's cursor. Nothing here changes replicated state. */
 #include "broker/state/commands/propose.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"

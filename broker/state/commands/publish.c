@@ -2,6 +2,7 @@
 #include "base/counter.h"
 #include "base/planted.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/unforwarded.h"
 #include "broker/state/commands/fire.h"

@@ -1,6 +1,7 @@
 #include "broker/state/commands/revoke.h"
 
 #include "base/report/mistake.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"

@@ -14,7 +14,6 @@
 #ifndef BROKER_STATE_COMMANDS_REVOKE_H
 #define BROKER_STATE_COMMANDS_REVOKE_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/model/events.h"
 

@@ -2,6 +2,7 @@
 #include "broker/state/commands/settings.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/state/commands/handlers.h"

@@ -1,5 +1,6 @@
 #include "broker/state/commands/sinks.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/history.h"

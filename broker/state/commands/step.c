@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/machine_read.h"

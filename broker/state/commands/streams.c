@@ -1,5 +1,6 @@
 #include "broker/state/commands/streams.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/stream_gaps.h"

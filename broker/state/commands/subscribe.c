@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/streams.h"
 #include "broker/state/ground/groups/claims.h"

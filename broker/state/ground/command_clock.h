@@ -3,7 +3,6 @@
 #define BROKER_STATE_GROUND_COMMAND_CLOCK_H
 
 #include "base/bytes.h"
-#include "broker/mqtt/levels.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/wheel.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/delayed_gone.h"
 #include "broker/state/ground/delayed_sizes.h"
 #include "broker/state/ground/delayed_value.h"

@@ -15,7 +15,7 @@
 #ifndef BROKER_STATE_GROUND_FANOUTS_H
 #define BROKER_STATE_GROUND_FANOUTS_H
 
-#include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/origin.h"
 #include "broker/state/ground/store/bodies.h"
 
 /* The credit covers this many receivers at most. */

@@ -8,7 +8,6 @@
 #ifndef BROKER_STATE_GROUND_IMPORT_RECORD_H
 #define BROKER_STATE_GROUND_IMPORT_RECORD_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/state/ground/command.h"
 
 #define IMPORT_BATCH_MAX   500u         /* records in one HTTP request */

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/ground/store/ordered.h"
 

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "broker/mqtt/levels.h"
 #include "storage/flags.h"
 #include "storage/repack.h"
 #include "storage/snapshot.h"

@@ -3,6 +3,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/retained_gone.h"

@@ -1,5 +1,6 @@
 #include "broker/state/model/admission.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/bridges.h"

@@ -1,5 +1,6 @@
 /* The sizes of heads, and the records of lanes. All of it follows from
  * replicated numbers only. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog_private.h"
 

@@ -3,10 +3,12 @@
 #ifndef BROKER_STATE_MODEL_EVENTS_H
 #define BROKER_STATE_MODEL_EVENTS_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/state/ground/command.h"
-#include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/notice.h"
 
+struct group;
+struct group_entry;
+struct group_member;
 struct machine;
 
 /* Where a command stands in the log. */

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/timer_tag.h"

@@ -12,7 +12,6 @@
 #ifndef BROKER_STATE_MODEL_HISTORY_H
 #define BROKER_STATE_MODEL_HISTORY_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/history/history_index.h"

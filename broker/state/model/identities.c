@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/time/calendar.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/machine_internal.h"
 
 static bool has_tags(const struct machine *m)

@@ -1,5 +1,6 @@
 #include "broker/state/model/presence_sinks.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/machine_internal.h"
 
 #define SPELLINGS 2U

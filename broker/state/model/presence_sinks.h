@@ -7,7 +7,6 @@
 #ifndef BROKER_STATE_MODEL_PRESENCE_SINKS_H
 #define BROKER_STATE_MODEL_PRESENCE_SINKS_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/state/model/sinks.h"
 
 /* Bounds the work of one connection. Sinks from below PRESENCE_LEVEL may exceed

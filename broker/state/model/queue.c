@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/prefetch.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
@@ -783,10 +784,9 @@ int entry_load(struct machine *m, uint64_t id, struct bytes value)
         n.job_member = reader_uvarint(&r);
         n.job_number = reader_uvarint(&r);
     }
-    int status = reader_done(&r)
-                     ? ring_prepare_load(&s->durable->queue, seq,
-                                         (flags & ENTRY_STRAGGLER) != 0)
-                     : ERR_CORRUPT;
+    struct queue *q = &s->durable->queue;
+    bool lag = (flags & ENTRY_STRAGGLER) != 0;
+    int status = reader_done(&r) ? ring_prepare_load(q, seq, lag) : ERR_CORRUPT;
     if (status == 0) {
         struct entry *e = entry_new(m, s, &n);
         e->flags |= flags & (ENTRY_RETAIN | ENTRY_RECEIVED | ENTRY_AGAIN |

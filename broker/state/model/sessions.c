@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/departures.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"

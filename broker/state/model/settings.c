@@ -2,6 +2,7 @@
  * looks at. Kept in order of name. */
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/backlog_private.h"

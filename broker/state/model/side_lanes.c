@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/ground/store/lane_sweeps.h"

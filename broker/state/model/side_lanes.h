@@ -20,7 +20,11 @@
 #ifndef BROKER_STATE_MODEL_SIDE_LANES_H
 #define BROKER_STATE_MODEL_SIDE_LANES_H
 
+#include "broker/state/ground/groups/origin.h"
 #include "broker/state/model/events.h"
+
+struct body;
+struct lane;
 
 /* Of one group. One policy has at most so many lengths of back-off. */
 #define SIDE_RETRY_LANES_MAX 32u

@@ -1,6 +1,7 @@
 #include "broker/state/model/sinks.h"
 
 #include "base/hash.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/tenant_name.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings.h"

@@ -10,7 +10,6 @@
 #ifndef BROKER_STATE_MODEL_SINKS_H
 #define BROKER_STATE_MODEL_SINKS_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/state/model/events.h"
 
 #define SINK_SETTING      "sink/"

@@ -1,5 +1,7 @@
 #include "broker/state/model/stream_gaps.h"
 
+#include "broker/mqtt/levels.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/streams_private.h"

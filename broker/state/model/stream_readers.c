@@ -5,6 +5,7 @@
 #include "base/planted.h"
 #include "base/saturating.h"
 #include "broker/mqtt/decimal.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/state/ground/groups/stream_job.h"
 #include "broker/state/history/history_record.h"

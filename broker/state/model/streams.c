@@ -1,4 +1,5 @@
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/tenant_name.h"
 #include "broker/state/ground/groups/stream_marks.h"

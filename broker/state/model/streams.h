@@ -18,8 +18,8 @@
 #ifndef BROKER_STATE_MODEL_STREAMS_H
 #define BROKER_STATE_MODEL_STREAMS_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/state/ground/groups/origin.h"
 #include "broker/state/ground/store/lane_read.h"
 #include "broker/state/model/events.h"
 

@@ -2,6 +2,7 @@
 #ifndef BROKER_STATE_MODEL_STREAMS_PRIVATE_H
 #define BROKER_STATE_MODEL_STREAMS_PRIVATE_H
 
+#include "broker/mqtt/share.h"
 #include "broker/state/model/streams.h"
 
 /* The filter of the built-in stream's group. No client can publish to it. */

@@ -2,6 +2,7 @@
 
 #include "base/filter_sets.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/quota/refusals.h"

@@ -1,5 +1,6 @@
 #include "broker/state/model/tickets.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/machine_internal.h"
 

@@ -7,6 +7,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"

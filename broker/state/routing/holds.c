@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/hash.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/routing/receivers.h"

@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/saturating.h"
 #include "broker/mqtt/bridge_names.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/held_topics.h"

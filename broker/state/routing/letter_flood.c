@@ -1,6 +1,7 @@
 #include "broker/state/routing/letter_flood.h"
 
 #include "base/hash.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/quota/quota.h"
 #include "broker/state/routing/letters.h"
 

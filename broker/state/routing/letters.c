@@ -1,6 +1,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"

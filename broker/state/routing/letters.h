@@ -18,6 +18,7 @@
 #ifndef BROKER_STATE_ROUTING_LETTERS_H
 #define BROKER_STATE_ROUTING_LETTERS_H
 
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/quota/disk.h"
 

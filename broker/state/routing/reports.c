@@ -1,6 +1,7 @@
 #include "broker/state/routing/reports.h"
 
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/jobs.h"
 

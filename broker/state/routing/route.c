@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
 #include "broker/state/model/identities.h"

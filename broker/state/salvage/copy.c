@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/ground/delayed.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/store/lane_buffer.h"
 #include "broker/state/model/session_row.h"
 #include "broker/state/model/streams.h"

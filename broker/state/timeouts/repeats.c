@@ -1,5 +1,6 @@
 #include "broker/state/timeouts/repeats.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/timeouts/step_keys.h"
 

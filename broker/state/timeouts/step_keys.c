@@ -6,6 +6,7 @@
  * step that cancels another name overlooks it. */
 #include "broker/state/timeouts/step_keys.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/state/ground/digest.h"
 #include "broker/state/model/machine_internal.h"

@@ -1,5 +1,6 @@
 #include "broker/state/timeouts/timeout_names.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/state/ground/digest.h"
 #include "broker/state/ground/ended/ended_owners.h"

@@ -1,6 +1,7 @@
 #include "broker/mqtt/share.h"
 
 #include "base/error.h"
+#include "broker/mqtt/levels.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

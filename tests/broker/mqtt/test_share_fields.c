@@ -1,5 +1,7 @@
 #include "broker/mqtt/share_fields.h"
 
+#include "broker/mqtt/levels.h"
+
 #include <criterion/criterion.h>
 #include <string.h>
 

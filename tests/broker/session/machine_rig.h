@@ -4,6 +4,7 @@
 #ifndef TESTS_SESSION_MACHINE_RIG_H
 #define TESTS_SESSION_MACHINE_RIG_H
 
+#include "broker/mqtt/levels.h"
 #include "harness.h"
 
 #include "broker/state/ground/groups/jobs.h"

@@ -2,6 +2,7 @@
 #include "job_rig.h"
 
 #include "base/counter.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/flow/shared.h"
 
 #define QUEUE  "$queue/job"

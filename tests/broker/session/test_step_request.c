@@ -1,6 +1,7 @@
 /* From a PUBLISH to a STEP command, also past a plugin's hook. */
 #include "harness.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 
 static struct buf properties;

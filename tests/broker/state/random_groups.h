@@ -2,6 +2,7 @@
 #ifndef TESTS_BROKER_STATE_RANDOM_GROUPS_H
 #define TESTS_BROKER_STATE_RANDOM_GROUPS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/set_aside.h"
 #include "tests/broker/state/random_world.h"
 

@@ -3,6 +3,7 @@
 #ifndef TESTS_BROKER_STATE_RANDOM_WORLD_H
 #define TESTS_BROKER_STATE_RANDOM_WORLD_H
 
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/backlog_fixture.h"
 #include "tests/broker/state/import_sample.h"
 

@@ -1,4 +1,5 @@
 /* Backlogs on disk: order, bounds, and commands that come too late. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/backlog_fixture.h"
 
 #define GROUP   "$share/g/t"

@@ -1,3 +1,4 @@
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/clock.h"
 #include "broker/state/model/machine_internal.h"
 #include "tests/broker/state/machine_fixture.h"

@@ -1,4 +1,5 @@
 /* queue_disk_max in real pages, and the share of dead letters in it. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/backlog_outlook.h"
 #include "broker/state/routing/letter_threshold.h"
 #include "tests/broker/state/queue_world.h"

@@ -2,6 +2,7 @@
  * members, late acknowledgements, dead letters. */
 #include "tests/broker/state/levels/fixture_worker.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 
 static struct fixture *f;

@@ -1,5 +1,6 @@
 #include "broker/state/commands/import.h"
 
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/machine_fixture.h"
 
 static struct fixture *f;

@@ -1,5 +1,6 @@
 /* What uses an attempt, which jobs become suspects, how a member stops, and how
  * long a refusal lasts. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/job_world.h"
 
 TestSuite(job_attempts, .init = world_open, .fini = world_close);

@@ -1,4 +1,5 @@
 /* Windows, allowances, recalls and returns of a durable group's members. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/job_world.h"
 
 TestSuite(job_pace, .init = world_open, .fini = world_close);

@@ -2,6 +2,7 @@
  * age, or in turn. */
 #include "tests/broker/state/side_world.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_key.h"
 #include "broker/state/ground/groups/yield.h"
 #include "broker/state/ground/store/lane_sweeps.h"

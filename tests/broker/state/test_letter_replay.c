@@ -2,6 +2,7 @@
  * letters. */
 #include "tests/broker/state/side_world.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/backlog_refill.h"
 
 TestSuite(letter_replay, .init = side_world_open, .fini = world_close);

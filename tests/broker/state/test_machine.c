@@ -1,5 +1,6 @@
 #include "tests/broker/state/levels/fixture_worker.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/machine_internal.h"
 
 static struct fixture *f;

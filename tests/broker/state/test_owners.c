@@ -1,4 +1,5 @@
 /* Owners of sessions and of delayed messages, and REVOKE. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/ground/import_record.h"
 #include "tests/broker/state/machine_fixture.h"

@@ -1,6 +1,7 @@
 /* Presence events: which connections cause them, and which sinks get them. */
 #include "tests/broker/state/queue_world.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/presence_sinks.h"
 
 static void open_at_level_3(void)

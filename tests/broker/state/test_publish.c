@@ -1,3 +1,4 @@
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/levels/fixture_worker.h"
 
 static struct fixture *f;

@@ -1,5 +1,6 @@
 #include "tests/broker/state/machine_fixture.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/queue_ring.h"
 #include "broker/state/model/sessions.h"
 

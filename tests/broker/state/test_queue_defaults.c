@@ -1,4 +1,5 @@
 /* The built-in policy of durable_queues, and the founding level. */
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/founding.h"

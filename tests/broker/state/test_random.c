@@ -1,5 +1,6 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/bridges/random_bridge.h"
 #include "tests/broker/state/random_groups.h"
 #include "tests/broker/state/random_steps.h"

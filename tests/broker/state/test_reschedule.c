@@ -1,6 +1,7 @@
 /* Repeating the request for a named delayed message neither skips a firing nor
  * adds one. */
 #include "broker/calendar/cron.h"
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/machine_fixture.h"
 
 #define MINUTE_MS UINT64_C(60000)

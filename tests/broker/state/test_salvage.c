@@ -3,6 +3,7 @@
 #include "tests/broker/state/backlog_fixture.h"
 
 #include "base/rand.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams.h"

@@ -1,3 +1,4 @@
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/machine_fixture.h"
 
 static struct fixture *f;

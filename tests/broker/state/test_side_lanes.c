@@ -2,6 +2,7 @@
  * a job wherever it waits. */
 #include "tests/broker/state/side_world.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/salvage/salvage.h"
 

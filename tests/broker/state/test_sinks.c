@@ -1,6 +1,7 @@
 /* A sink's group keeps every message until COMMAND_SINK finishes it. */
 #include "tests/broker/state/queue_world.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/sink_hold.h"
 #include "broker/state/model/side_lanes.h"
 

@@ -2,6 +2,7 @@
  * message, or does none of that. */
 #include "tests/broker/state/side_world.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fanout.h"
 #include "broker/state/ground/ended/ended.h"

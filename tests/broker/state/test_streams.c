@@ -1,6 +1,7 @@
 /* Each reader gets its stream from its offset, in order and without a gap. */
 #include "tests/broker/state/queue_world.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/streams.h"

@@ -1,4 +1,5 @@
 /* Retained messages of new subscriptions, routes, groups' life. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/machine_fixture.h"
 
 static struct fixture *f;

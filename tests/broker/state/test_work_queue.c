@@ -3,6 +3,7 @@
 #include "tests/broker/state/queue_world.h"
 
 #include "base/rand.h"
+#include "broker/mqtt/levels.h"
 
 static void setup(void)
 {

@@ -1,6 +1,8 @@
 #include "tests/sim/jobs/move.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/backlog.h"
 #include "tests/sim/jobs/jobs.h"
 

@@ -3,8 +3,10 @@
 #include "tests/sim/jobs/jobs.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/step.h"
 #include "broker/state/ground/dedup.h"
+#include "broker/state/ground/groups/groups.h"
 #include "tests/sim/jobs/move.h"
 #include "tests/support/silent_events.h"
 

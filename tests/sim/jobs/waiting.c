@@ -3,6 +3,7 @@
 #include "tests/sim/jobs/jobs.h"
 
 #include "broker/mqtt/share_key.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/side_lanes.h"
 

@@ -3,6 +3,7 @@
 #include "base/report/memory_groups.h"
 #include "broker/replica/internal.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/stop_reports.h"
 
 #include <inttypes.h>

@@ -3,6 +3,7 @@
  * change nothing. */
 #include "tests/support/invariants/checks.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
 

@@ -3,6 +3,7 @@
  * the cases in which a strategy may prefer to wait. */
 #include "tests/support/invariants/checks.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/key.h"
 
 #include <inttypes.h>

@@ -7,6 +7,7 @@
 #include "broker/limits/user_connections.h"
 #include "broker/replica/tenants.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/ground/groups/groups.h"
 
 #include <inttypes.h>
 

@@ -1,5 +1,6 @@
 #include "broker/state/ground/groups/charge.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 
 static struct holdings *holdings_of(const struct group *g)

@@ -4,6 +4,7 @@
  * A timer is never later than the deadline it stands for, but may be earlier:
  * it is not moved for each message. What comes up early gets its real time, so
  * that the order in which things are done follows from the rows. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/groups/internal.h"
 

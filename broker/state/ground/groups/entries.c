@@ -1,6 +1,7 @@
 /* The queue of a durable group: what waits, and what is with members. */
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/stream_job.h"

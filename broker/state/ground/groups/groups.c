@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/by_name.h"
 #include "broker/state/ground/groups/claims.h"

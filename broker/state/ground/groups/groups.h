@@ -16,13 +16,14 @@
 #define BROKER_STATE_GROUND_GROUPS_GROUPS_H
 
 #include "base/wheel.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_job.h"
 #include "broker/state/ground/groups/charge.h"
 #include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/groups/life.h"
 #include "broker/state/ground/groups/lost_job.h"
+#include "broker/state/ground/groups/notice.h"
+#include "broker/state/ground/groups/origin.h"
 #include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
 #include "broker/state/ground/store/lanes.h"
@@ -392,13 +393,6 @@ enum group_return {
     GROUP_RETURN_NOT,  /* its QoS 2 delivery has begun */
 };
 
-/* See EXCHANGE_JOB_RECALL and the two kinds after it. */
-enum group_notice {
-    GROUP_NOTICE_RECALL,
-    GROUP_NOTICE_POLICY,
-    GROUP_NOTICE_LEFT,
-};
-
 /* How a member's attempt at a job has ended without an acknowledgement. */
 enum group_failure {
     GROUP_FAILURE_TIMED_OUT,
@@ -552,13 +546,6 @@ void groups_heard(struct groups *gs, struct group_member *m);
 struct group_member *groups_member_find(const struct groups *gs,
                                         const struct group *g,
                                         uint64_t session);
-
-/* What a message brings for the choice of a member. */
-struct group_origin {
-    uint64_t node;      /* its publisher's */
-    uint32_t publisher; /* hash of that one's client id */
-    uint64_t due_ms;    /* of a delayed message, from level 3 on; else 0 */
-};
 
 /* Would its limits reject the message, if that had to wait? Counted as dropped
  * then. If not, groups_enqueue() takes it. */

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "broker/mqtt/identity.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/internal.h"
 

@@ -15,6 +15,7 @@
 #define BROKER_STATE_GROUND_GROUPS_INTERNAL_H
 
 #include "base/hashmap.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/groups/departures.h"
 #include "broker/state/ground/groups/groups.h"

@@ -17,7 +17,6 @@
 #ifndef BROKER_STATE_GROUND_GROUPS_JOBS_H
 #define BROKER_STATE_GROUND_GROUPS_JOBS_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_job.h"
 #include "broker/state/ground/groups/groups.h"
 

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_order.h"
 
 #include <assert.h>

@@ -4,6 +4,7 @@
 #include "broker/state/ground/groups/internal.h"
 
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/claims.h"
 
 #include <assert.h>

@@ -1,6 +1,7 @@
 #include "broker/state/ground/groups/linger.h"
 
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 
 #include <assert.h>

@@ -1,6 +1,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"

@@ -5,6 +5,7 @@
 #include "broker/state/ground/groups/internal.h"
 
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 
 /* A member without a reservation idles for a commit after its job. That is
  * little beside a job of this length. */

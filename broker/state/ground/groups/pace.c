@@ -6,6 +6,7 @@
 #include "broker/state/ground/groups/internal.h"
 
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 
 #include <assert.h>
 

@@ -2,6 +2,7 @@
  * may also have failed on that one message only, so it gets probes: one message
  * right away, and another whenever it has none left. Its first acknowledgement
  * ends the hold. A member that hangs thus delays one message at a time. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/key.h"
 
 static bool wants_probe(const struct group_member *m)

@@ -3,6 +3,7 @@
  * of generation, because visiting its entries would be unbounded work. A member
  * that still lacks the permission refuses again. */
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 
 uint32_t groups_refusal_generation(const struct group *g)

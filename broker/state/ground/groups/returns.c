@@ -1,6 +1,7 @@
 /* What comes back from members unacknowledged: it is retried, or it ends as a
  * dead letter. verdict.h decides which; this file asks the member's session
  * what it knows, and carries the verdict out. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/verdict.h"

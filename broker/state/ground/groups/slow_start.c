@@ -1,5 +1,6 @@
 #include "broker/state/ground/groups/slow_start.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 
 #include <assert.h>

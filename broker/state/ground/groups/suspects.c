@@ -6,6 +6,7 @@
 #include "broker/state/ground/groups/internal.h"
 
 #include "base/planted.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/yield.h"
 
 #include <assert.h>

@@ -1,6 +1,7 @@
 #include "broker/state/ground/groups/verdict.h"
 
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/yield.h"
 

@@ -1,5 +1,6 @@
 #include "broker/state/ground/groups/yield.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/key.h"
 #include "broker/state/ground/groups/waiting.h"
 

@@ -4,6 +4,7 @@
 #include "base/hashmap.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/tenant_name.h"
 
 #include <assert.h>

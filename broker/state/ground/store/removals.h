@@ -11,7 +11,6 @@
 #ifndef BROKER_STATE_GROUND_STORE_REMOVALS_H
 #define BROKER_STATE_GROUND_STORE_REMOVALS_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/state/ground/store/pairs.h"
 #include "broker/state/ground/store/rows.h"
 

@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/id_set.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/held_topics.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"

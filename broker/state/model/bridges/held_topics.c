@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/saturating.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/backlog_private.h"
 
 #include <assert.h>

@@ -1,4 +1,5 @@
 /* A bad record holds up no other, and fruitless work backs off. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/streams.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/stalls/stalls.h"

@@ -5,6 +5,7 @@
 
 #include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/id_set.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/held_plan.h"
 #include "broker/state/backlog/incoming_plan.h"
 #include "broker/state/model/bridges.h"

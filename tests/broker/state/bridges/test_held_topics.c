@@ -1,6 +1,7 @@
 /* A bridge's session: held topics, dead letters and bounds. */
 #include "base/rand.h"
 #include "broker/mqtt/bridge_names.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/held_plan.h"
 #include "broker/state/model/bridges.h"
 #include "tests/broker/state/queue_world.h"

@@ -1,5 +1,6 @@
 /* A bridge's incoming messages that a full queue refuses. */
 #include "base/rand.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/backlog/incoming_plan.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/bridges.h"

@@ -2,6 +2,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/rand.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/delayed_gone.h"
 

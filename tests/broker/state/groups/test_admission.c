@@ -1,5 +1,6 @@
 /* What a full backlog does, by receiver, class of message, fill and feature
  * level. It uses only commands, so it also runs against a release's library. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/sinks.h"
 #include "tests/broker/state/queue_world.h"
 

@@ -1,4 +1,5 @@
 /* A worker keeps its jobs across a reconnect. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/claims.h"
 #include "broker/state/ground/store/lane_read.h"
 #include "broker/state/model/history.h"

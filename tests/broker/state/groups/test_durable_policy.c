@@ -1,4 +1,5 @@
 /* The policy durable=true gives a $share group the behaviour of a $queue. */
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/sinks.h"

@@ -1,4 +1,5 @@
 /* The level from which a member can ask for its group's max_deliveries. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/job_world.h"
 
 TestSuite(job_limit, .init = world_open, .fini = world_close);

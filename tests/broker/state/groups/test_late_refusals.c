@@ -1,4 +1,5 @@
 /* A full group refuses a message before routing, or not at all. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/queue_world.h"
 
 static enum answer hang(unsigned job)

@@ -1,4 +1,5 @@
 /* The life cycle of a queue without members, and its end by an operator. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/linger.h"
 #include "tests/broker/state/groups/life_world.h"

@@ -1,5 +1,6 @@
 /* Small and overflowed queues, the end of a declared queue, its tenant, and why
  * jobs wait. Where a rule has changed, the level before it is tested too. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/model/tenants.h"
 #include "tests/broker/state/groups/life_world.h"

@@ -1,4 +1,5 @@
 /* The default back-off and the default number of attempts. */
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "tests/broker/state/queue_world.h"
 

@@ -1,4 +1,5 @@
 /* A member at QoS 0 that finds a backlog gets one job, and then a pause. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/slow_start.h"
 #include "tests/broker/state/queue_world.h"
 

@@ -1,4 +1,5 @@
 /* A group whose deadline never moves on holds up no other work of EXPIRE. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/stalls/stalls.h"
 #include "tests/broker/state/job_world.h"

@@ -5,6 +5,7 @@
 #ifndef TESTS_STATE_FIXTURE_LEVEL_H
 #define TESTS_STATE_FIXTURE_LEVEL_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/machine/machine.h"
 
 #include <criterion/criterion.h>

@@ -4,6 +4,7 @@
 #ifndef TESTS_STATE_FIXTURE_WORKER_H
 #define TESTS_STATE_FIXTURE_WORKER_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/machine_internal.h"
 #include "tests/broker/state/machine_fixture.h"
 

@@ -1,6 +1,7 @@
 /* One job does not hold up others: neither by being lost with its consumer's
  * connection again and again, nor by being long. The tests change the state
  * through commands only, so that their logs can be replayed. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "tests/broker/state/job_world.h"
 

@@ -1,4 +1,5 @@
 /* The levels at which the content of a dead letter changes. */
+#include "broker/mqtt/levels.h"
 #include "tests/broker/state/levels/both_sides.h"
 
 #define DELAY_MS 2000U

@@ -1,6 +1,7 @@
 /* The levels at which the rules for sessions, groups and streams change. */
 #include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/identity.h"
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/life_cycle.h"
 #include "broker/state/ground/groups/waiting.h"

@@ -1,5 +1,6 @@
 /* The levels at which policies and bounds stop costing messages, and the
  * forecasts that precede a loss. */
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/backlog/space_forecast.h"
 #include "broker/state/ground/ended/ended.h"

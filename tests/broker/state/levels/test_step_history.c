@@ -1,4 +1,5 @@
 /* The records of payments, and the caller of a move. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/quota/disk.h"

@@ -1,6 +1,7 @@
 /* The levels at which the rules for named time-outs change. */
 #include "base/units.h"
 #include "broker/calendar/cron.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/step.h"
 #include "broker/state/ground/ended/ended.h"

@@ -1,4 +1,5 @@
 /* The states of a job, and the check of the state that all tests rely on. */
+#include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/groups/life_cycle.h"
 #include "tests/broker/state/ground/groups/groups_fixture.h"
