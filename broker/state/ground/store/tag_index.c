@@ -28,6 +28,9 @@
  * Steady additions keep them below it. */
 #define DROPPED_DIVISOR 8U
 #define STEP_SLOTS      65536U
+/* An addition moves about so many slots. */
+#define PREFETCH_SLOTS   30U
+#define CACHE_LINE_SLOTS 10U
 
 _Static_assert(TAG_INDEX_PAGES_MAX < NUMBER_MAX, "a sweep must free a number");
 
@@ -38,6 +41,8 @@ struct slot {
 
 struct tag_shard {
     struct slot **blocks;
+    struct slot
+        *only_block; /* `blocks` points here, which saves a cache miss */
     uint32_t homes;  /* the slots at which a search can begin */
     uint32_t length; /* the last slot is empty */
     uint32_t count;
@@ -47,6 +52,12 @@ static uint64_t value_of(const struct slot *slot)
 {
     return slot->parts[0] | (uint64_t)slot->parts[1] << 16U |
            (uint64_t)slot->parts[2] << 32U;
+}
+
+/* The low bits of a value have its page's number. */
+static bool is_empty(const struct slot *slot)
+{
+    return (slot->parts[0] | (uint32_t)slot->parts[1] << 16U) == 0;
 }
 
 static struct slot slot_of(uint64_t value)
@@ -105,7 +116,9 @@ static void shard_close(struct tag_shard *s)
     for (uint32_t i = 0; i < block_count(s); i++) {
         mem_free(s->blocks[i]);
     }
-    mem_free((void *)s->blocks);
+    if (s->blocks != &s->only_block) {
+        mem_free((void *)s->blocks);
+    }
     *s = (struct tag_shard){0};
 }
 
@@ -121,7 +134,10 @@ static void shard_init(struct tag_shard *s, const uint64_t *values,
         end = (home > end ? home : end) + 1;
     }
     s->length = (end > s->homes ? end : s->homes) + SPARE_SLOTS;
-    s->blocks = (struct slot **)mem_alloc(block_count(s) * sizeof(void *));
+    s->blocks =
+        block_count(s) == 1
+            ? &s->only_block
+            : (struct slot **)mem_alloc(block_count(s) * sizeof(void *));
     for (uint32_t i = 0; i < block_count(s); i++) {
         s->blocks[i] = mem_zalloc(block_length(s, i), sizeof(struct slot));
     }
@@ -259,15 +275,17 @@ void tag_index_close_page(struct tag_index *index, uint32_t number,
 
 /* ---- entries */
 
-/* Moves the entries from this position up to the next empty slot by one. */
-static void insert_at(struct tag_shard *s, uint32_t position, uint64_t value)
+/* Moves the entries from this position up to the next empty slot by one.
+ * Returns the position after that slot. */
+static uint32_t insert_at(struct tag_shard *s, uint32_t position,
+                          uint64_t value)
 {
     while (value != 0) {
         uint32_t block = position / BLOCK_SLOTS;
         struct slot *first = slot_at(s, position);
         const struct slot *last = &s->blocks[block][block_length(s, block) - 1];
         const struct slot *end = first;
-        while (end < last && value_of(end) != 0) {
+        while (end < last && !is_empty(end)) {
             end++;
         }
         uint64_t displaced = value_of(end);
@@ -277,6 +295,7 @@ static void insert_at(struct tag_shard *s, uint32_t position, uint64_t value)
         value = displaced;
         position += (uint32_t)count + 1;
     }
+    return position;
 }
 
 void tag_index_add(struct tag_index *index, uint64_t hash, uint32_t number)
@@ -290,11 +309,11 @@ void tag_index_add(struct tag_index *index, uint64_t hash, uint32_t number)
         shard_init(s, NULL, 0);
     }
     uint64_t value = tag_of(hash) | number;
-    insert_at(s, seek(s, value), value);
+    uint32_t end = insert_at(s, seek(s, value), value);
     s->count++;
     index->entries++;
     if (UINT64_C(100) * s->count > (uint64_t)s->homes * FULL_PERCENT ||
-        value_of(slot_at(s, s->length - 1)) != 0) {
+        end == s->length) {
         rebuild(index, s);
     }
 }
@@ -318,7 +337,11 @@ void tag_index_prefetch(const struct tag_index *index, uint64_t hash)
 {
     if (index->shards != NULL && shard_of(index, hash)->count > 0) {
         const struct tag_shard *s = shard_of(index, hash);
-        prefetch_memory(slot_at(s, home_of(s, tag_of(hash))));
+        uint32_t home = home_of(s, tag_of(hash));
+        for (uint32_t at = home; at < home + PREFETCH_SLOTS && at < s->length;
+             at += CACHE_LINE_SLOTS) {
+            prefetch_memory(slot_at(s, at));
+        }
     }
 }
 
