@@ -2,6 +2,7 @@
 #ifndef TESTS_BROKER_STATE_RANDOM_STEPS_H
 #define TESTS_BROKER_STATE_RANDOM_STEPS_H
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"
