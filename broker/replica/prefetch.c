@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/inbox.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "base/thread.h"
 #include "broker/replica/prefetch_plan.h"
 #include "broker/state/ground/command.h"
@@ -185,6 +186,10 @@ static void fetch_table(struct prefetch *p, enum row_table table,
     struct fetch_job *job = NULL;
     uint64_t previous = 0;
     size_t bytes = 0;
+    /* A job's reads follow each other, so a few rows go to different threads.
+     */
+    size_t job_ids =
+        min_u64(keys->len / sizeof(uint64_t) / READERS + 1, JOB_IDS);
     while (reader_left(&ids) > 0) {
         uint64_t id = reader_u64(&ids);
         if (id == previous) {
@@ -201,7 +206,7 @@ static void fetch_table(struct prefetch *p, enum row_table table,
             list_push_back(jobs, &job->link);
         }
         job->ids[job->count++] = id;
-        if (job->count == JOB_IDS) {
+        if (job->count == job_ids) {
             submit(p, job);
             job = NULL;
         }
