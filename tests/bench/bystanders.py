@@ -219,10 +219,10 @@ ACTS = [
     Act("300,000 time-outs are due in one second", due_together),
     Act("A session makes 100,000 subscriptions, resumes and ends", many_subscriptions),
     Act("The HTTP API lists 10,000 queues", many_queues),
-    Act("The leader stops in good order and starts again", restart),
+    Act("The leader stops gracefully and starts again", restart),
     Act("The leader is killed", fault(harness.Node.kill)),
-    Act("The leader falls silent", fault(harness.Node.pause)),
-    Act("A follower falls silent", fault(harness.Node.pause), third_leads=False),
+    Act("The leader freezes", fault(harness.Node.pause)),
+    Act("A follower freezes", fault(harness.Node.pause), third_leads=False),
 ]
 
 

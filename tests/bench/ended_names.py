@@ -39,8 +39,9 @@ LATE_S = 20
 SETTLE_S = 25  # for a checkpoint, and for the allocator to return freed pages
 PATIENCE_S = 600
 NOT_PENDING = 0x83
-COLUMNS = ("Names", "Memory: bytes a name", "after a restart", "Disk: bytes a name", "Restart: s",
-           "with a cold cache", "Bystander: median ms", "longest", "Join: s")
+COLUMNS = {"memory": "Memory: bytes a name", "restarted": "after a restart",
+           "disk": "Disk: bytes a name", "restart_s": "Restart: s", "cold_s": "with a cold cache",
+           "median_ms": "Bystander: median ms", "longest_ms": "longest", "join_s": "Join: s"}
 
 
 def anonymous_bytes(node):
@@ -174,16 +175,17 @@ def measure(names):
             warm = anonymous_bytes(node)
             end_names(nodes, range(WARM_UP, names))
         assert remembered(node) == names
-        row = [names, (anonymous_bytes(node) - warm) / (names - WARM_UP)]
+        found = {"memory": (anonymous_bytes(node) - warm) / (names - WARM_UP)}
         node.terminate(PATIENCE_S)
-        restart_s = seconds_to_start(node)
-        row += [(anonymous_bytes(node) - empty) / names,
-                (state_of(node) / "data.mdb").stat().st_size / names, restart_s]
+        found["restart_s"] = seconds_to_start(node)
+        found["restarted"] = (anonymous_bytes(node) - empty) / names
+        found["disk"] = (state_of(node) / "data.mdb").stat().st_size / names
         node.terminate(PATIENCE_S)
         evict(node)
-        row.append(seconds_to_start(node))
+        found["cold_s"] = seconds_to_start(node)
         times = bystander_beside_late_payments(node, names)
-        return [*row, times[len(times) // 2], times[-1], seconds_to_join(nodes)]
+        return found | {"median_ms": times[len(times) // 2], "longest_ms": times[-1],
+                        "join_s": seconds_to_join(nodes)}
 
 
 def main():
@@ -191,9 +193,10 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--names", type=int, nargs="+", default=[800_000])
     options = parser.parse_args()
-    print(page.line(COLUMNS), flush=True)
+    print(page.line(["Names", *COLUMNS.values()]), flush=True)
     for names in options.names:
-        print(page.line([brokers.text(value) for value in measure(names)]), flush=True)
+        found = measure(names)
+        print(page.line([str(names), *(brokers.text(found[key]) for key in COLUMNS)]), flush=True)
 
 
 if __name__ == "__main__":

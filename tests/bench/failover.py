@@ -99,7 +99,7 @@ def table(rounds, base=None, with_rabbitmq=False):
                for found in waits.values()]
     yield [f"Wait on another node in ms: median; longest of {rounds}", *runs]
     yield from map(list, itertools.zip_longest(
-        ["PUBACK, the leader is killed", "SUBACK, the leader stops in good order",
+        ["PUBACK, the leader is killed", "SUBACK, the leader stops gracefully",
          "SUBACK, a node starts"], *columns, fillvalue=""))
 
 

@@ -24,6 +24,7 @@ import bullmq_server
 import bystanders
 import consumer_rate
 import durable
+import ended_names
 import failover
 import history_cost
 import java_race
@@ -133,6 +134,20 @@ def pending_timeouts(options):
            size(found["peak_bytes"]), size(found["disk_bytes"]),
            *(duration(found["late_us"][key]) for key in ("p50", "p99")),
            duration(1e6 * found["restart_s"])]
+
+
+def ended_names_row(count, found):
+    return [f"{count:,}", *(size(found[key]) for key in ("memory", "restarted", "disk")),
+            *(duration(1e6 * found[key]) for key in ("restart_s", "cold_s", "join_s")),
+            *(duration(1000 * found[key]) for key in ("median_ms", "longest_ms"))]
+
+
+def names_on_disk(options):
+    yield ["Names" + on_other_machine(), "Memory", "After a restart", "Disk", "Restart",
+           "Cold restart", "Join", "Bystander's wait: median", "Longest"]
+    for count in 800_000, 40_000_000:
+        count = max(scaled(count, options), 2 * ended_names.WARM_UP)
+        yield ended_names_row(count, ended_names.measure(count))
 
 
 def durable_load(nodes, rate, options):
@@ -360,7 +375,7 @@ def with_and_without(title, measure, options):
     """`measure(is_on)` returns the rate first."""
     rounds = [(measure(False)[0], measure(True)[0]) for _ in range(options.rounds)]
     without, with_it = map(statistics.median, zip(*rounds))
-    return [title, "%.0f %% of the rate without" % (100 * with_it / without)]
+    return [title, "%.0f %% of the rate without it" % (100 * with_it / without)]
 
 
 def sink_rate(kind, per_s, options):
@@ -462,6 +477,7 @@ TABLES = {
     "machine": ("Performance", machine),
     "orders": ("Order time-outs", order_timeouts),
     "pending": ("Many pending time-outs", pending_timeouts),
+    "names": ("Ended names", names_on_disk),
     "race": ("The libraries beside BullMQ", library_race),
     "bulk": ("Calls for many jobs", bulk_calls),
     "worker": ("A Node.js consumer", worker_library),
