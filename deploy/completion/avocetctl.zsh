@@ -50,7 +50,7 @@ _avocetctl() {
         --topic'[Only messages whose topic matches FILTER]:FILTER:' \
         --client'[Only messages from this client]:CLIENTID:' \
         --username'[Select the messages of this MQTT user]:NAME:' \
-        --owner'[Select a pending time-out of key\:API_KEY, user\:API_USER or mqtt\:MQTT_USER]:OWNER:' \
+        --owner'[Select the time-out of key\:API_KEY, user\:API_USER or mqtt\:MQTT_USER]:OWNER:' \
         \*--name'[Only messages of the time-out with this name]:NAME:' \
         --reason'[Only dead letters with this reason, such as rejected or max_deliveries]:REASON:' \
         --error'[Only dead letters whose error contains this text]:TEXT:' \
