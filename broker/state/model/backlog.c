@@ -122,10 +122,7 @@ void backlog_review_limits(struct machine *m)
     uint64_t bytes = backlog_memory_max(m) / 8 * 3;
     uint64_t disk = m->limits.queue_disk_max / BUFFER_DISK_DIVISOR;
     lanes_set_buffer_limit(m->lanes, disk != 0 && disk < bytes ? disk : bytes);
-    uint64_t max = m->limits.queue_disk_max;
-    uint64_t automatic = settings_disk_auto(m);
-    max = min_u64(max != 0 ? max : UINT64_MAX,
-                  automatic != 0 ? automatic : UINT64_MAX);
+    uint64_t max = settings_disk_bound(m);
     lanes_set_tag_limit(m->lanes,
                         m->limits.disks_are_full ? 0 : max / TAGS_DISK_DIVISOR);
 }

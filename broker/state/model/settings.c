@@ -2,6 +2,7 @@
  * looks at. Kept in order of name. */
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/ended/ended.h"
@@ -138,6 +139,14 @@ static uint64_t dedup_limit(const struct machine *m)
 uint64_t settings_disk_auto(const struct machine *m)
 {
     return limit(m, "queue_disk_auto");
+}
+
+uint64_t settings_disk_bound(const struct machine *m)
+{
+    uint64_t configured = m->limits.queue_disk_max;
+    uint64_t automatic = settings_disk_auto(m);
+    return min_u64(configured != 0 ? configured : UINT64_MAX,
+                   automatic != 0 ? automatic : UINT64_MAX);
 }
 
 /* The ends of names get the same share, or what the leader grants them. */

@@ -14,6 +14,9 @@ uint64_t settings_number(const struct machine *m, const char *name);
 #define FULL_DISKS_SETTING "queue_disk_full"
 /* The default of queue_disk_max, as a leader has derived it; 0 if unknown. */
 uint64_t settings_disk_auto(const struct machine *m);
+/* The lower of queue_disk_max and its default, in bytes; UINT64_MAX if neither
+ * is known. */
+uint64_t settings_disk_bound(const struct machine *m);
 /* Those whose names begin with `prefix`, in order of name; fn returns false to
  * stop. */
 void machine_settings_list(const struct machine *m, struct bytes prefix,

@@ -432,9 +432,7 @@ void stream_each_reader(const struct machine *m, struct bytes name,
 /* What the other lanes leave of max_queue_disk, and of the automatic bound. */
 static uint64_t spare_bytes(const struct machine *m)
 {
-    uint64_t max = m->limits.queue_disk_max;
-    uint64_t disk = settings_disk_auto(m);
-    max = min_u64(max != 0 ? max : UINT64_MAX, disk != 0 ? disk : UINT64_MAX);
+    uint64_t max = settings_disk_bound(m);
     return backlog_disks_are_full(m)
                ? 0
                : saturating_sub(max, quota_disk_use(m->quotas));
