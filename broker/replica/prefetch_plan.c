@@ -147,7 +147,7 @@ void prefetch_plan_sample(struct prefetch_plan *plan, struct bytes entry,
          n++) {
         struct reader one = commands;
         struct command c;
-        bool is_sampled = command_skip(&commands) == COMMAND_FIRE ||
+        bool is_sampled = command_skip(&commands).type == COMMAND_FIRE ||
                           n % PREFETCH_SAMPLE_STRIDE == 0;
         if (is_sampled && command_next(&one, &c) == 1 &&
             prefetch_plan_command(plan, &c, true)) {

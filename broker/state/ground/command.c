@@ -784,3 +784,10 @@ int command_next(struct reader *r, struct command *out)
     }
     return 1;
 }
+
+struct command_frame command_skip(struct reader *r)
+{
+    uint8_t type = reader_u8(r);
+    (void)reader_u8(r); /* the version */
+    return (struct command_frame){type, reader_blob(r)};
+}

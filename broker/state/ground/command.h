@@ -496,4 +496,11 @@ bool command_right_next(struct reader *r, struct command_right *out);
  * for a type or version this program does not know (the node stops then). */
 int command_next(struct reader *r, struct command *out);
 
+struct command_frame {
+    uint8_t type; /* need not be valid; 0 at the end of the batch */
+    struct bytes body;
+};
+/* Moves past the next command of a batch without decoding or validating it. */
+struct command_frame command_skip(struct reader *r);
+
 #endif

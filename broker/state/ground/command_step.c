@@ -75,9 +75,12 @@ size_t command_step_peek_digests(struct reader commands, struct pair *digests,
                                  size_t max)
 {
     size_t count = 0;
-    while (count < max && reader_u8(&commands) == COMMAND_STEP) {
-        (void)reader_u8(&commands); /* the version */
-        struct reader body = reader_of(reader_blob(&commands));
+    while (count < max) {
+        struct command_frame frame = command_skip(&commands);
+        if (frame.type != COMMAND_STEP) {
+            break;
+        }
+        struct reader body = reader_of(frame.body);
         bool has_key = (reader_u8(&body) & HAS_KEY) != 0;
         digests[count].high = reader_u64(&body);
         digests[count].low = reader_u64(&body);
@@ -87,12 +90,4 @@ size_t command_step_peek_digests(struct reader commands, struct pair *digests,
         count++;
     }
     return count;
-}
-
-uint8_t command_skip(struct reader *commands)
-{
-    uint8_t type = reader_u8(commands);
-    (void)reader_u8(commands); /* the version */
-    (void)reader_blob(commands);
-    return type;
 }

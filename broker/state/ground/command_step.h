@@ -52,8 +52,5 @@ void command_step_decode(struct reader *r, struct command_step *step);
  * without a key. Returns their number, at most `max`. It validates nothing. */
 size_t command_step_peek_digests(struct reader commands, struct pair *digests,
                                  size_t max);
-/* Moves past the next command of a batch without decoding it, and returns its
- * type, which need not be valid. */
-uint8_t command_skip(struct reader *commands);
 
 #endif
