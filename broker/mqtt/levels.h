@@ -257,5 +257,7 @@
 #define LOSS_YIELD_LEVEL 9U
 /* A stalled reservation is recalled once a later job has been finished. */
 #define OVERTAKEN_RECALL_LEVEL 9U
+/* A step can require that a job is unfinished, without finishing it. */
+#define JOB_CONDITION_LEVEL 9U
 
 #endif

@@ -22,7 +22,7 @@ enum step_refusal step_request_read(struct publishing *w)
         refusal = step_parse_properties(&w->step, p->properties.raw);
     }
     /* Nodes below this level cannot check the condition, so it is ignored. */
-    if (w->step.keeps_job && w->session->host->level < STATE_FORMAT_10_LEVEL) {
+    if (w->step.keeps_job && w->session->host->level < JOB_CONDITION_LEVEL) {
         w->step.job = 0;
         w->step.keeps_job = false;
     }

@@ -20,7 +20,7 @@ struct command_step {
      * cannot tell, because a cluster of one does not log all of them. */
     bool subscribed;
     bool needs_group; /* job-required; needs a key, and machine level 4 */
-    bool keeps_job;   /* `job` is only checked; needs machine level 9 */
+    bool keeps_job;   /* `job` is only checked; JOB_CONDITION_LEVEL */
 };
 
 static inline bool command_step_has_key(const struct command_step *step)

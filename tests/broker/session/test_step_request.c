@@ -44,11 +44,11 @@ Test(step_request, older_nodes_are_not_asked_whether_a_job_is_unfinished)
 {
     struct client *c = connected(MQTT_5_0, "c");
     const struct buf *guard = with("if-job-unfinished", "7");
-    rig.host.level = STATE_FORMAT_10_LEVEL - 1;
+    rig.host.level = JOB_CONDITION_LEVEL - 1;
     publish_with(c, "t", "x", 1, 1, true, guard);
     cr_assert_eq(count_proposed(COMMAND_PUBLISH), 1);
     cr_assert_eq(count_proposed(COMMAND_STEP), 0);
-    rig.host.level = STATE_FORMAT_10_LEVEL;
+    rig.host.level = JOB_CONDITION_LEVEL;
     publish_with(c, "t", "x", 1, 2, true, guard);
     const struct command_step *step =
         &last_proposed(COMMAND_STEP)->publish.step;

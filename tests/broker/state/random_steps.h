@@ -25,7 +25,7 @@ static inline void make_step(struct command *cmd)
         const struct effect *job = &w->jobs[below(recent)];
         p->step.job = job->job;
         p->step.keeps_job =
-            w->f->at.level >= STATE_FORMAT_10_LEVEL && below(3) == 0;
+            w->f->at.level >= JOB_CONDITION_LEVEL && below(3) == 0;
         p->session = p->packet_id == 0 ? job->session : p->session;
     }
     if (p->step.job == 0 || below(2) == 0) {

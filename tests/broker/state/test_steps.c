@@ -295,7 +295,7 @@ Test(steps, a_key_alone_passes_a_full_session_that_is_offline)
 
 Test(steps, a_full_session_does_not_stop_retained_progress)
 {
-    f->at.level = STATE_FORMAT_10_LEVEL;
+    f->at.level = JOB_CONDITION_LEVEL;
     struct request progress = {.job = hold_job("declared=true", false),
                                .keeps_job = true,
                                .by = &consumers[0],
