@@ -119,14 +119,14 @@ static void finish(struct request *q, struct list_writer *w)
 static void go_on(struct request *q, struct job *j)
 {
     struct list_writer *w = (struct list_writer *)j;
-    /* The lists before it may have used up the memory for responses. */
-    if (!w->has_turn && !request_page_fits(q, q->page_bytes)) {
-        return;
-    }
     if (!w->has_turn) {
+        /* The lists before it may have used up the memory for responses. */
+        if (!request_page_fits(q, q->page_bytes)) {
+            return;
+        }
         renew_deadlines(&q->http->long_lists);
+        w->has_turn = true;
     }
-    w->has_turn = true;
     request_hurry(q, REQUEST_TIMEOUT_MS);
     write_slice(q, w);
     if (has_rows(w)) {
