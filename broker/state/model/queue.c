@@ -1,7 +1,6 @@
 #include "broker/state/model/queue.h"
 
 #include "base/counter.h"
-#include "base/error.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/prefetch.h"
@@ -10,6 +9,7 @@
 #include "broker/state/model/admission.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/held_topics.h"
+#include "broker/state/model/queue_entry.h"
 #include "broker/state/model/queue_ring.h"
 
 #include <assert.h>
@@ -47,81 +47,7 @@ void queue_close(struct machine *m, struct queue *q)
     *q = (struct queue){0};
 }
 
-/* ---- entries of groups */
-
-#define GROUP_WORDS 2u
-
-static void entry_set_group(struct entry *e, uint64_t group_entry)
-{
-    memcpy(e->tail + e->id_count, &group_entry, sizeof group_entry);
-    e->flags |= ENTRY_GROUP;
-}
-
-static uint64_t entry_group(const struct entry *e)
-{
-    uint64_t id = 0;
-    memcpy(&id, e->tail + e->id_count, sizeof id);
-    return id;
-}
-
-/* With ENTRY_JOB, after the group's words. */
-struct entry_job {
-    uint64_t member, number;
-};
-#define JOB_WORDS (sizeof(struct entry_job) / sizeof(uint32_t))
-
-static struct entry_job entry_job(const struct entry *e)
-{
-    struct entry_job job = {0};
-    if ((e->flags & ENTRY_JOB) != 0) {
-        memcpy(&job, e->tail + e->id_count + GROUP_WORDS, sizeof job);
-    }
-    return job;
-}
-
 /* ---- removal */
-
-/* Its group knows it as this session's. */
-static bool is_groups(const struct entry *e)
-{
-    return (e->flags & (ENTRY_GROUP | ENTRY_TAKEN)) == ENTRY_GROUP;
-}
-
-static bool is_handed(const struct queue *q, const struct entry *e)
-{
-    return e->seq <= q->handed;
-}
-
-static void waiting_sub(struct queue *q, const struct entry *e)
-{
-    q->waiting--;
-    q->waiting_bytes -= message_size(e->body->message);
-}
-
-/* Reservations must not hold up ordinary messages: a job may await one. */
-static bool is_outside_window(const struct entry *e)
-{
-    return (e->flags & (ENTRY_TAKEN | ENTRY_JOB)) != 0;
-}
-
-static size_t window_bytes_of(const struct entry *e)
-{
-    return is_outside_window(e) ? 0 : message_size(e->body->message);
-}
-
-static void inflight_add(struct queue *q, const struct entry *e)
-{
-    q->inflight++;
-    q->outside += is_outside_window(e);
-    q->inflight_bytes += window_bytes_of(e);
-}
-
-static void inflight_sub(struct queue *q, const struct entry *e)
-{
-    q->inflight--;
-    q->outside -= is_outside_window(e);
-    q->inflight_bytes -= window_bytes_of(e);
-}
 
 static void entry_remove(struct machine *m, struct entry *e)
 {
@@ -594,54 +520,6 @@ bool queue_make_room(struct machine *m, struct session *s,
     return true;
 }
 
-static struct entry *entry_new(struct machine *m, struct session *s,
-                               const struct queue_new *n)
-{
-    size_t ids = n->subscription_id_count;
-    ids = ids > UINT16_MAX ? UINT16_MAX : ids;
-    size_t words = ids + (n->job_member != 0    ? GROUP_WORDS + JOB_WORDS
-                          : n->group_entry != 0 ? GROUP_WORDS
-                                                : 0);
-    struct entry *e = mem_alloc(sizeof *e + words * sizeof e->tail[0]);
-    e->session = s;
-    e->body = body_ref_queued(m->bodies, n->body);
-    e->qos = n->qos;
-    e->flags = (uint8_t)((n->retain ? ENTRY_RETAIN : 0) |
-                         (n->again ? ENTRY_AGAIN : 0));
-    e->id_count = (uint16_t)ids;
-    if (ids > 0) {
-        memcpy(e->tail, n->subscription_ids, ids * sizeof e->tail[0]);
-    }
-    if (n->group_entry != 0) {
-        entry_set_group(e, n->group_entry);
-    }
-    if (n->job_member != 0) {
-        const struct entry_job job = {n->job_member, n->job_number};
-        memcpy(e->tail + ids + GROUP_WORDS, &job, sizeof job);
-        e->flags |= ENTRY_JOB;
-    }
-    return e;
-}
-
-/* Puts it into ring and indexes. */
-static void entry_enter(struct machine *m, struct entry *e)
-{
-    struct queue *q = &e->session->durable->queue;
-    ring_insert(q, e);
-    if (is_handed(q, e)) {
-        inflight_add(q, e);
-    } else {
-        q->waiting++;
-        q->waiting_bytes += message_size(e->body->message);
-    }
-    if (is_groups(e)) {
-        (void)id_index_remove(&m->group_entries, entry_group(e));
-        id_index_add(&m->group_entries, entry_group(e), e);
-    }
-    q->taken += (e->flags & ENTRY_TAKEN) != 0;
-    m->entries++;
-}
-
 void queue_add(struct machine *m, struct session *s, const struct queue_new *n)
 {
     struct queue *q = &s->durable->queue;
@@ -722,79 +600,4 @@ void queue_remove_shelvable(struct machine *m, struct session *s)
         q->ring = NULL;
         q->cap = 0;
     }
-}
-
-/* ---- rows */
-
-void queue_rows(const struct queue *q, rows_visit_fn *fn, void *ctx)
-{
-    for (uint64_t seq = ring_seek(q, 0); seq < q->next;
-         seq = ring_seek(q, seq + 1)) {
-        const struct entry *e = entry_at(q, seq);
-        if (e != NULL) {
-            fn(ctx, &e->row);
-        }
-    }
-}
-
-void entry_row_encode(void *ctx, const struct row *row, struct buf *out)
-{
-    const struct entry *e = container_of(row, const struct entry, row);
-    buf_add_uvarint(out, e->session->row.key);
-    buf_add_uvarint(out, e->seq);
-    buf_add_uvarint(out, e->body->row.key);
-    buf_add_u8(out, e->qos);
-    buf_add_u8(out, e->flags);
-    buf_add_uvarint(out, e->id_count);
-    for (size_t i = 0; i < e->id_count; i++) {
-        buf_add_uvarint(out, e->tail[i]);
-    }
-    if ((e->flags & ENTRY_GROUP) != 0) {
-        buf_add_uvarint(out, entry_group(e));
-    }
-    if ((e->flags & ENTRY_JOB) != 0) {
-        buf_add_uvarint(out, entry_job(e).member);
-        buf_add_uvarint(out, entry_job(e).number);
-    }
-}
-
-int entry_load(struct machine *m, uint64_t id, struct bytes value)
-{
-    struct reader r = reader_of(value);
-    struct session *s = session_by_id(m, reader_uvarint(&r));
-    uint64_t seq = reader_uvarint(&r);
-    struct queue_new n = {0};
-    n.body = bodies_resolve(m->bodies, reader_uvarint(&r));
-    n.qos = reader_u8(&r);
-    uint8_t flags = reader_u8(&r);
-    n.subscription_id_count = (size_t)reader_uvarint(&r);
-    if (r.failed || s == NULL || s->durable == NULL || n.body == NULL ||
-        n.qos < 1 || n.qos > 2 || n.subscription_id_count > reader_left(&r)) {
-        return ERR_CORRUPT;
-    }
-    uint32_t *ids = mem_zalloc(n.subscription_id_count + 1, sizeof *ids);
-    for (size_t i = 0; i < n.subscription_id_count; i++) {
-        ids[i] = (uint32_t)reader_uvarint(&r);
-    }
-    n.subscription_ids = ids;
-    if ((flags & ENTRY_GROUP) != 0) {
-        n.group_entry = reader_uvarint(&r);
-    }
-    if ((flags & ENTRY_JOB) != 0) {
-        n.job_member = reader_uvarint(&r);
-        n.job_number = reader_uvarint(&r);
-    }
-    struct queue *q = &s->durable->queue;
-    bool lag = (flags & ENTRY_STRAGGLER) != 0;
-    int status = reader_done(&r) ? ring_prepare_load(q, seq, lag) : ERR_CORRUPT;
-    if (status == 0) {
-        struct entry *e = entry_new(m, s, &n);
-        e->flags |= flags & (ENTRY_RETAIN | ENTRY_RECEIVED | ENTRY_AGAIN |
-                             ENTRY_TAKEN | ENTRY_STRAGGLER);
-        e->seq = seq;
-        rows_adopt(m->rows, &e->row, ROW_ENTRY, id);
-        entry_enter(m, e);
-    }
-    mem_free(ids);
-    return status;
 }
