@@ -10,13 +10,13 @@
 #include "base/report/memory_groups.h"
 #include "base/tls/ticket_keys.h"
 #include "broker/auth/access.h"
-#include "broker/cluster_secrets.h"
 #include "broker/limits/admission.h"
 #include "broker/mqtt/levels.h"
 #include "broker/net/worker.h"
 #include "broker/replica/policies/policy_file.h"
 #include "broker/replica/repair.h"
 #include "broker/resources.h"
+#include "broker/settings.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/secret_file.h"
 #include "broker/sinks/sinks.h"
@@ -54,19 +54,6 @@ _Static_assert(CONFIG_PACKET_SIZE_MAX + (512u << 10) < CLUSTER_ENTRY_BYTES_MAX,
 _Static_assert(CONFIG_LISTENERS_MAX < WORKER_LISTENERS_MAX,
                "the API can add listeners to those of the file");
 
-/* What a reload replaces as a whole. */
-struct settings {
-    const struct config *config;
-    struct config
-        shared; /* the same with what the cluster sets: owns nothing */
-    struct access *access;
-    struct session_listener policies[CONFIG_LISTENERS_MAX];
-    struct tls_context *tls[CONFIG_LISTENERS_MAX]; /* NULL: no TLS */
-    struct channel_context *peers; /* between nodes; NULL: no TLS */
-    struct sink_file *sinks;       /* NULL: the file has none */
-    struct hello_secrets secrets;
-};
-
 struct broker {
     const struct config *config; /* of the start */
     struct settings *settings;
@@ -88,116 +75,6 @@ struct broker {
     void (*on_shared)(void);
     atomic_bool caught_up; /* and the workers have not been told yet */
 };
-
-/* ---- settings */
-static void settings_close(struct settings *s)
-{
-    if (s == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < CONFIG_LISTENERS_MAX; i++) {
-        tls_context_unref(s->tls[i]);
-    }
-    channel_context_unref(s->peers);
-    sink_file_close(s->sinks);
-    if (s->access != NULL) {
-        access_stop(s->access);
-    }
-    access_unref(s->access);
-    explicit_bzero(&s->secrets, sizeof s->secrets);
-    mem_free(s);
-}
-
-static int open_peers(struct settings *s, char *error)
-{
-    const struct config *cfg = s->config;
-    if (cfg->cluster_certfile == NULL) {
-        return 0;
-    }
-    struct channel_options opt = {.certfile = cfg->cluster_certfile,
-                                  .keyfile = cfg->cluster_keyfile,
-                                  .cafile = cfg->cluster_cafile,
-                                  .self = cfg->node_id};
-    return channel_context_open(&s->peers, &opt, error);
-}
-
-static bool has_only_secret(const struct config *cfg, const char *path)
-{
-    return cfg->cluster_secondary_secret_file == NULL &&
-           cfg->cluster_secret_file != NULL && path != NULL &&
-           strcmp(cfg->cluster_secret_file, path) == 0;
-}
-
-/* A node that has switched its user may be unable to read its secret again.
- * That must not prevent every reload, but it must stop a rotation. */
-static int open_secrets(struct settings *s, const struct settings *before,
-                        char *error)
-{
-    const struct config *cfg = s->config;
-    int rc = cluster_secrets_read(&s->secrets, cfg, error);
-    if (rc != ERR_IO || before == NULL ||
-        !has_only_secret(cfg, before->config->cluster_secret_file) ||
-        !has_only_secret(before->config, cfg->cluster_secret_file)) {
-        return rc;
-    }
-    log_warning("config", "%s; the previous secret stays in use", error);
-    s->secrets = before->secrets;
-    return 0;
-}
-
-/* Files of TLS that is left over count while they last: a certificate may be
- * renewed or revoked in them. */
-static int open_tls(struct settings *s, unsigned i,
-                    const struct settings *before, char *error)
-{
-    const struct listener_options *l = &s->config->listeners[i];
-    struct tls_psk psk = access_psk(s->access);
-    int rc = tls_context_open(&s->tls[i], &l->tls, i, &psk, error);
-    if (rc == 0 || !l->tls.left_over) {
-        return rc;
-    }
-    assert(before != NULL && before->tls[i] != NULL);
-    log_warning("config",
-                "cannot reload the TLS files of listener=%s; using the "
-                "previous ones: %s",
-                l->name, error);
-    if (l->tls.psk_hint == NULL) {
-        s->tls[i] = tls_context_ref(before->tls[i]);
-        return 0;
-    }
-    /* The old context would ask the old access for keys. It has no certificate,
-     * and needs no file. */
-    struct tls_settings bare = l->tls;
-    bare.dhparamfile = NULL;
-    bare.crlfile = NULL;
-    return tls_context_open(&s->tls[i], &bare, i, &psk, error);
-}
-
-/* `before`: those in force, NULL at the start. */
-static int settings_open(struct settings **out, const struct config *cfg,
-                         const struct settings *before, char *error)
-{
-    struct settings *s = mem_zalloc(1, sizeof(*s));
-    s->config = cfg;
-    s->shared = *cfg;
-    int rc = access_open(&s->access, cfg, error);
-    for (size_t i = 0; rc == 0 && i < cfg->listener_count; i++) {
-        const struct listener_options *l = &cfg->listeners[i];
-        s->policies[i] = l->policy;
-        if (l->tls.enabled) {
-            rc = open_tls(s, (unsigned)i, before, error);
-        }
-    }
-    rc = rc != 0 ? rc : open_peers(s, error);
-    rc = rc != 0 ? rc : open_secrets(s, before, error);
-    rc = rc != 0 ? rc : sink_file_open(&s->sinks, cfg, error);
-    if (rc != 0) {
-        settings_close(s);
-        return rc;
-    }
-    *out = s;
-    return 0;
-}
 
 /* ---- TLS session tickets */
 static bool has_tls_listener(const struct config *cfg)
@@ -450,8 +327,8 @@ int broker_check(const struct config *cfg, char *error)
 {
     struct settings *s = NULL;
     hash_init();
-    int rc = settings_open(&s, cfg, NULL, error);
-    settings_close(s);
+    int rc = broker_settings_open(&s, cfg, NULL, error);
+    broker_settings_close(s);
     return rc;
 }
 
@@ -473,7 +350,7 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
     b->shared = (struct dictionary)DICTIONARY_EMPTY;
     b->admission = admission_create();
     b->ticket_keys = has_tls_listener(cfg) ? ticket_keys_create() : NULL;
-    int rc = settings_open(&b->settings, cfg, NULL, error);
+    int rc = broker_settings_open(&b->settings, cfg, NULL, error);
     if (rc == 0) {
         use_tickets(b, b->settings, NULL);
         rc = open_replica(b, error);
@@ -562,7 +439,7 @@ void broker_close(struct broker *b)
     if (b->data_lock >= 0) {
         (void)close(b->data_lock); /* nothing was written to it */
     }
-    settings_close(b->settings);
+    broker_settings_close(b->settings);
     dictionary_clear(&b->shared);
     mem_free(b);
 }
@@ -724,10 +601,10 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
         return ERR_INVALID;
     }
     struct settings *fresh = NULL;
-    int rc = settings_open(&fresh, cfg, b->settings, error);
+    int rc = broker_settings_open(&fresh, cfg, b->settings, error);
     rc = rc != 0 ? rc : wake_listener(b, cfg, error);
     if (rc != 0) {
-        settings_close(fresh);
+        broker_settings_close(fresh);
         return rc;
     }
     resources_set_memory_limit(cfg);
@@ -735,7 +612,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
     share_settings(b, fresh);
     apply_to(b, fresh, b->worker_count + 1);
     log_new_secrets(&b->settings->secrets, &fresh->secrets);
-    settings_close(b->settings);
+    broker_settings_close(b->settings);
     b->settings = fresh;
     log_notice("broker", "configuration reloaded");
     return 0;
