@@ -184,6 +184,24 @@ class FilterTest(ApiCase):
                 self.assertEqual((meta["count"], meta["hasnext"]), (count, True), query)
 
 
+class FrozenNodeTest(ApiCase):
+    node_count = 3
+    options = ("cluster_lease 6000",)
+
+    def test_a_full_page_of_subscriptions_does_not_fail_for_its_count(self):
+        client = mqtt.Client(self.node.mqtt, "device", clean=False, keepalive=0)
+        self.addCleanup(client.close)
+        for topic in "abc":
+            client.subscribe(topic, 1)
+        query = "/subscriptions?qos=1&limit=2"
+        whole = self.get(query)
+        self.assertEqual(whole["meta"].pop("count"), 3)
+        frozen, = (node for node in self.cluster.followers() if node is not self.node)
+        frozen.pause()
+        self.addCleanup(frozen.resume)
+        self.assertEqual(self.get(query), whole)
+
+
 class Version4Test(ApiCase):
     node_count = 3
     prefix = "/api/v4"

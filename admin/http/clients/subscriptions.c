@@ -292,11 +292,23 @@ static bool take_answer(struct request *q, struct walk *w, const json_t *body)
     return more && json_array_size(rows) > 0;
 }
 
+/* The page is complete, and a filtered list may omit its count. */
+static bool lacks_only_count(const struct walk *w)
+{
+    return w->window.hasnext && sub_filter_any(&w->filter);
+}
+
 static void told(struct request *q, struct job *j)
 {
     struct ask *a = (struct ask *)j;
     struct walk *w = q->state;
-    if (!a->ok || a->status != 200) {
+    bool failed = !a->ok || a->status != 200;
+    if (failed && lacks_only_count(w)) {
+        w->window.count_all = false;
+        finish(q);
+        return;
+    }
+    if (failed) {
         char scratch[32];
         request_error(q, 503, "SERVICE_UNAVAILABLE",
                       "node %s did not respond; retry",
