@@ -5,6 +5,8 @@
 
 #define SAMPLE_MS ((int64_t)MONITOR_FINE_S * 1000)
 #define KEPT_S    ((uint64_t)MONITOR_COARSE_S * MONITOR_COARSE_COUNT)
+/* How far another node's range can begin after this node's. */
+#define RANGE_SLACK_MS 1000
 
 static json_int_t stamp_of(const json_t *row)
 {
@@ -75,7 +77,7 @@ json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s)
     for (size_t i = json_array_size(sum); i-- > 0;) {
         const json_t *point = json_array_get(sum, i);
         bool is_at_edge = end_of(point) + SAMPLE_MS > now ||
-                          stamp_of(point) < from + SAMPLE_MS;
+                          stamp_of(point) <= from + RANGE_SLACK_MS;
         if (is_at_edge && !is_complete(nodes, point)) {
             (void)json_array_remove(sum, i);
         }

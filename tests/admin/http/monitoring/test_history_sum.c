@@ -71,4 +71,6 @@ Test(history_sum, the_time_before_a_node_joined_is_kept)
 {
     expect((struct range[]){{160, 180}, {160, 180}, {180, 180}}, 195,
            "160=20 170=20 180=30 ");
+    expect((struct range[]){{140, 150}, {140, 150}, {0, 0}}, 195,
+           "140=20 150=20 ");
 }
