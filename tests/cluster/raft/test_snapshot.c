@@ -1,4 +1,5 @@
 /* Nodes that begin with a checkpoint, or are sent one. */
+#include "cluster/raft/internal.h"
 #include "tests/cluster/raft/consensus_fixture.h"
 
 /* Begins with a checkpoint and the last n entries up to it. */
@@ -243,6 +244,41 @@ Test(consensus_snapshot, heartbeats_do_not_wait_for_a_slow_read)
         cr_assert_eq(consensus_leader(peers[3].raft), 1);
     }
     peers[1].reads_hang = false;
+    pump(2000);
+    assert_caught_up_from_disk();
+    all_destroy();
+}
+
+/* Node 3 tells the leader that it rejects an append that follows `index`. */
+static void reject_append(uint64_t index)
+{
+    struct consensus_message m = {.type = CONSENSUS_APPEND_RESULT,
+                                  .term = consensus_term(peers[1].raft),
+                                  .index = consensus_last(peers[3].raft),
+                                  .other = index};
+    struct buf frame = {0};
+    consensus_message_encode(&frame, &m);
+    consensus_receive(peers[1].raft, 3, buf_bytes(&frame));
+    buf_close(&frame);
+}
+
+/* libraft still probes the index at which the replay began, and ignores the
+ * rejection of any other. */
+Test(consensus_snapshot, a_rejection_ends_the_replay_while_libraft_probes)
+{
+    miss_much(100ull << 30, UINT64_MAX);
+    const struct replay *replay = &peers[1].raft->replays[3];
+    linked[1] &= ~CLUSTER_NODE_BIT(3); /* the first chunk is lost */
+    pump(100);
+    cr_assert(replay->active);
+    cr_assert_gt(replay->index, consensus_last(peers[3].raft));
+
+    reject_append(replay->index + 1);
+    cr_assert(replay->active, "the replay has not sent that append");
+    reject_append(replay->index);
+    cr_assert_not(replay->active);
+
+    linked[1] |= CLUSTER_NODE_BIT(3);
     pump(2000);
     assert_caught_up_from_disk();
     all_destroy();
