@@ -115,9 +115,7 @@ void cluster_barrier(struct cluster *c, uint64_t index, uint64_t cookie)
 
 void cluster_published(struct cluster *c, uint64_t index)
 {
-    if (index > c->node->published) { /* a snapshot may be ahead */
-        c->node->published = index;
-    }
+    c->node->published = index;
     core_published(c->node->core, index);
 }
 

@@ -548,7 +548,7 @@ void sim_node_start(struct sim_node *n)
     machine_start(n, buf_bytes(&d->state));
     n->last_index = core_position_index(buf_bytes(&d->position));
     n->last_stamp = 0;
-    n->published = n->last_index;
+    n->published = 0;
     int rc = core_create(&n->core, &opt, &start, error);
     mem_free(records);
     if (rc != 0) {
@@ -731,7 +731,6 @@ void sim_node_install(struct sim_node *n)
     buf_swap(&n->disk.state, &n->staged_state);
     uint64_t index = core_position_index(buf_bytes(&n->disk.position));
     n->last_index = index;
-    n->published = index;
     sim_trace(n->sim, "node %d installed %d", (int)n->id, (int)index);
     if (machine_of(n)->install != NULL) {
         machine_of(n)->install(n->machine, buf_bytes(&n->disk.state));

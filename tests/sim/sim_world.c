@@ -137,11 +137,6 @@ static void publish_applied(struct sim_node *n)
 {
     struct sim *s = n->sim;
     uint64_t applied = core_applied(n->core);
-    /* A loaded state is published with the next entry. Without load, none may
-     * follow. */
-    if (n->cluster == NULL && s->calm) {
-        core_published(n->core, n->published);
-    }
     if (n->cluster == NULL && applied > n->published) {
         if (sim_below(s, 10) > 0) {
             publish(n, applied);
@@ -678,6 +673,8 @@ static void end(struct sim *s)
     if (s->acked <= acked) {
         sim_fail("no new command was acknowledged");
     }
+    /* A removal that was pending may have completed since. */
+    core_status(sim_leader(s)->core, &l);
     for (size_t i = 0; i < l.member_count && !s->failed; i++) {
         s->opt.machine->verdict(s->nodes[l.members[i].id].machine);
     }
