@@ -109,8 +109,8 @@ def stolen(result):
 
 
 def order_timeouts(options):
-    yield ["System", "In flight", "Scheduled/s", "CPU", "Written", "Paid/s", "CPU", "Written",
-           "Median lateness", "p99"]
+    yield ["System", "In flight", "Scheduled/s", "CPU per time-out", "Written per time-out",
+           "Paid/s", "CPU per payment", "Written per payment", "Median lateness", "p99"]
     for title, name, nodes in (("MQTT, three nodes", "mqtt", 3), ("HTTPS, three nodes", "https", 3),
                                ("HTTPS in bulk, three nodes", "bulk", 3),
                                ("MQTT, one node", "mqtt", 1)):
