@@ -37,6 +37,18 @@ static bool load_charts(struct http *h, struct bytes data)
     return monitor_decode(history_monitor(h->history), &in) && reader_done(&in);
 }
 
+static void save_sums(struct http *h, struct buf *out)
+{
+    monitor_encode(history_cluster_monitor(h->history), out);
+}
+
+static bool load_sums(struct http *h, struct bytes data)
+{
+    struct reader in = reader_of(data);
+    return monitor_decode(history_cluster_monitor(h->history), &in) &&
+           reader_done(&in);
+}
+
 static void save_groups(struct http *h, struct buf *out)
 {
     group_history_encode(h->group_history, out);
@@ -85,6 +97,7 @@ static const struct part {
     uint64_t (*revision)(const struct http *h); /* NULL: it has no events */
 } parts[] = {
     {"charts", 1 * MIB, save_charts, load_charts, NULL},
+    {"sums", 1 * MIB, save_sums, load_sums, NULL},
     {"groups", 7 * MIB, save_groups, load_groups, NULL},
     {"alarms", 4 * MIB, save_alarms, load_alarms, revision_of_alarms},
     {"audit", 7 * MIB, save_audit, load_audit, revision_of_audit},

@@ -1,5 +1,5 @@
 /* Keeps this node's charts, alarm history, audit log and latest logouts across
- * restarts, in five files in DATA_DIR/monitoring that have at most 20 MiB
+ * restarts, in six files in DATA_DIR/monitoring that have at most 21 MiB
  * together.
  *
  * Every minute, and at a stop, the files that have changed are replaced. A new

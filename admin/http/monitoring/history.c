@@ -1,4 +1,8 @@
-/* GET /monitor: what monitor.h keeps, of one node or added up. */
+/* GET /monitor: what monitor.h keeps, of one node or added up.
+ *
+ * The nodes' own histories do not always add up to the cluster's: a node that
+ * is down has no part in the sum, and a client that moved is in two nodes'
+ * peaks. So each node also records the cluster's sum when a sample is new. */
 #include "admin/http/monitoring/history.h"
 
 #include "admin/http/core/dates.h"
@@ -9,9 +13,14 @@
 #include "admin/http/monitoring/monitor.h"
 #include "base/mem.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 #define LATEST_DEFAULT_S 3600u
+/* After the end of a span, every node has taken its sample by then. */
+#define COLLECT_AFTER_S    4U
+#define COLLECT_TIMEOUT_MS 1000U
+#define COLLECT_LATEST_S   30 /* includes that sample */
 
 static const char *const node_names[MONITORED_COUNT] = {
     [MONITORED_RECEIVED] = "received",
@@ -27,10 +36,20 @@ static const char *const node_names[MONITORED_COUNT] = {
     [MONITORED_DELAYED] = "delayed",
 };
 
+/* The other nodes' samples of one span, while they arrive. */
+struct collection {
+    uint64_t span;
+    json_t *nodes; /* an array of points for each; NULL: none is pending */
+    size_t asked;  /* nodes, with this one */
+    size_t waiting;
+};
+
 /* Counters and gauges of the samples are those of metrics.c, which are counted
  * anew when a span is over: so a sample is taken a second later. */
 struct history {
     struct monitor *monitor;
+    struct monitor *cluster; /* the sums that this node has recorded */
+    struct collection collection;
     uint64_t span;                        /* that runs; 0: none yet */
     uint64_t counted[MONITORED_HAPPENED]; /* up to the last sample */
     bool due;                             /* the span before has no sample */
@@ -64,10 +83,83 @@ static void take_sample(const struct http *h, struct history *y)
     monitor_add(y->monitor, (y->span - 1) * MONITOR_FINE_S, v);
 }
 
+static json_t *points_of(const struct http *h, const struct monitor *m,
+                         uint64_t latest_s)
+{
+    json_t *rows = history_rows(h, m, latest_s, node_names, MONITORED_COUNT);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        json_object_set(row, "live_connections",
+                        json_object_get(row, "connections"));
+    }
+    return rows;
+}
+
+/* If a live node has not answered, the next tick asks again. */
+static void end_collection(struct history *y)
+{
+    struct collection *c = &y->collection;
+    uint64_t begin_s = c->span * MONITOR_FINE_S;
+    json_t *sum = history_sum_at(c->nodes, date_of_event(begin_s * 1000));
+    if (json_array_size(c->nodes) < c->asked) {
+        c->span = 0;
+    } else if (sum != NULL) {
+        uint64_t v[MONITORED_COUNT];
+        for (unsigned i = 0; i < MONITORED_COUNT; i++) {
+            v[i] = (uint64_t)json_integer_value(
+                json_object_get(sum, node_names[i]));
+        }
+        monitor_add(y->cluster, begin_s, v);
+    }
+    json_decref(sum);
+    json_decref(c->nodes);
+    c->nodes = NULL;
+}
+
+static void on_collected(struct request *q, struct job *j)
+{
+    const struct ask *a = (const struct ask *)j;
+    struct collection *c = &j->http->history->collection;
+    assert(c->waiting > 0);
+    if (a->ok && a->status == 200) {
+        json_array_append(c->nodes, a->body);
+    }
+    if (--c->waiting == 0) {
+        end_collection(j->http->history);
+    }
+}
+
+static void begin_collection(struct http *h, uint64_t span)
+{
+    struct collection *c = &h->history->collection;
+    char path[64];
+    (void)snprintf(path, sizeof path, "/internal/history?latest=%d",
+                   COLLECT_LATEST_S);
+    *c = (struct collection){.span = span, .nodes = json_array()};
+    json_array_append_new(c->nodes,
+                          points_of(h, h->history->monitor, COLLECT_LATEST_S));
+    uint64_t live = peers_live(h);
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if ((live & CLUSTER_NODE_BIT(id)) != 0) {
+            const struct ask_what what = {.node = id,
+                                          .method = HTTP_GET,
+                                          .path = bytes_str(path),
+                                          .timeout_ms = COLLECT_TIMEOUT_MS};
+            job_ask(h, NULL, &what, on_collected);
+            c->waiting++;
+        }
+    }
+    c->asked = c->waiting + 1;
+    if (c->waiting == 0) {
+        end_collection(h->history);
+    }
+}
+
 void history_tick(struct http *h)
 {
     struct history *y = h->history;
-    uint64_t span = replica_now_ms(h->replica) / 1000 / MONITOR_FINE_S;
+    uint64_t now_s = replica_now_ms(h->replica) / 1000;
+    uint64_t span = now_s / MONITOR_FINE_S;
     if (y->span == 0) {
         memcpy(y->counted, totals(h), sizeof y->counted);
     } else if (span != y->span) {
@@ -76,6 +168,9 @@ void history_tick(struct http *h)
     } else if (y->due) {
         take_sample(h, y);
         y->due = false;
+    } else if (now_s % MONITOR_FINE_S >= COLLECT_AFTER_S && h->status.lease &&
+               y->collection.span != span - 1 && y->collection.nodes == NULL) {
+        begin_collection(h, span - 1);
     }
     y->span = span;
 }
@@ -84,18 +179,26 @@ struct history *history_create(void)
 {
     struct history *y = mem_zalloc(1, sizeof *y);
     y->monitor = monitor_create();
+    y->cluster = monitor_create();
     return y;
 }
 
 void history_destroy(struct history *y)
 {
     monitor_destroy(y->monitor);
+    monitor_destroy(y->cluster);
+    json_decref(y->collection.nodes);
     mem_free(y);
 }
 
 struct monitor *history_monitor(struct history *y)
 {
     return y->monitor;
+}
+
+struct monitor *history_cluster_monitor(struct history *y)
+{
+    return y->cluster;
 }
 
 /* ---- GET /monitor */
@@ -137,14 +240,7 @@ json_t *history_rows(const struct http *h, const struct monitor *m,
 
 static json_t *own_points(struct http *h, uint64_t latest_s)
 {
-    json_t *rows = history_rows(h, h->history->monitor, latest_s, node_names,
-                                MONITORED_COUNT);
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        json_t *row = json_array_get(rows, i);
-        json_object_set(row, "live_connections",
-                        json_object_get(row, "connections"));
-    }
-    return rows;
+    return points_of(h, h->history->monitor, latest_s);
 }
 
 void api_history_internal(struct request *q)
@@ -169,7 +265,11 @@ static void told(struct request *q, struct peers *p)
         }
     }
     uint64_t now_ms = date_of_event(replica_now_ms(q->http->replica));
-    request_reply(q, 200, history_sum(nodes, now_ms, latest_s));
+    json_t *sum = history_sum(nodes, now_ms, latest_s);
+    json_t *recorded = points_of(q->http, q->http->history->cluster, latest_s);
+    history_sum_correct(sum, recorded, node_names, MONITORED_HAPPENED);
+    request_reply(q, 200, sum);
+    json_decref(recorded);
     json_decref(nodes);
 }
 

@@ -11,6 +11,8 @@ void history_destroy(struct history *y);
 /* Once a second, after metrics_sample(). */
 void history_tick(struct http *h);
 struct monitor *history_monitor(struct history *y);
+/* The sums of all nodes, for the times at which this node had a lease. */
+struct monitor *history_cluster_monitor(struct history *y);
 
 /* Reads the query parameter `latest`. Returns false after answering 400. */
 bool history_parse_latest(struct request *q, uint64_t *latest_s);

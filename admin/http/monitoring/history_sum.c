@@ -3,6 +3,8 @@
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/monitor.h"
 
+#include <string.h>
+
 #define SAMPLE_MS ((int64_t)MONITOR_FINE_S * 1000)
 #define KEPT_S    ((uint64_t)MONITOR_COARSE_S * MONITOR_COARSE_COUNT)
 /* How far another node's range can begin after this node's. */
@@ -65,12 +67,18 @@ static bool is_complete(const json_t *nodes, const json_t *point)
     return true;
 }
 
-json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s)
+static json_t *add_nodes(const json_t *nodes)
 {
     json_t *sum = json_array();
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         sum = add_points(sum, json_array_get(nodes, i));
     }
+    return sum;
+}
+
+json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s)
+{
+    json_t *sum = add_nodes(nodes);
     json_int_t now = (json_int_t)now_ms;
     json_int_t from =
         now - 1000 * (json_int_t)(latest_s < KEPT_S ? latest_s : KEPT_S);
@@ -83,4 +91,60 @@ json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s)
         }
     }
     return sum;
+}
+
+json_t *history_sum_at(const json_t *nodes, uint64_t stamp_ms)
+{
+    json_t *sum = add_nodes(nodes);
+    json_t *found = NULL;
+    for (size_t i = 0; i < json_array_size(sum) && found == NULL; i++) {
+        json_t *point = json_array_get(sum, i);
+        if (stamp_of(point) == (json_int_t)stamp_ms) {
+            found = json_incref(point);
+        }
+    }
+    json_decref(sum);
+    return found;
+}
+
+static bool is_among(const char *name, const char *const *names, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (strcmp(name, names[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void correct_point(json_t *point, json_t *recorded,
+                          const char *const *counters, unsigned count)
+{
+    bool is_wide = end_of(point) - stamp_of(point) > SAMPLE_MS;
+    for (void *it = json_object_iter(recorded); it != NULL;
+         it = json_object_iter_next(recorded, it)) {
+        const char *name = json_object_iter_key(it);
+        json_t *value = json_object_iter_value(it);
+        if (json_integer_value(value) >
+                json_integer_value(json_object_get(point, name)) ||
+            (is_wide && !is_among(name, counters, count))) {
+            json_object_set(point, name, value);
+        }
+    }
+}
+
+void history_sum_correct(json_t *sum, const json_t *recorded,
+                         const char *const *counters, unsigned count)
+{
+    size_t i = 0;
+    size_t k = 0;
+    while (i < json_array_size(sum) && k < json_array_size(recorded)) {
+        json_t *a = json_array_get(sum, i);
+        json_t *b = json_array_get(recorded, k);
+        i += stamp_of(a) <= stamp_of(b);
+        k += stamp_of(b) <= stamp_of(a);
+        if (stamp_of(a) == stamp_of(b)) {
+            correct_point(a, b, counters, count);
+        }
+    }
 }

@@ -13,4 +13,17 @@
  * the oldest is left out once it has left a node's range. */
 json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s);
 
+/* The sum of the nodes' points that begin at the date `stamp_ms`, or NULL if
+ * there is none. Returns a new object. */
+json_t *history_sum_at(const json_t *nodes, uint64_t stamp_ms);
+
+/* Corrects the points of `sum` with those that were `recorded` at the time.
+ * `counters` names the `count` fields that are not gauges.
+ *
+ * Either side can lack a node or a sample, so the higher value wins. But for a
+ * point of several samples, `sum` adds up each node's own peak of a gauge, and
+ * is too high if a client has moved. There the recorded peak wins. */
+void history_sum_correct(json_t *sum, const json_t *recorded,
+                         const char *const *counters, unsigned count);
+
 #endif

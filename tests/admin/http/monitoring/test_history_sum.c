@@ -42,6 +42,48 @@ static void expect(const struct range ranges[3], uint64_t now_s,
     json_decref(nodes);
 }
 
+/* Each point is [time in s, interval, received, connections]. */
+static json_t *points(const char *text)
+{
+    json_t *rows = json_loads(text, 0, NULL);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        int v[4];
+        cr_assert_eq(json_unpack(json_array_get(rows, i), "[iiii]", &v[0],
+                                 &v[1], &v[2], &v[3]),
+                     0);
+        json_array_set_new(rows, i,
+                           json_pack("{s:i,s:i,s:i,s:i}", "time_stamp",
+                                     v[0] * 1000, "interval", v[1], "received",
+                                     v[2], "connections", v[3]));
+    }
+    return rows;
+}
+
+static void expect_corrected(const char *sum, const char *recorded,
+                             const char *expected)
+{
+    json_t *v[] = {points(sum), points(recorded), points(expected)};
+    history_sum_correct(v[0], v[1], (const char *const[]){"received"}, 1);
+    cr_expect(json_equal(v[0], v[2]), "%s with %s", sum, recorded);
+    for (size_t i = 0; i < 3; i++) {
+        json_decref(v[i]);
+    }
+}
+
+Test(history_sum, the_side_with_more_nodes_wins)
+{
+    expect_corrected("[[10,10,3,1], [20,10,9,3], [40,10,9,3]]",
+                     "[[0,10,9,3], [10,10,9,3], [20,10,6,2], [30,10,9,3]]",
+                     "[[10,10,9,3], [20,10,9,3], [40,10,9,3]]");
+}
+
+Test(history_sum, a_wide_point_has_the_recorded_peak)
+{
+    expect_corrected("[[0,60,90,50], [60,60,30,10], [120,60,90,30]]",
+                     "[[0,60,75,30], [60,60,90,30]]",
+                     "[[0,60,90,30], [60,60,90,30], [120,60,90,30]]");
+}
+
 Test(history_sum, the_newest_point_waits_for_every_node)
 {
     expect((struct range[]){{170, 190}, {170, 180}, {170, 180}}, 201,
