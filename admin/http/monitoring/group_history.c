@@ -48,6 +48,7 @@ struct group_history {
     /* The same, or 0 if the node has not served all the time since. Rates must
      * not include the log entries with which it has caught up. */
     uint64_t serving_slot;
+    uint64_t newest_id; /* of all groups in the last round; ids only grow */
     bool sampling;
 };
 
@@ -105,6 +106,7 @@ struct round {
     struct ranking chosen;
     struct buf scratch;
     uint64_t slot;
+    uint64_t newest_id;
     size_t count;
     struct buf names[GROUP_HISTORY_MAX];
     struct reading readings[GROUP_HISTORY_MAX];
@@ -122,6 +124,7 @@ static void round_drop(struct job *j)
 static void round_visit(struct group_walk *w, struct group *g)
 {
     struct round *r = (struct round *)w;
+    r->newest_id = max_u64(r->newest_id, g->row.key);
     if (!g->durable || g->policy.stream) {
         return;
     }
@@ -151,10 +154,15 @@ static void round_finish(void *owner, struct job *j)
 }
 
 static void record(struct series *s, const struct reading *now, uint64_t slot,
-                   uint64_t previous_slot)
+                   const struct group_history *all)
 {
     uint64_t v[MONITORED_COUNT] = {[UNFINISHED] = now->unfinished};
-    if (s->slot == previous_slot && s->last.id == now->id) {
+    if (all->serving_slot != 0 && now->id > all->newest_id) {
+        /* It was created after the last round, so it began with nothing. */
+        s->last = (struct reading){.id = now->id};
+        s->slot = all->serving_slot;
+    }
+    if (s->slot == all->serving_slot && s->last.id == now->id) {
         v[RECEIVED] = saturating_sub(now->received, s->last.received);
         v[FINISHED] =
             saturating_sub(s->last.unfinished + v[RECEIVED], now->unfinished);
@@ -176,13 +184,13 @@ static void round_done(struct request *q, struct job *j)
         struct series *s = find(all, buf_bytes(&r->names[i]));
         known[i] = s != NULL;
         if (known[i]) {
-            record(s, &r->readings[i], r->slot, all->serving_slot);
+            record(s, &r->readings[i], r->slot, all);
         }
     }
     for (size_t i = 0; i < r->count; i++) {
         if (!known[i]) {
             record(add(all, buf_bytes(&r->names[i])), &r->readings[i], r->slot,
-                   all->serving_slot);
+                   all);
         }
     }
     u64map_close(&all->by_id);
@@ -192,6 +200,7 @@ static void round_done(struct request *q, struct job *j)
         }
     }
     all->serving_slot = r->slot;
+    all->newest_id = max_u64(all->newest_id, r->newest_id);
     all->sampling = false;
 }
 
