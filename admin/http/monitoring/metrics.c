@@ -26,8 +26,15 @@ void metrics_sample(struct http *h)
     s[SAMPLED_PERSISTED] = counter_sum(COUNTER_MESSAGES_PERSISTED);
 }
 
+static const char *const rate_names[SAMPLED_COUNT] = {
+    [SAMPLED_RECEIVED] = "received_msg_rate",
+    [SAMPLED_SENT] = "sent_msg_rate",
+    [SAMPLED_DROPPED] = "dropped_msg_rate",
+    [SAMPLED_PERSISTED] = "persisted_rate",
+};
+
 /* Per second, over the samples that there are. */
-static uint64_t rate(const struct http *h, enum sampled what)
+static double rate(const struct http *h, enum sampled what)
 {
     size_t n = h->sample_count;
     if (n < 2) {
@@ -36,7 +43,7 @@ static uint64_t rate(const struct http *h, enum sampled what)
     size_t span = (n < SAMPLES ? n : SAMPLES) - 1;
     uint64_t last = h->samples[(n - 1) % SAMPLES][what];
     uint64_t first = h->samples[(n - 1 - span) % SAMPLES][what];
-    return (last - first) / span;
+    return (double)(last - first) / (double)span;
 }
 
 /* ---- gauges */
@@ -210,13 +217,13 @@ json_t *metrics_monitor_json(const struct http *h)
         {"topics", g->topics},
         {"retained_msg_count", g->retained},
         {"delayed_msg_count", g->delayed},
-        {"received_msg_rate", rate(h, SAMPLED_RECEIVED)},
-        {"sent_msg_rate", rate(h, SAMPLED_SENT)},
-        {"dropped_msg_rate", rate(h, SAMPLED_DROPPED)},
-        {"persisted_rate", rate(h, SAMPLED_PERSISTED)},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         json_object_set_new(o, rows[i].name, json_uint(rows[i].value));
+    }
+    for (unsigned i = 0; i < SAMPLED_COUNT; i++) {
+        json_object_set_new(o, rate_names[i],
+                            json_uint((uint64_t)(rate(h, i) + 0.5)));
     }
     return o;
 }
@@ -367,10 +374,44 @@ void api_metrics_get(struct request *q)
     peers_ask(q, peers_live(q->http), "/internal/metrics", told_metrics);
 }
 
+/* Rates are whole numbers. So that their fractions add up too, nodes from
+ * version 0.9.0 on send each other the exact ones, in this field. */
+#define EXACT_RATES "exact_rates"
+
+static json_t *own_monitor(const struct http *h)
+{
+    json_t *o = metrics_monitor_json(h);
+    json_t *exact = json_object();
+    for (unsigned i = 0; i < SAMPLED_COUNT; i++) {
+        json_object_set_new(exact, rate_names[i], json_real(rate(h, i)));
+    }
+    json_object_set_new(o, EXACT_RATES, exact);
+    return o;
+}
+
+static double rate_in(const json_t *monitor, const char *name)
+{
+    const json_t *exact = json_object_get(monitor, EXACT_RATES);
+    return json_number_value(
+        json_object_get(exact != NULL ? exact : monitor, name));
+}
+
 static void reply_monitor(struct request *q)
 {
-    request_reply(q, 200,
-                  combine(q, metrics_monitor_json(q->http), true, false));
+    const struct peers *p = q->state;
+    json_t *sum = combine(q, metrics_monitor_json(q->http), true, false);
+    for (unsigned i = 0; i < SAMPLED_COUNT; i++) {
+        double total =
+            is_selected(q, http_self(q->http)) ? rate(q->http, i) : 0;
+        for (size_t k = 0; k < p->count; k++) {
+            if (p->v[k].ok && is_selected(q, p->v[k].node)) {
+                total += rate_in(p->v[k].body, rate_names[i]);
+            }
+        }
+        (void)json_integer_set(json_object_get(sum, rate_names[i]),
+                               (json_int_t)(total + 0.5));
+    }
+    request_reply(q, 200, sum);
 }
 
 static void told_monitor(struct request *q, struct peers *p)
@@ -400,7 +441,7 @@ void api_metrics_internal(struct request *q)
 
 static void reply_own_monitor(struct request *q)
 {
-    request_reply(q, 200, metrics_monitor_json(q->http));
+    request_reply(q, 200, own_monitor(q->http));
 }
 
 void api_monitor_internal(struct request *q)

@@ -1,0 +1,74 @@
+"""The charts and rates of a cluster are true while its clients move, and when a node fails."""
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+from api_case import ApiCase
+from harness import wait_until
+
+SECONDS = 90
+SAMPLE_S = 10
+CLIENTS = 6
+FINE, WIDE = "/monitor?latest=3600", "/monitor?latest=7200"  # points of 10 s and 20 s
+
+
+class SumsTest(ApiCase):
+    node_count = 3
+
+    def connect(self, node):
+        return [mqtt.Client(node.mqtt, f"device-{i}", timeout=SECONDS) for i in range(CLIENTS)]
+
+    def await_next_point(self):
+        before = self.get(FINE)[-1:]
+        wait_until(lambda: self.get(FINE)[-1:] not in (before, []), SECONDS, "a point")
+
+    def test_moved_clients_count_once_and_a_dead_node_s_share_stays(self):
+        others = [node for node in self.nodes if node is not self.node]
+        self.await_next_point()
+        for node in *others, *others:  # so that both halves of a wide point differ
+            clients = self.connect(node)
+            for client in clients:
+                client.publish("readings", b"x", qos=1)
+            self.await_next_point()
+        for client in clients:
+            client.disconnect()
+        self.await_next_point()
+        self.assertEqual(max(point["connections"] for point in self.get(WIDE)), CLIENTS)
+
+        before = self.get(FINE)
+        self.assertEqual(sum(point["received"] for point in before), 4 * CLIENTS)
+        others[0].kill()
+        self.assertEqual(self.get(FINE)[:len(before) - 1], before[:-1])
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving(SECONDS)
+        self.assertEqual(self.get(FINE)[:len(before) - 1], before[:-1])
+
+
+class RatesTest(ApiCase):
+    node_count = 3
+
+    def test_rates_below_one_per_node_add_up(self):
+        """Each node gets 7 messages within the 10 s over which a rate is taken."""
+        time.sleep(SAMPLE_S + 1)
+        for node in self.nodes:
+            node.api("/api/v5/publish/bulk", "POST", 7 * [{"topic": "t", "payload": "x"}])
+        wait_until(lambda: self.get("/monitor_current")["received_msg_rate"] == 2, SAMPLE_S,
+                   "a rate of 2 per second")
+        self.assertTrue(all(type(n) is int for n in self.get("/monitor_current").values()))
+
+    def test_a_new_queue_s_chart_has_its_first_jobs(self):
+        old, new = (f"/shared_groups/%24queue%2F{name}" for name in ("old", "new"))
+        self.call(200, "PUT", old, {"declared": True})
+        wait_until(lambda: self.get(old + "/monitor"), SECONDS, "a round of samples")
+        self.call(200, "PUT", new, {"declared": True})
+        self.call(200, "POST", "/publish/bulk", 50 * [{"topic": "new", "payload": "x", "qos": 1}])
+        wait_until(lambda: any(p["unfinished"] == 50 for p in self.get(new + "/monitor")),
+                   SECONDS, "the backlog in the chart")
+        points = self.get(new + "/monitor")
+        self.assertEqual([sum(p[key] for p in points) for key in ("received", "finished")], [50, 0])
+
+
+if __name__ == "__main__":
+    unittest.main()
