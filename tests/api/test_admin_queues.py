@@ -56,6 +56,8 @@ class QueueTest(ApiCase):
             payloads += [row["payload"] for row in page["data"]]
             position = page["meta"]["position"]
         self.assertEqual(payloads, [str(i) for i in range(100)])
+        first = self.get("/clients/away/mqueue_messages?payload=plain&limit=1&position=none")
+        self.assertEqual([row["payload"] for row in first["data"]], ["0"])
         for limit in (1, 30, 100, 101):  # and by the rule of all other lists
             path = f"/clients/away/mqueue_messages?payload=plain&limit={limit}"
             pages = [self.get(path)]

@@ -225,7 +225,9 @@ static void list(struct request *q, bool inflight)
     struct bytes position = query_get(&q->query, after);
     (void)take_number(&q->query, "limit", MESSAGES_MAX, &w->limit);
     (void)take_payload(&q->query, &w->payload); /* both were validated */
-    if (!take_number(&q->query, after, UINT64_MAX, &w->after)) {
+    bool is_first_page = bytes_equal_str(position, "none"); /* as in EMQX */
+    if (!is_first_page &&
+        !take_number(&q->query, after, UINT64_MAX, &w->after)) {
         request_error(q, 400, "BAD_REQUEST",
                       "invalid %s \"%s\"; pass meta.%s of the previous "
                       "response",
