@@ -19,12 +19,15 @@ static unsigned flags_of(const struct command_step *step)
 {
     bool cancels = step->cancel.len > 0 && command_step_has_key(step);
     bool owned = step->has_owner && command_step_has_key(step);
+    bool keeps_job = step->job != 0 && step->keeps_job;
+    bool subscribed =
+        step->subscribed && (command_step_has_key(step) || keeps_job);
     return (command_step_has_key(step) ? HAS_KEY : 0U) |
            (step->job != 0 ? HAS_JOB : 0U) | (cancels ? HAS_CANCEL : 0U) |
            (owned ? HAS_OWNER : 0U) | (step->needs_group ? NEEDS_GROUP : 0U) |
-           (step->job != 0 && step->keeps_job ? KEEPS_JOB : 0U) |
+           (keeps_job ? KEEPS_JOB : 0U) |
            ((cancels || owned) && step->api ? API_OWNER : 0U) |
-           (step->subscribed && command_step_has_key(step) ? SUBSCRIBED : 0U);
+           (subscribed ? SUBSCRIBED : 0U);
 }
 
 void command_step_encode(struct buf *out, const struct command_step *step)

@@ -16,8 +16,9 @@ struct command_step {
     /* `owner` is logged also without `cancel`, for the keys of its tenant.
      * Needs a key, and machine level 4. */
     bool has_owner;
-    /* The proposer knew a connected subscriber of the topic; needs a key. Apply
-     * cannot tell, because a cluster of one does not log all of them. */
+    /* The proposer knew a connected subscriber of the topic; needs a key or
+     * `keeps_job`. Apply cannot tell, because a cluster of one does not log all
+     * of them. */
     bool subscribed;
     bool needs_group; /* job-required; needs a key, and machine level 4 */
     bool keeps_job;   /* `job` is only checked; JOB_CONDITION_LEVEL */

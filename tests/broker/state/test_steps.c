@@ -293,7 +293,7 @@ Test(steps, a_key_alone_passes_a_full_session_that_is_offline)
     cr_assert(keys() == 1 && session_of(f, "s0").queued == 1);
 }
 
-Test(steps, a_full_session_does_not_stop_retained_progress)
+Test(steps, a_full_session_does_not_stop_progress_that_has_a_reader)
 {
     f->at.level = JOB_CONDITION_LEVEL;
     struct request progress = {.job = hold_job("declared=true", false),
@@ -303,6 +303,9 @@ Test(steps, a_full_session_does_not_stop_retained_progress)
     add_short_queue(0, "short");
     (void)publish_job(0, "short", 1, 0);
     expect_refused(step(&progress), 0x97, STEP_OK);
+    progress.subscribed = true;
+    expect_accepted(step(&progress));
+    progress.subscribed = false;
     progress.retain = true;
     expect_accepted(step(&progress));
     cr_assert_eq(retained_count(machine_retained(f->m[0])), 1);
