@@ -21,6 +21,10 @@ export function waitRemedy({wait_reason: reason, policy}) {
   return t(`wait.${reason === "consumers_busy" && policy.strategy === "sticky" ? "sticky" : reason}.remedy`, policy);
 }
 
+/** A declared queue never ends, and a period means nothing without a rate. */
+const isUnused = (name, policy) =>
+  (name === "linger_s" && policy.declared) || (name === "rate_period_s" && !policy.rate_messages);
+
 /**
  * The keywords that are set, by any policy or by default.
  * @param {Record<string, string | number | boolean>} policy
@@ -29,4 +33,5 @@ export const effectivePolicy = (policy) => h(
   "p", {class: "keywords"},
   Object.entries(policy)
     .filter(([name, value]) => value || name === "keep_dead_letters")  // the one that is on by default
+    .filter(([name]) => !isUnused(name, policy))
     .map(([name, value]) => keyword("code", name, value)));
