@@ -187,7 +187,8 @@ static void create(struct request *q, struct job *j)
     if (tenants_has_topics(all, tenant)) {
         json_object_set_new(user, SCOPE_FIELD, json_true());
     } else if (tenant.p != NULL) {
-        wrong = "tenant must name a declared tenant that has topics";
+        wrong = "tenant must name a declared tenant that has topics; declare "
+                "one with avocetctl tenants set NAME topics=FILTER";
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
