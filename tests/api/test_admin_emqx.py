@@ -117,18 +117,14 @@ class DatabaseTest(ApiCase):
 class FilterTest(ApiCase):
     node_count = 3
 
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
+    def setUp(self):
         for n in range(9):
-            client = mqtt.Client(cls.nodes[n % 3].mqtt, f"c{n}", username=f"u{n % 2}",
+            client = mqtt.Client(self.nodes[n % 3].mqtt, f"c{n}", username=f"u{n % 2}",
                                  clean=n < 6, keepalive=0)
-            cls.addClassCleanup(client.close)
+            self.addCleanup(client.close)
             for topic in "orders/+", "$share/g/orders/+", "$share/g/other", "$share/h/orders/+":
                 client.subscribe(topic, 1)
         client.close()
-
-    def setUp(self):
         wait_until(lambda: len(self.get("/clients?conn_state=connected")["data"]) == 8, 60,
                    "eight clients are connected")
 
@@ -199,7 +195,8 @@ class FrozenNodeTest(ApiCase):
         frozen, = (node for node in self.cluster.followers() if node is not self.node)
         frozen.pause()
         self.addCleanup(frozen.resume)
-        self.assertEqual(self.get(query), whole)
+        # Not through a proxy, which could choose the frozen node.
+        self.assertEqual(send(self.node, "GET", self.prefix + query)[:2], (200, whole))
 
 
 class Version4Test(ApiCase):
