@@ -28,7 +28,7 @@ SUITES = ("jobs", "tenants", "api", "shop", "clients", "streams", "sinks", "syst
 LIBRARY_TESTS = ("clients/test_*.py", "shop/test_shop_libraries.py", "stacks/test_java_*.py",
                  "stacks/test_python_frameworks.py")
 # These need spare CPU time, so they run when the other files have ended.
-ALONE = ("system/test_large_messages.py",)
+ALONE = ("system/test_large_messages.py", "system/test_slow_readers.py", "jobs/test_shares.py")
 # Tests whose result depends on timing, by release.
 INVALID = {
     # Its load can fit within the bound on a fast machine, also with 0.5.0. Later releases make the
