@@ -9,6 +9,7 @@ from harness import wait_until
 
 SECONDS = 90
 SAMPLE_S = 10
+RECORDED_AFTER_S = 5.3
 CLIENTS = 6
 FINE, WIDE = "/monitor?latest=3600", "/monitor?latest=7200"  # points of 10 s and 20 s
 
@@ -46,6 +47,23 @@ class SumsTest(ApiCase):
         self.assertEqual(self.get(FINE)[:len(before) - 1], before[:-1])
 
 
+class RestartTest(ApiCase):
+    def test_a_quick_restart_does_not_record_a_sample_twice(self):
+        def received():
+            return sum(point["received"] for point in self.get(FINE))
+
+        wait_until(lambda: self.get(FINE), SECONDS, "the first point")
+        self.call(202, "POST", "/publish/bulk", 50 * [{"topic": "t", "payload": "x"}])
+        wait_until(lambda: received() == 50, SECONDS, "the messages in the chart")
+        time.sleep(max(0, RECORDED_AFTER_S - time.time() % SAMPLE_S))
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving(SECONDS)
+        points = len(self.get(FINE))
+        wait_until(lambda: len(self.get(FINE)) > points, SECONDS, "the next point")
+        self.assertEqual(received(), 50)
+
+
 class RatesTest(ApiCase):
     node_count = 3
 
@@ -63,7 +81,7 @@ class RatesTest(ApiCase):
         self.call(200, "PUT", old, {"declared": True})
         wait_until(lambda: self.get(old + "/monitor"), SECONDS, "a round of samples")
         self.call(200, "PUT", new, {"declared": True})
-        self.call(200, "POST", "/publish/bulk", 50 * [{"topic": "new", "payload": "x", "qos": 1}])
+        self.call(202, "POST", "/publish/bulk", 50 * [{"topic": "new", "payload": "x", "qos": 1}])
         wait_until(lambda: any(p["unfinished"] == 50 for p in self.get(new + "/monitor")),
                    SECONDS, "the backlog in the chart")
         points = self.get(new + "/monitor")

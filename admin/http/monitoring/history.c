@@ -19,7 +19,6 @@
 #define LATEST_DEFAULT_S 3600u
 /* After the end of a span, every node has taken its sample by then. */
 #define COLLECT_AFTER_S    4U
-#define COLLECT_TIMEOUT_MS 1000U
 #define COLLECT_LATEST_S   30 /* includes that sample */
 
 static const char *const node_names[MONITORED_COUNT] = {
@@ -40,7 +39,6 @@ static const char *const node_names[MONITORED_COUNT] = {
 struct collection {
     uint64_t span;
     json_t *nodes; /* an array of points for each; NULL: none is pending */
-    size_t asked;  /* nodes, with this one */
     size_t waiting;
 };
 
@@ -95,15 +93,13 @@ static json_t *points_of(const struct http *h, const struct monitor *m,
     return rows;
 }
 
-/* If a live node has not answered, the next tick asks again. */
+/* After a quick restart, the span may have been recorded already. */
 static void end_collection(struct history *y)
 {
     struct collection *c = &y->collection;
     uint64_t begin_s = c->span * MONITOR_FINE_S;
     json_t *sum = history_sum_at(c->nodes, date_of_event(begin_s * 1000));
-    if (json_array_size(c->nodes) < c->asked) {
-        c->span = 0;
-    } else if (sum != NULL) {
+    if (sum != NULL && !monitor_has_sample(y->cluster, begin_s)) {
         uint64_t v[MONITORED_COUNT];
         for (unsigned i = 0; i < MONITORED_COUNT; i++) {
             v[i] = (uint64_t)json_integer_value(
@@ -141,15 +137,12 @@ static void begin_collection(struct http *h, uint64_t span)
     uint64_t live = peers_live(h);
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         if ((live & CLUSTER_NODE_BIT(id)) != 0) {
-            const struct ask_what what = {.node = id,
-                                          .method = HTTP_GET,
-                                          .path = bytes_str(path),
-                                          .timeout_ms = COLLECT_TIMEOUT_MS};
+            const struct ask_what what = {
+                .node = id, .method = HTTP_GET, .path = bytes_str(path)};
             job_ask(h, NULL, &what, on_collected);
             c->waiting++;
         }
     }
-    c->asked = c->waiting + 1;
     if (c->waiting == 0) {
         end_collection(h->history);
     }
@@ -267,7 +260,7 @@ static void told(struct request *q, struct peers *p)
     uint64_t now_ms = date_of_event(replica_now_ms(q->http->replica));
     json_t *sum = history_sum(nodes, now_ms, latest_s);
     json_t *recorded = points_of(q->http, q->http->history->cluster, latest_s);
-    history_sum_correct(sum, recorded, node_names, MONITORED_HAPPENED);
+    history_sum_correct(sum, nodes, recorded, now_ms);
     request_reply(q, 200, sum);
     json_decref(recorded);
     json_decref(nodes);

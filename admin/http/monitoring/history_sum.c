@@ -3,8 +3,6 @@
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/monitor.h"
 
-#include <string.h>
-
 #define SAMPLE_MS ((int64_t)MONITOR_FINE_S * 1000)
 #define KEPT_S    ((uint64_t)MONITOR_COARSE_S * MONITOR_COARSE_COUNT)
 /* How far another node's range can begin after this node's. */
@@ -107,44 +105,65 @@ json_t *history_sum_at(const json_t *nodes, uint64_t stamp_ms)
     return found;
 }
 
-static bool is_among(const char *name, const char *const *names, unsigned count)
+static bool is_wide(const json_t *point)
 {
-    for (unsigned i = 0; i < count; i++) {
-        if (strcmp(name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return end_of(point) - stamp_of(point) > SAMPLE_MS;
 }
 
-static void correct_point(json_t *point, json_t *recorded,
-                          const char *const *counters, unsigned count)
+static void raise_values(json_t *point, json_t *other)
 {
-    bool is_wide = end_of(point) - stamp_of(point) > SAMPLE_MS;
-    for (void *it = json_object_iter(recorded); it != NULL;
-         it = json_object_iter_next(recorded, it)) {
+    for (void *it = json_object_iter(other); it != NULL;
+         it = json_object_iter_next(other, it)) {
         const char *name = json_object_iter_key(it);
         json_t *value = json_object_iter_value(it);
         if (json_integer_value(value) >
-                json_integer_value(json_object_get(point, name)) ||
-            (is_wide && !is_among(name, counters, count))) {
+            json_integer_value(json_object_get(point, name))) {
             json_object_set(point, name, value);
         }
     }
 }
 
-void history_sum_correct(json_t *sum, const json_t *recorded,
-                         const char *const *counters, unsigned count)
+static void apply_recorded(json_t *point, json_t *recorded)
+{
+    /* The other gauges are of the whole cluster, and are not added up. */
+    static const char *const peaks[] = {"connections", "live_connections",
+                                        "subscriptions"};
+    for (size_t i = 0; is_wide(point) && i < sizeof peaks / sizeof *peaks;
+         i++) {
+        json_object_set_new(point, peaks[i], json_integer(0));
+    }
+    raise_values(point, recorded);
+}
+
+/* Calls `fn` for the points that both have. Both are in the order of time. */
+static void for_common_points(json_t *sum, const json_t *other,
+                              void (*fn)(json_t *point, json_t *other))
 {
     size_t i = 0;
     size_t k = 0;
-    while (i < json_array_size(sum) && k < json_array_size(recorded)) {
+    while (i < json_array_size(sum) && k < json_array_size(other)) {
         json_t *a = json_array_get(sum, i);
-        json_t *b = json_array_get(recorded, k);
+        json_t *b = json_array_get(other, k);
         i += stamp_of(a) <= stamp_of(b);
         k += stamp_of(b) <= stamp_of(a);
         if (stamp_of(a) == stamp_of(b)) {
-            correct_point(a, b, counters, count);
+            fn(a, b);
         }
+    }
+}
+
+void history_sum_correct(json_t *sum, const json_t *nodes,
+                         const json_t *recorded, uint64_t now_ms)
+{
+    for_common_points(sum, recorded, apply_recorded);
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        for_common_points(sum, json_array_get(nodes, i), raise_values);
+    }
+    size_t last = json_array_size(sum) - 1;
+    const json_t *newest = json_array_get(sum, last);
+    if (newest != NULL && is_wide(newest) &&
+        end_of(newest) + SAMPLE_MS > (json_int_t)now_ms &&
+        !has_point(recorded, newest)) {
+        (void)json_array_remove(sum, last);
     }
 }

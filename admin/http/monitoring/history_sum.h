@@ -17,13 +17,15 @@ json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s);
  * there is none. Returns a new object. */
 json_t *history_sum_at(const json_t *nodes, uint64_t stamp_ms);
 
-/* Corrects the points of `sum` with those that were `recorded` at the time.
- * `counters` names the `count` fields that are not gauges.
+/* Corrects `sum`, the result of history_sum(), with the cluster's points that
+ * were `recorded` at the time.
  *
- * Either side can lack a node or a sample, so the higher value wins. But for a
- * point of several samples, `sum` adds up each node's own peak of a gauge, and
- * is too high if a client has moved. There the recorded peak wins. */
-void history_sum_correct(json_t *sum, const json_t *recorded,
-                         const char *const *counters, unsigned count);
+ * A recorded point can lack a node or a sample, so it only raises values. A
+ * gauge of a point with several samples is the exception: `sum` adds up each
+ * node's own peak, which is too high if a client has moved. It becomes the
+ * highest value that was recorded, or that one node had. Such a point is
+ * withheld for up to MONITOR_FINE_S until it is recorded. */
+void history_sum_correct(json_t *sum, const json_t *nodes,
+                         const json_t *recorded, uint64_t now_ms);
 
 #endif

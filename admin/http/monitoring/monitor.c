@@ -95,6 +95,12 @@ void monitor_add(struct monitor *m, uint64_t unix_s,
     ring_add(&m->coarse, unix_s, v);
 }
 
+bool monitor_has_sample(const struct monitor *m, uint64_t unix_s)
+{
+    uint64_t slot = unix_s / m->fine.seconds;
+    return ring_at(&m->fine, slot)->slot == slot;
+}
+
 size_t monitor_read(const struct monitor *m, uint64_t now_s, uint64_t latest_s,
                     struct monitor_point *out, uint64_t *width_s)
 {

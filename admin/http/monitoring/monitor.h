@@ -47,6 +47,8 @@ void monitor_destroy(struct monitor *m); /* accepts NULL */
 /* A sample of the MONITOR_FINE_S that begin at this time. */
 void monitor_add(struct monitor *m, uint64_t unix_s,
                  const uint64_t v[MONITORED_COUNT]);
+/* Whether the sample that begins at this time is among the recent ones. */
+bool monitor_has_sample(const struct monitor *m, uint64_t unix_s);
 
 struct monitor_point {
     uint64_t unix_s; /* a multiple of `width_s`, so that nodes' points meet */

@@ -55,33 +55,52 @@ static json_t *points(const char *text)
                            json_pack("{s:i,s:i,s:i,s:i}", "time_stamp",
                                      v[0] * 1000, "interval", v[1], "received",
                                      v[2], "connections", v[3]));
+        json_t *row = json_array_get(rows, i);
+        json_object_set_new(row, "live_connections", json_integer(v[3]));
+        json_object_set_new(row, "subscriptions", json_integer(v[3]));
     }
     return rows;
 }
 
-static void expect_corrected(const char *sum, const char *recorded,
+static void expect_corrected(const char *sum, const char *one_node,
+                             const char *recorded, uint64_t now_s,
                              const char *expected)
 {
-    json_t *v[] = {points(sum), points(recorded), points(expected)};
-    history_sum_correct(v[0], v[1], (const char *const[]){"received"}, 1);
-    cr_expect(json_equal(v[0], v[2]), "%s with %s", sum, recorded);
-    for (size_t i = 0; i < 3; i++) {
+    json_t *v[] = {points(sum), json_pack("[o]", points(one_node)),
+                   points(recorded), points(expected)};
+    history_sum_correct(v[0], v[1], v[2], now_s * 1000);
+    cr_expect(json_equal(v[0], v[3]), "%s with %s", sum, recorded);
+    for (size_t i = 0; i < 4; i++) {
         json_decref(v[i]);
     }
 }
 
 Test(history_sum, the_side_with_more_nodes_wins)
 {
-    expect_corrected("[[10,10,3,1], [20,10,9,3], [40,10,9,3]]",
-                     "[[0,10,9,3], [10,10,9,3], [20,10,6,2], [30,10,9,3]]",
+    expect_corrected("[[10,10,3,1], [20,10,9,3], [40,10,9,3]]", "[]",
+                     "[[0,10,9,3], [10,10,9,3], [20,10,6,2], [30,10,9,3]]", 52,
                      "[[10,10,9,3], [20,10,9,3], [40,10,9,3]]");
+    expect_corrected("[]", "[]", "[[0,10,9,3]]", 52, "[]");
 }
 
 Test(history_sum, a_wide_point_has_the_recorded_peak)
 {
-    expect_corrected("[[0,60,90,50], [60,60,30,10], [120,60,90,30]]",
-                     "[[0,60,75,30], [60,60,90,30]]",
+    expect_corrected("[[0,60,90,50], [60,60,30,10], [120,60,90,30]]", "[]",
+                     "[[0,60,75,30], [60,60,90,30]]", 190,
                      "[[0,60,90,30], [60,60,90,30], [120,60,90,30]]");
+}
+
+Test(history_sum, a_node_s_peak_stays_although_it_was_not_recorded)
+{
+    expect_corrected("[[0,60,9,21]]", "[[0,60,9,20]]", "[[0,60,0,1]]", 100,
+                     "[[0,60,9,20]]");
+}
+
+Test(history_sum, the_newest_wide_point_waits_to_be_recorded)
+{
+    expect_corrected("[[0,60,9,40]]", "[]", "[]", 63, "[]");
+    expect_corrected("[[0,60,9,40]]", "[]", "[[0,60,9,20]]", 65,
+                     "[[0,60,9,20]]");
 }
 
 Test(history_sum, the_newest_point_waits_for_every_node)
