@@ -661,7 +661,7 @@ export default {
   "policy.effective": "Effective policy",
   "wait.none": "No job waits",
   "wait.no_consumer": "No consumer",
-  "wait.no_consumer.remedy": "No consumer is online. Start one. If one is connected, check that it may receive these topics.",
+  "wait.no_consumer.remedy": "No consumer is online, or none is authorized for these topics. Start one, or check its permissions.",
   "wait.consumers_busy": "Consumers busy",
   "wait.consumers_busy.remedy": "All consumers are busy. Check that they acknowledge, or add consumers. If one waits for a batch or has idle threads, set prefetch.",
   "wait.sticky.remedy": "The active consumer is busy (strategy=sticky). Check that it acknowledges, or choose another strategy.",
