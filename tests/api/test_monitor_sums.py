@@ -81,11 +81,13 @@ class RatesTest(ApiCase):
         self.call(200, "PUT", old, {"declared": True})
         wait_until(lambda: self.get(old + "/monitor"), SECONDS, "a round of samples")
         self.call(200, "PUT", new, {"declared": True})
-        self.call(202, "POST", "/publish/bulk", 50 * [{"topic": "new", "payload": "x", "qos": 1}])
+        self.call(200, "POST", "/publish/bulk", 50 * [{"topic": "new", "payload": "x", "qos": 1}])
         wait_until(lambda: any(p["unfinished"] == 50 for p in self.get(new + "/monitor")),
                    SECONDS, "the backlog in the chart")
         points = self.get(new + "/monitor")
         self.assertEqual([sum(p[key] for p in points) for key in ("received", "finished")], [50, 0])
+        trend = self.get("/shared_groups?like_subscription=new&trend=true")["data"][0]["trend"]
+        self.assertEqual((trend["unfinished"][0], trend["unfinished"][-1]), (0, 50))
 
 
 if __name__ == "__main__":

@@ -161,6 +161,8 @@ static void record(struct series *s, const struct reading *now, uint64_t slot,
         /* It was created after the last round, so it began with nothing. */
         s->last = (struct reading){.id = now->id};
         s->slot = all->serving_slot;
+        monitor_add(s->monitor, (s->slot - 1) * MONITOR_FINE_S,
+                    (const uint64_t[MONITORED_COUNT]){0});
     }
     if (s->slot == all->serving_slot && s->last.id == now->id) {
         v[RECEIVED] = saturating_sub(now->received, s->last.received);
