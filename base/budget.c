@@ -26,9 +26,8 @@
 #define HOLES_USUAL_PERCENT  10u
 #define HOLES_CREDIT_PERCENT 5u
 /* So a deletion may never reach BUDGET_RELAXED_PERCENT, and usage that stays
- * below this percentage for so long ends the refusal too. */
-#define SETTLED_PERCENT 88u
-#define SETTLED_MS      10000u
+ * below BUDGET_TIGHT_PERCENT for so long ends the refusal too. */
+#define SETTLED_MS 10000u
 
 /* The fields of /proc/self/statm. */
 enum { SIZE, RESIDENT, SHARED, TEXT, LIB, DATA, FIELDS };
@@ -172,7 +171,7 @@ static void sample_locked(void)
     uint64_t bytes = measure();
     uint64_t most = atomic_load(&limit);
     bool was = atomic_load(&tight);
-    if (bytes >= percent(most, SETTLED_PERCENT)) {
+    if (bytes >= percent(most, BUDGET_TIGHT_PERCENT)) {
         settled_ms = coarse_ms() + SETTLED_MS;
     }
     bool holds = was && coarse_ms() < settled_ms;

@@ -32,7 +32,7 @@ uint64_t budget_limit(void);
 uint64_t budget_used(void);
 
 /* True from when usage reaches BUDGET_TIGHT_PERCENT of the limit until it falls
- * below BUDGET_RELAXED_PERCENT, or has settled a little below the former.
+ * below BUDGET_RELAXED_PERCENT, or has stayed below the former for 10 s.
  * Callers then refuse new stored work. */
 bool budget_is_tight(void);
 

@@ -71,6 +71,19 @@ Test(budget, tightness_has_hysteresis)
     }
 }
 
+Test(budget, no_usage_below_the_threshold_stays_tight_for_ever)
+{
+    memset(map(64 * MIB, MAP_PRIVATE | MAP_ANONYMOUS, -1), 1, 64 * MIB);
+    uint64_t used = used_now();
+    budget_set_limit(used);
+    budget_set_limit(used * 100 / (BUDGET_TIGHT_PERCENT - 1));
+    cr_assert(budget_is_tight());
+    for (int i = 0; i < 300 && budget_is_tight(); i++) {
+        (void)usleep(100000);
+    }
+    cr_assert_not(budget_is_tight());
+}
+
 Test(budget, untouched_address_space_counts_under_a_data_rlimit)
 {
     if (dlsym(RTLD_DEFAULT, "__asan_init") != NULL) {
