@@ -135,14 +135,24 @@ static uint64_t page_load(const struct replica *r)
     return rows_dirty_page_bytes(machine_rows(r->machine)) * 100 / max;
 }
 
+/* A sweep can run when memory is full, so it must not enlarge the largest
+ * transaction. The two sweeps together change no more pages than would begin a
+ * checkpoint. */
+static uint64_t sweep_pages_max(const struct cluster_disk *disk)
+{
+    uint64_t space = disk->available / SWEEP_SPACE_DIVISOR;
+    uint64_t memory =
+        budget_limit() / BUDGET_DIVISOR * PAGES_LOAD_CHECKPOINT / 100 / 2;
+    return SWEEP_PAGES_MIN + min_u64(space, memory) / ROWS_PAGE_BYTES;
+}
+
 /* Returns true if the sweep needs a checkpoint. It pauses for a backup or a
  * snapshot, which would pin every page that it replaces. */
 static bool pace_sweep(const struct replica *r, struct removals *removals)
 {
     const struct cluster_disk *disk = &r->disk;
     bool urgent = disk->available < 2 * disk->reserve + disk->used / 4;
-    uint64_t pages = SWEEP_PAGES_MIN +
-                     disk->available / SWEEP_SPACE_DIVISOR / ROWS_PAGE_BYTES;
+    uint64_t pages = sweep_pages_max(disk);
     removals_set_pace(removals, urgent,
                       cluster_streaming(r->cluster) ? 0 : pages);
     removals_set_space(removals, page_space(r) / 2 / ROWS_PAGE_BYTES);
