@@ -29,14 +29,17 @@ LIBRARY_TESTS = ("clients/test_*.py", "shop/test_shop_libraries.py", "stacks/tes
                  "stacks/test_python_frameworks.py")
 # These need spare CPU time, so they run when the other files have ended.
 ALONE = ("system/test_large_messages.py", "system/test_slow_readers.py", "jobs/test_shares.py")
-# Tests whose result depends on timing, by release.
+# Tests whose result depends on timing, and the releases that have them.
 INVALID = {
     # Its load can fit within the bound on a fast machine, also with 0.5.0. Later releases make the
     # same checks with twice the load.
-    "0.5.0": ("RefusalTest.test_a_blocked_topic_at_its_bound_refuses_no_publisher",),
+    "RefusalTest.test_a_blocked_topic_at_its_bound_refuses_no_publisher": ("0.5.0",),
     # It expects a reported loss for each queue, which 0.6.0 also gave if nothing was lost. Whether
     # something is lost depends on how soon the consumer reconnects. Today's test compares the two.
-    "0.6.0": ("GroupKindsTest.test_rolling_restart",),
+    "GroupKindsTest.test_rolling_restart": ("0.6.0",),
+    # It stops filling at the first high reading, which a brief peak of the node's memory can cause,
+    # also with those releases. Today's test fills on if the reading falls back.
+    "MemoryTest.test_with_two_logins_a_warning_comes_first": ("0.5.0", "0.6.0", "0.7.0", "0.8.0"),
 }
 TIMEOUT_S = 1200
 NO_TESTS = 5  # the exit status of unittest from Python 3.12 on
@@ -83,7 +86,7 @@ class Checkout:
         self.home = ROOT / "build/compatibility" / (release + "-libraries" * libraries)
         self.patterns = LIBRARY_TESTS if libraries else [suite + "/test_*.py" for suite in SUITES]
         self.source = self.home / "source"
-        self.invalid = INVALID.get(release, ())
+        self.invalid = [case for case, releases in INVALID.items() if release in releases]
         self.stopping = threading.Event()
         link = self.source / "build/dev"
         if not link.is_symlink():

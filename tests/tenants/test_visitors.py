@@ -23,13 +23,14 @@ class VisitorsCase(TeamsCase):
         self.await_shared(True)
         return colleague
 
-    def await_share_alarm(self, tenant, severity, text=""):
-        def found():
-            row = next((a for a in self.api("/alarms")["data"]
-                        if a["name"] == "tenant_share_high/" + tenant), {"message": ""})
-            return row.get("severity") == severity and text in row["message"] and row
+    def share_alarm(self, tenant, severity, text):
+        row = next((a for a in self.api("/alarms")["data"]
+                    if a["name"] == "tenant_share_high/" + tenant), {"message": ""})
+        return row.get("severity") == severity and text in row["message"] and row
 
-        return wait_until(found, PATIENCE_S, f"{tenant}: {severity}, {text}")
+    def await_share_alarm(self, tenant, severity, text=""):
+        return wait_until(lambda: self.share_alarm(tenant, severity, text), PATIENCE_S,
+                          f"{tenant}: {severity}, {text}")
 
     def follow(self, alarm):
         for command in alarm["commands"]:
@@ -182,10 +183,15 @@ class MemoryTest(VisitorsCase):
         self.assert_fleet_goes_on("again")
 
     def test_with_two_logins_a_warning_comes_first(self):
+        """The share follows the node's free memory, so the percentage can fall back."""
+        def is_warned_at_85_percent():
+            while self.api("/tenant_usage?name=fleet")["data"][0]["percent"] < 85:
+                self.assertIsNone(self.fleet.subscriptions())
+            return self.share_alarm("fleet", "warning",
+                                    "will be refused at its share of memory_limit")
+
         self.addCleanup(self.visit().close)
-        while self.api("/tenant_usage?name=fleet")["data"][0]["percent"] < 85:
-            self.assertIsNone(self.fleet.subscriptions())
-        self.await_share_alarm("fleet", "warning", "will be refused at its share of memory_limit")
+        wait_until(is_warned_at_85_percent, PATIENCE_S, "a warning before any refusal")
 
     def test_the_grace_period_leaves_room_for_the_newcomer(self):
         self.fill(65)
