@@ -129,6 +129,9 @@ class IdentityTest(unittest.TestCase):
             *voters, replica = cluster.nodes
             declare(replica)
             submit(replica, before)
+            self.assertEqual(replica.terminate(), 0)  # a PUBACK does not wait for its disk
+            replica.start()
+            replica.wait_serving()
             kill(cluster.nodes)  # to the replica, this looks like a cut link
             self.assertEqual(daemon(replica, "--recover", "--yes").returncode, 0)
             for node in voters:
