@@ -95,6 +95,12 @@ bool pacer_ends_period(const struct pacer *p, uint64_t now_us)
            now_us - p->period_began_us >= PACER_PERIOD_US;
 }
 
+bool pacer_is_quiet(const struct pacer *p)
+{
+    return p->interval_us != 0 && !p->gathering &&
+           p->load_permille < PACER_BUSY_PERMILLE;
+}
+
 uint32_t pacer_delay_us(struct pacer *p, struct pacer_totals totals,
                         uint64_t now_us)
 {

@@ -66,6 +66,10 @@ void pacer_init(struct pacer *p, uint32_t interval_us,
 /* Will pacer_delay_us() make a decision at this time? */
 bool pacer_ends_period(const struct pacer *p, uint64_t now_us);
 
+/* True if the worker neither gathers nor has the load of a busy one. False if
+ * the interval is 0, because the load is then not measured. */
+bool pacer_is_quiet(const struct pacer *p);
+
 /* Call between two event-loop iterations. Returns how long the worker must
  * sleep without reacting to input, at most the interval; or 0 if it should wait
  * for input as usual. `now_us` is monotonic. */

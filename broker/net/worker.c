@@ -193,6 +193,13 @@ static void gather(struct worker *w)
     } while (w->connections.busy);
 }
 
+/* Whether to poll for more input after a wake-up. A worker with time to spare
+ * rarely finds any, and the system call would delay its output. */
+static bool polls_again(const struct worker *w)
+{
+    return w->opt.gather_interval_us != 0 && !pacer_is_quiet(&w->pacer);
+}
+
 /* The parts of memory_limit that the buffers of connections may take. They
  * shrink when the node is near the limit. */
 static void share_budget(struct worker *w)
@@ -414,7 +421,7 @@ static void run(void *arg)
     while (!may_end(w)) {
         bool has_polled = wait(w);
         connections_wake(&w->connections);
-        if (has_polled && w->opt.gather_interval_us == 0) {
+        if (has_polled && !polls_again(w)) {
             take_pending(w);
         } else {
             gather(w);

@@ -151,6 +151,20 @@ Test(pacer, never_delays_a_busy_worker_with_little_sporadic_input)
     cr_assert_eq(run(t, SECOND_US).slept_us, 0);
 }
 
+Test(pacer, is_quiet_only_with_a_low_load_and_no_gathering)
+{
+    (void)run(quiet_fleet, SECOND_US);
+    cr_assert(pacer_is_quiet(&pacer));
+    (void)run(fleet, SECOND_US / 4);
+    cr_assert_not(pacer_is_quiet(&pacer));
+    (void)run((struct traffic){.devices_per_s = 3000, .cpu_us = 300},
+              SECOND_US);
+    cr_assert_not(pacer.gathering);
+    cr_assert_not(pacer_is_quiet(&pacer));
+    (void)run(quiet_fleet, SECOND_US);
+    cr_assert(pacer_is_quiet(&pacer));
+}
+
 Test(pacer, never_delays_streams_or_requests_alone)
 {
     struct traffic t = {.stream_per_s = 100000, .requester = true};
