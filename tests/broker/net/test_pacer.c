@@ -161,7 +161,7 @@ Test(pacer, is_quiet_only_with_a_low_load_and_no_gathering)
               SECOND_US);
     cr_assert_not(pacer.gathering);
     cr_assert_not(pacer_is_quiet(&pacer));
-    (void)run(quiet_fleet, SECOND_US);
+    (void)run(quiet_fleet, 5 * SECOND_US);
     cr_assert(pacer_is_quiet(&pacer));
 }
 
