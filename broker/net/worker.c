@@ -194,7 +194,8 @@ static void gather(struct worker *w)
 }
 
 /* Whether to poll for more input after a wake-up. A worker with time to spare
- * rarely finds any, and the system call would delay its output. */
+ * rarely finds any, and the system call would delay its output. With busy
+ * polling, the pacer is off and never quiet, so the option is tested here. */
 static bool polls_again(const struct worker *w)
 {
     return w->opt.gather_interval_us != 0 && !pacer_is_quiet(&w->pacer);

@@ -136,8 +136,8 @@ static uint64_t page_load(const struct replica *r)
 }
 
 /* A sweep can run when memory is full, so it must not enlarge the largest
- * transaction. The two sweeps together change no more pages than would begin a
- * checkpoint. */
+ * transaction. The two sweeps together change about as many pages as would
+ * begin a checkpoint. */
 static uint64_t sweep_pages_max(const struct cluster_disk *disk)
 {
     uint64_t space = disk->available / SWEEP_SPACE_DIVISOR;
