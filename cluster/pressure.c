@@ -20,15 +20,22 @@ void cluster_measure_state(struct cluster *c, struct tables *state)
     p->measure_ms = 0;
 }
 
-static void measure_disks(struct cluster *c)
+/* Returns false and keeps the last figures while the ballast is being resized.
+ * Its new blocks would count as taken by another program. */
+static bool measure_disks(struct cluster *c)
 {
     struct space_usage *u = &c->pressure.usage;
+    if (ballast_is_resizing(c->pressure.ballast)) {
+        return false;
+    }
     u->ballast = ballast_size(c->pressure.ballast);
     space_measure_disk(&u->state, c->data_dir);
     space_measure_disk(&u->log, env_path(entry_log_env(c->log)));
     u->state.allocated = space_measure_file(c->data_dir, "state");
     u->log.allocated = space_measure_file(c->data_dir, "log");
+    u->own = space_measure_own(c->data_dir) + u->ballast;
     entry_log_usage(c->log, &u->log.file, &u->log.used);
+    return true;
 }
 
 /* A write of this node that fails for lack of space ends the waiting. */
@@ -111,19 +118,21 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
 {
     struct cluster_pressure *p = &c->pressure;
     bool measures = now_ms >= p->measure_ms;
+    bool is_fresh = measures && measure_disks(c);
     if (measures) {
         p->measure_ms = now_ms + MEASURE_MS;
-        measure_disks(c);
         cluster_measure_store(c);
         watch_others(c, now_ms);
     }
     assess_disk(c, now_ms);
-    if (measures) {
+    if (is_fresh) {
         const struct ballast_plan plan = {
             .file = p->verdict.ballast,
             .log_headroom = p->verdict.log_headroom,
             .state_headroom = p->verdict.state_headroom};
         ballast_resize(p->ballast, plan);
+    }
+    if (measures) {
         cluster_store_step(c, now_ms);
     }
     p->memory_low = budget_is_tight();

@@ -10,7 +10,6 @@
 
 #include <fcntl.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -177,6 +176,11 @@ void ballast_release(const char *directory)
 uint64_t ballast_size(const struct ballast *b)
 {
     return b->size;
+}
+
+bool ballast_is_resizing(const struct ballast *b)
+{
+    return b->resizing;
 }
 
 void ballast_close(struct ballast *b)

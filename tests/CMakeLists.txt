@@ -324,7 +324,8 @@ if(TARGET avocetd AND PYTHON3)
   target_include_directories(faulty_disk PRIVATE ${PROJECT_SOURCE_DIR})
   target_compile_definitions(faulty_disk PRIVATE _GNU_SOURCE)
   set_tests_properties(system_storage system_slow_nodes system_damaged_disks system_redirects
-    system_syncs system_bridge_refusals system_order_costs system_starting_node PROPERTIES ENVIRONMENT
+    system_syncs system_bridge_refusals system_order_costs system_starting_node system_disk_bounds
+    PROPERTIES ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
   set_tests_properties(system_generated_loads PROPERTIES TIMEOUT 3000 PROCESSORS 3 ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")

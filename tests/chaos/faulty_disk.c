@@ -10,6 +10,9 @@
  * With FAULTY_DISK_DSYNC, a write to an O_DSYNC file counts as a sync. LMDB
  * ends each commit with one.
  *
+ * With FAULTY_DISK_FALLOCATE, fallocate() takes its blocks at once, and then
+ * returns as late as a sync.
+ *
  * The optional directory FAULTY_DISK_UNDO gets an undo log for each journal
  * file, under that file's name. It has the bytes that were overwritten since
  * the last sync, so that tests/testlib/disks.py can simulate a power cut. */
@@ -34,7 +37,7 @@ struct disk {
 };
 static const volatile struct disk *disk;
 static _Atomic int64_t *log_time_ns;
-static int delays_dsync;
+static int delays_dsync, delays_fallocate;
 static const char *undo_directory;
 
 static void *map_file(const char *path, size_t size)
@@ -54,6 +57,7 @@ static __attribute__((constructor)) void open_disk(void)
 {
     disk = map_file(getenv("FAULTY_DISK"), sizeof *disk);
     delays_dsync = getenv("FAULTY_DISK_DSYNC") != NULL;
+    delays_fallocate = getenv("FAULTY_DISK_FALLOCATE") != NULL;
     const char *path = getenv("FAULTY_DISK_LOG_TIME");
     if (path != NULL) {
         log_time_ns = map_file(path, sizeof *log_time_ns);
@@ -237,6 +241,15 @@ int msync(void *p, size_t len, int flags)
         return -1;
     }
     return REAL(msync)(p, len, flags);
+}
+
+int fallocate(int fd, int mode, off_t at, off_t len)
+{
+    int result = REAL(fallocate)(fd, mode, at, len);
+    if (delays_fallocate && result == 0) {
+        wait_for_disk();
+    }
+    return result;
 }
 
 ssize_t pwrite(int fd, const void *p, size_t len, off_t at)

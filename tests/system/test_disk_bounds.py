@@ -4,6 +4,7 @@ import base64
 import contextlib
 import os
 import re
+import shutil
 import socket
 import subprocess
 import threading
@@ -14,7 +15,8 @@ import mqtt
 from ctl import ctl
 from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
-from test_storage import control, data, fill_disk, small_disk
+from test_slow_nodes import set_disk
+from test_storage import FAULTY_DISK, control, data, fill_disk, small_disk
 from tier import deep_only
 
 MIB = 1 << 20
@@ -154,6 +156,31 @@ class BacklogTest(unittest.TestCase):
                 self.assertEqual(publish_each(p, ["good"] * WINDOW, LARGE), 0)
             await_deletion()
             self.assertGreater(metric(node, "shared.dead_letters.dropped"), 400)
+
+
+class BallastTest(unittest.TestCase):
+    def test_the_ballast_does_not_count_as_used_space_while_it_grows(self):
+        """The reserve is 64 MiB. The message makes the node set 32 MiB aside in one step."""
+        c = Cluster(1)
+        node = c.nodes[0]
+        node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
+                    "FAULTY_DISK": os.path.join(node.dir, "disk"),
+                    "FAULTY_DISK_FALLOCATE": "1",
+                    "ASAN_OPTIONS": "verify_asan_link_order=0"}
+        set_disk(node)
+        with small_disk(data(node), 256), c:
+            disk_bound(node)
+            take_space(node, shutil.disk_usage(data(node)).free // MIB - 102)
+            set_disk(node, sync_ms=400)
+            p = publisher(node)
+            self.assertEqual(publish_each(p, ["large"], bytes(3 * MIB), retain=True), 0)
+            ballast = data(node, "ballast")
+            wait_until(lambda: os.path.exists(ballast) and os.path.getsize(ballast) == 32 * MIB,
+                       30, "the ballast grows")
+            time.sleep(0.2)  # The node measures its disk every 100 ms.
+            self.assertEqual(publish_each(p, ["small"], b"x", retain=True), 0)
+            self.assertEqual(node.log_count("is full"), 0)
+            set_disk(node)
 
 
 class MinorityTest(unittest.TestCase):
