@@ -2,6 +2,7 @@
  * decides from them: backpressure, or a refusal of new messages. */
 #include "base/budget.h"
 #include "base/log.h"
+#include "base/saturating.h"
 #include "cluster/internal.h"
 #include "cluster/pressure_policy.h"
 
@@ -20,22 +21,18 @@ void cluster_measure_state(struct cluster *c, struct tables *state)
     p->measure_ms = 0;
 }
 
-/* Returns false and keeps the last figures while the ballast is being resized.
- * Its new blocks would count as taken by another program. */
-static bool measure_disks(struct cluster *c)
+static void measure_disks(struct cluster *c)
 {
     struct space_usage *u = &c->pressure.usage;
-    if (ballast_is_resizing(c->pressure.ballast)) {
-        return false;
-    }
-    u->ballast = ballast_size(c->pressure.ballast);
+    /* The ballast may grow or shrink meanwhile. Its blocks must not be missing
+     * from both figures, or they would count as taken by another program. */
+    uint64_t before = ballast_size(c->pressure.ballast);
     space_measure_disk(&u->state, c->data_dir);
     space_measure_disk(&u->log, env_path(entry_log_env(c->log)));
+    u->ballast = max_u64(before, ballast_size(c->pressure.ballast));
     u->state.allocated = space_measure_file(c->data_dir, "state");
     u->log.allocated = space_measure_file(c->data_dir, "log");
-    u->own = space_measure_own(c->data_dir) + u->ballast;
     entry_log_usage(c->log, &u->log.file, &u->log.used);
-    return true;
 }
 
 /* A write of this node that fails for lack of space ends the waiting. */
@@ -118,21 +115,19 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
 {
     struct cluster_pressure *p = &c->pressure;
     bool measures = now_ms >= p->measure_ms;
-    bool is_fresh = measures && measure_disks(c);
     if (measures) {
         p->measure_ms = now_ms + MEASURE_MS;
+        measure_disks(c);
         cluster_measure_store(c);
         watch_others(c, now_ms);
     }
     assess_disk(c, now_ms);
-    if (is_fresh) {
+    if (measures) {
         const struct ballast_plan plan = {
             .file = p->verdict.ballast,
             .log_headroom = p->verdict.log_headroom,
             .state_headroom = p->verdict.state_headroom};
         ballast_resize(p->ballast, plan);
-    }
-    if (measures) {
         cluster_store_step(c, now_ms);
     }
     p->memory_low = budget_is_tight();

@@ -14,6 +14,7 @@ void cluster_measure_pinned(struct cluster *c)
 void cluster_measure_store(struct cluster *c)
 {
     struct space_usage *u = &c->pressure.usage;
+    u->own = space_measure_own(c->data_dir) + u->ballast;
     u->receiving = snapshots_receiving(c->snapshots);
     if (u->pinned > 0) {
         cluster_measure_pinned(c); /* a stream may have ended */

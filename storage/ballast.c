@@ -4,12 +4,14 @@
 #include "base/inbox.h"
 #include "base/mem.h"
 #include "base/os/descriptors.h"
+#include "base/saturating.h"
 #include "base/thread.h"
 #include "storage/dir.h"
 #include "storage/env.h"
 
 #include <fcntl.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -175,12 +177,11 @@ void ballast_release(const char *directory)
 
 uint64_t ballast_size(const struct ballast *b)
 {
-    return b->size;
-}
-
-bool ballast_is_resizing(const struct ballast *b)
-{
-    return b->resizing;
+    struct stat st;
+    uint64_t blocks = b->resizing && stat(b->path, &st) == 0
+                          ? (uint64_t)st.st_blocks * 512
+                          : 0;
+    return max_u64(blocks, b->size);
 }
 
 void ballast_close(struct ballast *b)

@@ -6,7 +6,6 @@
 #ifndef STORAGE_BALLAST_H
 #define STORAGE_BALLAST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* In the data directory. It holds no data, and may be deleted at any time. */
@@ -24,11 +23,9 @@ struct ballast_plan {
 struct ballast *ballast_open(const char *directory);
 /* Waits for a resize, and keeps the file. NULL is allowed. */
 void ballast_close(struct ballast *b);
-/* Bytes that the file held after the last resize. */
+/* Bytes that the file holds. During a resize, that is the larger of its old
+ * size and the blocks that it has now. */
 uint64_t ballast_size(const struct ballast *b);
-/* While this is true, the size above does not match the file system's free
- * space. Only ballast_resize() makes it true. */
-bool ballast_is_resizing(const struct ballast *b);
 /* Starts to carry out the plan, unless an earlier one still runs. Headroom is
  * renewed when a quarter of it is used. Best effort: after a failure, or on a
  * file system without fallocate(2), growth is not tried again for a while. */

@@ -10,8 +10,8 @@
  * With FAULTY_DISK_DSYNC, a write to an O_DSYNC file counts as a sync. LMDB
  * ends each commit with one.
  *
- * With FAULTY_DISK_FALLOCATE, fallocate() takes its blocks at once, and then
- * returns as late as a sync.
+ * With FAULTY_DISK_FALLOCATE, fallocate() takes its blocks at once, and returns
+ * a second later.
  *
  * The optional directory FAULTY_DISK_UNDO gets an undo log for each journal
  * file, under that file's name. It has the bytes that were overwritten since
@@ -247,7 +247,7 @@ int fallocate(int fd, int mode, off_t at, off_t len)
 {
     int result = REAL(fallocate)(fd, mode, at, len);
     if (delays_fallocate && result == 0) {
-        wait_for_disk();
+        (void)sleep(1);
     }
     return result;
 }

@@ -159,28 +159,39 @@ class BacklogTest(unittest.TestCase):
 
 
 class BallastTest(unittest.TestCase):
-    def test_the_ballast_does_not_count_as_used_space_while_it_grows(self):
-        """The reserve is 64 MiB. The message makes the node set 32 MiB aside in one step."""
-        c = Cluster(1)
-        node = c.nodes[0]
+    """The file system is slow to set space aside. The node's reserve is 64 MiB."""
+
+    def setUp(self):
+        cluster = Cluster(1)
+        self.node = node = cluster.nodes[0]
         node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
                     "FAULTY_DISK": os.path.join(node.dir, "disk"),
                     "FAULTY_DISK_FALLOCATE": "1",
                     "ASAN_OPTIONS": "verify_asan_link_order=0"}
         set_disk(node)
-        with small_disk(data(node), 256), c:
-            disk_bound(node)
-            take_space(node, shutil.disk_usage(data(node)).free // MIB - 102)
-            set_disk(node, sync_ms=400)
-            p = publisher(node)
-            self.assertEqual(publish_each(p, ["large"], bytes(3 * MIB), retain=True), 0)
-            ballast = data(node, "ballast")
-            wait_until(lambda: os.path.exists(ballast) and os.path.getsize(ballast) == 32 * MIB,
-                       30, "the ballast grows")
-            time.sleep(0.2)  # The node measures its disk every 100 ms.
-            self.assertEqual(publish_each(p, ["small"], b"x", retain=True), 0)
-            self.assertEqual(node.log_count("is full"), 0)
-            set_disk(node)
+        self.enterContext(small_disk(data(node), 256))
+        self.enterContext(cluster)
+        disk_bound(node)
+
+    def test_the_ballast_does_not_count_as_used_space_while_it_grows(self):
+        take_space(self.node, shutil.disk_usage(data(self.node)).free // MIB - 102)
+        p = publisher(self.node)
+        self.assertEqual(publish_each(p, ["large"], bytes(3 * MIB), retain=True), 0)
+        ballast = data(self.node, "ballast")
+        wait_until(lambda: os.path.exists(ballast) and os.path.getsize(ballast) == 32 * MIB,
+                   30, "the ballast grows in one step")
+        time.sleep(0.2)  # The node measures its disk every 100 ms.
+        self.assertEqual(publish_each(p, ["small"], b"x", retain=True), 0)
+        self.assertEqual(self.node.log_count("is full"), 0)
+
+    def test_a_fast_publisher_does_not_get_the_reserve_meanwhile(self):
+        p = publisher(self.node)
+        accepted = 0
+        while publish_each(p, ["kept/%d" % (accepted + i) for i in range(WINDOW)], LARGE,
+                           retain=True) == 0:
+            accepted += WINDOW
+            self.assertLess(accepted * len(LARGE), (256 - 64) * MIB)
+        self.assertGreater(accepted * len(LARGE), 100 * MIB)
 
 
 class MinorityTest(unittest.TestCase):
