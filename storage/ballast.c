@@ -84,6 +84,7 @@ static void resize(struct ballast *b)
     uint64_t size = b->plan.file;
     if (size == 0) {
         (void)unlink(b->path); /* it may not exist */
+        b->size = 0;
     }
     bool ok = renew(&b->log, b->plan.log_headroom);
     ok &= renew(&b->state, b->plan.state_headroom);

@@ -23,8 +23,7 @@ struct ballast_plan {
 struct ballast *ballast_open(const char *directory);
 /* Waits for a resize, and keeps the file. NULL is allowed. */
 void ballast_close(struct ballast *b);
-/* Bytes that the file holds. During a resize, that is the larger of its old
- * size and the blocks that it has now. */
+/* Bytes that the file holds, also while it grows, and 0 once it is removed. */
 uint64_t ballast_size(const struct ballast *b);
 /* Starts to carry out the plan, unless an earlier one still runs. Headroom is
  * renewed when a quarter of it is used. Best effort: after a failure, or on a

@@ -173,13 +173,19 @@ class BallastTest(unittest.TestCase):
         self.enterContext(cluster)
         disk_bound(node)
 
+    def await_ballast(self, megabytes):
+        path = data(self.node, "ballast")
+        wait_until(lambda: os.path.exists(path) and os.path.getsize(path) == megabytes * MIB,
+                   30, "the ballast grows")
+
+    def leave_free(self, megabytes):
+        take_space(self.node, shutil.disk_usage(data(self.node)).free // MIB - megabytes)
+
     def test_the_ballast_does_not_count_as_used_space_while_it_grows(self):
-        take_space(self.node, shutil.disk_usage(data(self.node)).free // MIB - 102)
+        self.leave_free(102)
         p = publisher(self.node)
         self.assertEqual(publish_each(p, ["large"], bytes(3 * MIB), retain=True), 0)
-        ballast = data(self.node, "ballast")
-        wait_until(lambda: os.path.exists(ballast) and os.path.getsize(ballast) == 32 * MIB,
-                   30, "the ballast grows in one step")
+        self.await_ballast(32)
         time.sleep(0.2)  # The node measures its disk every 100 ms.
         self.assertEqual(publish_each(p, ["small"], b"x", retain=True), 0)
         self.assertEqual(self.node.log_count("is full"), 0)
@@ -192,6 +198,22 @@ class BallastTest(unittest.TestCase):
             accepted += WINDOW
             self.assertLess(accepted * len(LARGE), (256 - 64) * MIB)
         self.assertGreater(accepted * len(LARGE), 100 * MIB)
+
+    def test_a_released_ballast_does_not_count_twice(self):
+        p = publisher(self.node)
+        publish_each(p, ["first/%d" % i for i in range(100)], LARGE, retain=True)
+        self.await_ballast(64)
+        time.sleep(3.5)  # Up to three slow calls remain: for the ballast and both stores.
+        self.leave_free(33)
+        time.sleep(0.3)
+        room = gauge(self.node, "disk_available_bytes")
+        accepted = 0
+        for batch in range(100):
+            topics = ["kept/%d/%d" % (batch, i) for i in range(WINDOW)]
+            accepted += WINDOW - publish_each(p, topics, LARGE, retain=True)
+            time.sleep(0.03)
+        self.assertFalse(os.path.exists(data(self.node, "ballast")))
+        self.assertLess(accepted * len(LARGE), room - 32 * MIB, "half of the reserve is gone")
 
 
 class MinorityTest(unittest.TestCase):
