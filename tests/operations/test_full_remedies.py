@@ -10,6 +10,7 @@ import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
 from harness import Cluster, bulk_options, is_sanitized, wait_until
+from test_resources import metric
 from test_storage import data, small_disk
 from tier import deep_only
 
@@ -137,6 +138,15 @@ class Remedies:
         self.remedy("dead-letters", "delete", QUEUE, "--all")
 
     @deep_only
+    def test_dead_letters_delete_after_a_whole_queue_has_expired(self):
+        """Each job is written again as a dead letter, and the free space holds only a part."""
+        count = self.fill_queue()
+        ctl(self.node, "groups", "set", QUEUE, "max_age_s=1", "on_max_age=dead_letter")
+        wait_until(lambda: metric(self.node, "shared.dead_letters") >= count, 40, "all expire")
+        time.sleep(1.5)  # On a full disk, a checkpoint begins every second.
+        self.remedy("dead-letters", "delete", QUEUE, "--all")
+
+    @deep_only
     def test_clients_end(self):
         device = self.connect("device", clean=False, expiry=9000)
         device.subscribe("jobs/#", 1)
@@ -182,7 +192,9 @@ class DiskTest(Remedies, unittest.TestCase):
 @unittest.skipIf(is_sanitized(), "the sanitizer's memory counts as used")
 class MemoryTest(Remedies, unittest.TestCase):
     options = ["memory_limit 32MiB", "max_queue_memory 1GB"]
-    test_streams_delete = test_dead_letters_delete = None  # these are stored on disk only
+    # These are stored on disk only.
+    test_streams_delete = test_dead_letters_delete = None
+    test_dead_letters_delete_after_a_whole_queue_has_expired = None
 
     def test_checkpoints_leave_the_memory_to_the_data(self):
         """LMDB keeps the memory of its largest transaction, which no remedy frees."""

@@ -30,6 +30,7 @@
 /* Messages both ways. */
 enum job_type {
     JOB_WRITE,
+    JOB_RECALL, /* of a write that waits for space */
     JOB_LOAD,
     JOB_STOP,
 };
@@ -56,6 +57,7 @@ enum phase {
     PHASE_IDLE,
     PHASE_ENCODING, /* frozen; slices are encoded */
     PHASE_WRITING,  /* the thread has it */
+    PHASE_RECALLED, /* it did not fit, and the thread has returned it */
     PHASE_LOADING,  /* the thread has everything */
     PHASE_DEAD,     /* loading failed */
 };
@@ -70,6 +72,7 @@ struct writer {
     uint64_t retry_at; /* monotonic ms; 0: at once */
     uint64_t retry_ms;
     _Atomic bool full;
+    _Atomic bool failed; /* `write` has failed, and its rows are only read */
     bool stop;
 };
 
@@ -79,6 +82,9 @@ struct checkpoint {
     struct checkpoint_events events;
     enum phase phase;
     bool asked;
+    bool recalling;
+    uint64_t review_ms;        /* of a write that has failed */
+    uint64_t reviewed_changes; /* rows_changes() at the last review */
     bool changed; /* something is dirty since changed_ms */
     uint64_t changed_ms;
     uint64_t dirty;      /* bytes, when the last slice was encoded */
@@ -194,15 +200,26 @@ static int write_rows(struct rows *rows, struct tables *tables,
     return 0;
 }
 
-static void answer_write(struct writer *w, int result)
+static void end_shortage(struct writer *w)
+{
+    w->retry_ms = 0;
+    atomic_store_explicit(&w->full, false, memory_order_relaxed);
+}
+
+static void return_write(struct writer *w, int result)
 {
     struct job *job = w->write;
     w->write = NULL;
-    w->retry_ms = 0;
     w->retry_at = 0;
-    atomic_store_explicit(&w->full, false, memory_order_relaxed);
+    w->failed = false;
     job->result = result;
     inbox_post(w->answers, &job->item);
+}
+
+static void answer_write(struct writer *w, int result)
+{
+    end_shortage(w);
+    return_write(w, result);
 }
 
 static void repack_after(struct job *job)
@@ -239,6 +256,7 @@ static void try_write(struct writer *w)
         w->retry_ms = RETRY_MAX_MS;
     }
     w->retry_at = clock_mono_ms() + w->retry_ms;
+    w->failed = true;
     atomic_store_explicit(&w->full, true, memory_order_relaxed);
     log_error(MODULE,
               "no space to write the state (on the disk, or within "
@@ -295,6 +313,7 @@ static void run_load(struct writer *w)
 {
     struct job *job = w->load;
     w->load = NULL;
+    end_shortage(w); /* a recalled write has no successor now */
     job->result = load_staged(job);
     if (job->result != 0) {
         if (job->machine != NULL) {
@@ -319,6 +338,12 @@ static void on_job(void *ctx, struct inbox_item *item)
     case JOB_WRITE:
         assert(w->write == NULL);
         w->write = job;
+        break;
+    case JOB_RECALL: /* the state counts as full until a write succeeds */
+        if (w->write != NULL) {
+            return_write(w, ERR_NOSPACE);
+        }
+        job_free(job);
         break;
     case JOB_LOAD:
         assert(w->load == NULL);
@@ -375,7 +400,10 @@ static void on_written(struct checkpoint *c, const struct job *job)
         c->repack = job->repack;
         c->phase = PHASE_IDLE;
         c->events.done(c->events.ctx, buf_bytes(&c->position));
+    } else if (c->phase == PHASE_WRITING) {
+        c->phase = PHASE_RECALLED;
     }
+    c->recalling = false;
 }
 
 static void on_loaded(struct checkpoint *c, const struct job *job)
@@ -462,8 +490,12 @@ static bool is_due(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes)
 /* The state as it is right now is what will be written. */
 static void freeze(struct checkpoint *c)
 {
-    bool frozen = rows_freeze(machine_rows(c->machine));
-    assert(frozen);
+    if (c->phase == PHASE_RECALLED) {
+        rows_refreeze(machine_rows(c->machine));
+    } else {
+        bool frozen = rows_freeze(machine_rows(c->machine));
+        assert(frozen);
+    }
     c->format = checkpoint_format(c->machine);
     buf_clear(&c->position);
     c->events.position(c->events.ctx, &c->position);
@@ -496,6 +528,24 @@ static void send_write(struct checkpoint *c)
     inbox_post(c->writer.jobs, &job->item);
 }
 
+/* A write that does not fit may never fit, and no deletion reaches the disk
+ * before it. So a later checkpoint replaces it if deletions make that smaller.
+ */
+static void review_failed_write(struct checkpoint *c, uint64_t now_ms)
+{
+    const struct rows *rows = machine_rows(c->machine);
+    if (!c->writer.failed || c->recalling || now_ms < c->review_ms ||
+        rows_changes(rows) == c->reviewed_changes) {
+        return;
+    }
+    c->review_ms = now_ms + RETRY_MS;
+    c->reviewed_changes = rows_changes(rows);
+    if (rows_refreeze_shrinks(rows)) {
+        c->recalling = true;
+        inbox_post(c->writer.jobs, &job_new(JOB_RECALL)->item);
+    }
+}
+
 bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
                      bool hold)
 {
@@ -504,6 +554,10 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
             return false;
         }
         freeze(c);
+    } else if (c->phase == PHASE_RECALLED) {
+        freeze(c);
+    } else if (c->phase == PHASE_WRITING) {
+        review_failed_write(c, now_ms);
     }
     if (c->phase != PHASE_ENCODING) {
         return false;
@@ -563,7 +617,7 @@ int checkpoint_final(struct checkpoint *c)
     if (replaced) {
         return ERR_CLOSED;
     }
-    if (c->phase == PHASE_ENCODING || c->phase == PHASE_WRITING) {
+    if (c->phase != PHASE_IDLE) {
         int rc = write_now(c);
         if (rc != 0) {
             return rc;

@@ -30,7 +30,7 @@ struct tombstones {
 /* A generation that is on its way to the disk. Values lie in chunks that never
  * move, so that `writes` can point into them. */
 struct frozen {
-    bool active;
+    uint64_t generations; /* 0: there is none; more than 1: they were merged */
     struct list rows; /* not encoded yet */
     struct tombstones gone;
     struct table_write *writes;
@@ -419,20 +419,19 @@ uint64_t rows_generation(const struct rows *rs)
 
 uint64_t rows_written(const struct rows *rs)
 {
-    return rs->generation - (rs->frozen.active ? 2 : 1);
+    return rs->generation - 1 - rs->frozen.generations;
 }
 
-bool rows_freeze(struct rows *rs)
+static void end_generation(struct rows *rs)
 {
     struct frozen *f = &rs->frozen;
-    if (f->active) {
-        return false;
-    }
-    f->active = true;
+    f->generations++;
+    f->ordered = false;
     list_splice_back(&f->rows, &rs->current);
+    mem_free(f->gone.items);
     f->gone = rs->gone;
-    f->cap = (size_t)rs->count + rs->gone.len;
-    f->writes = mem_alloc(f->cap * sizeof *f->writes);
+    f->cap = f->len + (size_t)rs->count + rs->gone.len;
+    f->writes = mem_realloc(f->writes, f->cap * sizeof *f->writes);
     rs->gone = (struct tombstones){0};
     rs->count = 0;
     rs->bytes = 0;
@@ -440,6 +439,14 @@ bool rows_freeze(struct rows *rs)
     memset(rs->pages.dirty, 0, sizeof rs->pages.dirty);
     rs->odd = !rs->odd;
     rs->generation++;
+}
+
+bool rows_freeze(struct rows *rs)
+{
+    if (rs->frozen.generations > 0) {
+        return false;
+    }
+    end_generation(rs);
     return true;
 }
 
@@ -482,7 +489,7 @@ static bool writes_ordered(const struct frozen *f)
 const struct table_write *rows_frozen_writes(struct rows *rs, size_t *n)
 {
     struct frozen *f = &rs->frozen;
-    assert(f->active && list_empty(&f->rows));
+    assert(f->generations > 0 && list_empty(&f->rows));
     if (!f->ordered) {
         for (size_t i = 0; i < f->gone.len; i++) {
             const struct tombstone *t = &f->gone.items[i];
@@ -502,6 +509,78 @@ const struct table_write *rows_frozen_writes(struct rows *rs, size_t *n)
 
 void rows_frozen_done(struct rows *rs)
 {
-    assert(rs->frozen.active && list_empty(&rs->frozen.rows));
+    assert(rs->frozen.generations > 0 && list_empty(&rs->frozen.rows));
     frozen_close(&rs->frozen);
+}
+
+/* ---- merging generations */
+
+/* Marks the frozen rows from `key` to `key + further` in `dropped`. Returns the
+ * bytes of those that were not marked before. */
+static uint64_t mark_rows(const struct frozen *f, bool *dropped, uint8_t table,
+                          uint64_t key, uint32_t further)
+{
+    const struct table_write first = {
+        .table = table, .key = key, .remove = true};
+    size_t low = 0;
+    for (size_t high = f->len; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (compare_writes(&f->writes[middle], &first) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    uint64_t bytes = 0;
+    for (size_t i = low; i < f->len; i++) {
+        const struct table_write *w = &f->writes[i];
+        if (w->table != table || w->key - key > further) {
+            break;
+        }
+        if (!w->remove && !dropped[i]) {
+            dropped[i] = true;
+            bytes += w->value.len + ROW_COST;
+        }
+    }
+    return bytes;
+}
+
+static uint64_t mark_deleted(const struct rows *rs, bool *dropped)
+{
+    assert(rs->frozen.ordered);
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < rs->gone.len; i++) {
+        const struct tombstone *t = &rs->gone.items[i];
+        bytes += mark_rows(&rs->frozen, dropped, t->table, t->key, t->further);
+    }
+    return bytes;
+}
+
+/* With this factor, any number of merges at most doubles the values' memory. */
+bool rows_refreeze_shrinks(const struct rows *rs)
+{
+    bool *dropped = mem_zalloc(rs->frozen.len, sizeof *dropped);
+    uint64_t bytes = mark_deleted(rs, dropped);
+    mem_free(dropped);
+    return bytes > 2 * rs->bytes;
+}
+
+void rows_refreeze(struct rows *rs)
+{
+    struct frozen *f = &rs->frozen;
+    bool *dropped = mem_zalloc(f->len, sizeof *dropped);
+    (void)mark_deleted(rs, dropped);
+    LIST_FOREACH_SAFE (it, &rs->current) {
+        const struct row *r = container_of(it, struct row, link);
+        (void)mark_rows(f, dropped, r->table, r->key, 0);
+    }
+    size_t kept = 0;
+    for (size_t i = 0; i < f->len; i++) {
+        if (!dropped[i]) {
+            f->writes[kept++] = f->writes[i];
+        }
+    }
+    f->len = kept;
+    mem_free(dropped);
+    end_generation(rs);
 }

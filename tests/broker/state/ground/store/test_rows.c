@@ -175,6 +175,33 @@ Test(rows, a_drained_backlog_takes_one_write_for_each_lane)
     rows_destroy(rs);
 }
 
+Test(rows, a_merge_drops_the_frozen_rows_that_were_deleted_since)
+{
+    struct rows *rs = rows_new();
+    struct object o[100] = {0};
+    for (uint64_t i = 0; i < 100; i++) {
+        rows_add(rs, &o[i].row, ROW_RECORD, i);
+    }
+    size_t n = 0;
+    (void)write_all(rs, &n);
+    rows_touch(rs, &o[99].row);
+    o[99].value = 7;
+    cr_assert_not(rows_refreeze_shrinks(rs));
+    for (size_t i = 1; i < 99; i++) {
+        rows_remove(rs, &o[i].row);
+    }
+    cr_assert(rows_refreeze_shrinks(rs));
+    rows_refreeze(rs);
+    cr_assert_not(rows_encode_slice(rs, SIZE_MAX));
+    const struct table_write *w = rows_frozen_writes(rs, &n);
+    cr_assert_eq(n, 3);
+    cr_assert(!w[0].remove && w[0].key == 0);
+    cr_assert(w[1].remove && w[1].key == 1 && w[1].further == 97);
+    cr_assert(!w[2].remove && w[2].key == 99);
+    cr_assert_eq(value_of(&w[2]), 7);
+    rows_destroy(rs);
+}
+
 Test(rows, a_volatile_row_is_not_stored_until_it_is_persisted)
 {
     struct rows *rs = rows_new();
@@ -283,7 +310,15 @@ static void change_one(struct world *w)
 
 static void freeze_world(struct world *w)
 {
-    cr_assert(rows_freeze(w->rs));
+    uint64_t written = rows_written(w->rs);
+    if (w->frozen) {
+        size_t n = 0;
+        (void)rows_frozen_writes(w->rs, &n);
+        rows_refreeze(w->rs);
+    } else {
+        cr_assert(rows_freeze(w->rs));
+    }
+    cr_assert_eq(rows_written(w->rs), written);
     cr_assert_eq(rows_dirty_count(w->rs), 0);
     cr_assert_eq(rows_dirty_bytes(w->rs), 0);
     w->frozen = true;
@@ -303,6 +338,7 @@ static void commit_world(struct world *w)
     }
     rows_frozen_done(w->rs);
     w->frozen = false;
+    cr_assert_eq(rows_written(w->rs), rows_generation(w->rs) - 1);
     cr_assert_arr_eq(w->disk, w->at_freeze, sizeof w->disk);
 }
 
@@ -314,7 +350,11 @@ static void step_world(struct world *w)
         freeze_world(w);
     } else if (w->frozen &&
                !rows_encode_slice(w->rs, rand_below(&w->rnd, 80))) {
-        commit_world(w);
+        if (rand_below(&w->rnd, 3) == 0) {
+            freeze_world(w); /* it did not fit */
+        } else {
+            commit_world(w);
+        }
     }
 }
 
