@@ -146,12 +146,21 @@ class AlarmTest(UndeliveredCase):
 class FullDiskTest(UndeliveredCase):
     options = ("max_queue_disk 2000000", "max_queue_head_messages 16")
 
+    def fill(self, client):
+        """The node measures its real pages afterwards, which can make room again."""
+        for _ in range(400):
+            if client.publish(self.topic, bytes(10000), 1).reason:
+                time.sleep(1)
+                if client.publish(self.topic, bytes(10000), 1).reason:
+                    return
+        self.fail("the backlog never became full")
+
     def test_observers_do_not_tie_other_time_outs_to_a_full_group(self):
         self.declare()
         shop, worker = self.connect(), self.connect()
         worker.subscribe("$queue/close", 1)
         self.node.api("/api/v5/streams", "POST", {"name": "audit", "topic_filter": "+"})
-        self.assertTrue(any(shop.publish(self.topic, bytes(10000), 1).reason for _ in range(400)))
+        self.fill(shop)
         observers = [self.connect(version=4, client_id="audit", clean=False), self.connect()]
         for observer, topics in zip(observers, ("#", "$share/audit/#")):
             observer.subscribe(topics, 1)
