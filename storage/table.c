@@ -388,11 +388,28 @@ static int commit_within(struct tables *t, const struct table_write *writes,
     return rc == ERR_FULL ? ERR_NOSPACE : rc;
 }
 
+/* LMDB reuses the pages that a commit has freed only after one more commit. So
+ * this stores the same meta record again. True if it has committed. */
+static bool release_freed_pages(struct tables *t)
+{
+    struct buf meta = {0};
+    int rc = tables_meta(t, &meta);
+    if (rc == 0) {
+        const struct bytes same = buf_bytes(&meta);
+        rc = commit(t, NULL, 0, &same, true);
+    }
+    buf_close(&meta);
+    return rc == 0;
+}
+
 int tables_commit(struct tables *t, const struct table_write *writes, size_t n,
                   struct bytes meta)
 {
     assert(meta.len <= TABLE_VALUE_MAX);
-    return commit_within(t, writes, n, &meta, true);
+    int rc = commit_within(t, writes, n, &meta, true);
+    return rc == ERR_NOSPACE && release_freed_pages(t)
+               ? commit_within(t, writes, n, &meta, true)
+               : rc;
 }
 
 int tables_commit_rows(struct tables *t, const struct table_write *writes,

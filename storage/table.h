@@ -53,7 +53,9 @@ struct table_write {
  * each page is visited once, and new highest keys use the fast append path.
  * Every row ends in a CRC-32C that each read verifies (ERR_CORRUPT).
  * Returns 0, ERR_NOSPACE, ERR_IO or ERR_CORRUPT (the file is damaged); on an
- * error nothing was changed. */
+ * error no row and no meta record was changed. If space is short, it can use
+ * the pages that the previous commit has freed, at the cost of a second
+ * attempt. */
 int tables_commit(struct tables *t, const struct table_write *writes, size_t n,
                   struct bytes meta);
 

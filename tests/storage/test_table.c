@@ -352,6 +352,22 @@ Test(tables, a_full_store_refuses_and_stays_as_it_was)
     buf_close(&meta);
 }
 
+Test(tables, the_space_that_a_commit_frees_serves_the_next_one)
+{
+    tables_close(tb);
+    opt.map_bytes = 1U << 20;
+    open_tables();
+    const size_t size = 600U << 10;
+    uint8_t *data = mem_zalloc(1, size);
+    for (uint64_t key = 1; key <= 3; key++) {
+        const struct table_write w = {.key = key,
+                                      .value = bytes_of(data, size)};
+        commit(&w, 1, "written");
+        commit((struct table_write[]){removal(0, key)}, 1, "removed");
+    }
+    mem_free(data);
+}
+
 Test(tables, every_damaged_bit_of_a_row_is_found)
 {
     uint64_t key = 2;
