@@ -24,12 +24,16 @@ struct tables_view {
     struct tables *tables;
 };
 
+/* In changes of rows; see checkpoint_step(). */
+#define FAILURE_PERIOD 64U
+
 struct checkpoint {
     struct sim_node *node;
     struct machine *machine;
     struct tables *tables;
     struct checkpoint_events events;
     struct machine_options options; /* of a machine to be loaded */
+    bool has_failed;                /* its frozen generation awaits a merge */
 };
 
 struct stored_row {
@@ -278,11 +282,39 @@ void checkpoint_stop(struct checkpoint *c)
     mem_free(c);
 }
 
+static uint64_t freeze(struct checkpoint *c)
+{
+    struct rows *rows = machine_rows(c->machine);
+    if (c->has_failed) {
+        rows_refreeze(rows);
+    } else {
+        bool frozen = rows_freeze(rows);
+        assert(frozen);
+    }
+    c->has_failed = false;
+    while (rows_encode_slice(rows, 4096)) {
+    }
+    size_t n = 0;
+    const struct table_write *writes = rows_frozen_writes(rows, &n);
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        bytes += (writes[i].further + UINT64_C(1)) * sizeof writes[i].key +
+                 writes[i].value.len;
+    }
+    return bytes;
+}
+
+/* Without simulated hardware, a checkpoint is written at once. So that merges
+ * occur too, some are preceded by one that is frozen and never written. */
 bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
                      bool hold)
 {
     if (c->node->hardware != NULL) {
         hardware_checkpoint_step(c->node, log_bytes, hold);
+    } else if (!c->has_failed &&
+               rows_changes(machine_rows(c->machine)) % FAILURE_PERIOD == 1) {
+        (void)freeze(c);
+        c->has_failed = true;
     }
     return false;
 }
@@ -318,23 +350,6 @@ void checkpoint_retry(struct checkpoint *c)
 struct machine *sim_state_machine(const struct checkpoint *c)
 {
     return c->machine;
-}
-
-static uint64_t freeze(struct checkpoint *c)
-{
-    struct rows *rows = machine_rows(c->machine);
-    bool frozen = rows_freeze(rows);
-    assert(frozen);
-    while (rows_encode_slice(rows, 4096)) {
-    }
-    size_t n = 0;
-    const struct table_write *writes = rows_frozen_writes(rows, &n);
-    uint64_t bytes = 0;
-    for (size_t i = 0; i < n; i++) {
-        bytes += (writes[i].further + UINT64_C(1)) * sizeof writes[i].key +
-                 writes[i].value.len;
-    }
-    return bytes;
 }
 
 uint64_t sim_state_freeze(struct checkpoint *c, struct buf *position)
@@ -381,6 +396,7 @@ void sim_state_install(struct checkpoint *c, struct bytes rows)
     set_rows(c->tables, rows);
     struct tables_view view = {.tables = c->tables};
     c->machine = machine_create(&c->options);
+    c->has_failed = false;
     if (machine_load(c->machine, &view, error) != 0) {
         sim_fail("a snapshot cannot be loaded: %s", error);
     }

@@ -6,6 +6,7 @@
 #include "base/inbox.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "base/thread.h"
 #include "broker/mqtt/levels.h"
 #include "storage/flags.h"
@@ -13,7 +14,6 @@
 #include "storage/snapshot.h"
 
 #include <assert.h>
-#include <stdatomic.h>
 #include <stdio.h>
 
 #define MODULE       "checkpoint"
@@ -21,8 +21,6 @@
 #define RETRY_MS     1000u
 #define RETRY_MAX_MS 30000u
 #define ERROR_SIZE   512u
-/* How often a write that waits for space looks for checkpoint_retry(). */
-#define RETRY_POLL_MS 100u
 /* A lane loses its records in order, which frees whole pages. */
 #define REPACKED_TABLES                                                        \
     (((UINT64_C(1) << ROW_TABLES) - 1) & ~(UINT64_C(1) << ROW_RECORD))
@@ -30,7 +28,6 @@
 /* Messages both ways. */
 enum job_type {
     JOB_WRITE,
-    JOB_RECALL, /* of a write that waits for space */
     JOB_LOAD,
     JOB_STOP,
 };
@@ -57,7 +54,7 @@ enum phase {
     PHASE_IDLE,
     PHASE_ENCODING, /* frozen; slices are encoded */
     PHASE_WRITING,  /* the thread has it */
-    PHASE_RECALLED, /* it did not fit, and the thread has returned it */
+    PHASE_FAILED,   /* it did not fit, and waits for space or for deletions */
     PHASE_LOADING,  /* the thread has everything */
     PHASE_DEAD,     /* loading failed */
 };
@@ -67,12 +64,6 @@ struct writer {
     struct inbox *jobs;
     struct inbox *answers;
     struct thread *thread;
-    struct job *write; /* waits for its turn, or for space */
-    struct job *load;
-    uint64_t retry_at; /* monotonic ms; 0: at once */
-    uint64_t retry_ms;
-    _Atomic bool full;
-    _Atomic bool failed; /* `write` has failed, and its rows are only read */
     bool stop;
 };
 
@@ -82,8 +73,10 @@ struct checkpoint {
     struct checkpoint_events events;
     enum phase phase;
     bool asked;
-    bool recalling;
-    uint64_t review_ms;        /* of a write that has failed */
+    bool full;          /* see checkpoint_full() */
+    uint64_t pause_ms;  /* after the last write; 0 unless that has failed */
+    uint64_t retry_ms;  /* time of the next attempt; 0: the next step sets it */
+    uint64_t review_ms; /* earliest time of the next can_replace() */
     uint64_t reviewed_changes; /* rows_changes() at the last review */
     bool changed; /* something is dirty since changed_ms */
     uint64_t changed_ms;
@@ -200,28 +193,6 @@ static int write_rows(struct rows *rows, struct tables *tables,
     return 0;
 }
 
-static void end_shortage(struct writer *w)
-{
-    w->retry_ms = 0;
-    atomic_store_explicit(&w->full, false, memory_order_relaxed);
-}
-
-static void return_write(struct writer *w, int result)
-{
-    struct job *job = w->write;
-    w->write = NULL;
-    w->retry_at = 0;
-    w->failed = false;
-    job->result = result;
-    inbox_post(w->answers, &job->item);
-}
-
-static void answer_write(struct writer *w, int result)
-{
-    end_shortage(w);
-    return_write(w, result);
-}
-
 static void repack_after(struct job *job)
 {
     size_t n = 0;
@@ -236,33 +207,13 @@ static void repack_after(struct job *job)
     }
 }
 
-static void try_write(struct writer *w)
+static void run_write(struct job *job)
 {
-    struct job *job = w->write;
-    uint64_t waited = w->retry_ms;
-    int rc =
+    job->result =
         write_rows(job->rows, job->tables, buf_bytes(&job->meta), job->format);
-    if (rc == 0) {
-        if (waited > 0) {
-            log_notice(MODULE,
-                       "disk space is available again: checkpoint written");
-        }
+    if (job->result == 0) {
         repack_after(job);
-        answer_write(w, 0);
-        return;
     }
-    w->retry_ms = waited == 0 ? RETRY_MS : waited * 2;
-    if (w->retry_ms > RETRY_MAX_MS) {
-        w->retry_ms = RETRY_MAX_MS;
-    }
-    w->retry_at = clock_mono_ms() + w->retry_ms;
-    w->failed = true;
-    atomic_store_explicit(&w->full, true, memory_order_relaxed);
-    log_error(MODULE,
-              "no space to write the state (on the disk, or within "
-              "storage_map_size); the Raft log grows meanwhile; retrying "
-              "in %llu ms",
-              (unsigned long long)w->retry_ms);
 }
 
 /* ---- the checkpoint thread: loading */
@@ -309,11 +260,8 @@ static int load_staged(struct job *job)
     return rc;
 }
 
-static void run_load(struct writer *w)
+static void run_load(struct job *job)
 {
-    struct job *job = w->load;
-    w->load = NULL;
-    end_shortage(w); /* a recalled write has no successor now */
     job->result = load_staged(job);
     if (job->result != 0) {
         if (job->machine != NULL) {
@@ -325,7 +273,6 @@ static void run_load(struct writer *w)
         job->machine = NULL;
         job->tables = NULL;
     }
-    inbox_post(w->answers, &job->item);
 }
 
 /* ---- the checkpoint thread: its loop */
@@ -336,74 +283,62 @@ static void on_job(void *ctx, struct inbox_item *item)
     struct job *job = container_of(item, struct job, item);
     switch ((enum job_type)item->type) {
     case JOB_WRITE:
-        assert(w->write == NULL);
-        w->write = job;
-        break;
-    case JOB_RECALL: /* the state counts as full until a write succeeds */
-        if (w->write != NULL) {
-            return_write(w, ERR_NOSPACE);
-        }
-        job_free(job);
+        run_write(job);
         break;
     case JOB_LOAD:
-        assert(w->load == NULL);
-        w->load = job;
+        run_load(job);
         break;
     case JOB_STOP:
         w->stop = true;
         job_free(job);
-        break;
+        return;
     }
-}
-
-static int writer_timeout(const struct writer *w)
-{
-    if (w->write == NULL) {
-        return -1;
-    }
-    uint64_t now = clock_mono_ms();
-    uint64_t left_ms = w->retry_at <= now ? 0 : w->retry_at - now;
-    return (int)(left_ms < RETRY_POLL_MS ? left_ms : RETRY_POLL_MS);
+    inbox_post(w->answers, &job->item);
 }
 
 static void writer_run(void *arg)
 {
     struct writer *w = arg;
-    for (;;) {
-        bool waits = w->retry_at != 0;
-        if (w->write != NULL && waits && (w->stop || w->load != NULL)) {
-            answer_write(w, ERR_NOSPACE);
-        }
-        bool full = atomic_load_explicit(&w->full, memory_order_relaxed);
-        if (w->write != NULL && (!full || clock_mono_ms() >= w->retry_at)) {
-            try_write(w);
-            continue;
-        }
-        if (w->load != NULL) {
-            run_load(w);
-            continue;
-        }
-        if (w->stop) {
-            return;
-        }
-        (void)inbox_wait(w->jobs, writer_timeout(w));
+    while (!w->stop) {
+        (void)inbox_wait(w->jobs, -1);
     }
 }
 
 /* ---- the cluster thread */
 
+static void on_no_space(struct checkpoint *c)
+{
+    c->phase = PHASE_FAILED;
+    c->full = true;
+    c->pause_ms =
+        c->pause_ms == 0 ? RETRY_MS : min_u64(2 * c->pause_ms, RETRY_MAX_MS);
+    c->retry_ms = 0;
+    log_error(MODULE,
+              "no space to write the state (on the disk, or within "
+              "storage_map_size); the Raft log grows meanwhile; retrying "
+              "in %llu ms",
+              (unsigned long long)c->pause_ms);
+}
+
 static void on_written(struct checkpoint *c, const struct job *job)
 {
     /* While loading the old machine's checkpoints are nobody's business. */
-    if (c->phase == PHASE_WRITING && job->result == 0) {
-        rows_frozen_done(job->rows);
-        c->repack = job->repack;
-        c->phase = PHASE_IDLE;
-        c->events.done(c->events.ctx, buf_bytes(&c->position));
-    } else if (c->phase == PHASE_WRITING) {
-        c->phase = PHASE_RECALLED;
+    if (c->phase != PHASE_WRITING) {
+        return;
     }
-    c->recalling = false;
+    if (job->result != 0) {
+        on_no_space(c);
+        return;
+    }
+    if (c->pause_ms > 0) {
+        log_notice(MODULE, "disk space is available again: checkpoint written");
+    }
+    c->full = false;
+    c->pause_ms = 0;
+    rows_frozen_done(job->rows);
+    c->repack = job->repack;
+    c->phase = PHASE_IDLE;
+    c->events.done(c->events.ctx, buf_bytes(&c->position));
 }
 
 static void on_loaded(struct checkpoint *c, const struct job *job)
@@ -490,7 +425,7 @@ static bool is_due(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes)
 /* The state as it is right now is what will be written. */
 static void freeze(struct checkpoint *c)
 {
-    if (c->phase == PHASE_RECALLED) {
+    if (c->phase == PHASE_FAILED) {
         rows_refreeze(machine_rows(c->machine));
     } else {
         bool frozen = rows_freeze(machine_rows(c->machine));
@@ -531,18 +466,26 @@ static void send_write(struct checkpoint *c)
 /* A write that does not fit may never fit, and no deletion reaches the disk
  * before it. So a later checkpoint replaces it if deletions make that smaller.
  */
-static void review_failed_write(struct checkpoint *c, uint64_t now_ms)
+static bool can_replace(struct checkpoint *c, uint64_t now_ms)
 {
     const struct rows *rows = machine_rows(c->machine);
-    if (!c->writer.failed || c->recalling || now_ms < c->review_ms ||
-        rows_changes(rows) == c->reviewed_changes) {
-        return;
+    if (now_ms < c->review_ms || rows_changes(rows) == c->reviewed_changes) {
+        return false;
     }
     c->review_ms = now_ms + RETRY_MS;
     c->reviewed_changes = rows_changes(rows);
-    if (rows_refreeze_shrinks(rows)) {
-        c->recalling = true;
-        inbox_post(c->writer.jobs, &job_new(JOB_RECALL)->item);
+    return rows_refreeze_shrinks(rows);
+}
+
+static void continue_failed_write(struct checkpoint *c, uint64_t now_ms)
+{
+    if (c->retry_ms == 0) {
+        c->retry_ms = now_ms + c->pause_ms;
+    }
+    if (can_replace(c, now_ms)) {
+        freeze(c);
+    } else if (!c->full || now_ms >= c->retry_ms) {
+        send_write(c);
     }
 }
 
@@ -554,10 +497,8 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
             return false;
         }
         freeze(c);
-    } else if (c->phase == PHASE_RECALLED) {
-        freeze(c);
-    } else if (c->phase == PHASE_WRITING) {
-        review_failed_write(c, now_ms);
+    } else if (c->phase == PHASE_FAILED) {
+        continue_failed_write(c, now_ms);
     }
     if (c->phase != PHASE_ENCODING) {
         return false;
@@ -571,12 +512,12 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
 
 bool checkpoint_full(const struct checkpoint *c)
 {
-    return atomic_load_explicit(&c->writer.full, memory_order_relaxed);
+    return c->full;
 }
 
 void checkpoint_retry(struct checkpoint *c)
 {
-    atomic_store_explicit(&c->writer.full, false, memory_order_relaxed);
+    c->full = false;
 }
 
 void checkpoint_set_repack(struct checkpoint *c, uint64_t pages)
@@ -639,5 +580,7 @@ void checkpoint_load_staged(struct checkpoint *c, const char *staging,
     job->tables = c->tables;
     c->tables = NULL;
     c->phase = PHASE_LOADING;
+    c->full = false;
+    c->pause_ms = 0;
     inbox_post(c->writer.jobs, &job->item);
 }

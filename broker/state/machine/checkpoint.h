@@ -2,7 +2,11 @@
  * and loads staged snapshots into a second machine.
  *
  * Cluster thread: checkpoint_step() in each turn. Cut at 8 MiB of surviving
- * rows, 64 MiB of log, or 10 s after the first change; or when asked. */
+ * rows, 64 MiB of log, or 10 s after the first change; or when asked.
+ *
+ * A write that does not fit is repeated after 1 s, doubling up to 30 s. If
+ * later deletions shrink it (rows_refreeze_shrinks()), a checkpoint of the
+ * current state replaces it, and `done` reports only the later position. */
 #ifndef BROKER_STATE_MACHINE_CHECKPOINT_H
 #define BROKER_STATE_MACHINE_CHECKPOINT_H
 
@@ -47,9 +51,9 @@ int checkpoint_final(struct checkpoint *c);
  * True when it wants another turn soon. */
 bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
                      bool hold);
-/* The state cannot be written for want of space. Any thread. */
+/* The state cannot be written for want of space. Cluster thread. */
 bool checkpoint_full(const struct checkpoint *c);
-/* There is space again: a write that waits for it is retried within 100 ms.
+/* There is space again: a write that waits for it is retried in the next step.
  * checkpoint_full() is false until that attempt fails. */
 void checkpoint_retry(struct checkpoint *c);
 /* Cut one as soon as possible. */

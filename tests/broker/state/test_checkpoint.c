@@ -392,6 +392,17 @@ Test(checkpoint, without_space_the_state_on_disk_stays_and_stopping_works)
     node_close(n);
 }
 
+/* The time stands still, so no pause ends by itself. */
+static void wait_full(struct node *n)
+{
+    for (int i = 0; i < 2000 && !checkpoint_full(n->checkpoint); i++) {
+        (void)checkpoint_step(n->checkpoint, 1, 0, false);
+        (void)nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+        (void)event_base_loop(n->base, EVLOOP_NONBLOCK);
+    }
+    cr_assert(checkpoint_full(n->checkpoint));
+}
+
 /* By itself, the sixth attempt is followed by a pause of 30 s. */
 Test(checkpoint, a_retry_ends_the_pause_after_a_failed_write)
 {
@@ -401,13 +412,29 @@ Test(checkpoint, a_retry_ends_the_pause_after_a_failed_write)
     while (checkpoint_step(n->checkpoint, 1, 0, false)) {
     }
     for (int attempt = 1; attempt <= 7; attempt++) {
-        for (int i = 0; i < 2000 && !checkpoint_full(n->checkpoint); i++) {
-            (void)nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
-        }
-        cr_assert(checkpoint_full(n->checkpoint), "attempt %d", attempt);
+        wait_full(n);
         checkpoint_retry(n->checkpoint);
     }
     cr_assert_eq(checkpoint_final(n->checkpoint), ERR_NOSPACE);
+    node_close(n);
+}
+
+Test(checkpoint, a_failed_write_is_replaced_after_its_rows_are_deleted)
+{
+    static const uint8_t large[2U << 20];
+    struct node *n = node_open_map(1U << 20);
+    publish_many(n, 10);
+    publish(n, "large", bytes_of(large, sizeof large));
+    checkpoint_ask(n->checkpoint);
+    wait_full(n);
+    publish(n, "large", bytes_str(""));
+    publish(n, "later", bytes_str("x"));
+    while (checkpoint_step(n->checkpoint, 2000, 0, false)) {
+    }
+    wait_done(n, 1);
+    cr_assert_not(checkpoint_full(n->checkpoint));
+    cr_assert_eq(n->done_index, n->index);
+    cr_assert_eq(expect_whole(n), n->index);
     node_close(n);
 }
 

@@ -30,7 +30,7 @@ struct tombstones {
 /* A generation that is on its way to the disk. Values lie in chunks that never
  * move, so that `writes` can point into them. */
 struct frozen {
-    uint64_t generations; /* 0: there is none; more than 1: they were merged */
+    uint64_t generations; /* number of frozen ones; above 1 after a merge */
     struct list rows; /* not encoded yet */
     struct tombstones gone;
     struct table_write *writes;

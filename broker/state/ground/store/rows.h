@@ -148,14 +148,14 @@ bool rows_encode_slice(struct rows *rs, size_t budget);
 const struct table_write *rows_frozen_writes(struct rows *rs, size_t *n);
 void rows_frozen_done(struct rows *rs);
 
-/* These two need an earlier rows_frozen_writes(). */
+/* These two need an earlier rows_frozen_writes(), whose writes no other thread
+ * uses any more. */
 
 /* Whether the current generation deletes more than twice as many bytes of the
- * frozen rows as it writes itself. Changes nothing, so another thread may read
- * the frozen writes meanwhile. */
+ * frozen rows as it writes itself. */
 bool rows_refreeze_shrinks(const struct rows *rs);
-/* Ends the generation, and merges it into the frozen one, which no other thread
- * may use. Frozen rows that it deletes or rewrites are dropped; their values
+/* Ends the generation, and merges it into the frozen one.
+ * Frozen rows that it deletes or rewrites are dropped; their values
  * stay in memory until rows_frozen_done(). */
 void rows_refreeze(struct rows *rs);
 
