@@ -116,6 +116,11 @@ static void run(void *arg)
     }
 }
 
+static uint64_t allocated_bytes(const struct stat *st)
+{
+    return (uint64_t)st->st_blocks * 512;
+}
+
 struct ballast *ballast_open(const char *directory)
 {
     struct ballast *b = mem_zalloc(1, sizeof *b);
@@ -125,9 +130,7 @@ struct ballast *ballast_open(const char *directory)
     struct stat st;
     if (stat(b->path, &st) == 0) {
         /* A copy of the directory may have made it sparse. */
-        uint64_t allocated = (uint64_t)st.st_blocks * 512;
-        uint64_t size = (uint64_t)st.st_size;
-        b->size = allocated < size ? allocated : size;
+        b->size = min_u64(allocated_bytes(&st), (uint64_t)st.st_size);
     }
     b->jobs = inbox_create(NULL, on_job, b);
     b->thread = thread_start("ballast", run, b);
@@ -179,10 +182,9 @@ void ballast_release(const char *directory)
 uint64_t ballast_size(const struct ballast *b)
 {
     struct stat st;
-    uint64_t blocks = b->resizing && stat(b->path, &st) == 0
-                          ? (uint64_t)st.st_blocks * 512
-                          : 0;
-    return max_u64(blocks, b->size);
+    return b->resizing && stat(b->path, &st) == 0
+               ? max_u64(allocated_bytes(&st), b->size)
+               : b->size;
 }
 
 void ballast_close(struct ballast *b)

@@ -15,8 +15,8 @@ import mqtt
 from ctl import ctl
 from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
-from test_slow_nodes import set_disk
-from test_storage import FAULTY_DISK, control, data, fill_disk, small_disk
+from test_slow_nodes import set_disk, use_faulty_disk
+from test_storage import control, data, fill_disk, small_disk
 from tier import deep_only
 
 MIB = 1 << 20
@@ -164,11 +164,7 @@ class BallastTest(unittest.TestCase):
     def setUp(self):
         cluster = Cluster(1)
         self.node = node = cluster.nodes[0]
-        node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
-                    "FAULTY_DISK": os.path.join(node.dir, "disk"),
-                    "FAULTY_DISK_FALLOCATE": "1",
-                    "ASAN_OPTIONS": "verify_asan_link_order=0"}
-        set_disk(node)
+        use_faulty_disk(node, {"FAULTY_DISK_FALLOCATE": "1"})
         self.enterContext(small_disk(data(node), 256))
         self.enterContext(cluster)
         disk_bound(node)

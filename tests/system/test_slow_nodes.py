@@ -28,15 +28,19 @@ def set_disk(node, sync_ms=0, bytes_per_s=0):
         f.write(struct.pack("iii", 0, sync_ms, bytes_per_s))
 
 
+def use_faulty_disk(node, env=()):
+    node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
+                "FAULTY_DISK": os.path.join(node.dir, "disk"),
+                "ASAN_OPTIONS": "verify_asan_link_order=0"}
+    node.env.update(env)
+    set_disk(node)
+
+
 @contextlib.contextmanager
 def faulty_cluster(env=(), count=3, **options):
     cluster = Cluster(count, **options)
     for node in cluster.nodes:
-        node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
-                    "FAULTY_DISK": os.path.join(node.dir, "disk"),
-                    "ASAN_OPTIONS": "verify_asan_link_order=0"}
-        node.env.update(env)
-        set_disk(node)
+        use_faulty_disk(node, env)
     with cluster:
         try:
             yield cluster
