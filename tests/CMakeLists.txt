@@ -240,7 +240,7 @@ if(TARGET avocetd AND PYTHON3)
   # It copies much memory, and fails if a node stalls for most of a lease.
   set_tests_properties(system_large_messages PROPERTIES RUN_SERIAL TRUE)
 
-  set_tests_properties(system_full_remedies PROPERTIES TIMEOUT 1500)
+  set_tests_properties(system_full_moves system_full_remedies PROPERTIES TIMEOUT 1500)
   set_tests_properties(system_bridge_refusals system_bridge_repairs system_queue_life
     PROPERTIES TIMEOUT 900)
 
@@ -563,8 +563,9 @@ if(SANITIZE MATCHES "thread" AND TEST system_broadcast)
   set_tests_properties(system_admin_emqx system_admin_operate system_backlog system_bridge_refusals
     system_broadcast system_clean_sessions system_connections system_damaged_disks
     system_delayed_search system_detours system_disk_bounds system_faults_2 system_faults_3
-    system_full_remedies system_gate system_keys system_large_lists system_letter_replay
-    system_proxy_suites system_queue_life system_side_lanes system_timeouts_full_disk
+    system_full_moves system_full_remedies system_gate system_keys system_large_lists
+    system_letter_replay system_proxy_suites system_queue_life system_side_lanes
+    system_timeouts_full_disk
     PROPERTIES RUN_SERIAL TRUE)
   # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
   set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)

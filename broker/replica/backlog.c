@@ -11,6 +11,7 @@
 #include "broker/replica/prefetch.h"
 #include "broker/replica/reader.h"
 #include "broker/state/backlog/backlog_plan.h"
+#include "broker/state/backlog/moves.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/model/backlog.h"
 
@@ -41,6 +42,8 @@
 #define DIRTY_LANES_MAX 8192u
 /* Bytes that rounds return per millisecond while a node is busy. */
 #define PACED_BYTES_PER_MS 2048u
+/* A node with a full disk begins a checkpoint this often. */
+#define MOVES_INTERVAL_MS 1000U
 
 /* The lanes' pages are measured again when they may have changed by this part
  * of queue_disk_max, but not for less than MEASURE_BYTES_MIN. */
@@ -281,12 +284,31 @@ static bool is_paced(struct replica *r, uint64_t now_ms)
            cluster_refusal(r->cluster) == CLUSTER_ACCEPTS;
 }
 
+/* The leader cannot see the checkpoints of a full follower. So it assumes that
+ * a full node has its reserve left, and goes by the time. */
+static void limit_moves(struct replica *r)
+{
+    moves_hold_letters(r->machine, replica_bounds_hold_letters(r) ||
+                                       checkpoint_full(r->checkpoint));
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms < r->moves_due_ms) {
+        return;
+    }
+    uint64_t bytes = page_space(r);
+    if (cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK) {
+        bytes = min_u64(bytes, r->disk.reserve / PAGES_SPACE_DIVISOR);
+    }
+    moves_allow(r->machine, max_u64(bytes, PAGES_SPACE_MIN));
+    r->moves_due_ms = now_ms + MOVES_INTERVAL_MS;
+}
+
 void replica_backlog_lead(struct replica *r, uint64_t now_ms)
 {
     if (machine_level(r->machine) < LANES_LEVEL) {
         return;
     }
     replica_bounds_lead(r, now_ms);
+    limit_moves(r);
     if (r->refills_in_flight > 0 || waits_for_checkpoint(r) ||
         is_paced(r, now_ms)) {
         return;

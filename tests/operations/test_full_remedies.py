@@ -1,85 +1,18 @@
 """The remedies that the manual names for a full store, disk or memory work when it is full.
 
 Each test fills a node of the smallest size with one kind of data, until the node refuses it."""
-import contextlib
 import re
-import time
 import unittest
 
 import system_modules  # noqa: F401
-import mqtt
 from ctl import ctl
-from harness import Cluster, bulk_options, is_sanitized, wait_until
-from test_resources import metric
+from full_node import QUEUE, FullNode
+from harness import is_sanitized, wait_until
 from test_storage import data, small_disk
 from tier import deep_only
 
-WINDOW = 100
-MESSAGES_MAX = 2_000_000
-QUEUE = "$queue/jobs/#"
 
-
-class Remedies:
-    node_count = 1
-    options = ()
-    payload = bytes(200)
-
-    def disk(self):
-        return contextlib.nullcontext()
-
-    def setUp(self):
-        # With this bound, backlogs can fill the node too.
-        cluster = Cluster(self.node_count,
-                          options=["max_queue_disk 1GB", *bulk_options(), *self.options])
-        self.node = cluster.nodes[0]
-        self.enterContext(self.disk())
-        self.enterContext(cluster)
-        self.client = self.connect("filler")
-
-    def connect(self, client_id, **options):
-        return mqtt.Client(self.node.mqtt, client_id, version=5, timeout=60, keepalive=0,
-                           username="fleet", **options)
-
-    def send(self, topics, retain):
-        """Returns how many were accepted."""
-        for topic in topics:
-            self.client.publish(topic, self.payload, 1, retain=retain, wait=False)
-        return sum(self.client.expect(mqtt.PUBACK).reason < 0x80 for _ in topics)
-
-    def fill(self, topic_of, retain=False):
-        """A checkpoint can free some space, so the first refusal is not the end."""
-        accepted = refusals = 0
-        for first in range(0, MESSAGES_MAX, WINDOW):
-            count = self.send([topic_of(n) for n in range(first, first + WINDOW)], retain)
-            accepted += count
-            refusals = 0 if count else refusals + 1
-            if refusals == 3:
-                self.assertGreater(accepted, 0)
-                return accepted
-            time.sleep(0.5 * refusals)
-        raise AssertionError("the node never became full")
-
-    def assert_recovers(self):
-        probes = ["probe/%d" % n for n in range(5)]
-        try:
-            wait_until(lambda: self.send(probes, True) == len(probes), 40, "publishing resumes")
-        except AssertionError as error:
-            error.add_note(self.diagnosis())
-            raise
-
-    def diagnosis(self):
-        metrics = self.node.api("/api/v5/prometheus/stats")[1]
-        return "".join(re.findall(r"(?m)^avocet_(?:disk|memory|backlog).*\n", metrics) +
-                       [node.tail() for node in self.node.cluster.nodes])
-
-    def remedy(self, *words):
-        ctl(self.node, *words)
-        self.assert_recovers()
-
-    def fill_queue(self, *policy):
-        ctl(self.node, "groups", "set", QUEUE, "declared=true", *policy)
-        return self.fill(lambda n: "jobs/%d" % n)
-
+class Remedies(FullNode):
     @deep_only
     def test_retained_delete(self):
         self.fill(lambda n: "kept/%d" % n, retain=True)
@@ -138,15 +71,6 @@ class Remedies:
         self.remedy("dead-letters", "delete", QUEUE, "--all")
 
     @deep_only
-    def test_dead_letters_delete_after_a_whole_queue_has_expired(self):
-        """Each job is written again as a dead letter, and the free space holds only a part."""
-        count = self.fill_queue()
-        ctl(self.node, "groups", "set", QUEUE, "max_age_s=1", "on_max_age=dead_letter")
-        wait_until(lambda: metric(self.node, "shared.dead_letters") >= count, 40, "all expire")
-        time.sleep(1.5)  # On a full disk, a checkpoint begins every second.
-        self.remedy("dead-letters", "delete", QUEUE, "--all")
-
-    @deep_only
     def test_clients_end(self):
         device = self.connect("device", clean=False, expiry=9000)
         device.subscribe("jobs/#", 1)
@@ -192,15 +116,13 @@ class DiskTest(Remedies, unittest.TestCase):
 @unittest.skipIf(is_sanitized(), "the sanitizer's memory counts as used")
 class MemoryTest(Remedies, unittest.TestCase):
     options = ["memory_limit 32MiB", "max_queue_memory 1GB"]
-    # These are stored on disk only.
-    test_streams_delete = test_dead_letters_delete = None
-    test_dead_letters_delete_after_a_whole_queue_has_expired = None
+    test_streams_delete = test_dead_letters_delete = None  # these are stored on disk only
 
     def test_checkpoints_leave_the_memory_to_the_data(self):
         """LMDB keeps the memory of its largest transaction, which no remedy frees."""
-        for first in range(0, 100_000, WINDOW):
-            topics = ["$delayed/900;id=%d/close" % n for n in range(first, first + WINDOW)]
-            self.assertEqual(self.send(topics, False), WINDOW, "after %d time-outs" % first)
+        for first in range(0, 100_000, self.window):
+            topics = ["$delayed/900;id=%d/close" % n for n in range(first, first + self.window)]
+            self.assertEqual(self.send(topics, False), len(topics), "after %d time-outs" % first)
         metrics = self.node.api("/api/v5/prometheus/stats")[1]
         count, size = (int(re.search(r"(?m)^avocet_checkpoint_%s (\d+)" % name, metrics)[1])
                        for name in ("count", "bytes"))

@@ -9,6 +9,7 @@
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/backlog/held_plan.h"
+#include "broker/state/backlog/moves.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/held_topics.h"
@@ -121,20 +122,21 @@ static void plan_request(const struct lane *lane, struct lane_range *range)
  * checkpoints. It also needs space, because a shared message is copied. */
 static bool waits_to_move(const struct machine *m, const struct lane *lane)
 {
-    return lane->kind == LANE_GROUP &&
-           (m->nodes_are_busy || backlog_disk_is_full(m)) &&
-           side_lane_count(groups_get(m->groups, lane->owner), true) > 0;
+    return moves_wait(m, lane) ||
+           (lane->kind == LANE_GROUP &&
+            (m->nodes_are_busy || backlog_disk_is_full(m)) &&
+            side_lane_count(groups_get(m->groups, lane->owner), true) > 0);
 }
 
 /* False if the lane's owner needs none of its records now. */
 static bool plan_refill(const struct machine *m, struct lane *lane,
                         uint64_t now_ms, struct lane_range *range)
 {
-    if (lane->kind == LANE_SIDE) {
-        return backlog_side_plan(m, lane, now_ms, range);
-    }
     if (waits_to_move(m, lane)) {
         return false;
+    }
+    if (lane->kind == LANE_SIDE) {
+        return backlog_side_plan(m, lane, now_ms, range);
     }
     struct head_size room = head_room(m, lane);
     if (room.count > 0) {
@@ -203,7 +205,8 @@ static bool plan_lane(const struct machine *m, struct lane *lane,
     if (!request_first && plan_refill(m, lane, now_ms, range)) {
         return true;
     }
-    if (lane->request_count > 0) {
+    if (lane->request_count > 0 &&
+        (lane->kind != LANE_NAMED || !moves_wait(m, lane))) {
         lane->searched = true;
         plan_request(lane, range);
         return true;
@@ -430,6 +433,12 @@ static bool prepare_replay(struct building *b, const struct lane_item *item)
     return true;
 }
 
+/* Does the run take its records out of the lane, to store them elsewhere? */
+static bool may_move(const struct building *b)
+{
+    return b->with_values && b->run.action != REFILL_SEARCH;
+}
+
 static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct building *b = ctx;
@@ -442,7 +451,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
                                      : b->bytes_left == 0) {
         return false;
     }
-    if (is_not_due(b, item)) {
+    if ((may_move(b) && moves_wait(b->m, b->lane)) || is_not_due(b, item)) {
         return false;
     }
     if (b->run.action == REFILL_SEARCH &&
@@ -460,7 +469,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         bytes += item->shelf_value.len;
     }
     /* A large message travels alone, so that the entry fits into the log. */
-    if (b->bytes > 0 && b->bytes + bytes > LANE_READ_BYTES) {
+    if (b->bytes > 0 && b->bytes + bytes > moves_round_bytes(b->m)) {
         return false;
     }
     if (b->run.action == REFILL_REQUEST && b->with_values &&
@@ -475,6 +484,9 @@ static bool add_record(void *ctx, const struct lane_item *item)
         use_shelf(b, item, use);
     }
     refill_put_record(&b->runs, &item->receipt, value);
+    if (may_move(b)) {
+        moves_charge(b->m, b->lane, bytes);
+    }
     b->bytes += bytes;
     b->bytes_left -= moves ? 0 : min_u64(b->bytes_left, item->receipt.size);
     b->run.count++;

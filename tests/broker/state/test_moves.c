@@ -1,0 +1,107 @@
+/* The leader limits the refills that only move jobs between lanes. */
+#include "tests/broker/state/side_world.h"
+
+#include "broker/state/backlog/moves.h"
+
+#define JOBS      200U
+#define JOB_BYTES 1000U
+#define HEAD      UINT64_C(4)
+
+TestSuite(moves, .init = side_world_open, .fini = world_close);
+
+static void fill(const char *policy)
+{
+    set_limit("queue_head_max", "4");
+    set_policy(policy);
+    publish_range(0, JOBS - 1, "t/a", JOB_BYTES);
+    settle();
+}
+
+static void allow_jobs(uint64_t count)
+{
+    moves_allow(f->m[1], count * JOB_BYTES);
+    settle();
+}
+
+static void start_failing_consumer(void)
+{
+    consumers[0].answer = reject_all;
+    join(0, 1, false);
+    settle();
+}
+
+Test(moves, each_allowance_makes_only_so_many_dead_letters)
+{
+    fill("declared=true");
+    allow_jobs(20);
+    start_failing_consumer();
+    size_t letters = read_letters(GROUP);
+    cr_assert(letters >= 15 && letters <= 20 + 3 * HEAD, "%zu", letters);
+    allow_jobs(20);
+    cr_assert_geq(read_letters(GROUP), letters + 15);
+    cr_assert_leq(read_letters(GROUP), letters + 20);
+    allow_jobs(UINT32_MAX);
+    cr_assert_eq(read_letters(GROUP), JOBS);
+}
+
+Test(moves, a_working_consumer_is_not_limited)
+{
+    fill("declared=true");
+    moves_hold_letters(f->m[1], true);
+    allow_jobs(1);
+    join(0, 1, false);
+    settle();
+    expect_acknowledged(0, JOBS - 1);
+}
+
+Test(moves, a_held_queue_goes_on_when_a_consumer_joins)
+{
+    fill("declared=true");
+    moves_hold_letters(f->m[1], true);
+    start_failing_consumer();
+    size_t letters = read_letters(GROUP);
+    cr_assert(letters > 0 && letters <= 3 * HEAD, "%zu", letters);
+    leave(0);
+    join(1, 1, false);
+    settle();
+    cr_assert_eq(group_waiting(the_group()), 0);
+    cr_assert_eq(read_letters(GROUP), letters);
+}
+
+Test(moves, a_held_queue_goes_on_when_the_hold_ends)
+{
+    fill("declared=true");
+    moves_hold_letters(f->m[1], true);
+    start_failing_consumer();
+    cr_assert_lt(read_letters(GROUP), JOBS);
+    moves_hold_letters(f->m[1], false);
+    settle();
+    cr_assert_eq(read_letters(GROUP), JOBS);
+}
+
+Test(moves, a_replay_is_paced_but_not_held)
+{
+    fill("declared=true");
+    start_failing_consumer();
+    leave(0);
+    moves_hold_letters(f->m[1], true);
+    allow_jobs(20);
+    struct machine_result request = request_letters(GROUP, true, 0);
+    settle();
+    cr_assert(outcome_of(GROUP, request).pending);
+    cr_assert_geq(read_letters(GROUP), JOBS - 20);
+    allow_jobs(UINT32_MAX);
+    cr_assert_eq(outcome_of(GROUP, request).done, JOBS);
+}
+
+Test(moves, a_deletion_is_not_limited)
+{
+    fill("declared=true");
+    allow_jobs(100);
+    start_failing_consumer();
+    leave(0);
+    cr_assert_gt(read_letters(GROUP), 0);
+    (void)request_letters(GROUP, false, 0);
+    settle();
+    cr_assert_eq(read_letters(GROUP), 0);
+}
