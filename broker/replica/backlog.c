@@ -43,7 +43,8 @@
 /* Bytes that rounds return per millisecond while a node is busy. */
 #define PACED_BYTES_PER_MS 2048u
 /* A node with a full disk begins a checkpoint this often. */
-#define MOVES_INTERVAL_MS 1000U
+#define MOVES_INTERVAL_MS    1000U
+#define LETTERS_DATA_DIVISOR 4U
 
 /* The lanes' pages are measured again when they may have changed by this part
  * of queue_disk_max, but not for less than MEASURE_BYTES_MIN. */
@@ -284,12 +285,22 @@ static bool is_paced(struct replica *r, uint64_t now_ms)
            cluster_refusal(r->cluster) == CLUSTER_ACCEPTS;
 }
 
+/* Dead letters stop at half of the reserve. A node with little data needs less,
+ * and has less if another program has filled its disk. */
+static bool has_space_for_letters(const struct replica *r)
+{
+    const struct cluster_disk *disk = &r->disk;
+    return disk->available >=
+               min_u64(disk->reserve / 2, disk->used / LETTERS_DATA_DIVISOR) &&
+           !checkpoint_full(r->checkpoint);
+}
+
 /* The leader cannot see the checkpoints of a full follower. So it assumes that
  * a full node has its reserve left, and goes by the time. */
 static void limit_moves(struct replica *r)
 {
-    moves_hold_letters(r->machine, replica_bounds_hold_letters(r) ||
-                                       checkpoint_full(r->checkpoint));
+    moves_hold_letters(r->machine,
+                       has_space_for_letters(r) ? UINT64_MAX : page_space(r));
     uint64_t now_ms = clock_boot_ms();
     if (now_ms < r->moves_due_ms) {
         return;

@@ -63,8 +63,7 @@ void replica_bounds_measure(struct replica *r, const struct tables_view *view)
     r->bounds.name_pages = tables_view_bytes(view, ROW_ENDED);
 }
 
-/* If they are, the members of `r->bounds` for full disks are valid. */
-static bool note_full_disks(struct replica *r)
+bool replica_bounds_hold_timeouts(struct replica *r)
 {
     struct replica_bounds *b = &r->bounds;
     if (cluster_refusal(r->cluster) != CLUSTER_REFUSES_DISK) {
@@ -74,27 +73,10 @@ static bool note_full_disks(struct replica *r)
         struct cluster_status status;
         cluster_status(r->cluster, &status);
         b->is_full = true;
-        b->reserve = status.disk.reserve;
-        b->backlog_bytes = backlog_bytes(r);
+        b->backlogs_max =
+            backlog_bytes(r) + shortage_timeout_allowance(status.disk.reserve);
     }
-    return true;
-}
-
-static uint64_t backlog_growth(struct replica *r)
-{
-    return saturating_sub(backlog_bytes(r), r->bounds.backlog_bytes);
-}
-
-bool replica_bounds_hold_timeouts(struct replica *r)
-{
-    return note_full_disks(r) && is_full_below_bound(r) &&
-           backlog_growth(r) > shortage_timeout_allowance(r->bounds.reserve);
-}
-
-bool replica_bounds_hold_letters(struct replica *r)
-{
-    return note_full_disks(r) &&
-           backlog_growth(r) > shortage_letter_allowance(r->bounds.reserve);
+    return is_full_below_bound(r) && backlog_bytes(r) > b->backlogs_max;
 }
 
 static bool deletes(const void *machine, uint64_t disk)

@@ -10,12 +10,12 @@ struct tables_view;
 
 /* Zero-initialised is valid. Sets of nodes have one bit per id. */
 struct replica_bounds {
-    uint64_t due_ms;                  /* cluster time of the next review */
-    struct cluster_stores reviewed;   /* as of the last one */
-    uint64_t voters;                  /* 0 on a follower */
-    uint64_t departed;                /* since the last review */
-    bool is_full;                     /* the leader has found the disks full */
-    uint64_t reserve, backlog_bytes;  /* at that time */
+    uint64_t due_ms;                /* cluster time of the next review */
+    struct cluster_stores reviewed; /* as of the last one */
+    uint64_t voters;                /* 0 on a follower */
+    uint64_t departed;              /* since the last review */
+    bool is_full;                   /* the leader has found the disks full */
+    uint64_t backlogs_max; /* while they are, no time-out fires above this */
     uint64_t state_pages, name_pages; /* bytes, as of the last checkpoint */
     unsigned in_flight;
 };
@@ -30,7 +30,5 @@ void replica_bounds_measure(struct replica *r, const struct tables_view *view);
  * FULL_DISKS_SETTING). True if the others have used up their part of the
  * reserve, so that all must wait until there is room again. */
 bool replica_bounds_hold_timeouts(struct replica *r);
-/* Likewise, true if new dead letters have used up their part of the reserve. */
-bool replica_bounds_hold_letters(struct replica *r);
 
 #endif

@@ -7,10 +7,9 @@
 
 /* The least that a node sets aside. It stands for another node's reserve, whose
  * rest is unknown here. */
-#define LEAST_RESERVE_BYTES  (8U << 20)
-#define DISK_PART_DIVISOR    8U  /* of the reserve */
-#define LETTERS_PART_DIVISOR 4U  /* likewise */
-#define MEMORY_PART_DIVISOR  64U /* of the memory limit */
+#define LEAST_RESERVE_BYTES (8U << 20)
+#define DISK_PART_DIVISOR   8U  /* of the reserve */
+#define MEMORY_PART_DIVISOR 64U /* of the memory limit */
 
 static bool leaves_half_the_reserve(const struct shortage_facts *f,
                                     uint64_t size)
@@ -173,9 +172,4 @@ bool shortage_admits_session(const struct shortage_facts *facts)
 uint64_t shortage_timeout_allowance(uint64_t disk_reserve)
 {
     return max_u64(disk_reserve / DISK_PART_DIVISOR, LEAST_RESERVE_BYTES / 2);
-}
-
-uint64_t shortage_letter_allowance(uint64_t disk_reserve)
-{
-    return disk_reserve / LETTERS_PART_DIVISOR;
 }

@@ -6,7 +6,7 @@
  *   any other result    1/8 of the reserve's rest  1/64 of the limit
  *   payment             until half of it is left   up to the limit
  *   due time-out        1/8 of the reserve         fires
- *   new dead letters    1/4 of the reserve         pass
+ *   new dead letters    until half of it is left   pass
  *   persistent session  until half of it is left   refused, if it is new
  *   any other command   passes                     passes
  *
@@ -66,8 +66,5 @@ bool shortage_admits_session(const struct shortage_facts *facts);
 /* By how much due time-outs may make the backlogs grow on full disks: through
  * heads, offline sessions, streams and the history. */
 uint64_t shortage_timeout_allowance(uint64_t disk_reserve);
-/* By how much they may grow before no further job is read from disk to become a
- * dead letter. It includes the growth by time-outs. */
-uint64_t shortage_letter_allowance(uint64_t disk_reserve);
 
 #endif

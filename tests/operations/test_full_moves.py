@@ -20,6 +20,10 @@ NO_SPACE = "no space to write the state"
 UNSPECIFIED_ERROR = 0x80
 
 
+def reject(consumer, job):
+    consumer.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">HB", job.id, UNSPECIFIED_ERROR)))
+
+
 class FullQueue(FullNode):
     def fill_queue(self, *policy):
         """The bystander's jobs are among the first, so most of them are on disk."""
@@ -31,11 +35,11 @@ class FullQueue(FullNode):
     def letters_made(self):
         return metric(self.node, "shared.dead_letters")
 
-    def wait_for_rest(self, work=lambda: time.sleep(3)):
-        """Returns when `work` has made no further dead letter."""
-        before = None
-        while before != (before := self.letters_made()):
-            work()
+    def wait_for_last_letter(self):
+        before = 0
+        while (made := self.letters_made()) > before:
+            before = made
+            time.sleep(3)
 
     def consume(self, subscription, count):
         consumer = self.connect("consumer")
@@ -64,12 +68,12 @@ class FullQueue(FullNode):
         count = self.fill_queue()
         ctl(self.node, "groups", "set", QUEUE, *EXPIRY)
         wait_until(self.letters_made, 20, "the first dead letter")
-        self.wait_for_rest()
+        self.wait_for_last_letter()
         return count
 
 
 class Moves(FullQueue):
-    options = ["storage_map_size 16MiB"]
+    options = ["storage_map_size 64MiB"]
 
     def test_a_queue_expires(self):
         count = self.expire_queue()
@@ -88,31 +92,34 @@ class Moves(FullQueue):
     @deep_only
     def test_a_consumer_rejects_every_job(self):
         count = self.fill_queue()
-        broken = self.connect("broken")
-        broken.subscribe(QUEUE, 1)
-        while job := broken.message(3, ack=False):
-            broken.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">HB", job.id, UNSPECIFIED_ERROR)))
-        broken.disconnect()
+        for _ in range(3):  # as in a crash loop
+            broken = self.connect("broken")
+            broken.subscribe(QUEUE, 1)
+            while job := broken.message(2, ack=False):
+                reject(broken, job)
+            broken.disconnect()
         self.assertGreater(self.letters_made(), 0)
         self.assert_healthy()
-        self.consume(QUEUE, count - self.letters_made())
-        self.remedy("dead-letters", "delete", QUEUE, "--all")
+        left = count - self.letters_made()
+        ctl(self.node, "dead-letters", "delete", QUEUE, "--all")
+        self.consume(QUEUE, left)
+        self.assert_recovers()
 
 
 class GrowthTest(Moves, unittest.TestCase):
     """Such a job fits on one page, and its dead letter takes two."""
-    payload = bytes(4000)
+    payload = bytes(4020)
     window = 10
 
 
 @deep_only
 class SmallJobTest(Moves, unittest.TestCase):
+    options = ["storage_map_size 16MiB"]
     payload = bytes(20)
 
 
 @deep_only
 class LargeJobTest(GrowthTest):
-    options = ["storage_map_size 64MiB"]
     payload = bytes(100_000)
 
 
@@ -130,11 +137,40 @@ class DiskTest(Moves, unittest.TestCase):
 
 
 @deep_only
+class BadRunTest(FullQueue, unittest.TestCase):
+    """A run of failing jobs does not keep the others from their consumer."""
+    options = ["storage_map_size 64MiB"]
+    payload = bytes(4000)
+    window = 20
+
+    def drain(self, *policy):
+        bad_jobs = 2500
+        good_jobs = self.fill_queue(*policy) - bad_jobs
+        consumer = self.connect("consumer")
+        consumer.subscribe(QUEUE, 1)
+        while good_jobs > 0 and (job := consumer.message(20, ack=False)):
+            if int(job.topic.split("/")[1]) < bad_jobs:
+                reject(consumer, job)
+            else:
+                consumer.ack(mqtt.PUBACK, job.id)
+                good_jobs -= 1
+        self.assertEqual(good_jobs, 0, self.diagnosis())
+        self.assert_healthy()
+        self.assert_recovers()
+
+    def test_they_become_dead_letters(self):
+        self.drain()
+
+    def test_they_wait_for_a_retry(self):
+        self.drain("on_reject=retry", "retry_min_s=600")
+
+
+@deep_only
 class FailedCheckpointTest(FullQueue, unittest.TestCase):
-    """On the smallest store, the jobs in memory can exceed the free space, and move at once."""
+    """On the smallest store, the dead letters of the jobs in memory exceed the free space."""
     node_count = 3
     options = ["storage_map_size 16MiB"]
-    payload = bytes(100_000)
+    payload = GrowthTest.payload
     window = 10
 
     def test_deleting_the_letters_replaces_the_checkpoint(self):

@@ -30,6 +30,8 @@
 /* The first look is this short, because most find nothing to do. */
 #define TRIM_PROBE    16u
 #define GROUP_SCAN_MS 1000u
+/* A side lane that waits to move is looked at again after this time. */
+#define SIDE_WAIT_MS 250U
 /* In bytes. A dead letter's error text is read too, but is not in its size. */
 #define TRIM_READ_MIN (64U << 10)
 
@@ -205,8 +207,11 @@ static bool plan_lane(const struct machine *m, struct lane *lane,
     if (!request_first && plan_refill(m, lane, now_ms, range)) {
         return true;
     }
-    if (lane->request_count > 0 &&
-        (lane->kind != LANE_NAMED || !moves_wait(m, lane))) {
+    if (lane->request_count > 0) {
+        /* Letters that wait for their replay must not be trimmed meanwhile. */
+        if (lane->kind == LANE_NAMED && moves_wait(m, lane)) {
+            return false;
+        }
         lane->searched = true;
         plan_request(lane, range);
         return true;
@@ -288,7 +293,13 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
         bool stays_awake =
             lane_is_of_group(lane) && backlog_side_notice(m, lane, now_ms);
         if (!plan_lane(m, lane, now_ms, &range)) {
-            if (!stays_awake && !waits_to_move(m, lane)) {
+            bool waits = waits_to_move(m, lane);
+            /* Side lanes can be so many that they would use up the looks. */
+            if (waits && lane->kind == LANE_SIDE) {
+                lane_trim_at(lane, now_ms + SIDE_WAIT_MS);
+                waits = false;
+            }
+            if (!stays_awake && !waits) {
                 it = it->prev;
                 list_remove(&lane->work);
             }

@@ -12,6 +12,7 @@ void moves_allow(struct machine *m, uint64_t bytes)
     assert(bytes > 0);
     m->move_allowance = bytes;
     m->moved_bytes = 0;
+    m->earlier_side_bytes = lanes_totals(m->lanes)->side_bytes;
 }
 
 uint64_t moves_round_bytes(const struct machine *m)
@@ -19,35 +20,51 @@ uint64_t moves_round_bytes(const struct machine *m)
     return min_u64(m->move_allowance, LANE_READ_BYTES);
 }
 
-void moves_hold_letters(struct machine *m, bool held)
+void moves_hold_letters(struct machine *m, uint64_t bytes)
 {
-    m->letters_are_held = held;
+    m->letters_held_above = bytes;
 }
 
-static bool is_moving(const struct machine *m, const struct lane *lane)
+static bool is_held(const struct machine *m, const struct group *g)
 {
-    if (lane_is_of_group(lane)) {
-        const struct group *g = groups_get(m->groups, lane->owner);
-        return g->is_burying || g->sides != NULL;
+    if (m->letters_held_above == UINT64_MAX || !g->is_burying) {
+        return false;
     }
+    struct buf name = {0};
+    groups_full(&name, g);
+    const struct lane *letters = lanes_find(m->lanes, buf_bytes(&name));
+    buf_close(&name);
+    return letters != NULL && lane_disk_bytes(letters) > m->letters_held_above;
+}
+
+static bool is_replayed(const struct lane *lane)
+{
     return lane->kind == LANE_NAMED && lane->request_count > 0 &&
            lane->requests[0].replay;
 }
 
-/* Side lanes are not held, so that a retry can show that the consumers work
- * again. */
+/* Most jobs of a group with side lanes may be consumed. So they count only when
+ * they arrive in a side lane. */
+static bool allowance_is_used(const struct machine *m)
+{
+    uint64_t side = lanes_totals(m->lanes)->side_bytes - m->earlier_side_bytes;
+    return m->moved_bytes + side >= m->move_allowance;
+}
+
 bool moves_wait(const struct machine *m, const struct lane *lane)
 {
-    if (m->letters_are_held && lane->kind == LANE_GROUP &&
-        groups_get(m->groups, lane->owner)->is_burying) {
-        return true;
+    if (!lane_is_of_group(lane)) {
+        return is_replayed(lane) && allowance_is_used(m);
     }
-    return m->moved_bytes >= m->move_allowance && is_moving(m, lane);
+    const struct group *g = groups_get(m->groups, lane->owner);
+    return is_held(m, g) ||
+           ((g->is_burying || g->sides != NULL) && allowance_is_used(m));
 }
 
 void moves_charge(struct machine *m, const struct lane *lane, uint64_t bytes)
 {
-    if (is_moving(m, lane)) {
+    if (lane_is_of_group(lane) ? groups_get(m->groups, lane->owner)->is_burying
+                               : is_replayed(lane)) {
         m->moved_bytes += bytes + LANE_RECORD_BYTES;
     }
 }

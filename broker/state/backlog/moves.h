@@ -20,13 +20,14 @@ void moves_allow(struct machine *m, uint64_t bytes);
 /* The limit of a whole round. It is at most the allowance, because a round
  * cannot know whether the jobs that it reads are going to fail. */
 uint64_t moves_round_bytes(const struct machine *m);
-/* While `held`, a group gets no further job from its main lane if its last job
- * became a dead letter. */
-void moves_hold_letters(struct machine *m, bool held);
+/* A group gets no further job from disk while its last job became a dead letter
+ * and its letters take more than `bytes`. So deleting or replaying those always
+ * releases it. UINT64_MAX, the initial value, holds no group. */
+void moves_hold_letters(struct machine *m, uint64_t bytes);
 
 /* Must a refill of this lane, or its replay, wait? */
 bool moves_wait(const struct machine *m, const struct lane *lane);
-/* Call for each record of `bytes` that such a refill or replay takes. */
+/* Call for each record of `bytes` that a refill or replay takes. */
 void moves_charge(struct machine *m, const struct lane *lane, uint64_t bytes);
 
 #endif

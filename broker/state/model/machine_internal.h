@@ -176,9 +176,9 @@ struct machine {
     uint64_t group_scan_ms;
     uint64_t crowded_group; /* see backlog/backlog_side.h; 0: none */
     bool nodes_are_busy;    /* see backlog_set_busy() */
-    /* These three: see backlog/moves.h. */
-    uint64_t move_allowance, moved_bytes;
-    bool letters_are_held;
+    /* These four: see backlog/moves.c. */
+    uint64_t move_allowance, moved_bytes, earlier_side_bytes,
+        letters_held_above;
     /* These four: see backlog/stream_copy.c. */
     uint64_t last_reader, copy_credit, copy_paced_until_ms;
     bool readers_are_starved;

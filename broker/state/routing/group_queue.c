@@ -144,7 +144,7 @@ static void on_changed(void *ctx, struct group *g, struct group_member *gm,
                        bool joined)
 {
     struct machine *m = ctx;
-    g->is_burying &= !joined;
+    g->is_burying &= gm != NULL; /* a new policy may end the failures */
     if (gm != NULL || joined || g->durable) {
         m->opt.events->group_changed(m->opt.ctx, g, gm, joined);
     }

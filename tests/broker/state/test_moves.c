@@ -30,6 +30,17 @@ static void start_failing_consumer(void)
     settle();
 }
 
+/* Returns the number of its dead letters. */
+static size_t hold_failing_queue(void)
+{
+    fill("declared=true");
+    moves_hold_letters(f->m[1], 0);
+    start_failing_consumer();
+    size_t letters = read_letters(GROUP);
+    cr_assert(letters > 0 && letters <= 3 * HEAD, "%zu", letters);
+    return letters;
+}
+
 Test(moves, each_allowance_makes_only_so_many_dead_letters)
 {
     fill("declared=true");
@@ -47,49 +58,60 @@ Test(moves, each_allowance_makes_only_so_many_dead_letters)
 Test(moves, a_working_consumer_is_not_limited)
 {
     fill("declared=true");
-    moves_hold_letters(f->m[1], true);
+    moves_hold_letters(f->m[1], 0);
     allow_jobs(1);
     join(0, 1, false);
     settle();
     expect_acknowledged(0, JOBS - 1);
 }
 
-Test(moves, a_held_queue_goes_on_when_a_consumer_joins)
+Test(moves, a_consumer_that_reconnects_does_not_pass_the_hold)
 {
-    fill("declared=true");
-    moves_hold_letters(f->m[1], true);
-    start_failing_consumer();
-    size_t letters = read_letters(GROUP);
-    cr_assert(letters > 0 && letters <= 3 * HEAD, "%zu", letters);
+    size_t letters = hold_failing_queue();
     leave(0);
-    join(1, 1, false);
+    start_failing_consumer();
+    cr_assert_eq(read_letters(GROUP), letters);
+}
+
+Test(moves, a_held_queue_goes_on_when_its_letters_are_replayed)
+{
+    (void)hold_failing_queue();
+    consumers[0].answer = NULL;
+    (void)request_letters(GROUP, true, 0);
+    settle();
+    expect_acknowledged(0, JOBS - 1);
+}
+
+Test(moves, a_held_queue_goes_on_when_its_letters_are_deleted)
+{
+    (void)hold_failing_queue();
+    consumers[0].answer = NULL;
+    (void)request_letters(GROUP, false, 0);
     settle();
     cr_assert_eq(group_waiting(the_group()), 0);
-    cr_assert_eq(read_letters(GROUP), letters);
 }
 
 Test(moves, a_held_queue_goes_on_when_the_hold_ends)
 {
-    fill("declared=true");
-    moves_hold_letters(f->m[1], true);
-    start_failing_consumer();
-    cr_assert_lt(read_letters(GROUP), JOBS);
-    moves_hold_letters(f->m[1], false);
+    (void)hold_failing_queue();
+    moves_hold_letters(f->m[1], UINT64_MAX);
     settle();
     cr_assert_eq(read_letters(GROUP), JOBS);
 }
 
-Test(moves, a_replay_is_paced_but_not_held)
+Test(moves, a_paced_replay_loses_no_letter)
 {
     fill("declared=true");
     start_failing_consumer();
     leave(0);
-    moves_hold_letters(f->m[1], true);
+    moves_hold_letters(f->m[1], 0);
     allow_jobs(20);
     struct machine_result request = request_letters(GROUP, true, 0);
     settle();
     cr_assert(outcome_of(GROUP, request).pending);
     cr_assert_geq(read_letters(GROUP), JOBS - 20);
+    set_policy("declared=true dead_letter_max_bytes=1000");
+    settle();
     allow_jobs(UINT32_MAX);
     cr_assert_eq(outcome_of(GROUP, request).done, JOBS);
 }

@@ -46,7 +46,7 @@ static void report_full_disks(struct resource_checks *c, struct http *h,
                       "storage_map_size and restart one node at a time");
     if (is_large) {
         finding_advise(f, "or consume or purge backlogs, or remove delayed or "
-                          "retained messages");
+                          "retained messages, or dead letters");
     }
 }
 

@@ -291,9 +291,8 @@ struct group {
     /* Its last connection was lost with a job that has enough strikes to yield.
      * From level 9 on: see yield.h. */
     bool is_in_crash_loop;
-    /* A job has become a dead letter, and since then none was finished, no
-     * member has joined and the policy is unchanged. Not replicated, so apply
-     * must not read it. */
+    /* A job has become a dead letter, and since then none was finished, and the
+     * policy is unchanged. Not replicated, so apply must not read it. */
     bool is_burying;
 };
 /* Messages in memory that no member has. */
