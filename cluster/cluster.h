@@ -115,6 +115,8 @@ void cluster_set_busy(struct cluster *c, bool busy);
 /* True on the leader while a live node that the cluster waits for is busy or
  * behind. Work that can be postponed then waits, before publishers have to. */
 bool cluster_any_busy(const struct cluster *c);
+/* For the leader. Cheap. */
+struct cluster_shortage cluster_shortage(const struct cluster *c);
 /* A checkpoint waits for disk space. Cheap: call it in every turn. */
 void cluster_set_state_full(struct cluster *c, bool full);
 /* The pages that backlogs occupy on this node, in percent of their estimate; 0:

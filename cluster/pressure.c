@@ -172,6 +172,11 @@ bool cluster_any_busy(const struct cluster *c)
     return pressure_any_busy(c->core);
 }
 
+struct cluster_shortage cluster_shortage(const struct cluster *c)
+{
+    return pressure_shortage(c->core);
+}
+
 void cluster_set_state_full(struct cluster *c, bool full)
 {
     c->pressure.state_full = full;

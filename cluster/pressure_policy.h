@@ -43,5 +43,7 @@ struct pressure_decision pressure_decide(struct core *core,
 
 /* See cluster_any_busy(). */
 bool pressure_any_busy(const struct core *core);
+/* See cluster_shortage(). */
+struct cluster_shortage pressure_shortage(const struct core *core);
 
 #endif

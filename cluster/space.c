@@ -26,6 +26,10 @@
 #define BACKLOG_PERCENT   40u
 #define BACKLOG_BOUND_MIN ((uint64_t)1 << 20)
 
+/* A node with little data needs less than half of its reserve, and has less if
+ * another program has filled its disk. */
+#define SCARCE_DATA_DIVISOR 4U
+
 #define GAUGE_NOISE_DIVISOR 32u
 
 void space_measure_disk(struct space_store *s, const char *path)
@@ -70,7 +74,7 @@ uint64_t space_measure_own(const char *data_dir)
     return bytes;
 }
 
-static uint64_t reserve_of(uint64_t capacity)
+uint64_t space_reserve(uint64_t capacity)
 {
     return min_u64(capacity / 4, SPACE_RESERVE_MAX);
 }
@@ -158,7 +162,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     v.capacity = u->state.disk_size == 0
                      ? u->map_size
                      : min_u64(u->state.disk_size, u->map_size);
-    v.reserve = reserve_of(v.capacity);
+    v.reserve = space_reserve(v.capacity);
     v.ballast = ballast_for(u, v.reserve);
     plan_headroom(u, &v);
     uint64_t unpinned_room =
@@ -175,6 +179,10 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     uint64_t log_room = saturating_sub(log_limit, u->log.used);
     uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);
     v.low = unpinned_room < threshold || log_limit < log_reserve;
+    v.scarce =
+        u->state_full ||
+        (v.low && unpinned_room < min_u64(v.reserve / 2,
+                                          u->state.used / SCARCE_DATA_DIVISOR));
     v.log_budget = v.low ? 0 : saturating_sub(log_limit, v.reserve) / 4;
     v.log_crowded = saturating_sub(u->log.used, u->pending) > log_limit / 2;
 
@@ -190,7 +198,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
 
 uint64_t space_backlog_bound(uint64_t capacity, uint64_t usable)
 {
-    uint64_t bytes = capacity - reserve_of(capacity);
+    uint64_t bytes = capacity - space_reserve(capacity);
     bytes = usable == 0 ? bytes : min_u64(bytes, usable);
     return max_u64(bytes / 100 * BACKLOG_PERCENT, BACKLOG_BOUND_MIN);
 }

@@ -44,6 +44,7 @@ struct space_verdict {
     bool log_crowded;    /* those entries take the space that consumers need */
     bool unpin;          /* cancel the backup or snapshot that pins pages */
     bool low;            /* only the reserve is left: refuse new messages */
+    bool scarce;         /* too little of that is left for work that can wait */
     bool checkpoint;     /* cut a checkpoint now, to free or to measure space */
     bool wait;           /* publishers wait for that checkpoint */
     bool hold; /* so does the log, or it would take the space for it */
@@ -58,6 +59,8 @@ uint64_t space_measure_file(const char *data_dir, const char *store);
 /* The data files of the state, the log and a staged snapshot, as far as they
  * are on the file system of `data_dir`. */
 uint64_t space_measure_own(const char *data_dir);
+/* The reserve of a node with this capacity. */
+uint64_t space_reserve(uint64_t capacity);
 /* `was_low` is the previous verdict's `low`, for hysteresis. */
 struct space_verdict space_assess(const struct space_usage *u, bool was_low);
 

@@ -11,9 +11,10 @@
 #include "broker/replica/prefetch.h"
 #include "broker/replica/reader.h"
 #include "broker/state/backlog/backlog_plan.h"
-#include "broker/state/backlog/moves.h"
+#include "broker/state/ground/groups/wait_reason.h"
 #include "broker/state/ground/retained_gone.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/model/moves.h"
 
 /* Bytes of changed rows that no checkpoint has begun to write. */
 #define DIRTY_BEHIND       (32u << 20)
@@ -43,8 +44,7 @@
 /* Bytes that rounds return per millisecond while a node is busy. */
 #define PACED_BYTES_PER_MS 2048u
 /* A node with a full disk begins a checkpoint this often. */
-#define MOVES_INTERVAL_MS    1000U
-#define LETTERS_DATA_DIVISOR 4U
+#define MOVES_INTERVAL_MS 1000U
 
 /* The lanes' pages are measured again when they may have changed by this part
  * of queue_disk_max, but not for less than MEASURE_BYTES_MIN. */
@@ -195,6 +195,8 @@ void replica_backlog_step(struct replica *r)
         checkpoint_ask(r->checkpoint);
     }
     pace_repack(r);
+    groups_set_disks_full(machine_groups(r->machine),
+                          cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK);
     ask_measure(r);
     replica_bounds_step(r);
     replica_history_step(r, now_ms);
@@ -285,32 +287,35 @@ static bool is_paced(struct replica *r, uint64_t now_ms)
            cluster_refusal(r->cluster) == CLUSTER_ACCEPTS;
 }
 
-/* Dead letters stop at half of the reserve. A node with little data needs less,
- * and has less if another program has filled its disk. */
-static bool has_space_for_letters(const struct replica *r)
+/* The leader does not know the free space of the other nodes. It estimates that
+ * from what they can use, and from its own copy of the state. */
+static uint64_t follower_space(const struct replica *r,
+                               struct cluster_shortage shortage)
 {
-    const struct cluster_disk *disk = &r->disk;
-    return disk->available >=
-               min_u64(disk->reserve / 2, disk->used / LETTERS_DATA_DIVISOR) &&
-           !checkpoint_full(r->checkpoint);
+    uint64_t usable = cluster_stores(r->cluster)->usable_min;
+    if (shortage.reserve == 0 || usable == 0) {
+        return UINT64_MAX;
+    }
+    if (cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK) {
+        return shortage.is_scarce ? shortage.reserve / 2 : shortage.reserve;
+    }
+    return shortage.reserve + saturating_sub(usable, r->bounds.state_pages);
 }
 
-/* The leader cannot see the checkpoints of a full follower. So it assumes that
- * a full node has its reserve left, and goes by the time. */
+/* Intervals go by the time, because other nodes' checkpoints are unknown. */
 static void limit_moves(struct replica *r)
 {
-    moves_hold_letters(r->machine,
-                       has_space_for_letters(r) ? UINT64_MAX : page_space(r));
+    const struct cluster_shortage shortage = cluster_shortage(r->cluster);
+    uint64_t bytes = max_u64(
+        PAGES_SPACE_MIN, min_u64(page_space(r), follower_space(r, shortage) /
+                                                    PAGES_SPACE_DIVISOR));
+    bool holds = shortage.is_scarce || checkpoint_full(r->checkpoint);
+    moves_hold_letters(r->machine, holds ? bytes : UINT64_MAX);
     uint64_t now_ms = clock_boot_ms();
-    if (now_ms < r->moves_due_ms) {
-        return;
+    if (now_ms >= r->moves_due_ms) {
+        r->moves_due_ms = now_ms + MOVES_INTERVAL_MS;
+        moves_allow(r->machine, bytes);
     }
-    uint64_t bytes = page_space(r);
-    if (cluster_refusal(r->cluster) == CLUSTER_REFUSES_DISK) {
-        bytes = min_u64(bytes, r->disk.reserve / PAGES_SPACE_DIVISOR);
-    }
-    moves_allow(r->machine, max_u64(bytes, PAGES_SPACE_MIN));
-    r->moves_due_ms = now_ms + MOVES_INTERVAL_MS;
 }
 
 void replica_backlog_lead(struct replica *r, uint64_t now_ms)

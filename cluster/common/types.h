@@ -283,4 +283,12 @@ struct cluster_status {
 void cluster_describe_conflict(const struct cluster_status *s, char *out,
                                size_t size);
 
+/* What the leader knows of the disks' reserves. */
+struct cluster_shortage {
+    uint64_t reserve; /* of the smallest voter, in bytes; 0: unknown */
+    /* A node that causes a refusal has used up half of its reserve, or cannot
+     * write its checkpoint. */
+    bool is_scarce;
+};
+
 #endif

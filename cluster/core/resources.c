@@ -7,6 +7,7 @@ enum {
     FLAG_BUSY = 8,
     FLAG_MEMORY_HIGH = 16,
     FLAG_MEMORY_FULL = 32,
+    FLAG_DISK_SCARCE = 64,
 };
 
 void resource_report_encode(const struct resource_report *r, struct buf *out)
@@ -18,6 +19,7 @@ void resource_report_encode(const struct resource_report *r, struct buf *out)
                               (r->memory_high ? FLAG_MEMORY_HIGH : 0) |
                               (r->memory_full ? FLAG_MEMORY_FULL : 0) |
                               (r->disk_low ? FLAG_DISK_LOW : 0) |
+                              (r->disk_scarce ? FLAG_DISK_SCARCE : 0) |
                               (r->memory_low ? FLAG_MEMORY_LOW : 0)));
 }
 
@@ -35,6 +37,7 @@ void resource_report_decode(struct resource_report *r, struct reader *in)
     r->memory_full = (flags & FLAG_MEMORY_FULL) != 0;
     r->behind = (flags & FLAG_BEHIND) != 0;
     r->disk_low = (flags & FLAG_DISK_LOW) != 0;
+    r->disk_scarce = (flags & FLAG_DISK_SCARCE) != 0;
     r->memory_low = (flags & FLAG_MEMORY_LOW) != 0;
 }
 
@@ -95,6 +98,7 @@ void resource_summarize(struct resource_summary *s,
             now.busy |= r->busy ? bit : 0;
             now.behind |= r->behind ? bit : 0;
             now.disk_low |= r->disk_low ? bit : 0;
+            now.disk_scarce |= r->disk_scarce ? bit : 0;
             now.memory_low |= r->memory_low ? bit : 0;
         }
     }
@@ -110,5 +114,6 @@ void resource_summarize(struct resource_summary *s,
         now.disk_low = stuck;
     }
     now.behind &= ~stuck;
+    now.disk_scarce &= now.disk_low;
     *s = now;
 }

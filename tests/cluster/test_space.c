@@ -55,6 +55,19 @@ Test(space, the_state_does_not_flap_at_the_threshold)
     cr_assert(space_assess(&u, true).low);
 }
 
+Test(space, it_is_scarce_at_half_of_the_reserve)
+{
+    struct space_usage u = disk(9900, 9900 - 130);
+    cr_assert_not(space_assess(&u, true).scarce);
+    u = disk(9900, 9900 - 126);
+    cr_assert(space_assess(&u, true).scarce);
+    u = disk(100, 60);
+    u.state.disk_free = 0;
+    cr_assert_not(space_assess(&u, true).scarce, "with little data");
+    u.state_full = true;
+    cr_assert(space_assess(&u, true).scarce);
+}
+
 Test(space, the_map_size_is_a_limit_too)
 {
     struct space_usage u = disk(160, 160);

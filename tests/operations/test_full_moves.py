@@ -1,6 +1,7 @@
 """A full node survives when a whole backlog moves: into dead letters, back, or to other lanes.
 
 A move writes each job again, and the free space can hold only a part of them at a time."""
+import contextlib
 import struct
 import time
 import unittest
@@ -134,6 +135,48 @@ class DiskTest(Moves, unittest.TestCase):
 
     def disk(self):
         return small_disk(data(self.node), 32)
+
+
+@deep_only
+class FollowersTest(Moves, unittest.TestCase):
+    """Only the followers are full."""
+    node_count = 3
+    options = ()
+    payload = GrowthTest.payload
+
+    @contextlib.contextmanager
+    def disk(self):
+        _, second, third = self.node.cluster.nodes
+        with small_disk(data(second), 64), small_disk(data(third), 64):
+            yield
+
+    def fill_queue(self, *policy):
+        if not self.node.is_leader():
+            ctl(self.node, "cluster", "transfer", "1")
+            wait_until(self.node.is_leader, 20, "the large node leads")
+        return super().fill_queue(*policy)
+
+
+@deep_only
+class NeighbourTest(FullQueue, unittest.TestCase):
+    """A fair queue reads from side lanes, and does not wait for another queue's moves."""
+    options = ["storage_map_size 64MiB"]
+    payload = bytes(300)
+
+    def test_a_fair_queue_is_drained_while_another_one_expires(self):
+        fair = "$queue/fair/#"
+        ctl(self.node, "groups", "set", fair, "declared=true", "fair=true")
+        consumer = self.connect("fair")
+        consumer.subscribe(fair, 1)
+        topics = ["fair/%d" % (n // 2500) for n in range(10_000)]
+        self.assertEqual(self.send(topics, False), len(topics))
+        self.payload = bytes(4000)
+        count = self.fill_queue("dead_letter_max_bytes=1000000")
+        ctl(self.node, "groups", "set", QUEUE, *EXPIRY)
+        wait_until(self.letters_made, 20, "the first dead letter")
+        for _ in topics:
+            self.assertIsNotNone(consumer.message())
+        self.assertLess(self.letters_made(), count)
 
 
 @deep_only

@@ -233,6 +233,11 @@ bool cluster_any_busy(const struct cluster *c)
     return pressure_any_busy(c->node->core);
 }
 
+struct cluster_shortage cluster_shortage(const struct cluster *c)
+{
+    return pressure_shortage(c->node->core);
+}
+
 const _Atomic bool *cluster_paused(const struct cluster *c)
 {
     return &c->paused;

@@ -673,6 +673,8 @@ export default {
   "wait.max_inflight.remedy": "The jobs in flight are at their limit of {max_inflight}. Check that the consumers acknowledge, or raise max_inflight.",
   "wait.blocked_keys": "Blocked job keys",
   "wait.blocked_keys.remedy": "Jobs wait for their job keys, because of ordered, max_inflight_per_key or a hash strategy. Spread them over more job keys.",
+  "wait.disk_space": "Disks full",
+  "wait.disk_space.remedy": "Its jobs become dead letters, and the disks are full. Correct the cause, and then delete or replay its dead letters, or add disk space.",
   "wait.retry_delay": "Retry delay",
   "wait.retry_delay.remedy": "Failed jobs wait for their retry. Correct the cause, and then retry them.",
   "groupend.at": "Ends without a consumer",

@@ -673,6 +673,8 @@ export default {
   "wait.max_inflight.remedy": "在途任务已达上限 {max_inflight}。请检查消费者是否确认消息，或调高 max_inflight。",
   "wait.blocked_keys": "键被阻塞",
   "wait.blocked_keys.remedy": "由于 ordered、max_inflight_per_key 或哈希策略，任务在等待各自的键。请将任务分散到更多的键。",
+  "wait.disk_space": "磁盘已满",
+  "wait.disk_space.remedy": "该队列的任务正在变成死信，而磁盘已满。请先排除原因，再删除或重放其死信，或增加磁盘空间。",
   "wait.retry_delay": "等待重试",
   "wait.retry_delay.remedy": "失败的任务正在等待重试。请先排除原因，再重试。",
   "groupend.at": "无消费者时结束于",

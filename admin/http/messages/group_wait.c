@@ -14,6 +14,7 @@ const char *wait_reason_name(enum wait_reason reason)
         [WAIT_MAX_INFLIGHT] = "max_inflight",
         [WAIT_BLOCKED_KEYS] = "blocked_keys",
         [WAIT_RETRY_DELAY] = "retry_delay",
+        [WAIT_DISK_SPACE] = "disk_space",
     };
     assert((unsigned)reason < WAIT_REASONS);
     return names[reason];
@@ -65,6 +66,10 @@ const char *wait_remedy(char out[WAIT_REMEDY_SIZE], enum wait_reason reason,
                        "groups retry",
                        p->retry_min_s);
         return out;
+    case WAIT_DISK_SPACE:
+        return "its jobs become dead letters, and the disks are full; correct "
+               "the cause, and delete or replay its dead letters, or add disk "
+               "space";
     case WAIT_NONE:
     case WAIT_REASONS:
         break;

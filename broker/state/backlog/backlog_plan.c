@@ -9,10 +9,10 @@
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/backlog/held_plan.h"
-#include "broker/state/backlog/moves.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/held_topics.h"
+#include "broker/state/model/moves.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letter_flood.h"
@@ -496,7 +496,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
     }
     refill_put_record(&b->runs, &item->receipt, value);
     if (may_move(b)) {
-        moves_charge(b->m, b->lane, bytes);
+        moves_note_read(b->m, b->lane, bytes);
     }
     b->bytes += bytes;
     b->bytes_left -= moves ? 0 : min_u64(b->bytes_left, item->receipt.size);

@@ -31,6 +31,7 @@
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/model/clock.h"
 #include "broker/state/model/events.h"
+#include "broker/state/model/moves.h"
 #include "broker/state/model/presence_sinks.h"
 #include "broker/state/model/queue.h"
 #include "broker/state/model/sessions.h"
@@ -176,9 +177,7 @@ struct machine {
     uint64_t group_scan_ms;
     uint64_t crowded_group; /* see backlog/backlog_side.h; 0: none */
     bool nodes_are_busy;    /* see backlog_set_busy() */
-    /* These four: see backlog/moves.c. */
-    uint64_t move_allowance, moved_bytes, earlier_side_bytes,
-        letters_held_above;
+    struct moves moves;
     /* These four: see backlog/stream_copy.c. */
     uint64_t last_reader, copy_credit, copy_paced_until_ms;
     bool readers_are_starved;

@@ -144,7 +144,9 @@ static void on_changed(void *ctx, struct group *g, struct group_member *gm,
                        bool joined)
 {
     struct machine *m = ctx;
-    g->is_burying &= gm != NULL; /* a new policy may end the failures */
+    if (gm == NULL) {
+        move_account_clear_failures(&g->moves); /* its policy may be new */
+    }
     if (gm != NULL || joined || g->durable) {
         m->opt.events->group_changed(m->opt.ctx, g, gm, joined);
     }

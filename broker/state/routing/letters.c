@@ -170,9 +170,10 @@ void letters_keep(struct machine *m, struct bytes name,
         identities_copy(m, &record.message, letter->body, tags);
     }
     lane = lane != NULL ? lane : lanes_open_named(m->lanes, name);
-    const struct group *g = groups_named(m->groups, name);
+    struct group *g = groups_named(m->groups, name);
     if (g != NULL) {
         charge_list(m, lane, g->charge.holder);
+        moves_note_write(m, g, message_parts_size(&record.message));
     }
     lane_append(lane, &record);
     letter_flood_note(m, lane, letter->tenant,

@@ -1,7 +1,7 @@
 /* The leader limits the refills that only move jobs between lanes. */
 #include "tests/broker/state/side_world.h"
 
-#include "broker/state/backlog/moves.h"
+#include "broker/state/model/moves.h"
 
 #define JOBS      200U
 #define JOB_BYTES 1000U
@@ -63,6 +63,13 @@ Test(moves, a_working_consumer_is_not_limited)
     join(0, 1, false);
     settle();
     expect_acknowledged(0, JOBS - 1);
+}
+
+Test(moves, a_held_queue_waits_for_disk_space)
+{
+    (void)hold_failing_queue();
+    groups_set_disks_full(the_group()->groups, true);
+    cr_assert_eq(group_wait_reason(the_group()), WAIT_DISK_SPACE);
 }
 
 Test(moves, a_consumer_that_reconnects_does_not_pass_the_hold)

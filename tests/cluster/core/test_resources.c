@@ -54,6 +54,17 @@ Test(resources, the_leader_learns_at_once_that_a_node_is_busy)
     cr_assert_eq(s->busy, 0);
 }
 
+Test(resources, scarce_space_counts_only_on_nodes_that_cause_a_refusal)
+{
+    const struct resource_summary *s = core_resources(nodes[leader_id()].core);
+    const struct resource_report scarce = {.disk_low = true,
+                                           .disk_scarce = true};
+    report(follower_id(), scarce);
+    cr_assert_eq(s->disk_scarce, 0);
+    report(leader_id(), (struct resource_report){.disk_low = true});
+    cr_assert_eq(s->disk_scarce, CLUSTER_NODE_BIT(follower_id()));
+}
+
 Test(resources, one_node_that_is_low_on_memory_refuses_everywhere)
 {
     report(follower_id(), (struct resource_report){.memory_low = true});

@@ -405,7 +405,7 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
         return ERR_NOTFOUND;
     }
     groups_recall_overtaken(gs, e);
-    g->is_burying = false;
+    move_account_clear_failures(&g->moves);
     job_end(e);
     groups_serve(gs, g);
     groups_group_review(gs, g);

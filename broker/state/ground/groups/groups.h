@@ -22,6 +22,7 @@
 #include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/groups/life.h"
 #include "broker/state/ground/groups/lost_job.h"
+#include "broker/state/ground/groups/move_account.h"
 #include "broker/state/ground/groups/notice.h"
 #include "broker/state/ground/groups/origin.h"
 #include "broker/state/ground/groups/stream.h"
@@ -291,9 +292,7 @@ struct group {
     /* Its last connection was lost with a job that has enough strikes to yield.
      * From level 9 on: see yield.h. */
     bool is_in_crash_loop;
-    /* A job has become a dead letter, and since then none was finished, and the
-     * policy is unchanged. Not replicated, so apply must not read it. */
-    bool is_burying;
+    struct move_account moves;
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)

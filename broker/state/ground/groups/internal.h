@@ -67,6 +67,7 @@ struct groups {
     struct event_table departures[DEPARTURE_KINDS];
     struct u64map before_miss; /* id -> group; see departures_note_miss() */
     struct buf incident_name; /* scratch */
+    bool disks_are_full;      /* see groups_set_disks_full() */
 };
 
 static inline bool group_has_exact_keys(const struct group *g)

@@ -27,7 +27,7 @@ static void bury(struct groups *gs, struct group_entry *e,
                           events->dead != NULL && events->dead(events->ctx, e);
     if (kept) {
         e->group->counts.dead_letters++;
-        e->group->is_burying = true;
+        e->group->moves.is_burying = true;
         job_end(e);
     } else {
         groups_entry_drop(gs, e, drops[cause->reason]);
@@ -304,7 +304,7 @@ void groups_consume(struct groups *gs, struct group_entry *e,
         bury(gs, e, &(struct letter_cause){LETTER_REJECTED, 0, *error});
     } else {
         g->counts.delivered++;
-        g->is_burying = false;
+        move_account_clear_failures(&g->moves);
         job_end(e);
     }
     groups_serve(gs, g);

@@ -64,5 +64,14 @@ enum wait_reason group_wait_reason(const struct group *g)
     if (g->gate.wake_ms != 0) { /* the slot has come, but not the wake-up */
         return WAIT_RATE_LIMIT;
     }
+    if (g->groups->disks_are_full && g->moves.is_burying &&
+        g->entry_count == 0) {
+        return WAIT_DISK_SPACE;
+    }
     return waits_for_keys(g, all) ? WAIT_BLOCKED_KEYS : WAIT_CONSUMERS_BUSY;
+}
+
+void groups_set_disks_full(struct groups *gs, bool full)
+{
+    gs->disks_are_full = full;
 }

@@ -3,7 +3,10 @@
 #ifndef BROKER_STATE_GROUND_GROUPS_WAIT_REASON_H
 #define BROKER_STATE_GROUND_GROUPS_WAIT_REASON_H
 
+#include <stdbool.h>
+
 struct group;
+struct groups;
 
 enum wait_reason {
     WAIT_NONE,
@@ -14,6 +17,7 @@ enum wait_reason {
     WAIT_MAX_INFLIGHT,
     WAIT_BLOCKED_KEYS,
     WAIT_RETRY_DELAY,
+    WAIT_DISK_SPACE, /* for further dead letters; see model/moves.h */
     WAIT_REASONS
 };
 
@@ -21,5 +25,8 @@ enum wait_reason {
  * that is ending, and for a sink, which has its own status. Linear in the
  * members. */
 enum wait_reason group_wait_reason(const struct group *g);
+/* Whether the cluster refuses messages for lack of disk space. Not replicated.
+ */
+void groups_set_disks_full(struct groups *gs, bool full);
 
 #endif

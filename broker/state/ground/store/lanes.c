@@ -456,12 +456,7 @@ void lane_append(struct lane *lane, const struct lane_record *record)
          message_parts_size(&record->message) > LANE_TAIL_SIZE_MAX)) {
         lane_unpin(lane);
     }
-    uint64_t before = lane->bytes;
     put(lane, lane->back++, record);
-    if (lane->kind == LANE_SIDE) {
-        lane->lanes->totals.side_bytes +=
-            lane->bytes - before + LANE_RECORD_BYTES;
-    }
 }
 
 void lane_prepend(struct lane *lane, const struct lane_record *record)

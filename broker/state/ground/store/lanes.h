@@ -135,7 +135,6 @@ struct lanes_totals {
     uint64_t tag_bytes;    /* the tags of steps, which that leaves out */
     uint64_t pinned_bytes; /* values in pinned tails */
     uint64_t memory_bytes; /* rows that wait for a checkpoint; not replicated */
-    uint64_t side_bytes;   /* ever appended to side lanes; not replicated */
 };
 
 struct lanes *lanes_create(struct rows *rs);

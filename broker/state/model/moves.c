@@ -1,0 +1,106 @@
+#include "broker/state/model/moves.h"
+
+#include "base/saturating.h"
+#include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/store/lane_read.h"
+#include "broker/state/model/machine_internal.h"
+
+#include <assert.h>
+
+void moves_init(struct moves *moves)
+{
+    *moves = (struct moves){
+        .interval = 1, .allowance = UINT64_MAX, .held_above = UINT64_MAX};
+}
+
+void moves_allow(struct machine *m, uint64_t allowance)
+{
+    assert(allowance > 0);
+    struct moves *moves = &m->moves;
+    moves->interval++;
+    moves->allowance = allowance;
+    moves->earlier_movers = moves->movers;
+    moves->movers = 0;
+}
+
+void moves_hold_letters(struct machine *m, uint64_t bytes)
+{
+    m->moves.held_above = bytes;
+}
+
+uint64_t moves_round_bytes(const struct machine *m)
+{
+    return min_u64(m->moves.allowance, LANE_READ_BYTES);
+}
+
+static bool is_held(const struct machine *m, const struct group *g)
+{
+    if (m->moves.held_above == UINT64_MAX || !g->moves.is_burying) {
+        return false;
+    }
+    struct buf name = {0};
+    groups_full(&name, g);
+    const struct lane *letters = lanes_find(m->lanes, buf_bytes(&name));
+    buf_close(&name);
+    return letters != NULL && lane_disk_bytes(letters) > m->moves.held_above;
+}
+
+static bool is_replayed(const struct lane *lane)
+{
+    return lane->kind == LANE_NAMED && lane->request_count > 0 &&
+           lane->requests[0].replay;
+}
+
+static bool has_used_share(const struct moves *moves,
+                           const struct move_account *account)
+{
+    return account->interval == moves->interval &&
+           max_u64(account->read_bytes, account->written_bytes) >=
+               moves->allowance / max_u64(moves->movers, moves->earlier_movers);
+}
+
+/* A side lane whose jobs are completed frees space, even while the main lane
+ * is being sorted into side lanes. */
+bool moves_wait(const struct machine *m, const struct lane *lane)
+{
+    if (!lane_is_of_group(lane)) {
+        return is_replayed(lane) &&
+               has_used_share(&m->moves, &m->moves.replays);
+    }
+    const struct group *g = groups_get(m->groups, lane->owner);
+    bool moves = g->moves.is_burying || g->moves.is_retrying ||
+                 (lane->kind == LANE_GROUP && g->sides != NULL);
+    return (moves && has_used_share(&m->moves, &g->moves)) || is_held(m, g);
+}
+
+/* Returns the account, after emptying it if it is of an earlier interval. */
+static struct move_account *current(struct moves *moves,
+                                    struct move_account *account)
+{
+    if (account->interval != moves->interval) {
+        account->interval = moves->interval;
+        account->read_bytes = 0;
+        account->written_bytes = 0;
+        moves->movers++;
+    }
+    return account;
+}
+
+/* Dead letters also count in advance, because expiry takes a whole head at
+ * once. */
+void moves_note_read(struct machine *m, const struct lane *lane, uint64_t bytes)
+{
+    struct move_account *account = is_replayed(lane) ? &m->moves.replays : NULL;
+    if (lane_is_of_group(lane)) {
+        struct group *g = groups_get(m->groups, lane->owner);
+        account = g->moves.is_burying ? &g->moves : NULL;
+    }
+    if (account != NULL) {
+        current(&m->moves, account)->read_bytes += bytes + LANE_RECORD_BYTES;
+    }
+}
+
+void moves_note_write(struct machine *m, struct group *g, uint64_t bytes)
+{
+    current(&m->moves, &g->moves)->written_bytes += bytes + LANE_RECORD_BYTES;
+}
