@@ -26,11 +26,13 @@ def reject(consumer, job):
 
 
 class FullQueue(FullNode):
-    def fill_queue(self, *policy):
-        """The bystander's jobs are among the first, so most of them are on disk."""
+    def fill_bystander(self):
         ctl(self.node, "groups", "set", BYSTANDER, "declared=true")
         for n in range(200):
             self.client.publish("other/%d" % n, b"x", 1)
+
+    def fill_queue(self, *policy):
+        self.fill_bystander()
         return super().fill_queue(*policy)
 
     def letters_made(self):
@@ -177,6 +179,27 @@ class NeighbourTest(FullQueue, unittest.TestCase):
         for _ in topics:
             self.assertIsNotNone(consumer.message())
         self.assertLess(self.letters_made(), count)
+
+
+@deep_only
+class ManyQueuesTest(FullQueue, unittest.TestCase):
+    options = ["storage_map_size 256MiB"]
+    payload = GrowthTest.payload
+
+    def test_a_hundred_queues_expire(self):
+        queues = ["$queue/many/%d" % n for n in range(100)]
+        for queue in queues:
+            ctl(self.node, "groups", "set", queue, "declared=true")
+        self.fill_bystander()
+        self.fill(lambda n: "many/%d" % (n % len(queues)))
+        for queue in queues:
+            ctl(self.node, "groups", "set", queue, *EXPIRY)
+        wait_until(self.letters_made, 20, "the first dead letter")
+        self.wait_for_last_letter()
+        self.assert_healthy()
+        for queue in queues:
+            ctl(self.node, "groups", "purge", queue, "--yes")
+        self.assert_recovers()
 
 
 @deep_only

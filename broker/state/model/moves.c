@@ -3,6 +3,7 @@
 #include "base/saturating.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/store/lane_read.h"
+#include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
 
 #include <assert.h>
@@ -21,6 +22,7 @@ void moves_allow(struct machine *m, uint64_t allowance)
     moves->allowance = allowance;
     moves->earlier_movers = moves->movers;
     moves->movers = 0;
+    moves->bytes = 0;
 }
 
 void moves_hold_letters(struct machine *m, uint64_t bytes)
@@ -42,7 +44,9 @@ static bool is_held(const struct machine *m, const struct group *g)
     groups_full(&name, g);
     const struct lane *letters = lanes_find(m->lanes, buf_bytes(&name));
     buf_close(&name);
-    return letters != NULL && lane_disk_bytes(letters) > m->moves.held_above;
+    return letters != NULL &&
+           lane_disk_bytes(letters) >
+               m->moves.held_above / lanes_named_count(m->lanes);
 }
 
 static bool is_replayed(const struct lane *lane)
@@ -51,12 +55,29 @@ static bool is_replayed(const struct lane *lane)
            lane->requests[0].replay;
 }
 
-static bool has_used_share(const struct moves *moves,
-                           const struct move_account *account)
+static uint64_t bytes_of_account(const struct move_account *account)
 {
-    return account->interval == moves->interval &&
-           max_u64(account->read_bytes, account->written_bytes) >=
-               moves->allowance / max_u64(moves->movers, moves->earlier_movers);
+    return max_u64(account->read_bytes, account->written_bytes);
+}
+
+static bool must_wait(const struct moves *moves,
+                      const struct move_account *account)
+{
+    if (moves->bytes < moves->allowance) {
+        return false;
+    }
+    assert(moves->movers > 0);
+    uint64_t share =
+        moves->allowance / max_u64(moves->movers, moves->earlier_movers);
+    return moves->bytes / 2 >= moves->allowance ||
+           (account->interval == moves->interval &&
+            bytes_of_account(account) >= share);
+}
+
+/* Without consumers, a group reads jobs only because they expire. */
+static bool moves_what_it_reads(const struct group *g)
+{
+    return g->moves.is_burying || !group_is_consumed(g);
 }
 
 /* A side lane whose jobs are completed frees space, even while the main lane
@@ -64,18 +85,17 @@ static bool has_used_share(const struct moves *moves,
 bool moves_wait(const struct machine *m, const struct lane *lane)
 {
     if (!lane_is_of_group(lane)) {
-        return is_replayed(lane) &&
-               has_used_share(&m->moves, &m->moves.replays);
+        return is_replayed(lane) && must_wait(&m->moves, &m->moves.replays);
     }
     const struct group *g = groups_get(m->groups, lane->owner);
-    bool moves = g->moves.is_burying || g->moves.is_retrying ||
-                 (lane->kind == LANE_GROUP && g->sides != NULL);
-    return (moves && has_used_share(&m->moves, &g->moves)) || is_held(m, g);
+    bool is_mover = moves_what_it_reads(g) || g->moves.is_retrying ||
+                    (lane->kind == LANE_GROUP && g->sides != NULL);
+    return (is_mover && must_wait(&m->moves, &g->moves)) || is_held(m, g);
 }
 
-/* Returns the account, after emptying it if it is of an earlier interval. */
-static struct move_account *current(struct moves *moves,
-                                    struct move_account *account)
+/* A job that is read and then written counts once. */
+static void charge(struct moves *moves, struct move_account *account,
+                   uint64_t read_bytes, uint64_t written_bytes)
 {
     if (account->interval != moves->interval) {
         account->interval = moves->interval;
@@ -83,24 +103,26 @@ static struct move_account *current(struct moves *moves,
         account->written_bytes = 0;
         moves->movers++;
     }
-    return account;
+    uint64_t before = bytes_of_account(account);
+    account->read_bytes += read_bytes;
+    account->written_bytes += written_bytes;
+    moves->bytes += bytes_of_account(account) - before;
 }
 
-/* Dead letters also count in advance, because expiry takes a whole head at
- * once. */
+/* Dead letters count in advance, because expiry takes a whole head at once. */
 void moves_note_read(struct machine *m, const struct lane *lane, uint64_t bytes)
 {
     struct move_account *account = is_replayed(lane) ? &m->moves.replays : NULL;
     if (lane_is_of_group(lane)) {
         struct group *g = groups_get(m->groups, lane->owner);
-        account = g->moves.is_burying ? &g->moves : NULL;
+        account = moves_what_it_reads(g) ? &g->moves : NULL;
     }
     if (account != NULL) {
-        current(&m->moves, account)->read_bytes += bytes + LANE_RECORD_BYTES;
+        charge(&m->moves, account, bytes + LANE_RECORD_BYTES, 0);
     }
 }
 
 void moves_note_write(struct machine *m, struct group *g, uint64_t bytes)
 {
-    current(&m->moves, &g->moves)->written_bytes += bytes + LANE_RECORD_BYTES;
+    charge(&m->moves, &g->moves, 0, bytes + LANE_RECORD_BYTES);
 }

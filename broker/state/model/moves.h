@@ -4,8 +4,9 @@
  * job. Without a limit, one backlog would use up a full disk's reserve, and
  * neither a checkpoint nor a deletion could be written any more.
  *
- * Each interval has an allowance. The groups that move jobs get equal shares of
- * it, and all replays together get one. A group that moves nothing never waits.
+ * Each interval has an allowance. Once that is used, a group may still move up
+ * to an equal share of it, until the total is twice the allowance. All replays
+ * together count as one group. A group whose jobs are completed never waits.
  *
  * Nothing here is replicated, so apply must not depend on it. Sizes are in
  * bytes. Owner: the machine's thread. */
@@ -21,7 +22,7 @@ struct machine;
 /* Private to moves.c. */
 struct moves {
     uint64_t interval; /* its number */
-    uint64_t allowance;
+    uint64_t allowance, bytes;
     uint64_t movers, earlier_movers; /* in this interval, and in the last */
     uint64_t held_above;
     struct move_account replays;
@@ -32,8 +33,8 @@ void moves_init(struct moves *moves);
 /* Begins an interval. `allowance` is not 0. One record may exceed a share. */
 void moves_allow(struct machine *m, uint64_t allowance);
 /* A group gets no further job from disk while its last job became a dead letter
- * and its letters take more than `bytes`. So deleting or replaying those always
- * releases it. UINT64_MAX holds no group. */
+ * and its letters take more than their list's equal share of `bytes`. So
+ * deleting or replaying those always releases it. UINT64_MAX holds no group. */
 void moves_hold_letters(struct machine *m, uint64_t bytes);
 
 /* The limit of a whole round. It is at most the allowance, because a round

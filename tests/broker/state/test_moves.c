@@ -123,6 +123,19 @@ Test(moves, a_paced_replay_loses_no_letter)
     cr_assert_eq(outcome_of(GROUP, request).done, JOBS);
 }
 
+Test(moves, a_replay_may_use_what_other_movers_leave)
+{
+    fill("declared=true");
+    start_failing_consumer();
+    leave(0);
+    allow_jobs(JOBS * 3 / 2);
+    moves_note_write(
+        f->m[1], groups_named(machine_groups(f->m[1]), bytes_str(GROUP)), 1);
+    struct machine_result request = request_letters(GROUP, true, 0);
+    settle();
+    cr_assert_eq(outcome_of(GROUP, request).done, JOBS);
+}
+
 Test(moves, a_deletion_is_not_limited)
 {
     fill("declared=true");
