@@ -78,8 +78,9 @@ class LookupTest(unittest.TestCase):
         self.assertEqual(look_up(reader, "kept"), ("true", [b"1"]))
 
     def test_a_client_that_does_not_read_is_told_to_retry(self):
+        """The value fits into half of the bound. Above the bound, the node would stop reading."""
         self.start(1, "max_output_bytes 1MiB")
-        self.retain("large", large := b"x" * 1_000_000)
+        self.retain("large", large := b"x" * 400_000)
         reader = self.client()
         for _ in range(100):
             reader.subscribe("large", qos=1, wait=False, properties=LOOKUP)
