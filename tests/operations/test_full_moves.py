@@ -199,6 +199,7 @@ class ManyQueuesTest(FullQueue, unittest.TestCase):
         self.assert_healthy()
         for queue in queues:
             ctl(self.node, "groups", "purge", queue, "--yes")
+            ctl(self.node, "dead-letters", "delete", queue, "--all")
         self.assert_recovers()
 
 

@@ -35,18 +35,28 @@ uint64_t moves_round_bytes(const struct machine *m)
     return min_u64(m->moves.allowance, LANE_READ_BYTES);
 }
 
+static bool makes_letters(const struct group *g)
+{
+    return g->moves.is_burying ||
+           (!group_is_consumed(g) && g->policy.max_age_s != 0 &&
+            g->policy.on_max_age == SHARE_ON_MAX_AGE_DEAD_LETTER);
+}
+
+/* What it has read in this interval is about to become letters. Otherwise each
+ * of many groups would get a whole round. */
 static bool is_held(const struct machine *m, const struct group *g)
 {
-    if (m->moves.held_above == UINT64_MAX || !g->moves.is_burying) {
+    if (m->moves.held_above == UINT64_MAX || !makes_letters(g)) {
         return false;
     }
     struct buf name = {0};
     groups_full(&name, g);
     const struct lane *letters = lanes_find(m->lanes, buf_bytes(&name));
     buf_close(&name);
-    return letters != NULL &&
-           lane_disk_bytes(letters) >
-               m->moves.held_above / lanes_named_count(m->lanes);
+    uint64_t read =
+        g->moves.interval == m->moves.interval ? g->moves.read_bytes : 0;
+    return max_u64(letters != NULL ? lane_disk_bytes(letters) : 0, read) >
+           m->moves.held_above / max_u64(lanes_named_count(m->lanes), 1);
 }
 
 static bool is_replayed(const struct lane *lane)

@@ -32,9 +32,10 @@ struct moves {
 void moves_init(struct moves *moves);
 /* Begins an interval. `allowance` is not 0. One record may exceed a share. */
 void moves_allow(struct machine *m, uint64_t allowance);
-/* A group gets no further job from disk while its last job became a dead letter
- * and its letters take more than their list's equal share of `bytes`. So
- * deleting or replaying those always releases it. UINT64_MAX holds no group. */
+/* A group gets no further job from disk while its jobs become dead letters, and
+ * those take more than their list's equal share of `bytes`. So deleting or
+ * replaying them releases it, at the latest in the next interval. UINT64_MAX
+ * holds no group. */
 void moves_hold_letters(struct machine *m, uint64_t bytes);
 
 /* The limit of a whole round. It is at most the allowance, because a round
