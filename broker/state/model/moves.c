@@ -87,7 +87,7 @@ static bool must_wait(const struct moves *moves,
 /* Without consumers, a group reads jobs only because they expire. */
 static bool moves_what_it_reads(const struct group *g)
 {
-    return g->moves.is_burying || !group_is_consumed(g);
+    return g->moves.is_burying || g->moves.is_retrying || !group_is_consumed(g);
 }
 
 /* A side lane whose jobs are completed frees space, even while the main lane
@@ -98,7 +98,7 @@ bool moves_wait(const struct machine *m, const struct lane *lane)
         return is_replayed(lane) && must_wait(&m->moves, &m->moves.replays);
     }
     const struct group *g = groups_get(m->groups, lane->owner);
-    bool is_mover = moves_what_it_reads(g) || g->moves.is_retrying ||
+    bool is_mover = moves_what_it_reads(g) ||
                     (lane->kind == LANE_GROUP && g->sides != NULL);
     return (is_mover && must_wait(&m->moves, &g->moves)) || is_held(m, g);
 }
@@ -119,7 +119,7 @@ static void charge(struct moves *moves, struct move_account *account,
     moves->bytes += bytes_of_account(account) - before;
 }
 
-/* Dead letters count in advance, because expiry takes a whole head at once. */
+/* Failing jobs count in advance, because a whole head can move at once. */
 void moves_note_read(struct machine *m, const struct lane *lane, uint64_t bytes)
 {
     struct move_account *account = is_replayed(lane) ? &m->moves.replays : NULL;

@@ -71,6 +71,7 @@ static void carry_out(struct groups *gs, struct group_entry *e,
     if (!v.was_unsent) {
         groups_seen_add(e, session);
     }
+    e->group->moves.is_retrying |= v.state == JOB_STATE_BACKOFF;
     e->group->counts.retried += v.state == JOB_STATE_BACKOFF;
     job_move(e, &(struct job_place){
                     .state = v.state,
