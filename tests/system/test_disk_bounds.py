@@ -15,7 +15,7 @@ import mqtt
 from ctl import ctl
 from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
-from test_slow_nodes import set_disk, use_faulty_disk
+from test_slow_nodes import use_faulty_disk
 from test_storage import control, data, fill_disk, small_disk
 from tier import deep_only
 
