@@ -49,10 +49,7 @@ static bool is_held(const struct machine *m, const struct group *g)
     if (m->moves.held_above == UINT64_MAX || !makes_letters(g)) {
         return false;
     }
-    struct buf name = {0};
-    groups_full(&name, g);
-    const struct lane *letters = lanes_find(m->lanes, buf_bytes(&name));
-    buf_close(&name);
+    const struct lane *letters = group_letters(m->lanes, g);
     uint64_t read =
         g->moves.interval == m->moves.interval ? g->moves.read_bytes : 0;
     return max_u64(letters != NULL ? lane_disk_bytes(letters) : 0, read) >

@@ -6,7 +6,8 @@
  *
  * Each interval has an allowance. Once that is used, a group may still move up
  * to an equal share of it, until the total is twice the allowance. All replays
- * together count as one group. A group whose jobs are completed never waits.
+ * together count as one group. A group whose jobs are completed waits only
+ * while they are sorted by key.
  *
  * Nothing here is replicated, so apply must not depend on it. Sizes are in
  * bytes. Owner: the machine's thread. */
