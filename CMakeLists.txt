@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(avocet VERSION 0.9.0 LANGUAGES C DESCRIPTION "A clustered MQTT broker")
+project(avocet VERSION 0.10.0 LANGUAGES C DESCRIPTION "A clustered MQTT broker")
 
 if(NOT CMAKE_SIZEOF_VOID_P EQUAL 8)
   message(FATAL_ERROR "Avocet needs a 64-bit system, such as x86-64 or arm64, because it maps "

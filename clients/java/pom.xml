@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>avocet</groupId>
   <artifactId>avocet-client</artifactId>
-  <version>0.9.0</version>
+  <version>0.10.0</version>
   <description>Jobs and time-outs on the Avocet MQTT broker</description>
   <licenses>
     <license>

@@ -287,7 +287,7 @@ spec:
       initContainers:
         - name: copy-secret
           command: [sh, /etc/avocet/secrets.sh]
-          image: "avocet:0.9.0"
+          image: "avocet:0.10.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -301,7 +301,7 @@ spec:
       containers:
         - name: avocet
           command: [sh, /etc/avocet/start.sh]
-          image: "avocet:0.9.0"
+          image: "avocet:0.10.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -353,7 +353,7 @@ spec:
             - {name: own-secret, mountPath: /run/secrets/avocet, readOnly: true}
         - name: watch-secret
           command: [sh, /etc/avocet/secrets.sh, watch]
-          image: "avocet:0.9.0"
+          image: "avocet:0.10.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

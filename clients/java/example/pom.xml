@@ -15,7 +15,7 @@
     <dependency>
       <groupId>avocet</groupId>
       <artifactId>avocet-client</artifactId>
-      <version>0.9.0</version>
+      <version>0.10.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

@@ -3,7 +3,7 @@
 # As a dependency of another chart, this one also accepts the value "enabled". The parent chart must
 # not use the release's name for its own objects, or for its label "app".
 
-image: avocet:0.9.0
+image: avocet:0.10.0
 imagePullPolicy: IfNotPresent
 # For a private registry, for example [{name: registry-login}].
 imagePullSecrets: []
