@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-#define CONFIG_FEATURE_LEVEL_MAX 9U
+#define CONFIG_FEATURE_LEVEL_MAX 10U
 
 #define CONFIG_LISTENERS_MAX 256u
 /* A PUBLISH has to fit into one log entry, behind what its batch holds. */

@@ -10,7 +10,7 @@
 /* The level of version 0.1.0, and of every new state. */
 #define FIRST_LEVEL 1U
 /* The highest level that this version offers. */
-#define MACHINE_LEVEL_MAX 9U
+#define MACHINE_LEVEL_MAX 10U
 
 /* ---- level 2: version 0.2.0 */
 
@@ -259,5 +259,26 @@
 #define OVERTAKEN_RECALL_LEVEL 9U
 /* A step can require that a job is unfinished, without finishing it. */
 #define JOB_CONDITION_LEVEL 9U
+
+/* ---- level 10: version 0.10.0 */
+
+/* The state has format 11, whose rows may have the fields of this level. */
+#define STATE_FORMAT_11_LEVEL 10U
+/* A shared subscription at QoS 1 or 2 is a queue, whatever its prefix. */
+#define SHARED_QUEUES_LEVEL 10U
+/* By default, age ends no $queue that has jobs, and deletes no dead letter. */
+#define NO_AGE_LIMIT_LEVEL 10U
+/* Queues, sinks and streams store what the broker publishes at QoS 0. */
+#define BROKER_JOBS_LEVEL 10U
+/* A member at QoS 0 gets no stored job of a declared queue. */
+#define QOS0_MEMBERS_LEVEL 10U
+/* A job that is never acknowledged returns to its queue by default. */
+#define DEFAULT_ACK_TIMEOUT_LEVEL 10U
+/* The list $misaddressed keeps the refused messages of MQTT 3 clients. */
+#define REFUSED_MESSAGES_LEVEL 10U
+/* A repeated or stray request for a time-out is refused. */
+#define TIMEOUT_GUARDS_LEVEL 10U
+/* Deduplication keys last longer while there is room for them. */
+#define DEDUP_WINDOW_LEVEL 10U
 
 #endif

@@ -14,7 +14,7 @@ RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
             "0.7.0": Release("a619ac2", 7), "0.8.0": Release("a3e06bf", 8)}
 PREVIOUS_RELEASE = "0.8.0"
 UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
-OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 9
+OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 10
 PATIENCE_S = 60
 
 

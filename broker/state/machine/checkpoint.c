@@ -121,7 +121,8 @@ uint32_t checkpoint_format_level(uint32_t format)
         [7] = STATE_FORMAT_7_LEVEL,
         [8] = STATE_FORMAT_8_LEVEL,
         [9] = STATE_FORMAT_9_LEVEL,
-        [10] = STATE_FORMAT_10_LEVEL};
+        [10] = STATE_FORMAT_10_LEVEL,
+        [11] = STATE_FORMAT_11_LEVEL};
     assert(format >= CHECKPOINT_FORMAT && format <= CHECKPOINT_FORMAT_MAX);
     return levels[format];
 }

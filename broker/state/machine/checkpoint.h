@@ -80,7 +80,7 @@ void checkpoint_load_staged(struct checkpoint *c, const char *staging,
  * can be rolled back until then. From there on each level has a format of its
  * own, by which an older version refuses a backup before it restores it. */
 #define CHECKPOINT_FORMAT     3u
-#define CHECKPOINT_FORMAT_MAX 10u
+#define CHECKPOINT_FORMAT_MAX 11u
 /* The format that the machine's state needs. */
 uint32_t checkpoint_format(const struct machine *m);
 /* The lowest feature level that stores this format, which must be known. */
