@@ -43,7 +43,7 @@ def released_program(path=None):
     """avocetd of the previous release: `path`, RELEASED, or a build from the
     Git history. Brokers with the name "released" then run it."""
     path = path or os.environ.get("RELEASED") or subprocess.run(
-        [ROOT + "/tests/deploy/released.sh", "0.8.0", "Release"], check=True,
+        [ROOT + "/tests/deploy/released.sh", "0.9.0", "Release"], check=True,
         stdout=subprocess.PIPE, text=True).stdout.strip() or sys.exit(1)
     PROGRAMS["released"] = [path, "--config"]
     return path

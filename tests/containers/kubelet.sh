@@ -13,7 +13,7 @@ cd "$(dirname "$script")/../.."
 top=$PWD
 home=$top/build/kubelet
 state=$home/state
-previous_release=0.8.0
+previous_release=0.9.0
 node_ip=10.244.0.1
 controllers=(cpu cpuacct cpuset memory devices freezer blkio pids systemd)
 

@@ -4,7 +4,7 @@
 #
 #   tests/deploy/released.sh [RELEASE [TYPE]]
 #
-#   RELEASE    0.8.0 (the default), 0.7.0, 0.6.0, 0.5.0, 0.4.0, 0.3.0, 0.2.0 or 0.1.0
+#   RELEASE    one from 0.1.0 to 0.9.0 (the default)
 #   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks;
 #              "commit" builds nothing, and prints the release's commit
 #
@@ -13,7 +13,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-release=${1:-0.8.0}
+release=${1:-0.9.0}
 type=${2:-Debug}
 case $release in
 0.1.0)
@@ -48,8 +48,12 @@ case $release in
     commit=a3e06bfe80e6787c5e372a6bf4b6eeaff648c330
     targets=(admin/all plugins/all)
     ;;
+0.9.0)
+    commit=530b9dd32102b421a5a9a5d3ece508783f3a793e
+    targets=(admin/all plugins/all)
+    ;;
 *)
-    echo "unknown release '$release'; use one from 0.1.0 to 0.8.0" >&2
+    echo "unknown release '$release'; use one from 0.1.0 to 0.9.0" >&2
     exit 2
     ;;
 esac

@@ -321,8 +321,9 @@ class ScriptTest(Files):
                     {"DEBIAN_FRONTEND": "noninteractive"}):
             self.assertIn("add 'cluster_feature_level 3'", preinst("upgrade", "0.3.0", **how))
         self.assertIn("0.3.0 does not start with", preinst("upgrade", "0.3.0", cancelled=True))
-        for words in (["install"], ["upgrade", "0.9.0"], ["abort-upgrade", "0.3.0"]):
+        for words in (["install"], ["upgrade", "0.10.0"], ["abort-upgrade", "0.3.0"]):
             self.assertEqual(preinst(*words), "")
+        self.assertIn("add 'cluster_feature_level 9'", preinst("upgrade", "0.9.0", cancelled=True))
         self.assertIn("add 'cluster_feature_level 8'", preinst("upgrade", "0.8.0", cancelled=True))
         self.assertIn("add 'cluster_feature_level 7'", preinst("upgrade", "0.7.0", cancelled=True))
         self.assertIn("add 'cluster_feature_level 6'", preinst("upgrade", "0.6.0", cancelled=True))
@@ -330,6 +331,10 @@ class ScriptTest(Files):
         warning = preinst("upgrade", "0.4.0", cancelled=True)
         self.assertIn("add 'cluster_feature_level 4'", warning)
         self.assertNotIn("does not start with", warning)
+        config.write_text("cluster_feature_level 10\n")
+        self.assertIn("level 9'", preinst("upgrade", "0.9.0", cancelled=True))
+        config.write_text("cluster_feature_level 9\n")
+        self.assertEqual(preinst("upgrade", "0.9.0"), "")
         config.write_text("cluster_feature_level 4\n")
         self.assertEqual(preinst("upgrade", "0.4.0"), "")
         self.assertIn("level 3'", preinst("upgrade", "0.3.0", cancelled=True))
