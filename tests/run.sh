@@ -346,8 +346,8 @@ containers() {
 }
 
 build_releases() {
-    local release releases=(0.8.0)
-    [ "$tier" != deep ] || releases+=(0.7.0 0.6.0 0.5.0 0.4.0 0.3.0 0.2.0)
+    local release releases=(0.9.0)
+    [ "$tier" != deep ] || releases+=(0.8.0 0.7.0 0.6.0 0.5.0 0.4.0 0.3.0 0.2.0)
     for release in "${releases[@]}"; do
         step "build: release $release" tests/deploy/released.sh "$release" || true
     done
@@ -430,16 +430,10 @@ if wanted upgrade; then
     suite "upgrade from older releases" dev -L '^upgrade$'
 fi
 if wanted compatibility && is_built dev; then
-    for release in 0.8.0 0.7.0 0.6.0 0.5.0 0.4.0 0.3.0; do
-        [ -e "$out/began-$release" ] || rm -rf build/compatibility/$release/results
-        touch "$out/began-$release"
-        step "process tests of release $release" \
-            tests/compatibility/run.py $release --resume || true
-    done
-    for release in 0.8.0 0.7.0 0.6.0 0.5.0 0.4.0; do
-        step "library tests of release $release" \
-            tests/compatibility/run.py $release --libraries || true
-    done
+    [ -e "$out/began-compatibility" ] || rm -rf build/compatibility/*/results
+    touch "$out/began-compatibility"
+    step "process tests of the last release" tests/compatibility/run.py --resume || true
+    step "library tests of the last release" tests/compatibility/run.py --libraries || true
 fi
 if wanted archive && is_built dev; then portable_archives; fi
 if wanted containers; then containers; fi

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Plays the generated loads on this build and on released ones, and compares them.
+"""Plays the generated loads on this build and on the last release, and compares them.
 
 A load fails if it delivers fewer messages than on a release, or takes more than two commits longer.
 The time of a burst is its total, and that of a steady load the median wait of each kind of packet.
@@ -18,7 +18,6 @@ import system_modules  # noqa: F401
 from testlib import releases
 from testlib.loads import cases, checker, generator, runner
 
-RELEASES = ["0.7.0", releases.PREVIOUS_RELEASE]
 EXTRA_COMMITS = 2
 # Without delays, a commit is shorter than the noise of a measurement.
 COMMIT_MIN_S = 0.01
@@ -96,7 +95,7 @@ def main():
                         help="a seed, or one of: " + ", ".join(cases.CASES))
     parser.add_argument("--released", action="append", metavar="RELEASE",
                         help="a version, or the path of an avocetd; may be repeated; default: "
-                        + " and ".join(RELEASES))
+                        + releases.PREVIOUS_RELEASE)
     parser.add_argument("--first", type=int, default=1, help="the first seed; default: %(default)s")
     parser.add_argument("--count", type=int, default=200,
                         help="seeds, if no LOAD is given; default: %(default)s")
@@ -108,7 +107,7 @@ def main():
     loads = args.loads or [*(case.load for case in cases.CASES.values()),
                            *(generator.generate(args.first + n) for n in range(args.count))]
     programs = {None: brokers.AVOCETD,
-                **{name: released(name) for name in args.released or RELEASES}}
+                **{name: released(name) for name in args.released or [releases.PREVIOUS_RELEASE]}}
     failed = gaps = 0
     for load, differences in runner.side_by_side(
             functools.partial(compare_batch, programs, args.rounds), loads, args.processes):

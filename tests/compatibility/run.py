@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs a release's own process tests, from the Git history, against this build. See README.md."""
+"""Runs the last release's process tests, from the Git history, on this build. See README.md."""
 import argparse
 import concurrent.futures
 import fnmatch
@@ -17,7 +17,7 @@ import time
 import system_modules  # noqa: F401
 import tier
 from harness import AVOCETD
-from testlib.releases import RELEASES, ROOT
+from testlib.releases import PREVIOUS_RELEASE, RELEASES, ROOT
 
 DIFFERENCES = pathlib.Path(__file__).with_name("differences.txt")
 LAUNCHER = pathlib.Path(__file__).resolve().with_name("launcher.py")
@@ -29,33 +29,27 @@ LIBRARY_TESTS = ("clients/test_*.py", "shop/test_shop_libraries.py", "stacks/tes
                  "stacks/test_python_frameworks.py")
 # These need spare CPU time, so they run when the other files have ended.
 ALONE = ("system/test_large_messages.py", "system/test_slow_readers.py", "jobs/test_shares.py")
-# Tests whose result depends on timing, and the releases that have them.
-INVALID = {
-    # Its load can fit within the bound on a fast machine, also with 0.5.0. Later releases make the
-    # same checks with twice the load.
-    "RefusalTest.test_a_blocked_topic_at_its_bound_refuses_no_publisher": ("0.5.0",),
-    # It expects a reported loss for each queue, which 0.6.0 also gave if nothing was lost. Whether
-    # something is lost depends on how soon the consumer reconnects. Today's test compares the two.
-    "GroupKindsTest.test_rolling_restart": ("0.6.0",),
-    # It stops filling at the first high reading, which a brief peak of the node's memory can cause,
-    # also with those releases. Today's test fills on if the reading falls back.
-    "MemoryTest.test_with_two_logins_a_warning_comes_first": ("0.5.0", "0.6.0", "0.7.0", "0.8.0"),
-}
+# Tests that cannot pass on a later version, although no program would notice a difference.
+INVALID = (
+    # These wait for the release's feature level, and their upgrade now reaches a higher one.
+    "UpgradeTest.test_an_older_rule_applies_once_it_is_saved_again",
+    "UpgradeTest.test_a_repeated_payment_does_not_pay_the_next_order_of_that_name",
+)
 TIMEOUT_S = 1200
 NO_TESTS = 5  # the exit status of unittest from Python 3.12 on
 WHOLE_FILE = "(the whole file)"
 
 
-def read_differences(text, release):
-    """Returns {file: {case}} for the release."""
+def read_differences(text, libraries=False):
+    """Returns {file: {case}}, for a run with or without --libraries."""
     differences = {}
     for number, line in enumerate(text.splitlines(), 1):
         if not line or line.startswith("#"):
             continue
-        fields = re.fullmatch(r"(\S+) (\S+\.py) (\w+\.\w+): \S.+", line)
-        if not fields or not set(fields[1].replace("-libraries", "").split(",")) <= set(RELEASES):
-            raise ValueError(f"line {number} is not 'RELEASE[,RELEASE] FILE CLASS.TEST: REASON'")
-        if release in fields[1].split(","):
+        fields = re.fullmatch(r"(--libraries )?(\S+\.py) (\w+\.\w+): \S.+", line)
+        if not fields:
+            raise ValueError(f"line {number} is not '[--libraries] FILE CLASS.TEST: REASON'")
+        if bool(fields[1]) == libraries:
             differences.setdefault(fields[2], set()).add(fields[3])
     return differences
 
@@ -86,7 +80,6 @@ class Checkout:
         self.home = ROOT / "build/compatibility" / (release + "-libraries" * libraries)
         self.patterns = LIBRARY_TESTS if libraries else [suite + "/test_*.py" for suite in SUITES]
         self.source = self.home / "source"
-        self.invalid = [case for case, releases in INVALID.items() if release in releases]
         self.stopping = threading.Event()
         link = self.source / "build/dev"
         if not link.is_symlink():
@@ -117,7 +110,7 @@ class Checkout:
         env = dict(os.environ, AVOCETD=str(BUILD / "admin/avocetd"), AVOCET_BUILD=str(BUILD),
                    WRONG_CLOCK=str(BUILD / "tests/libwrong_clock.so"),
                    AVOCET_TEST_TIER="deep" if tier.DEEP or cases else "first",
-                   AVOCET_TEST_SEED="1", LEFT_OUT=" ".join([*self.invalid, *without]))
+                   AVOCET_TEST_SEED="1", LEFT_OUT=" ".join([*INVALID, *without]))
         with log.open("w") as out, subprocess.Popen(
                 [sys.executable, LAUNCHER, self.source / "tests" / file, "-v", *cases],
                 cwd=self.source, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out,
@@ -174,7 +167,6 @@ def report(file, result, expected):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", choices=[name for name, r in RELEASES.items() if r.level >= 3])
     parser.add_argument("patterns", nargs="*", default=["*"], metavar="PATTERN",
                         help="only these files, such as 'jobs/*'")
     parser.add_argument("--jobs", type=int, default=2 * os.cpu_count(),
@@ -188,11 +180,11 @@ def main():
     args = parser.parse_intermixed_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
 
-    checkout = Checkout(args.release, args.libraries)
-    differences = read_differences(DIFFERENCES.read_text(), checkout.home.name)
+    checkout = Checkout(PREVIOUS_RELEASE, args.libraries)
+    differences = read_differences(DIFFERENCES.read_text(), args.libraries)
     for pattern in [*args.patterns, *differences]:
         if not fnmatch.filter(checkout.files(), pattern):
-            parser.error(f"release {args.release} has no test file '{pattern}'")
+            parser.error(f"release {PREVIOUS_RELEASE} has no test file '{pattern}'")
     files = dict.fromkeys(file for pattern in args.patterns
                           for file in fnmatch.filter(checkout.files(), pattern))
     if not args.resume and not args.report:

@@ -48,11 +48,15 @@ class VerdictTest(unittest.TestCase):
         self.assertTrue(complaints({"A.a", "A.b"}, {"A.a"}))
         self.assertTrue(complaints(set(), {"A.a"}))
 
-    def test_a_difference_needs_a_known_release_and_a_reason(self):
-        self.assertTrue(read_differences(DIFFERENCES.read_text(), "0.3.0"))
-        self.assertEqual(read_differences("0.3.0 a.py A.a: it lost jobs", "0.4.0"), {})
-        for line in ("0.3.0 a.py A.a:", "0.3 a.py A.a: it lost jobs"):
-            self.assertRaises(ValueError, read_differences, line, "0.3.0")
+    def test_a_difference_needs_a_reason(self):
+        read_differences(DIFFERENCES.read_text())
+        for line in ("a.py A.a:", "0.9.0 a.py A.a: it lost jobs"):
+            self.assertRaises(ValueError, read_differences, line)
+
+    def test_the_libraries_have_their_own_differences(self):
+        text = "a.py A.a: it lost jobs\n--libraries b.py B.b: it refused an option"
+        self.assertEqual(read_differences(text), {"a.py": {"A.a"}})
+        self.assertEqual(read_differences(text, libraries=True), {"b.py": {"B.b"}})
 
 
 if __name__ == "__main__":
