@@ -437,7 +437,7 @@ if(TARGET avocetd AND PYTHON3)
   deep_only(deploy_loads_upgrade)
   set_tests_properties(deploy_loads_upgrade PROPERTIES TIMEOUT 1200 ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
-  # These start from a release before 0.8.0, which only the deep tier builds.
+  # These start from a release before 0.9.0, which only the deep tier builds.
   deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade
             deploy_sinks_upgrade deploy_policies_upgrade deploy_keys_upgrade
             deploy_job_requests_upgrade deploy_tenants_upgrade deploy_names_upgrade
@@ -458,6 +458,7 @@ if(TARGET avocetd AND PYTHON3)
   upgrade_from(0.5.0 upgrade rollback)
   upgrade_from(0.6.0 upgrade rollback)
   upgrade_from(0.7.0 upgrade rollback)
+  upgrade_from(0.8.0 upgrade rollback)
 
   # Real clients, and Debian's Mosquitto beside it.
   process_tests(interop names)

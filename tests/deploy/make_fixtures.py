@@ -1,44 +1,46 @@
 #!/usr/bin/python3
-"""Writes fixtures/COMMIT-data.tar.xz and fixtures/COMMIT-backup.xz with the previous release
-(released.sh). Run it once after a release; keep the fixtures of earlier releases."""
-import lzma
-import pathlib
-import sys
-import tarfile
+"""Writes the fixtures that a release still lacks, with that release."""
+import argparse
+import functools
 
 import system_modules  # noqa: F401
 import harness
+
+import fixture_files
 from testlib import releases, stored_state
 
-FIXTURES = pathlib.Path(__file__).resolve().parent / "fixtures"
 
-
-def without_owner(entry):
-    entry.uid = entry.gid = entry.mtime = 0
-    entry.uname = entry.gname = ""
-    return entry
-
-
-def main():
-    daemon = releases.released_daemon() or sys.exit("the previous release cannot be built")
-    commit, level = releases.RELEASES[releases.PREVIOUS_RELEASE]
+def write_sample(data_file, release):
+    """A single node with one of everything, and its backup."""
+    level = releases.RELEASES[release].level
     cluster = harness.Cluster(1, options=stored_state.OPTIONS)
-    node = cluster.nodes[0]
-    node.program = daemon
-    stored_state.set_clock(node, stored_state.FIXTURE_TIME)
-    with cluster:
+    node, = cluster.nodes
+    with fixture_files.prepare(cluster, 0, release):
         stored_state.run_steps(stored_state.FIRST_STEPS, node, level)
         # A clean stop writes a checkpoint. The last steps stay in the Raft log only.
         assert node.terminate() == 0
         cluster.start()
         stored_state.run_steps(stored_state.LAST_STEPS, node, level)
-        backup = pathlib.Path(cluster.dir, "backup")
-        stored_state.control(node, "backup", backup)
+        fixture_files.pack_backup(fixture_files.path_of(release, "backup.xz"), node)
         node.kill()
+        fixture_files.pack(data_file, node.dir, ["data"])
 
-        (FIXTURES / (commit + "-backup.xz")).write_bytes(lzma.compress(backup.read_bytes()))
-        with tarfile.open(FIXTURES / (commit + "-data.tar.xz"), "w:xz") as archive:
-            archive.add(pathlib.Path(node.dir, "data"), "data", filter=without_owner)
+
+def writers(release):
+    """The function that writes each file, by the end of the file's name."""
+    return {"data.tar.xz": functools.partial(write_sample, release=release)}
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("release", nargs="?", choices=releases.RELEASES,
+                        default=releases.PREVIOUS_RELEASE)
+    release = parser.parse_args().release
+    for suffix, write in writers(release).items():
+        file = fixture_files.path_of(release, suffix)
+        if not file.exists():
+            write(file)
+            print(f"wrote {file.name}: {file.stat().st_size} bytes")
 
 
 if __name__ == "__main__":

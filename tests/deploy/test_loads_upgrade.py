@@ -10,7 +10,7 @@ from testlib import releases
 from testlib.loads import checker, generator, runner
 from testlib.loads.driver import Run
 
-RELEASE = "0.8.0"
+RELEASE = releases.PREVIOUS_RELEASE
 LOADS = 12  # for each node that a publisher is on, between two restarts
 # The release breaks the other rules by itself, and a restart can stall commits.
 BASIC_RULES = {"error", "lost", "unexpected", "duplicate", "refused", "unanswered", "topic-order"}

@@ -11,8 +11,9 @@ Release = collections.namedtuple("Release", "commit level")
 RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
             "0.3.0": Release("8807237", 3), "0.4.0": Release("a56e704", 4),
             "0.5.0": Release("8a4e17e", 5), "0.6.0": Release("992fe88", 6),
-            "0.7.0": Release("a619ac2", 7), "0.8.0": Release("a3e06bf", 8)}
-PREVIOUS_RELEASE = "0.8.0"
+            "0.7.0": Release("a619ac2", 7), "0.8.0": Release("a3e06bf", 8),
+            "0.9.0": Release("530b9dd", 9)}
+PREVIOUS_RELEASE = "0.9.0"
 UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
 OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 10
 PATIENCE_S = 60

@@ -17,12 +17,12 @@ from testlib.step_case import pairs, user_properties
 from testlib.stored_state import (
     ASKED_QUEUE, BLOCKED, CRON, CRON_ZONE, DELETED_QUEUE, DEPOT_QUEUE, DISK_GROUP,
     DOWNLINK_SUCCESSOR, FAILED_GROUP, FAIR_GROUP, GROUP, KEPT_QUEUE, KEY_GROUP, LETTER_GROUP,
-    MOVED_QUEUE, ON_DISK, ON_DISK_FIRST, OVERDUE_QUEUE, PRICE, PRICED_QUEUE, PROPERTIES,
-    QUEUE_HEAD, RELEASED_QUEUE, RETAINED, RETRIED_PACKET_ID, RETRY_GROUP, SINK_MESSAGES,
-    SINK_SECRET, STREAM, STREAM_READ, SUBSCRIPTION_ID, SUCCESSOR, SWITCHED_GROUP, TEAM_QUEUE,
-    TRACE, TRACED_QUEUE, WAITING_GROUP, WAITING_QUEUE, bridge_to, call, cluster_counter, control,
-    group_path, pay, pay_price, payloads, persistent, publish_all, renew, retained_text, settle,
-    team_member, worker_with_token)
+    LOST_QUEUE, MOVED_QUEUE, ON_DISK, ON_DISK_FIRST, OVERDUE_QUEUE, PRICE, PRICED_QUEUE,
+    PROGRESS_QUEUE, PROPERTIES, QUEUE_HEAD, RELEASED_QUEUE, RETAINED, RETRIED_PACKET_ID,
+    RETRY_GROUP, SINK_MESSAGES, SINK_SECRET, STORIES, STORY_QUEUE, STREAM, STREAM_READ,
+    SUBSCRIPTION_ID, SUCCESSOR, SWITCHED_GROUP, TEAM_QUEUE, TRACE, TRACED_QUEUE, WAITING_GROUP,
+    WAITING_QUEUE, bridge_to, call, cluster_counter, control, group_path, pay, pay_price, payloads,
+    persistent, publish_all, renew, retained_text, settle, team_member, worker_with_token)
 from testlib.uplink import ScriptedBroker
 
 
@@ -72,6 +72,11 @@ class Checks(unittest.TestCase):
         if feature_level >= 8:
             self.assert_due_letter(node)
             self.assert_group_has(node, ASKED_QUEUE, [b"lasting"])
+        if feature_level >= 9:
+            self.assert_stories(node)
+            self.assert_group_has(node, LOST_QUEUE, [b"crashes"])
+            self.assertEqual(retained_text(node, "sample/progress"), "half")
+            self.assert_group_has(node, PROGRESS_QUEUE, [b"running"])
 
     def get(self, node, path, **options):
         status, body = node.api("/api/v5/" + path, **options)
@@ -407,3 +412,16 @@ class Checks(unittest.TestCase):
         job, = self.assert_receives(worker, [b"overdue"])
         self.assertEqual(user_properties(job)["job-due"], retained_text(node, "sample/due"))
         worker.disconnect()
+
+    def assert_stories(self, node):
+        def story(number):
+            return self.get(node, "history?with_steps=true&delayed_id=story-%d" % number)["data"]
+
+        def attempts(number):
+            return [row["outcome"] for row in story(number) if row.get("step")]
+        self.assertIn("user:admin", [row.get("caller") for row in story(0)])
+        self.assertEqual(attempts(0)[-1], "dead_letter")
+        self.assert_group_has(node, STORY_QUEUE, payloads(b"story", STORIES)[1:])
+        for number in (1, STORIES - 1):  # in memory, and on disk
+            harness.wait_until(lambda n=number: attempts(n) == ["acknowledged"], 20,
+                               "the payment's job is recorded under its order's name")

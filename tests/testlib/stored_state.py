@@ -49,6 +49,8 @@ DEPOT_QUEUE, PRICED_QUEUE = "$queue/depot/picks", "$queue/priced"
 DOWNLINK_QUEUE, DOWNLINK_SUCCESSOR = "$queue/downlink/#", "$queue/downlink/+"
 KEPT_QUEUE, LIMITED_QUEUE = "$queue/kept", "$queue/limited"
 OVERDUE_QUEUE, ASKED_QUEUE = "$queue/overdue", "$queue/asked"
+STORY_QUEUE, LOST_QUEUE, PROGRESS_QUEUE = "$queue/stories", "$queue/lost", "$queue/progress"
+STORIES = 100  # paid orders, of which the last ones wait on disk
 PRICE = 19.99
 TRACE = "\n".join("at frame %d" % i for i in range(100))
 # The history and deduplication keys expire. So from level 3 on, a fixture is written at this UNIX
@@ -544,6 +546,50 @@ def let_request_expire(node):
     publish_all(node, "asked", [b"lasting"])
 
 
+def populate_stories(node):
+    """Payments that carry their orders' names. The first order was moved, and its job failed."""
+    control(node, "groups", "set", STORY_QUEUE, "job_properties=true")
+    shop = mqtt.Client(node.mqtt, version=5)
+    for number, payload in enumerate(payloads(b"story", STORIES)):
+        assert step(shop, "$delayed/1d;id=story-%d/shop/close" % number).reason == 0
+        if number == 0:
+            rows = call(node, "GET", "mqtt/delayed/messages?delayed_id=story-0")["data"]
+            control(node, "delayed", "move", rows[0]["msgid"], "+2d")
+        assert step(shop, "stories", payload, dedup_id="story-%d" % number,
+                    delayed_cancel="story-%d" % number).reason == 0
+        if number == 0:
+            shop.subscribe(STORY_QUEUE, 1)
+            job_id = user_properties(shop.message(ack=False))["job-id"]
+            assert step(shop, "$job/fail/" + job_id, "out of stock").reason == 0
+            shop.unsubscribe(STORY_QUEUE)
+    shop.disconnect()
+
+
+def populate_lost_job(node):
+    """A job that was lost with its consumer's connection so often that it yields."""
+    control(node, "groups", "set", LOST_QUEUE, "max_deliveries=0")
+    publish_all(node, "lost", [b"crashes"])
+    for _ in range(3):
+        worker = mqtt.Client(node.mqtt, version=5)
+        worker.subscribe(LOST_QUEUE, 1)
+        assert worker.message(ack=False)
+        worker.close()
+        harness.wait_until(lambda: call(node, "GET", group_path(LOST_QUEUE))["member_count"] == 0,
+                           20, "the worker has left")
+
+
+def report_progress(node):
+    """A step that checks its job, and leaves it unfinished."""
+    control(node, "groups", "set", PROGRESS_QUEUE, "job_properties=true")
+    worker = mqtt.Client(node.mqtt, version=5)
+    worker.subscribe(PROGRESS_QUEUE, 1)
+    publish_all(node, "progress", [b"running"])
+    job_id = user_properties(worker.message(ack=False))["job-id"]
+    answer = step(worker, "sample/progress", "half", retain=True, if_job_unfinished=job_id)
+    assert answer.reason in (0, 0x10), answer
+    worker.close()
+
+
 # By the feature level that they need. The fixtures hold the last steps in the Raft log only.
 FIRST_STEPS = {
     1: [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups],
@@ -556,10 +602,12 @@ FIRST_STEPS = {
     6: [populate_tenant_topics, populate_incoming],
     7: [populate_group_rule, populate_kept_end, populate_limit_request],
     8: [populate_due_letter],
+    9: [populate_stories, populate_lost_job],
 }
 LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk], 3: [pay_another_order],
               4: [settle_another_name], 5: [delete_queue],
-              6: [switch_to_durable, release_job, pay_with_decimal], 8: [let_request_expire]}
+              6: [switch_to_durable, release_job, pay_with_decimal], 8: [let_request_expire],
+              9: [report_progress]}
 
 
 def run_steps(steps_by_level, node, feature_level):
