@@ -158,7 +158,7 @@ static const struct word {
     {WORD(on_reject, WORD_NAME, 2), NAMES(reject_actions)},
     {WORD(redeliver_qos2, WORD_BOOL, 2)},
     {WORD(keep_dead_letters, WORD_BOOL, 2)},
-    {WORD(dead_letter_max_age_s, WORD_U32, 2)},
+    {WORD(dead_letter_max_age_s, WORD_U32, 2), .keyword = SHARE_LETTER_AGE},
     {WORD(dead_letter_max_bytes, WORD_U64, 2)},
     {WORD(on_max_age, WORD_NAME, 3), NAMES(max_age_actions)},
     {WORD(paused, WORD_BOOL, 3)},
@@ -412,6 +412,15 @@ static bool names_filter(struct bytes subscription)
     return topic_filter_parse(&f, subscription) == 0 && f.group.len > 0;
 }
 
+/* A declaration would undo this word. It has no effect on a $queue. */
+static bool asks_for_memory(struct bytes subscription, struct bytes word)
+{
+    bool on = true;
+    return bytes_equal_str(take_until(&subscription, '/'), "$share") &&
+           bytes_equal_str(take_until(&word, '='), "durable") &&
+           units_parse_switch(word, &on) && !on;
+}
+
 /* A stored policy has only plain numbers, true and false, because every
  * version must be able to apply it. */
 static int add_word(struct buf *out, struct bytes word, char *error)
@@ -463,7 +472,8 @@ int share_setting_value(struct buf *out, struct bytes subscription,
         if (n == WORDS_MAX) {
             return refuse(error, word, "too many keywords");
         }
-        declares = declares && !bytes_equal_str(name_of(word), "declared");
+        declares = declares && !bytes_equal_str(name_of(word), "declared") &&
+                   !asks_for_memory(subscription, word);
         v[n++] = word;
     }
     if (declares) {

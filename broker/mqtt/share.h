@@ -34,6 +34,7 @@ enum share_keyword {
     SHARE_MAX_DELIVERIES = 1U << 1,
     SHARE_RETRY_MIN = 1U << 2,
     SHARE_DURABLE = 1U << 3,
+    SHARE_LETTER_AGE = 1U << 5,
 };
 
 /* Text: words `name=value` with one space between them, in any order; the names
@@ -81,9 +82,11 @@ struct share_policy {
      * stream. */
     bool stream, private_reader;
     uint8_t named; /* enum share_keyword: a policy sets these */
-    /* These three: see share_defaults.h. */
+    /* These five: see share_defaults.h. */
     bool has_defaults; /* durable_queues applies to the group */
-    bool queue;        /* the same, and it is a $queue */
+    bool queue;        /* it has the default attempts and delays */
+    bool lasting;      /* it is a $queue, or behaves as one */
+    bool durable_by_default; /* a member at QoS 1 or 2 makes it durable */
     uint8_t defaults;  /* enum share_keyword: these have their default */
     uint8_t level; /* the machine level that the words so far have needed */
     struct bytes key;         /* name of a user property; views into the text */
@@ -122,7 +125,7 @@ int share_setting_name(struct buf *out, struct bytes subscription);
 /* Appends the value of that setting: the words in order of their names, one
  * space between them, so that equal policies are equal texts. `words` may have
  * more blanks; each must be right by itself. What names a filter declares its
- * group unless it says `declared=false`. 0; or ERR_INVALID and a sentence in
+ * group unless it says `declared=false`, or `durable=false` for $share. 0; or ERR_INVALID and a sentence in
  * `error` (256 bytes). It converts values such as 1m, 64MB and True. */
 int share_setting_value(struct buf *out, struct bytes subscription,
                         struct bytes words, char *error);

@@ -1,6 +1,12 @@
-/* The built-in policy of the option durable_queues. In a $queue it covers all
- * messages. In a $share group it covers only those that a transient group
- * stores, because the MQTT standard governs the others. Pure. */
+/* The built-in policy of the option durable_queues.
+ *
+ * A *lasting* group is a $queue, or behaves as one: it waits long for its
+ * consumers, and refuses publishers when it is full. Any other $share group may
+ * be the remains of one look at a topic, so it does neither.
+ *
+ * From SHARED_QUEUES_LEVEL on, both kinds store their messages and have the
+ * same attempts and delays. Below it, the defaults of a $share group cover only
+ * the messages that a transient group stores. Pure. */
 #ifndef BROKER_MQTT_SHARE_DEFAULTS_H
 #define BROKER_MQTT_SHARE_DEFAULTS_H
 
@@ -8,8 +14,7 @@
 
 #define SHARE_DEFAULTS_SETTING "durable_queues"
 
-/* A queue that has had a member at QoS 1 or 2 waits longer than other groups.
- */
+/* The first is for a lasting group that has had a member at QoS 1 or 2. */
 #define SHARE_QUEUE_LINGER_S   604800U
 #define SHARE_DEFAULT_LINGER_S 3600U
 /* The nine back-offs between these attempts add up to 511 s. */
@@ -19,8 +24,12 @@
 #define SHARE_DEFAULT_RETRY_SPAN_S 540U
 
 /* Completes a policy to which all of the user's settings have been applied.
- * `group` is the group's name. */
-void share_defaults_apply(struct share_policy *p, struct bytes group);
+ * `group` is the group's name, and `level` the feature level. */
+void share_defaults_apply(struct share_policy *p, struct bytes group,
+                          uint32_t level);
+/* Makes it lasting if it has durable=true, or if a library has subscribed. */
+void share_defaults_promote(struct share_policy *p, bool is_job_queue,
+                            uint32_t level);
 
 static inline bool share_is_default(const struct share_policy *p,
                                     enum share_keyword keyword)

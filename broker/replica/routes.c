@@ -2,6 +2,7 @@
 #include "broker/mqtt/share_rate.h"
 #include "broker/replica/internal.h"
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/linger.h"
 
 #include <assert.h>
 
@@ -339,6 +340,7 @@ static struct exchange_route *group_route(struct replica *r, unsigned worker,
     e->sink = g->policy.sink || g->policy.stream;
     e->stream = g->policy.stream;
     e->declared = g->policy.declared;
+    e->leftover = group_is_leftover(g);
     e->limited = g->durable && share_limits_deliveries(&g->policy);
     e->strategy = g->policy.strategy;
     e->prefetch = (uint16_t)g->policy.prefetch;

@@ -331,6 +331,7 @@ struct exchange_route {
                          with its last member, a durable one when told that it is
                          durable no more */
     bool declared;    /* groups */
+    bool leftover;    /* groups: only messages that take the log concern it */
     bool limited;     /* groups: paused, or with a rate or max_inflight */
     bool sink;        /* groups: a sink's or a stream's */
     bool stream;      /* groups: a stream's */

@@ -27,6 +27,9 @@ struct router {
     size_t transients;
     struct u64map groups; /* id -> struct group_place * */
     struct u64map streams; /* the same, for the groups of streams */
+    /* Of all filters. They only count in durable_groups, so that they cost a
+     * message nothing. */
+    struct router_group *leftovers;
     struct filter_matches found;
     struct router_match match;
     struct router_entry **entries; /* of match */
@@ -68,16 +71,21 @@ static uint64_t other_workers(const struct router *r, uint64_t workers)
     return workers & ~(UINT64_C(1) << r->worker);
 }
 
+static void groups_free(struct router_group *next)
+{
+    while (next != NULL) {
+        struct router_group *g = next;
+        next = g->next;
+        router_group_free(g);
+    }
+}
+
 static void entry_close(struct router_entry *e)
 {
     if (e->receiver_count > 1) {
         mem_free(e->many.v);
     }
-    while (e->groups != NULL) {
-        struct router_group *g = e->groups;
-        e->groups = g->next;
-        router_group_free(g);
-    }
+    groups_free(e->groups);
 }
 
 static int close_one(void *ctx, struct filter_node *node)
@@ -93,6 +101,7 @@ void router_destroy(struct router *r)
     }
     (void)filter_index_foreach(r->index, close_one, NULL); /* never stops */
     filter_index_destroy(r->index);
+    groups_free(r->leftovers);
     size_t cursor = 0;
     uint64_t id = 0;
     struct group_place *place = NULL;
@@ -112,7 +121,7 @@ static void drop_if_empty(struct router *r, struct filter_node *node)
 {
     const struct router_entry *e = entry_of(node);
     if (e->receiver_count == 0 && e->nodes == 0 && e->workers == 0 &&
-        e->groups == NULL && !e->durable) {
+        e->groups == NULL && e->durable_groups == 0 && !e->durable) {
         filter_index_remove(r->index, node);
     }
 }
@@ -375,9 +384,10 @@ static void group_remove(struct router *r, struct group_place *place)
 
 /* A filter's sinks come before its other groups, so that a match looks at the
  * first one only. */
-static void sort_group(struct router_entry *e, struct router_group *g)
+static void sort_group(struct router *r, struct router_entry *e,
+                       struct router_group *g)
 {
-    struct router_group **place = &e->groups;
+    struct router_group **place = g->leftover ? &r->leftovers : &e->groups;
     group_unlink(g);
     while (!g->sink && *place != NULL && (*place)->sink) {
         place = &(*place)->next;
@@ -399,6 +409,7 @@ static void update_group(struct router *r, const struct exchange_route *route)
     struct router_entry *e = entry_of(node);
     bool was_sink = place->group->sink;
     bool was_durable = place->group->durable;
+    bool was_leftover = place->group->leftover;
     e->durable_groups -= place->group->durable;
     router_group_settings(place->group, route);
     e->durable_groups += place->group->durable;
@@ -407,8 +418,9 @@ static void update_group(struct router *r, const struct exchange_route *route)
     } else {
         (void)u64map_remove(&r->streams, route->group);
     }
-    if (is_new || place->group->sink != was_sink) {
-        sort_group(e, place->group);
+    if (is_new || place->group->sink != was_sink ||
+        place->group->leftover != was_leftover) {
+        sort_group(r, e, place->group);
     }
     if (route->kind == EXCHANGE_ROUTE_JOIN) {
         router_group_join(place->group, route);

@@ -61,6 +61,7 @@ struct router_group {
     struct router_group *next, **place; /* of the same filter */
     uint64_t id;
     bool durable, declared;
+    bool leftover;    /* it is not among its entry's groups */
     bool limited;     /* see struct exchange_route */
     bool sink;        /* it stores QoS 0 messages too */
     uint8_t strategy; /* enum share_strategy */

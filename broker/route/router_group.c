@@ -135,6 +135,7 @@ void router_group_settings(struct router_group *g,
 {
     g->durable = route->durable;
     g->declared = route->declared;
+    g->leftover = route->leftover;
     g->limited = route->limited;
     g->sink = route->sink;
     g->prefetch = route->prefetch;

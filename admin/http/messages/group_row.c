@@ -3,6 +3,7 @@
 #include "admin/http/core/dates.h"
 #include "admin/http/messages/group_wait.h"
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_fields.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -206,7 +207,7 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     set(o, "retried", json_uint(row->counts.retried));
     set(o, "dead_letters", json_uint(row->counts.dead_letters));
     set(o, "dropped", dropped);
-    set(o, "policy", group_policy_json(&row->policy));
+    set(o, "policy", group_effective_policy_json(&row->policy, row->durable));
     buf_close(&subscription);
     return o;
 }
@@ -230,6 +231,16 @@ json_t *group_policy_json(const struct share_policy *p)
         set(o, field.keyword, field_json(&field));
     }
     return o;
+}
+
+json_t *group_effective_policy_json(const struct share_policy *p, bool durable)
+{
+    struct share_policy shown = *p;
+    if (durable && p->durable_by_default) {
+        shown.durable = true;
+        shown.linger_s = SHARE_DEFAULT_LINGER_S;
+    }
+    return group_policy_json(&shown);
 }
 
 static json_t *value_json(struct bytes name, struct bytes value)

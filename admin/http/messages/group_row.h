@@ -39,6 +39,9 @@ void count_bound_set(json_t *o, const char *name, enum count_bound bound);
  * NULL, or the name of a member that is neither text, number nor boolean, or
  * holds a blank. */
 json_t *group_policy_json(const struct share_policy *p);
+/* The same, with a default durability spelled out. A client that sends the
+ * result back as a policy would otherwise move the group into memory. */
+json_t *group_effective_policy_json(const struct share_policy *p, bool durable);
 json_t *group_words_json(struct bytes words);
 const char *group_words_of_json(struct buf *out, const json_t *object);
 /* Removes the fields that need a higher cluster level than `level` and have

@@ -89,8 +89,8 @@ static void effective_run(void *owner, struct job *j)
     e->answer = json_pack(
         "{s:o,s:o,s:o,s:b}", "subscription", json_bytes(e->scope), "setting",
         stored.len == 0 ? json_null() : setting_json(e->scope, stored),
-        "policy", group_policy_json(&p), "queue", p.queue);
-    if (p.queue && share_is_default(&p, SHARE_LINGER)) {
+        "policy", group_effective_policy_json(&p, true), "queue", p.lasting);
+    if (p.lasting && share_is_default(&p, SHARE_LINGER)) {
         json_object_set_new(e->answer, "consumed_linger_s",
                             json_uint(SHARE_QUEUE_LINGER_S));
     }

@@ -7,7 +7,7 @@
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/reason.h"
 #include "broker/state/ground/groups/by_name.h"
-#include "broker/state/ground/groups/leftover.h"
+#include "broker/state/ground/groups/unclaimed.h"
 #include "broker/state/ground/store/holdings.h"
 #include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/tenants.h"
@@ -127,7 +127,7 @@ static bool spare_shared(struct purge *p, const struct group *g)
 static bool visit_group(void *ctx, struct group *g)
 {
     struct purge *p = ctx;
-    bool goes = group_is_leftover(g) && holds(p, g->charge.holder) &&
+    bool goes = group_is_unclaimed(g) && holds(p, g->charge.holder) &&
                 !spare_shared(p, g);
     uint64_t jobs = group_head_count(g);
     uint64_t commands = goes && !p->dry_run ? jobs / COMMAND_PURGE_JOBS + 1 : 0;

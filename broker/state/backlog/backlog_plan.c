@@ -355,18 +355,20 @@ struct building {
     struct refill_run run;
     size_t run_offset; /* in `runs` */
     bool with_values;
-    uint64_t bytes_left; /* of messages; one may exceed it */
-    uint64_t evicted;    /* REFILL_TRIM: see stream_lane_evicted_bytes() */
-    bool evicts;         /* REFILL_TRIM: the run is sent as REFILL_EVICT */
-    uint64_t cutoff_ms;  /* REFILL_TRIM: a record with this time goes too */
-    bool met_live;       /* REFILL_TRIM: it stopped at a record that stays */
-    uint64_t live_ms;    /* the time of that record */
+    uint64_t bytes_left;   /* of messages; one may exceed it */
+    uint64_t evicted;      /* REFILL_TRIM: see stream_lane_evicted_bytes() */
+    bool evicts;           /* REFILL_TRIM: the run is sent as REFILL_EVICT */
+    uint64_t cutoff_ms;    /* REFILL_TRIM: a record with this time goes too */
+    bool only_left_behind; /* REFILL_TRIM: see struct letter_ageing */
+    bool met_live;         /* REFILL_TRIM: it stopped at a record that stays */
+    uint64_t live_ms;      /* the time of that record */
     struct letter_flood flood;
 };
 
 static bool is_too_old(const struct building *b, const struct lane_item *item)
 {
-    return item->record.time_ms != 0 && item->record.time_ms <= b->cutoff_ms;
+    return item->record.time_ms != 0 && item->record.time_ms <= b->cutoff_ms &&
+           (!b->only_left_behind || letter_is_left_behind(&item->record));
 }
 
 static bool is_trimmed(const struct building *b, const struct lane_item *item)
@@ -532,6 +534,8 @@ static void begin_run(struct building *b, const struct machine *m,
         b->with_values = false;
         b->bytes_left = excess_bytes(m, lane);
         b->cutoff_ms = cutoff_ms(m, lane, now_ms);
+        b->only_left_behind = lane->kind == LANE_NAMED &&
+                              letters_ageing(m, lane).only_left_behind;
     } else if (b->run.action == REFILL_REQUEST) {
         b->with_values = lane->requests[0].replay;
         b->bytes_left = UINT64_MAX;
@@ -561,8 +565,8 @@ static void end_run(const struct building *b, struct lane *lane,
         lane->trimming = !b->met_live && b->run.span > 0;
     }
     if (b->met_live) {
-        uint64_t wait =
-            b->live_ms == 0 ? TRIM_MAX_MS : b->live_ms - b->cutoff_ms;
+        uint64_t wait = b->live_ms <= b->cutoff_ms ? TRIM_MAX_MS
+                                                   : b->live_ms - b->cutoff_ms;
         wait = wait < TRIM_MIN_MS ? TRIM_MIN_MS : min_u64(wait, TRIM_MAX_MS);
         lane->trim_due = false;
         lane_trim_at(lane, now_ms + wait);

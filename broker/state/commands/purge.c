@@ -2,8 +2,8 @@
  * since the proposer's scan, so the holder is checked here. */
 #include "broker/state/commands/drain.h"
 #include "broker/state/commands/handlers.h"
-#include "broker/state/ground/groups/leftover.h"
 #include "broker/state/ground/groups/linger.h"
+#include "broker/state/ground/groups/unclaimed.h"
 
 /* Each of these returns false if the tenant has no such object. */
 
@@ -36,7 +36,7 @@ static bool purge_group(struct machine *m, const struct command_purge *c,
                         struct machine_result *result)
 {
     struct group *g = groups_named(m->groups, c->name);
-    if (g == NULL || !group_is_leftover(g) || group_serves_other_tenant(g) ||
+    if (g == NULL || !group_is_unclaimed(g) || group_serves_other_tenant(g) ||
         !holder_belongs_to(g->charge.holder, c->tenant)) {
         return false;
     }

@@ -371,7 +371,7 @@ struct command_letters {
 enum command_purge_kind {
     COMMAND_PURGE_SESSION,
     COMMAND_PURGE_RETAINED,
-    /* Only a leftover (groups/leftover.h). It drops the jobs on disk and up to
+    /* Only if groups/unclaimed.h allows it. Drops the jobs on disk and up to
      * COMMAND_PURGE_JOBS from memory, and deletes the group once it is empty.
      * The result's id is the number of jobs that are left. */
     COMMAND_PURGE_GROUP,

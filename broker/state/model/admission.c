@@ -12,6 +12,8 @@
 
 /* Percentages of the disk bound; see admission.h. */
 enum {
+    MARK_LEFTOVER = 40,
+    MARK_LEFTOVER_SMALL = 50,
     MARK_DORMANT = BACKLOG_DORMANT_PERCENT,
     MARK_DORMANT_AWAITED = 57,
     MARK_LONG = BACKLOG_UNUSED_PERCENT,
@@ -53,7 +55,7 @@ struct queue_view {
     bool has_lane;           /* new messages must follow others on disk */
     bool served;             /* a client reads it */
     bool reserved;           /* it may use all of queue_disk_max */
-    bool dormant;            /* see linger.h */
+    bool dormant, leftover;  /* see linger.h */
     bool bounded;            /* backlog_bytes_max applies */
 };
 
@@ -96,7 +98,7 @@ static struct queue_view view_session(const struct machine *m,
  * an abandoned session cannot block a topic. */
 static bool is_served_queue(const struct machine *m, const struct group *g)
 {
-    return g->policy.queue && g->durable &&
+    return g->policy.lasting && g->durable &&
            (g->online > 0 || group_keeps_refusing(g, m->at.stamp_ms)) &&
            g->policy.overflow == SHARE_REJECT;
 }
@@ -104,7 +106,8 @@ static bool is_served_queue(const struct machine *m, const struct group *g)
 /* An abandoned queue does not block a topic, whatever its policy is. */
 static bool never_refuses(const struct machine *m, const struct group *g)
 {
-    return group_is_unattended(g) && !group_keeps_refusing(g, m->at.stamp_ms);
+    return group_is_leftover(g) ||
+           (group_is_unattended(g) && !group_keeps_refusing(g, m->at.stamp_ms));
 }
 
 static bool may_fill_disk(const struct machine *m, const struct group *g)
@@ -128,6 +131,7 @@ static struct queue_view view_group(const struct machine *m,
                                .served = group_is_consumed(g),
                                .reserved = may_fill_disk(m, g),
                                .dormant = group_is_dormant(g, m->at.stamp_ms),
+                               .leftover = g->durable && group_is_leftover(g),
                                .bounded = !p->declared && p->max_bytes == 0};
 }
 
@@ -147,6 +151,19 @@ static bool may_grow_unserved(const struct machine *m,
            (machine_level(m) >= SMALL_QUEUE_LEVEL &&
             quota_disk_is_within_room(quotas, backlog, size,
                                       LETTERS_DISK_SHARE));
+}
+
+/* Does a receiver that is long without consumers miss a message on disk? */
+static bool gives_way(const struct machine *m, const struct quotas *quotas,
+                      const struct queue_view *q, size_t size)
+{
+    if (q->leftover) {
+        return !quota_disk_is_ample(quotas, q->quota.holder, MARK_LEFTOVER) &&
+               !quota_disk_is_within_room(quotas, q->quota, size,
+                                          MARK_LEFTOVER_SMALL);
+    }
+    return q->dormant &&
+           !may_grow_unserved(m, quotas, q->quota, size, MARK_DORMANT);
 }
 
 static uint64_t builtin_max_bytes(const struct machine *m)
@@ -178,8 +195,7 @@ static enum backlog_route route(const struct machine *m,
     if (!needs_lane(m, q)) {
         return BACKLOG_TO_HEAD;
     }
-    if (q->dormant && !accepted &&
-        !may_grow_unserved(m, m->quotas, q->quota, size, MARK_DORMANT)) {
+    if (!accepted && gives_way(m, m->quotas, q, size)) {
         return BACKLOG_DROP;
     }
     bool misses =
@@ -293,6 +309,10 @@ bool admission_group_has_reserve(const struct machine *m, const struct group *g)
 
 bool admission_reserves_awaited(const struct machine *m, const struct group *g)
 {
+    if (g->policy.durable_by_default && group_is_vacant(g)) {
+        return !quota_disk_is_short(m->quotas, quota_of_group(g), MARK_SHORT,
+                                    false);
+    }
     return group_awaits_worker(g) &&
            may_grow_unserved(m, m->quotas, quota_of_group(g), 0,
                              MARK_DORMANT_AWAITED);
@@ -432,6 +452,7 @@ bool admission_is_nearly_full(const struct machine *m, const struct group *g)
     struct queue_view q = view_group(m, g);
     q.reserved = false;
     q.dormant = false;
+    q.leftover = false;
     return (p->max_messages != 0 && count + more > p->max_messages) ||
            (p->max_bytes != 0 && bytes + more_bytes > p->max_bytes) ||
            route(m, &q, more_bytes, false) == BACKLOG_DROP ||
@@ -504,8 +525,7 @@ static bool skips_at(const struct machine *m, const struct quotas *quotas,
 {
     return !q->reserved &&
            (quota_disk_is_short(quotas, q->quota, mark, false) ||
-            (q->dormant &&
-             !may_grow_unserved(m, quotas, q->quota, 0, MARK_DORMANT)));
+            gives_way(m, quotas, q, 0));
 }
 
 /* `soon` is the view that the receiver may have before an operator can act. */
@@ -557,6 +577,6 @@ bool admission_may_have_risks(const struct machine *m)
     uint64_t bytes =
         lanes_counted_bytes(m->lanes) + bodies_queued_bytes(m->bodies);
     return (grown.has_limits && bytes > 0) ||
-           !quota_disk_is_ample_in_cluster(&grown, MARK_DORMANT) ||
+           !quota_disk_is_ample_in_cluster(&grown, MARK_LEFTOVER) ||
            backlog_grown(bytes) >= builtin_max_bytes(m);
 }

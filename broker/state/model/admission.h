@@ -5,11 +5,13 @@
  *   2. admission_place_*(), for each receiver: in memory, on disk, or skipped.
  *
  * Only a receiver that is in use may refuse: a connected session, a declared
- * group, or a $queue with a consumer. Any other one skips messages instead, and
- * does so earlier. The marks are percentages of queue_disk_max, or of a
- * tenant's share of it (quota/disk.h):
+ * group, or a lasting queue with a consumer. Any other one skips messages
+ * instead, and does so earlier. The marks are percentages of queue_disk_max, or
+ * of a tenant's share of it (quota/disk.h):
  *
- *    55  a dormant queue skips messages (ground/groups/linger.h)
+ *    40  a leftover skips messages (ground/groups/linger.h), unless it is
+ *        smaller than the room left below 50
+ *    55  a dormant queue skips messages
  *    57  it also skips time-outs, payments and results
  *    60  dead letters are trimmed (routing/letters.h)
  *    70  an unused receiver with a long backlog skips messages
@@ -18,7 +20,7 @@
  *   105  time-outs also wait for streams, dead_letter topics and fan-outs
  *   110  results and payments are refused too
  *
- * The first two spare a queue that is smaller than the room left below 60.
+ * 55 and 57 spare a queue that is smaller than the room left below 60.
  * While the disks are full below the bound, time-outs wait as they do at 100.
  *
  * Every answer follows from the replicated state alone. Private to

@@ -44,5 +44,6 @@ bool founding_switch(const struct machine *m, const char *setting,
     if (m->level < level || bytes_equal_str(value, "false")) {
         return false;
     }
-    return bytes_equal_str(value, "true") || founding_level(m) >= level;
+    return bytes_equal_str(value, "true") || founding_level(m) >= level ||
+           m->level >= SHARED_QUEUES_LEVEL;
 }

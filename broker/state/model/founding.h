@@ -18,7 +18,8 @@ void founding_record(struct machine *m);
 
 /* The effective value of a switch (CONFIG_SWITCH) that `level` has introduced.
  * Unless its setting is "true" or "false", it is on in a cluster that was
- * founded at that level or later. It is always off below that level. */
+ * founded at that level or later, and in any cluster from SHARED_QUEUES_LEVEL
+ * on. It is always off below `level`. */
 bool founding_switch(const struct machine *m, const char *setting,
                      uint32_t level);
 

@@ -36,10 +36,8 @@ struct share_policy policy_preview(struct machine *m, struct bytes scope,
     buf_close(&name);
 
     const struct group *existing = groups_named(m->groups, scope);
-    bool is_queue = p.durable || (existing != NULL && existing->is_job_queue);
-    if (is_queue && !p.sink && !p.stream && !p.private_reader) {
-        share_defaults_apply(&p, bytes_str("$queue"));
-    }
+    share_defaults_promote(&p, existing != NULL && existing->is_job_queue,
+                           machine_level(m));
     if (p.queue && share_is_default(&p, SHARE_MAX_DELIVERIES)) {
         const struct group g = {
             .groups = m->groups, .policy = p, .durable = true};

@@ -283,10 +283,13 @@ void settings_policy_with(const struct machine *m, struct bytes name,
     /* Sinks have their own retries, and a stream keeps its readers' messages. */
     if (founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL) &&
         !sink_reserves_group(m, name) && !stream_is_named_by(filter)) {
-        share_defaults_apply(out, name);
+        share_defaults_apply(out, name, m->level);
     }
     stream_adjust_policy(m, name, filter, out);
     out->paused |= m->clock.frozen;
+    if (m->level >= NO_AGE_LIMIT_LEVEL && (out->named & SHARE_LETTER_AGE) == 0) {
+        out->dead_letter_max_age_s = 0;
+    }
 }
 
 /* ---- changes */

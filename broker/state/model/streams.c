@@ -310,7 +310,7 @@ void stream_adjust_policy(const struct machine *m, struct bytes group,
         p->max_bytes = 0;
         if (founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL) &&
             !sink_reserves_group(m, group)) {
-            share_defaults_apply(p, bytes_str("$queue"));
+            share_defaults_apply(p, bytes_str("$queue"), machine_level(m));
         }
     }
 }

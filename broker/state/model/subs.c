@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/saturating.h"
 #include "broker/state/ground/groups/claims.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/machine_internal.h"
 
 #include <assert.h>
@@ -73,18 +74,50 @@ void filter_group_add(struct filter *f, struct group *g)
     f->group_cap = (uint32_t)cap;
     f->groups[f->group_count++] = g->row.key;
     g->filter_place = f->group_count;
+    filter_group_review(f, g);
 }
 
-/* The last one takes its place. */
-void filter_group_remove(const struct machine *m, struct filter *f,
-                         struct group *g)
+bool filter_group_rests(const struct group *g)
+{
+    return !g->durable && group_is_leftover(g) &&
+           (g->policy.durable_by_default || g->policy.lasting);
+}
+
+/* The group that is at this place takes the old one of `g`. */
+static void move_group(struct filter *f, struct group *g, uint32_t place)
+{
+    struct group *other = g->filter_place == place
+                              ? g
+                              : groups_get(g->groups, f->groups[place - 1]);
+    f->groups[g->filter_place - 1] = other->row.key;
+    other->filter_place = g->filter_place;
+    f->groups[place - 1] = g->row.key;
+    g->filter_place = place;
+}
+
+static void set_resting(struct filter *f, struct group *g, bool rests)
+{
+    if (rests && g->filter_place > f->resting_count) {
+        move_group(f, g, ++f->resting_count);
+    } else if (!rests && g->filter_place <= f->resting_count) {
+        move_group(f, g, f->resting_count--);
+    }
+}
+
+void filter_group_review(struct filter *f, struct group *g)
+{
+    if (g->filter_place != 0) {
+        set_resting(f, g, filter_group_rests(g));
+    }
+}
+
+void filter_group_remove(struct filter *f, struct group *g)
 {
     if (g->filter_place == 0) {
         return;
     }
-    uint64_t last = f->groups[--f->group_count];
-    f->groups[g->filter_place - 1] = last;
-    groups_get(m->groups, last)->filter_place = g->filter_place;
+    set_resting(f, g, false);
+    move_group(f, g, f->group_count--);
     g->filter_place = 0;
 }
 

@@ -20,9 +20,10 @@ struct filter {
     struct filter_node *node;
     const struct filter_index *index; /* that node is in */
     struct ordered subs;              /* by session id */
-    uint64_t *groups;                 /* ids, in no order */
+    uint64_t *groups;                 /* ids; the resting ones come first */
     struct list interests;            /* struct interest.filter_link */
     uint32_t group_count, group_cap;
+    uint32_t resting_count; /* see filter_group_rests() */
     uint32_t durable;  /* subscriptions granted QoS >= 1 */
     bool told_durable; /* what route() said last */
     uint64_t told_nodes;
@@ -76,8 +77,12 @@ struct bytes filter_text(const struct filter *f);
 void filter_changed(struct machine *m, struct filter *f);
 /* The second time changes nothing. */
 void filter_group_add(struct filter *f, struct group *g);
-void filter_group_remove(const struct machine *m, struct filter *f,
-                         struct group *g);
+/* Is it a group that ordinary messages need not visit? There can be thousands
+ * of these for one topic. */
+bool filter_group_rests(const struct group *g);
+/* Call it after each change of the group. */
+void filter_group_review(struct filter *f, struct group *g);
+void filter_group_remove(struct filter *f, struct group *g);
 
 /* The lowest id of its subscriptions; UINT64_MAX if it has none. It walks them
  * only when that subscription has ended since the last call. */

@@ -255,6 +255,7 @@ static void route_group(struct routing *r, struct group *g,
         }
         return; /* for ordinary messages, the group has ended */
     }
+    bool is_leftover = group_is_leftover(g);
     if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
         bool has_reserve =
             (r->in_reserve && admission_group_has_reserve(m, g)) ||
@@ -271,11 +272,14 @@ static void route_group(struct routing *r, struct group *g,
         enum backlog_outcome outcome =
             backlog_enqueue_group(m, g, routing_body(r), origin, admission);
         r->matched |= outcome == BACKLOG_QUEUED;
-        r->missed |= outcome != BACKLOG_QUEUED;
+        r->missed |= outcome != BACKLOG_QUEUED && !is_leftover;
         if (outcome == BACKLOG_REJECTED) {
             r->reason = REASON_QUOTA_EXCEEDED;
         }
         return;
+    }
+    if (is_leftover && !r->awaited) {
+        return; /* at QoS 0, the group has ended */
     }
     struct group_member *gm =
         groups_pick(m->groups, g, r->msg, origin, m->live, hash_u64(r->id));
@@ -342,7 +346,7 @@ enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count)
 enum deliver_outlook deliver_group_outlook(const struct routing *r,
                                            const struct group *g)
 {
-    if (g == NULL || !deliver_is_durable(r, g)) {
+    if (g == NULL || !deliver_is_durable(r, g) || group_is_leftover(g)) {
         return DELIVER_NOT_QUEUED;
     }
     bool fits = r->in_reserve && admission_group_has_reserve(r->m, g)

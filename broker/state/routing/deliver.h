@@ -42,7 +42,8 @@ bool deliver_is_durable(const struct routing *r, const struct group *g);
 bool deliver_skips_best_effort(const struct routing *r, const struct group *g);
 /* Would deliver_to_session() put a message of QoS 1 or 2 into the queue? */
 bool deliver_queues(const struct routing *r, size_t count);
-/* What such a delivery would do with a new message of QoS 1 or 2. */
+/* What such a delivery would do with a new message of QoS 1 or 2. A leftover
+ * group does not count as a queue. */
 enum deliver_outlook { DELIVER_NOT_QUEUED, DELIVER_NO_ROOM, DELIVER_QUEUED };
 /* May drop expired messages to make room. */
 enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count);

@@ -40,7 +40,8 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
         return;
     }
     if (qos == 0 && e->qos > 0 && !e->group->stream.reads &&
-        (e->group->policy.declared || e->group->policy.queue)) {
+        (e->group->policy.declared || e->group->policy.lasting ||
+         (e->group->durable && e->group->policy.queue))) {
         groups_incident_note(e->group, GROUP_INCIDENT_QOS0);
     }
     if (e->deliveries > 1) {
@@ -154,16 +155,19 @@ static void on_changed(void *ctx, struct group *g, struct group_member *gm,
         /* For publishers it is gone already. */
         m->opt.events->group_changed(m->opt.ctx, g, NULL, false);
     }
+    struct filter *f = filter_find(m, g->filter);
     if (gm != NULL || joined) {
+        if (f != NULL) {
+            filter_group_review(f, g);
+        }
         return;
     }
     if (!g->policy.private_reader) {
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_SESSION,
                               group_unread(g));
     }
-    struct filter *f = filter_find(m, g->filter);
     if (f != NULL) {
-        filter_group_remove(m, f, g);
+        filter_group_remove(f, g);
         filter_changed(m, f);
     }
 }
@@ -395,16 +399,27 @@ static void route_letter(struct machine *m, const struct machine_letter *letter)
     }
 }
 
+static struct bytes error_of(const struct group *g,
+                             const struct letter_cause *cause)
+{
+    if (cause->reason != LETTER_NO_CONSUMER) {
+        return cause->error;
+    }
+    if (g->policy.durable_by_default && !g->life.handover.active) {
+        return bytes_str(LETTER_LEFT_BEHIND);
+    }
+    return group_had_only_observers(g) ? bytes_str(LETTER_ONLY_OBSERVED)
+                                       : cause->error;
+}
+
 static void keep_letter(struct machine *m, const struct group_entry *e,
                         const struct letter_cause *cause)
 {
-    bool only_observed = cause->reason == LETTER_NO_CONSUMER &&
-                         group_had_only_observers(e->group);
     const struct letter letter = {
         .reason = cause->reason,
         .deliveries = e->deliveries,
         .consumer = consumer_client_id(m, cause->session),
-        .error = only_observed ? bytes_str(LETTER_ONLY_OBSERVED) : cause->error,
+        .error = error_of(e->group, cause),
         .origin = {e->node, e->publisher, e->due_ms},
         .body = e->body->row.key,
         .message = message_parts_of(e->body->message)};

@@ -219,7 +219,9 @@ static struct share_policy policy_of(const struct machine *m,
     struct share_policy policy = share_policy_default();
     struct topic_filter group;
     if (letters_are_groupless(buf_bytes(&lane->name))) {
-        policy.dead_letter_max_age_s = LETTERS_UNMATCHED_AGE_S;
+        bool ages = machine_level(m) < NO_AGE_LIMIT_LEVEL ||
+                    !bytes_equal_str(buf_bytes(&lane->name), LETTERS_UNMATCHED);
+        policy.dead_letter_max_age_s = ages ? LETTERS_UNMATCHED_AGE_S : 0;
         policy.dead_letter_max_bytes = groupless_max_bytes(
             m->limits.queue_disk_max, buf_bytes(&lane->name));
     } else if (bridge_owns_letters(m, buf_bytes(&lane->name))) {
@@ -364,9 +366,22 @@ uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max)
                                   groupless_max_bytes(disk_max, name)));
 }
 
-uint64_t letters_max_age_ms(const struct machine *m, const struct lane *lane)
+struct letter_ageing letters_ageing(const struct machine *m,
+                                    const struct lane *lane)
 {
-    return policy_of(m, lane).dead_letter_max_age_s * UINT64_C(1000);
+    const struct share_policy policy = policy_of(m, lane);
+    bool by_default =
+        policy.durable_by_default && (policy.named & SHARE_LETTER_AGE) == 0;
+    uint64_t age_s =
+        by_default ? SHARE_DEAD_LETTER_AGE_S : policy.dead_letter_max_age_s;
+    return (struct letter_ageing){age_s * 1000, by_default};
+}
+
+bool letter_is_left_behind(const struct lane_record *record)
+{
+    struct letter letter;
+    return decode(&letter, record) && letter.reason == LETTER_NO_CONSUMER &&
+           bytes_equal_str(letter.error, LETTER_LEFT_BEHIND);
 }
 
 uint64_t letters_max_bytes(const struct machine *m, const struct lane *lane)
@@ -380,7 +395,7 @@ uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
     if (lane->kind != LANE_NAMED) {
         return now_ms;
     }
-    uint64_t age_ms = letters_max_age_ms(m, lane);
+    uint64_t age_ms = letters_ageing(m, lane).max_ms;
     return age_ms != 0 && age_ms < now_ms ? now_ms - age_ms : 0;
 }
 

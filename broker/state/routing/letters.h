@@ -23,7 +23,7 @@
 #include "broker/state/quota/disk.h"
 
 #define LETTERS_UNMATCHED       "$delayed"
-#define LETTERS_UNMATCHED_AGE_S 604800u /* of both lists */
+#define LETTERS_UNMATCHED_AGE_S 604800u /* see letters_ageing() */
 #define LETTERS_UNMATCHED_BYTES (UINT64_C(256) << 20)
 #define LETTERS_DISK_FLOOR      10u
 #define LETTERS_DISK_SPARED     20u
@@ -34,6 +34,8 @@
 
 /* The error of LETTER_NO_CONSUMER after group_had_only_observers(). */
 #define LETTER_ONLY_OBSERVED "the queue had subscribers only at QoS 0"
+/* Its error when a group has ended that was durable only by default. */
+#define LETTER_LEFT_BEHIND "the group's consumers did not return"
 
 /* Is it one of the two lists that belong to no group? */
 static inline bool letters_are_groupless(struct bytes name)
@@ -77,8 +79,16 @@ uint64_t letters_disk_bytes(const struct machine *m);
 /* Bytes of dead letters that could be deleted if this were queue_disk_max.
  * Linear in the number of lists. */
 uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max);
-/* For how long the named lane keeps a letter; 0: for ever. */
-uint64_t letters_max_age_ms(const struct machine *m, const struct lane *lane);
+/* For how long a named lane keeps its letters. From NO_AGE_LIMIT_LEVEL on, only
+ * LETTERS_MISADDRESSED and letters with LETTER_LEFT_BEHIND age by default. A
+ * letter that does not age also keeps those after it. */
+struct letter_ageing {
+    uint64_t max_ms; /* 0: for ever */
+    bool only_left_behind;
+};
+struct letter_ageing letters_ageing(const struct machine *m,
+                                    const struct lane *lane);
+bool letter_is_left_behind(const struct lane_record *record);
 /* From what lane->bytes on it deletes its oldest letters; 0: never. */
 uint64_t letters_max_bytes(const struct machine *m, const struct lane *lane);
 

@@ -11,6 +11,7 @@
 #include "broker/state/model/identities.h"
 #include "broker/state/quota/disk.h"
 #include "broker/state/routing/deliver.h"
+#include "broker/state/routing/leftovers.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 
@@ -120,7 +121,7 @@ static int id_compare(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static size_t groups_collect(struct machine *m)
+static size_t groups_collect(struct machine *m, bool with_resting)
 {
     size_t n = 0;
     for (size_t i = 0; i < m->matches.count; i++) {
@@ -129,7 +130,8 @@ static size_t groups_collect(struct machine *m)
             m->group_ids = mem_grow(m->group_ids, &m->group_ids_cap,
                                     n + f->group_count, sizeof *m->group_ids);
         }
-        for (uint32_t k = 0; k < f->group_count; k++) {
+        for (uint32_t k = with_resting ? 0 : f->resting_count;
+             k < f->group_count; k++) {
             m->group_ids[n] = f->groups[k];
             n += !presence_owns_group(m, f->groups[k]);
         }
@@ -143,7 +145,7 @@ static size_t groups_collect(struct machine *m)
 size_t machine_route_match(struct machine *m, struct bytes topic)
 {
     filter_index_match(m->subs.index, topic, &m->matches);
-    return groups_collect(m);
+    return groups_collect(m, true);
 }
 
 /* The same in every life of the log: it need not know the publisher's session
@@ -193,8 +195,24 @@ static struct group *planned_group(const struct machine *m,
 {
     struct group *g = groups_get(m->groups, m->group_ids[i]);
     bool skipped = m->group_ids[i] == plan->context->skip_group ||
-                   (plan->context->streamed && g != NULL && g->policy.stream);
+                   (plan->context->streamed && g != NULL && g->policy.stream) ||
+                   (plan->context->is_request && g != NULL &&
+                    group_is_leftover(g));
     return skipped ? NULL : g;
+}
+
+/* Returns whether they can be served at once. */
+static bool count_receivers(struct plan *plan, const struct routing *r)
+{
+    const struct machine *m = r->m;
+    plan->receivers = receivers_count(m);
+    for (size_t i = 0; i < plan->groups; i++) {
+        const struct group *g = planned_group(m, plan, i);
+        plan->receivers += g != NULL && deliver_is_durable(r, g);
+    }
+    return plan->receivers <= MACHINE_RECEIVERS_FREE ||
+           (plan->receivers <= m->receiver_budget &&
+            fanouts_credit_covers(m->fanouts, m->at.stamp_ms, plan->receivers));
 }
 
 /* Only replicated state counts: transient groups differ on a replay. */
@@ -208,7 +226,7 @@ static void plan_init(struct plan *plan, struct routing *r,
     struct bytes topic = message_topic(r->msg);
     filter_index_rematch(m->subs.index, topic, &m->matches);
     *plan = (struct plan){.context = context,
-                          .groups = groups_collect(m),
+                          .groups = groups_collect(m, r->awaited),
                           .publisher = r->msg->origin};
     if (machine_level(m) < FANOUT_LEVEL || r->msg->qos == 0) {
         return;
@@ -219,15 +237,12 @@ static void plan_init(struct plan *plan, struct routing *r,
                               ? context->skip_group
                               : machine_identity(context->publisher);
     }
-    plan->receivers = receivers_count(m);
-    for (size_t i = 0; i < plan->groups; i++) {
-        const struct group *g = planned_group(m, plan, i);
-        plan->receivers += g != NULL && deliver_is_durable(r, g);
+    bool affordable = count_receivers(plan, r);
+    if (!affordable && !r->awaited && !context->is_request &&
+        leftovers_shed(m, plan->groups, plan->receivers)) {
+        plan->groups = groups_collect(m, false);
+        affordable = count_receivers(plan, r);
     }
-    bool affordable =
-        plan->receivers <= MACHINE_RECEIVERS_FREE ||
-        (plan->receivers <= m->receiver_budget &&
-         fanouts_credit_covers(m->fanouts, m->at.stamp_ms, plan->receivers));
     plan->deferred =
         plan->receivers > 0 && !PLANTED(fan_out_at_once) &&
         (!affordable || fanouts_precede(m->fanouts, plan->publisher, topic));
@@ -414,7 +429,7 @@ bool machine_route_fits(struct machine *m, const struct message *msg)
     size_t groups = machine_route_match(m, message_topic(msg));
     for (size_t i = 0; i < groups; i++) {
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
-        if (g != NULL && g->durable &&
+        if (g != NULL && g->durable && !group_is_leftover(g) &&
             admission_fit(m, g, message_size(msg)) != BACKLOG_FITS) {
             return false;
         }
@@ -442,7 +457,7 @@ bool machine_blocks_will(struct machine *m, uint64_t session,
     }
     filter_index_match(m->subs.index, topic, &m->matches);
     uint64_t receivers = receivers_count(m);
-    size_t groups = groups_collect(m);
+    size_t groups = groups_collect(m, false);
     for (size_t i = 0; i < groups; i++) {
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
         receivers += g != NULL && g->durable;

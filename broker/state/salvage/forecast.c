@@ -15,6 +15,7 @@ struct survey {
     const struct machine *machine;
     uint64_t now_ms;         /* cluster time after the start */
     const struct lane *lane; /* of the last record */
+    bool only_left_behind;   /* see struct letter_ageing */
     uint64_t cutoff_ms;      /* of that lane */
 };
 
@@ -78,6 +79,11 @@ static int count_record(void *ctx, uint64_t key, struct bytes value)
         s->cutoff_ms = lane->kind == LANE_STREAM
                            ? stream_cutoff_ms(s->machine, lane, s->now_ms)
                            : letters_cutoff_ms(s->machine, lane, s->now_ms);
+        s->only_left_behind = lane->kind == LANE_NAMED &&
+                              letters_ageing(s->machine, lane).only_left_behind;
+    }
+    if (s->only_left_behind && !letter_is_left_behind(&record)) {
+        s->cutoff_ms = 0;
     }
     bool has_retention = lane->kind == LANE_STREAM || lane->kind == LANE_NAMED;
     uint64_t *count = has_retention ? &s->out->trimmed : &s->out->expired;

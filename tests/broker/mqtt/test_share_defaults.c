@@ -1,3 +1,4 @@
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 
 #include <criterion/criterion.h>
@@ -14,7 +15,7 @@ static void apply(const char *group, bool keep_dead_letters, const char *words)
     policy.keep_dead_letters = keep_dead_letters;
     cr_assert_eq(share_policy_apply(&policy, bytes_str(words), error), 0, "%s",
                  error);
-    share_defaults_apply(&policy, bytes_str(group));
+    share_defaults_apply(&policy, bytes_str(group), SHARED_QUEUES_LEVEL - 1);
     cr_assert(policy.has_defaults);
 }
 

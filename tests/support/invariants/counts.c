@@ -97,6 +97,7 @@ static const char *check_links(const struct machine *m)
         EXPECT(f != NULL && g->filter_place >= 1 &&
                g->filter_place <= f->group_count);
         EXPECT(f->groups[g->filter_place - 1] == g->row.key);
+        EXPECT((g->filter_place <= f->resting_count) == filter_group_rests(g));
     }
     cursor = 0;
     const struct entry *e = NULL;

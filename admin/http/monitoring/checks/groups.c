@@ -220,6 +220,18 @@ static void report_evicted(struct findings *out, const struct groups *gs,
         "let consumers reuse their groups, and declare those that must stay");
 }
 
+static void report_shed(struct findings *out, const struct groups *gs,
+                        struct bytes group, uint64_t count)
+{
+    struct finding *f = findings_add(
+        out, ALARM_GROUP_LIMIT, NO_SUBJECT,
+        "too many groups without a consumer match one topic, so some, such as "
+        "\"%s\", have stopped storing its messages",
+        BYTES_TEXT(group));
+    finding_advise(f, "let consumers reuse their groups, or subscribe without "
+                      "$share if each needs all messages");
+}
+
 static void report_qos0(struct findings *out, const struct groups *gs,
                         struct bytes group, uint64_t count)
 {
@@ -239,6 +251,7 @@ static const struct {
     [GROUP_INCIDENT_REFUSED] = {ALARM_GROUP_FULL, report_refused},
     [GROUP_INCIDENT_MISSED] = {ALARM_GROUP_FULL, report_missed},
     [GROUP_INCIDENT_EVICTED] = {ALARM_GROUP_LIMIT, report_evicted},
+    [GROUP_INCIDENT_SHED] = {ALARM_GROUP_LIMIT, report_shed},
     [GROUP_INCIDENT_QOS0] = {ALARM_GROUP_QOS0, report_qos0},
 };
 

@@ -51,7 +51,10 @@ static bool count_letter(void *ctx, const struct lane_item *item)
         t->pass.unconfirmed += letter.reason == LETTER_UNCONFIRMED;
         if (letter.reason == LETTER_NO_CONSUMER && t->pass.ended == 1) {
             t->pass.ended_ms = letter.dead_ms;
+            t->pass.begins_left_behind =
+                t->pass.read == 0 && letter_is_left_behind(&item->record);
         }
+        t->pass.read++;
     }
     return true;
 }
@@ -67,6 +70,7 @@ static void on_listed(void *ctx, int status, bool more, uint32_t next)
             t->counts.ended = t->pass.ended;
             t->counts.observed = t->pass.observed;
             t->counts.ended_ms = t->pass.ended_ms;
+            t->counts.begins_left_behind = t->pass.begins_left_behind;
         }
         if (!more || t->pass.unconfirmed > t->counts.unconfirmed) {
             t->counts.unconfirmed = t->pass.unconfirmed;

@@ -11,9 +11,10 @@
 #define LETTER_LISTS_MAX 60U /* of groups; further lists share one alarm */
 
 struct letter_counts {
-    uint32_t ended, unconfirmed;
-    uint32_t observed; /* of `ended`, with LETTER_ONLY_OBSERVED */
-    uint64_t ended_ms; /* cluster time of the first of `ended` */
+    uint32_t read, ended, unconfirmed;
+    uint32_t observed;       /* of `ended`, with LETTER_ONLY_OBSERVED */
+    bool begins_left_behind; /* the first letter has LETTER_LEFT_BEHIND */
+    uint64_t ended_ms;       /* cluster time of the first of `ended` */
 };
 
 struct letter_tally {

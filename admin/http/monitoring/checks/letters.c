@@ -141,7 +141,9 @@ static void report_ended(struct findings *out, struct overlap_cache *overlaps,
                          const struct letter_counts *counts)
 {
     struct bytes name = buf_bytes(&lane->name);
-    uint64_t age_ms = letters_max_age_ms(m, lane);
+    const struct letter_ageing ageing = letters_ageing(m, lane);
+    bool ages = !ageing.only_left_behind || counts->begins_left_behind;
+    uint64_t age_ms = ages ? ageing.max_ms : 0;
     char date[UNITS_TEXT_SIZE];
     struct finding *f = findings_add_for(
         out, owners_of_letters(m, name), ALARM_GROUP_ENDED, SEVERITY_WARNING,

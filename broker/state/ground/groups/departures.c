@@ -36,7 +36,7 @@ static void record(const struct group *g, enum departure_kind kind,
 static bool ends_with_members(const struct group *g)
 {
     return !g->policy.declared && g->policy.linger_s == 0 && !g->stream.reads &&
-           !share_never_lingers(&g->policy);
+           !g->policy.durable_by_default && !share_never_lingers(&g->policy);
 }
 
 static bool is_switching(const struct group *g)

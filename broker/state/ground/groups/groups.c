@@ -101,6 +101,8 @@ void groups_set_level(struct groups *gs, uint32_t level)
     bool reaches_4 = gs->level < GROUP_KEYS_LEVEL && level >= GROUP_KEYS_LEVEL;
     bool unblocks =
         gs->level < KEY_UNBLOCKS_LEVEL && level >= KEY_UNBLOCKS_LEVEL;
+    bool reaches_10 =
+        gs->level < SHARED_QUEUES_LEVEL && level >= SHARED_QUEUES_LEVEL;
     bool rises = gs->level < level && level > FIRST_LEVEL;
     if (gs->level < QUEUE_LIFE_LEVEL && level >= QUEUE_LIFE_LEVEL) {
         groups_linger_upgrade(gs);
@@ -129,7 +131,11 @@ void groups_set_level(struct groups *gs, uint32_t level)
         if (reaches_4 && g->keys != NULL) {
             groups_keys_close(g); /* they become exact */
         }
-        groups_take_policy(gs, g); /* windows and deadlines have changed */
+        if (reaches_10) {
+            groups_upgrade_policy(gs, g);
+        } else {
+            groups_take_policy(gs, g); /* windows and deadlines have changed */
+        }
     }
 }
 
@@ -275,8 +281,7 @@ bool group_is_stalled(struct group *g, uint64_t now_ms)
     return now_ms > g->moved_ms + limit;
 }
 
-/* One allocation for both, at a->p; none for nothing. */
-static void texts_copy(struct bytes *a, struct bytes *b)
+void groups_texts_copy(struct bytes *a, struct bytes *b)
 {
     if (a->len + b->len == 0) {
         *a = (struct bytes){0};
@@ -301,7 +306,7 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
     g->groups = gs;
     g->name = key->name;
     g->filter = key->filter;
-    texts_copy(&g->name, &g->filter);
+    groups_texts_copy(&g->name, &g->filter);
     g->policy = share_policy_default();
     g->window_bytes = window_bytes(gs);
     list_init(&g->members);
@@ -334,125 +339,6 @@ void groups_group_review(struct groups *gs, struct group *g)
     group_free(g);
 }
 
-/* ---- policies */
-
-/* Would messages have other keys? */
-static bool keys_differ(const struct share_policy *a,
-                        const struct share_policy *b)
-{
-    return a->ordered != b->ordered || a->strategy != b->strategy ||
-           !bytes_equal(a->key, b->key) || a->fair != b->fair ||
-           a->max_inflight_per_key != b->max_inflight_per_key;
-}
-
-static bool needs_keys(const struct group *g)
-{
-    const struct share_policy *p = &g->policy;
-    if (!group_has_exact_keys(g)) {
-        return p->ordered;
-    }
-    return !p->sink && (p->ordered || p->fair || p->max_inflight_per_key != 0 ||
-                        group_hashes(g));
-}
-
-static void durable_set(struct groups *gs, struct group *g)
-{
-    if (!g->durable) {
-        rows_touch(gs->rows, &g->row);
-        g->durable = true;
-        handover_note_durable(g);
-        LIST_FOREACH_LINK (it, &g->members) {
-            groups_load_review(container_of(it, struct group_member, link));
-        }
-    }
-}
-
-void groups_take_policy(struct groups *gs, struct group *g)
-{
-    struct share_policy p = share_policy_default();
-    if (gs->events.policy != NULL) {
-        gs->events.policy(gs->events.ctx, g->name, g->filter, &p);
-    }
-    if ((g->is_job_queue || p.durable) && !p.sink && !p.stream &&
-        !p.private_reader) {
-        share_defaults_apply(&p, bytes_str("$queue"));
-    }
-    void *old = (void *)(uintptr_t)g->policy.key.p;
-    if (g->policy.paused && !p.paused) {
-        groups_linger_resume(gs, g);
-    }
-    bool rekey = keys_differ(&g->policy, &p) || groups_key_limit_differs(g, &p);
-    if (rekey && g->keys != NULL) {
-        groups_keys_close(g);
-    }
-    texts_copy(&p.key, &p.dead_letter);
-    texts_copy(&p.tenant, &(struct bytes){0});
-    mem_free((void *)(uintptr_t)g->policy.tenant.p);
-    g->policy = p;
-    mem_free(old);
-    if (p.queue && share_is_default(&p, SHARE_MAX_DELIVERIES)) {
-        g->policy.max_deliveries = groups_default_deliveries(g);
-    }
-    group_charge_review(g);
-    u64map_close(&g->homes);
-    if (needs_keys(g) && g->keys == NULL) {
-        groups_keys_open(g);
-    } else if (!needs_keys(g) && g->keys != NULL) {
-        groups_keys_close(g);
-    }
-    lane_sides_wake_all(g->sides);
-    if (p.declared || (p.linger_s != 0 && g->member_count > 0)) {
-        rows_persist(gs->rows, &g->row);
-        durable_set(gs, g);
-    }
-    groups_linger_review(gs, g);
-    groups_group_arm(gs, g);
-    LIST_FOREACH_LINK (it, &g->members) {
-        struct group_member *m = container_of(it, struct group_member, link);
-        groups_member_review(m);
-        groups_member_arm(gs, m);
-    }
-}
-
-void groups_review_policy(struct groups *gs, struct group *g)
-{
-    bool was_declared = g->policy.declared;
-    bool was_queue = g->policy.queue;
-    bool was_durable = g->durable;
-    groups_take_policy(gs, g);
-    if (g->durable && !was_durable && g->member_count > 0) {
-        departures_note_switch(g);
-    }
-    if (g->policy.durable && !was_queue && g->left_ms != 0 &&
-        g->policy.linger_s != 0) {
-        durable_set(gs, g); /* its consumers may just be restarting */
-    }
-    if ((g->charge.standalone || g->charge.keeps_tenant) &&
-        !g->policy.declared) {
-        rows_touch(gs->rows, &g->row);
-        g->charge.standalone = false;
-        g->charge.keeps_tenant = false;
-    }
-    if (was_declared && !g->policy.declared) {
-        groups_linger_undeclare(gs, g);
-    }
-    gs->events.changed(gs->events.ctx, g, NULL, true);
-    groups_announce_policy(gs, g);
-    groups_serve(gs, g);
-    groups_group_review(gs, g);
-}
-
-void groups_undeclare(struct groups *gs, struct group *g)
-{
-    groups_take_policy(gs, g);
-    if (!g->policy.declared && g->member_count == 0) {
-        rows_touch(gs->rows, &g->row);
-        g->durable = false;
-        groups_linger_cancel(gs, g);
-    }
-    groups_review_policy(gs, g);
-}
-
 static struct group *group_make(struct groups *gs, uint64_t id,
                                 const struct group_name *key, bool stored)
 {
@@ -474,7 +360,7 @@ struct group *groups_declare(struct groups *gs, uint64_t id, struct bytes name,
 {
     struct group_name key = {.name = name, .filter = filter};
     struct group *g = group_make(gs, id, &key, true);
-    durable_set(gs, g);
+    groups_set_durable(g, true);
     return g;
 }
 
@@ -685,9 +571,12 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
         rows_persist(gs->rows, &m->row);
     }
     if (m->durable || g->policy.linger_s != 0 || job_options_are_set(m->jobs)) {
-        durable_set(gs, g);
+        groups_set_durable(g, true);
     }
     groups_linger_join(gs, m);
+    if (g->durable != (m->qos > 0)) {
+        groups_review_durability(g);
+    }
     gs->events.changed(gs->events.ctx, g, m, true);
     if (absent != NULL) {
         groups_claim_jobs(gs, absent, m);
@@ -744,6 +633,9 @@ void groups_leave(struct groups *gs, struct group_member *m)
         departures_note(m, DEPARTURE_LAST);
     }
     groups_linger_leave(gs, m);
+    if (g->durable || g->member_count == 0) {
+        groups_review_durability(g);
+    }
     groups_serve(gs, g);
     gs->events.changed(gs->events.ctx, g, m, false);
     rows_remove(gs->rows, &m->row);

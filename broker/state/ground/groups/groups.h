@@ -1,7 +1,6 @@
 /* Shared groups in the machine: ($share name, filter) -> members. A group is
- * *transient*, or *durable* once a member's session is durable or its policy
- * declares it; it stays durable until it has neither members nor messages nor
- * declaration.
+ * *durable* if its policy or a member asks for that (policy.c), and otherwise
+ * *transient*. linger.h says how long it outlives its members.
  *
  * Transient: the machine only keeps who the members are, and picks one for a
  * message that takes the log. Durable: a queue; each QoS >= 1 message waits

@@ -14,6 +14,7 @@ enum group_incident_kind {
     GROUP_INCIDENT_REFUSED, /* a publisher, at a bound of the backlog */
     GROUP_INCIDENT_MISSED,  /* a message, likewise; its alarm prevails */
     GROUP_INCIDENT_EVICTED, /* it ended early: see linger.h */
+    GROUP_INCIDENT_SHED,    /* it stopped storing: see linger.h */
     GROUP_INCIDENT_QOS0,    /* a job was sent to a member at QoS 0 */
     GROUP_INCIDENT_KINDS
 };

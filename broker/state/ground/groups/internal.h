@@ -1,6 +1,7 @@
 /* What the files of the groups share:
  *
- *   groups.c          groups and their policies, members coming and going
+ *   groups.c   groups, and members coming and going
+ *   policy.c   their policies and durability
  *   life_cycle.h  a job's states, and all that follows from them
  *   entries.c  the queue: waiting, assigned, taken back, done
  *   pick.c     the strategies: which member gets a message
@@ -101,8 +102,8 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
                                const struct group_name *key);
 /* Frees a group that nothing keeps. */
 void groups_group_review(struct groups *gs, struct group *g);
-/* Asks for its policy; nothing is assigned. */
-void groups_take_policy(struct groups *gs, struct group *g);
+/* One allocation for both, at a->p; none for nothing. */
+void groups_texts_copy(struct bytes *a, struct bytes *b);
 /* Takes over the options. */
 void groups_member_set(struct group_member *m, const struct group_member *o);
 /* A new member joins; its row is set up already. */
@@ -134,10 +135,22 @@ bool groups_is_wanted(const struct group_entry *e);
 /* Gives what waits, oldest first, to whoever has room. */
 void groups_serve(struct groups *gs, struct group *g);
 
+/* ---- policy.c; the caller reports a change of durability */
+/* Asks for its policy; nothing is assigned. */
+void groups_take_policy(struct groups *gs, struct group *g);
+/* The same when the cluster reaches SHARED_QUEUES_LEVEL. It frees no group, and
+ * reports the change itself. */
+void groups_upgrade_policy(struct groups *gs, struct group *g);
+void groups_set_durable(struct group *g, bool durable);
+/* A group that is durable by default follows the QoS of its members. Linear in
+ * the members at QoS 0. */
+void groups_review_durability(struct group *g);
+
 /* ---- verdict.c */
 /* The limit of a group that has the default of max_deliveries. */
 uint32_t groups_default_deliveries(const struct group *g);
-/* A $share group has these two defaults only while it is transient. */
+/* Below SHARED_QUEUES_LEVEL, a $share group has these two defaults only while
+ * it is transient. */
 static inline uint32_t groups_max_deliveries(const struct group *g)
 {
     return !g->durable && share_is_default(&g->policy, SHARE_MAX_DELIVERIES)

@@ -8,7 +8,7 @@ enum {
     LIFE_KEEPS_COPIES = 1U << 4,
     LIFE_HAS_DURABLE_MS = 1U << 5,
     LIFE_HAS_KEPT_END = 1U << 6,
-    LIFE_MASK = (1U << 7) - 1,
+    LIFE_LAPSED = 1U << 7,
 };
 
 bool group_life_is_set(const struct group_life *life)
@@ -17,7 +17,7 @@ bool group_life_is_set(const struct group_life *life)
            life->refuses_until_ms != 0 || life->missed_ms != 0 ||
            life->gap_ms != 0 || life->last_worker_ms != 0 ||
            life->worker_login != 0 || life->durable_ms != 0 ||
-           life->kept_until_ms != 0 || life->expired;
+           life->kept_until_ms != 0 || life->expired || life->lapsed;
 }
 
 void group_life_encode(struct buf *out, const struct group_life *life)
@@ -26,6 +26,7 @@ void group_life_encode(struct buf *out, const struct group_life *life)
     buf_add_u8(out,
                (uint8_t)((life->had_worker ? LIFE_HAD_WORKER : 0U) |
                          (life->expired ? LIFE_EXPIRED : 0U) |
+                         (life->lapsed ? LIFE_LAPSED : 0U) |
                          (life->durable_ms != 0 ? LIFE_HAS_DURABLE_MS : 0U) |
                          (life->kept_until_ms != 0 ? LIFE_HAS_KEPT_END : 0U) |
                          (h->active ? LIFE_HANDS_OVER : 0U) |
@@ -53,9 +54,9 @@ void group_life_encode(struct buf *out, const struct group_life *life)
 void group_life_decode(struct reader *r, struct group_life *out)
 {
     unsigned flags = reader_u8(r);
-    r->failed |= flags > LIFE_MASK;
     *out = (struct group_life){.had_worker = (flags & LIFE_HAD_WORKER) != 0};
     out->expired = (flags & LIFE_EXPIRED) != 0;
+    out->lapsed = (flags & LIFE_LAPSED) != 0;
     out->first_worker_ms = reader_uvarint(r);
     out->resumed_ms = reader_uvarint(r);
     out->refuses_until_ms = reader_uvarint(r);

@@ -28,6 +28,7 @@ struct group_life {
     struct group_handover handover;
     bool had_worker; /* a member at QoS 1 or 2 */
     bool expired;    /* its wait has ended, and its backlog is being buried */
+    bool lapsed;     /* its wait has ended, but it stays; needs level 10 */
 };
 
 /* The group's row has these values only while one of them is set. */

@@ -23,28 +23,51 @@ static bool has_life_cycle(const struct group *g)
 
 static uint32_t default_linger_s(const struct group *g)
 {
-    return g->policy.queue && g->life.had_worker ? SHARE_QUEUE_LINGER_S
-                                                 : SHARE_DEFAULT_LINGER_S;
+    return g->policy.lasting && g->life.had_worker ? SHARE_QUEUE_LINGER_S
+                                                   : SHARE_DEFAULT_LINGER_S;
 }
 
 /* ---- stages */
 
 static bool is_default_queue(const struct group *g)
 {
-    return (g->durable || group_is_vacant(g)) && g->policy.queue &&
+    return (g->durable || group_is_vacant(g)) && g->policy.lasting &&
            has_life_cycle(g);
 }
 
 /* A reader is left out, because its stream has the messages. */
 static bool is_work_queue(const struct group *g)
 {
-    return g->policy.queue && g->life.had_worker && has_life_cycle(g) &&
+    return g->policy.lasting && g->life.had_worker && has_life_cycle(g) &&
            !g->stream.reads;
 }
 
 static bool waits_for_job(const struct group *g)
 {
     return group_is_vacant(g) && is_work_queue(g) && group_unfinished(g) == 0;
+}
+
+/* A reader's messages are in its stream. */
+static bool outlives_wait(const struct group *g)
+{
+    return g->groups->level >= NO_AGE_LIMIT_LEVEL && is_default_queue(g) &&
+           (g->life.had_worker ||
+            (group_unfinished(g) > 0 && !g->stream.reads));
+}
+
+static bool has_lapsed(const struct group *g)
+{
+    return g->life.lapsed && is_default_queue(g);
+}
+
+bool group_is_leftover(const struct group *g)
+{
+    if (!group_is_vacant(g) || g->groups->level < SHARED_QUEUES_LEVEL ||
+        g->policy.paused) {
+        return false;
+    }
+    return g->policy.lasting ? g->life.lapsed
+                             : !g->keeps_backlog && g->life.kept_until_ms == 0;
 }
 
 bool group_is_unattended(const struct group *g)
@@ -59,7 +82,7 @@ bool group_awaits_worker(const struct group *g)
 
 bool group_had_only_observers(const struct group *g)
 {
-    return g->policy.queue && has_life_cycle(g) && !g->life.had_worker &&
+    return g->policy.lasting && has_life_cycle(g) && !g->life.had_worker &&
            g->charge.creator != NULL;
 }
 
@@ -88,7 +111,7 @@ bool group_is_dormant(const struct group *g, uint64_t now_ms)
 
 /* A group's vacant_rank may be too low, because it is not updated for each
  * message. vacant_at() corrects that, so all replicas see the same order. */
-enum rank { RANK_EMPTY, RANK_BACKLOG, RANK_PAUSED };
+enum rank { RANK_LEFTOVER, RANK_EMPTY, RANK_BACKLOG, RANK_PAUSED };
 
 static enum rank rank_of(const struct group *g)
 {
@@ -97,6 +120,9 @@ static enum rank rank_of(const struct group *g)
     }
     if (g->policy.paused) {
         return RANK_PAUSED;
+    }
+    if (group_is_leftover(g)) {
+        return RANK_LEFTOVER;
     }
     return g->entry_count > 0 || g->lane != NULL || g->sides != NULL
                ? RANK_BACKLOG
@@ -136,8 +162,8 @@ static void review_vacancy(struct groups *gs, struct group *g)
         ordered_remove(&gs->vacant, pos);
         gs->vacant_bytes -= bytes;
     }
-    g->vacant_rank = (uint8_t)rank_of(g);
     g->vacant_ms = lingers_by_default(g) ? g->left_ms : 0;
+    g->vacant_rank = (uint8_t)rank_of(g);
     if (group_is_vacant(g)) {
         ordered_insert(&gs->vacant, ordered_seek(&gs->vacant, ends_before, g),
                        g);
@@ -150,6 +176,7 @@ static void set_left(struct groups *gs, struct group *g, uint64_t left_ms)
     if (g->left_ms != left_ms || g->life.expired) {
         rows_touch(gs->rows, &g->row);
         g->life.expired = false;
+        g->life.lapsed = false;
         g->life.kept_until_ms = 0;
         g->left_ms = left_ms;
         review_vacancy(gs, g);
@@ -182,8 +209,9 @@ static struct group *least_needed(struct groups *gs)
     for (size_t i = 0;
          i < EVICTION_LOOKS && i < gs->vacant.count && least_need > 0; i++) {
         struct group *g = vacant_at(gs, i);
-        unsigned need = (g->vacant_rank == RANK_PAUSED ? 4U : 0U) +
-                        (is_of_flood(gs, g) ? 0U : 2U) +
+        unsigned need = (g->vacant_rank == RANK_PAUSED ? 8U : 0U) +
+                        (is_of_flood(gs, g) ? 0U : 4U) +
+                        (g->vacant_rank == RANK_LEFTOVER ? 0U : 2U) +
                         (group_unfinished(g) > 0);
         if (need < least_need) {
             least = g;
@@ -219,6 +247,14 @@ static void evict(struct groups *gs, struct group *g)
 {
     groups_incident_note(g, GROUP_INCIDENT_EVICTED);
     groups_linger_end_vacant(gs, g);
+}
+
+void groups_linger_shed(struct groups *gs, struct group *g)
+{
+    assert(g->durable && group_is_leftover(g));
+    groups_incident_note(g, GROUP_INCIDENT_SHED);
+    groups_set_durable(g, false);
+    gs->events.changed(gs->events.ctx, g, NULL, true);
 }
 
 static bool has_room(const struct groups *gs)
@@ -372,6 +408,11 @@ void groups_linger_undeclare(struct groups *gs, struct group *g)
     groups_group_arm(gs, g);
 }
 
+static bool is_durable_without_default(const struct group *g)
+{
+    return g->durable && !g->policy.lasting && !g->policy.durable_by_default;
+}
+
 void groups_linger_leave(struct groups *gs, const struct group_member *m)
 {
     struct group *g = m->group;
@@ -384,7 +425,7 @@ void groups_linger_leave(struct groups *gs, const struct group_member *m)
     bool by_default =
         lingers_by_default(g) && !g->policy.declared && !g->row.volatile_row;
     /* Without the default, such a group would keep its backlog for ever. */
-    if (by_default && (m->durable || (g->durable && !g->policy.queue))) {
+    if (by_default && (m->durable || is_durable_without_default(g))) {
         rows_touch(gs->rows, &g->row);
         g->keeps_backlog = true;
     }
@@ -410,10 +451,19 @@ void groups_linger_review(struct groups *gs, struct group *g)
     if (lingers_by_default(g) && g->policy.declared) {
         set_left(gs, g, 0);
     }
-    if (lingers_by_default(g) && g->policy.queue) {
+    if (lingers_by_default(g) && g->policy.lasting) {
         g->policy.linger_s = default_linger_s(g);
     }
     review_vacancy(gs, g);
+}
+
+/* The vacant group may have become a leftover, or ceased to be one. */
+static void review_leftover(struct groups *gs, struct group *g)
+{
+    if (gs->level >= SHARED_QUEUES_LEVEL) {
+        review_vacancy(gs, g);
+        gs->events.changed(gs->events.ctx, g, NULL, true);
+    }
 }
 
 static void set_kept_end(struct groups *gs, struct group *g, uint64_t end_ms)
@@ -421,6 +471,15 @@ static void set_kept_end(struct groups *gs, struct group *g, uint64_t end_ms)
     rows_touch(gs->rows, &g->row);
     g->life.kept_until_ms = end_ms;
     groups_group_arm(gs, g);
+    review_leftover(gs, g);
+}
+
+static void set_lapsed(struct groups *gs, struct group *g, bool lapsed)
+{
+    rows_touch(gs->rows, &g->row);
+    g->life.lapsed = lapsed;
+    groups_group_arm(gs, g);
+    review_leftover(gs, g);
 }
 
 /* A group without an end is promised the end of a queue that is no longer
@@ -462,7 +521,6 @@ static bool remain_transient(struct groups *gs, struct group *g)
     return true;
 }
 
-/* For ordinary messages, a $share group ends here as the standard demands. */
 bool groups_linger_drained(struct groups *gs, struct group *g)
 {
     if (g->left_ms == 0) {
@@ -475,18 +533,29 @@ bool groups_linger_drained(struct groups *gs, struct group *g)
     if (g->life.kept_until_ms != 0 && !g->stream.reads) {
         set_kept_end(gs, g, 0);
     }
-    if (group_is_vacant(g) && g->durable && !g->policy.queue) {
+    if (g->life.lapsed) {
+        restart_wait(gs, g);
+        set_lapsed(gs, g, false);
+    }
+    bool has_cause = g->policy.lasting ||
+                     (g->policy.durable_by_default && g->life.had_worker);
+    if (group_is_vacant(g) && g->durable && !has_cause) {
         rows_touch(gs->rows, &g->row);
         g->durable = false;
         g->keeps_backlog = false;
+        review_vacancy(gs, g);
         gs->events.changed(gs->events.ctx, g, NULL, true);
+    } else if (g->policy.durable_by_default && g->keeps_backlog) {
+        rows_touch(gs->rows, &g->row);
+        g->keeps_backlog = false;
+        review_leftover(gs, g);
     }
     return true;
 }
 
 uint64_t groups_linger_due(const struct group *g)
 {
-    if (g->left_ms == 0 || g->policy.declared ||
+    if (g->left_ms == 0 || g->policy.declared || has_lapsed(g) ||
         (g->policy.paused && has_life_cycle(g))) {
         return GROUP_NEVER;
     }
@@ -501,13 +570,16 @@ uint64_t groups_linger_end_ms(const struct group *g)
 {
     uint64_t due_ms = groups_linger_due(g);
     bool stays = outlasts_linger(g) && !g->stream.reads && group_waiting(g) > 0;
-    return due_ms == GROUP_NEVER || stays || waits_for_job(g) ? 0 : due_ms;
+    stays |= waits_for_job(g) || outlives_wait(g);
+    return due_ms == GROUP_NEVER || stays ? 0 : due_ms;
 }
 
 void groups_linger_expire(struct groups *gs, struct group *g)
 {
     if (waits_for_job(g)) {
         restart_wait(gs, g);
+    } else if (outlives_wait(g)) {
+        set_lapsed(gs, g, true);
     } else {
         end_wait(gs, g);
         g->life.expired = is_work_queue(g) && !g->durable;

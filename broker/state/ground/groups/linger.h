@@ -2,7 +2,8 @@
  * default of share_defaults.h. Any client can cause the latter, so such vacant
  * groups are bounded.
  *
- * From QUEUE_LIFE_LEVEL on, a queue with the default passes these stages:
+ * A group that is not lasting ends after an hour. A lasting one passes these
+ * stages, from QUEUE_LIFE_LEVEL on:
  *
  *   10 minutes  if it was full, it still refuses publishers, unless it has
  *               missed jobs since it was last empty
@@ -10,13 +11,13 @@
  *   1 week      it is dormant: it stores only while the disk has ample room,
  *               or while it is small
  *
- * The week counts only while jobs wait, so alarms precede and follow every end.
- * The queue then remains as a transient group, which stores only time-outs and
- * results of steps: a plain subscriber that happens to match would otherwise
- * take the only copy.
+ * The week counts only while jobs wait. After it, the queue is a leftover.
+ * Below NO_AGE_LIMIT_LEVEL it ends instead, and remains as a transient group,
+ * which stores only time-outs and results of steps.
  *
- * It ends after the hour if it never had a member at QoS 1 or 2. A paused group
- * does not end, and its wait starts anew when it is resumed.
+ * If it never had a member at QoS 1 or 2, its wait is over after the hour, and
+ * it ends then if it is empty. A paused group does not end, and its wait starts
+ * anew when it is resumed.
  *
  * From KEPT_END_LEVEL on, a new policy never shortens the wait of a group that
  * has jobs. It applies once a member has joined, or the jobs are gone.
@@ -33,7 +34,15 @@
 
 #define GROUP_FULL_GRACE_MS 600000U
 
-/* Is it an undeclared queue with the default wait, and without members? */
+/* A leftover is a vacant group whose consumers may never return: any that is
+ * not lasting, and a lasting one whose wait is over. It stores messages, but
+ * refuses no publisher, is not the receiver that a message requires, and is the
+ * first to give way. There are none below SHARED_QUEUES_LEVEL. */
+bool group_is_leftover(const struct group *g);
+/* The leftover stops storing ordinary messages until a member joins. It keeps
+ * its backlog, and still gets time-outs and the results of steps. */
+void groups_linger_shed(struct groups *gs, struct group *g);
+/* Is it a lasting queue with the default wait, and without members? */
 bool group_is_unattended(const struct group *g);
 /* Is it an undeclared queue with the default wait that has had a member at
  * QoS 1 or 2, and has no connected member now? */
