@@ -491,7 +491,7 @@ if(TARGET avocetd AND PYTHON3)
   rotate(disks system_storage system_disk_bounds system_disk_shortage system_damaged_disks)
   rotate(loads system_broadcast system_slow_nodes system_growth system_large_lists)
   rotate(programs interop_examples interop_mosquitto_twin interop_failover)
-  rotate(releases deploy_fixtures deploy_rollback)
+  rotate(releases deploy_fixtures deploy_stored_cases deploy_rollback)
   rotate(floods abuse_flood abuse_transports)
 
   # In the deep tier, each shop runs through every fault, and a pool has 5,000 connections.

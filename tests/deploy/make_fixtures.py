@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Writes the fixtures that a release still lacks, with that release."""
+"""Writes the fixtures that a release still lacks, with that release. See fixtures/README.md."""
 import argparse
 import functools
 
@@ -7,6 +7,8 @@ import system_modules  # noqa: F401
 import harness
 
 import fixture_files
+import test_stored_cases
+import test_stored_clusters
 from testlib import releases, stored_state
 
 
@@ -28,7 +30,11 @@ def write_sample(data_file, release):
 
 def writers(release):
     """The function that writes each file, by the end of the file's name."""
-    return {"data.tar.xz": functools.partial(write_sample, release=release)}
+    return {"data.tar.xz": functools.partial(write_sample, release=release),
+            test_stored_clusters.SUFFIX: functools.partial(test_stored_clusters.write_cluster,
+                                                           release=release),
+            **{case.suffix: case().write_fixture for case in test_stored_cases.CASES
+               if case.release == release}}
 
 
 def main():
@@ -39,7 +45,11 @@ def main():
     for suffix, write in writers(release).items():
         file = fixture_files.path_of(release, suffix)
         if not file.exists():
-            write(file)
+            try:
+                write(file)
+            except BaseException:
+                file.unlink(missing_ok=True)
+                raise
             print(f"wrote {file.name}: {file.stat().st_size} bytes")
 
 

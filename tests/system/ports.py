@@ -7,15 +7,18 @@ tests/support/port.c uses the same names.
 
 All ports are below the ephemeral range, so no outgoing connection takes one."""
 import errno
+import functools
 import os
 import pathlib
 import random
 import socket
 import threading
+import time
 
 LOWEST = 10000
 BLOCK_SIZE = 20
 ATTEMPTS = 1000
+FIXED_WAIT_S = 300
 
 _lock = threading.Lock()
 _reservations = []
@@ -82,3 +85,18 @@ def free_offset(ports):
         if _reserve_blocks(moved) and all(map(_is_free, moved)):
             return offset
     raise AssertionError("no free ports")
+
+
+@functools.cache
+def fixed_ports():
+    """The same ports in every run, for stored data that has the addresses of its nodes.
+
+    They are the block below LOWEST. Waits while another process has reserved it."""
+    ports = range(LOWEST - BLOCK_SIZE, LOWEST)
+    deadline = time.monotonic() + FIXED_WAIT_S
+    while not _reserve_blocks(ports):
+        assert time.monotonic() < deadline, f"another test keeps the ports from {ports[0]} on"
+        time.sleep(0.2)
+    for port in ports:
+        socket.create_server(("127.0.0.1", port)).close()  # fails if another program has it
+    return ports
