@@ -213,7 +213,7 @@ static int get_rest(const struct control *c, const char *path, json_t *body)
 }
 
 /* Gets a page, also if it comes in parts. */
-static int print_page(const struct control *c, const char *path,
+int control_get_rows_edited(const struct control *c, const char *path,
                       const struct column *columns, size_t count,
                       control_edit_fn *edit)
 {
@@ -236,7 +236,7 @@ static int print_page(const struct control *c, const char *path,
 int control_get_rows(const struct control *c, const char *path,
                      const struct column *columns, size_t count)
 {
-    return print_page(c, path, columns, count, NULL);
+    return control_get_rows_edited(c, path, columns, count, NULL);
 }
 
 int control_get_object(const struct control *c, const char *path)
@@ -328,7 +328,7 @@ int control_list_edited(const struct control *c, const char *what,
     if (path == NULL) {
         return control_usage("a filter must have the form NAME=VALUE");
     }
-    int rc = print_page(c, path, columns, count, edit);
+    int rc = control_get_rows_edited(c, path, columns, count, edit);
     mem_free(path);
     return rc;
 }

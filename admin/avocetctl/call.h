@@ -33,6 +33,7 @@ struct control {
     const char *topic, *client, *from, *to; /* of delayed messages */
     const char *username, *owner;
     const char *reason, *error;         /* of dead letters */
+    bool with_payments;                 /* likewise */
     const char *names[CERTS_NAMES_MAX]; /* each --name */
     const char *nodes;                  /* how many get a certificate */
     size_t name_count;
@@ -89,8 +90,11 @@ int control_get_rows(const struct control *c, const char *path,
 /* The same of a list with page, limit and the words FILTER=VALUE. */
 int control_list(const struct control *c, const char *what,
                  const struct column *columns, size_t count);
-/* The same, but `edit` (may be NULL) first changes each row of the page. */
+/* The same two, but `edit` (may be NULL) first changes each row of the page. */
 typedef void control_edit_fn(json_t *row);
+int control_get_rows_edited(const struct control *c, const char *path,
+                            const struct column *columns, size_t count,
+                            control_edit_fn *edit);
 int control_list_edited(const struct control *c, const char *what,
                         const struct column *columns, size_t count,
                         control_edit_fn *edit);

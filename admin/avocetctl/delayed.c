@@ -366,11 +366,10 @@ static bool has_text(const json_t *object, const char *name, const char *text)
     return bytes_equal_str(json_get_bytes(object, name), text);
 }
 
-/* Finds the latest record of a time-out with this name, preferably on this
- * topic, which may be NULL. *last stays NULL if there is none, or if the caller
- * or the node cannot read the history. The caller releases it. */
-static int find_last_record(const struct control *c, const char *topic,
-                            json_t **last)
+/* Finds the latest change of a time-out with this name. *last stays NULL if
+ * there is none, or if the caller or the node cannot read the history. The
+ * caller releases it. */
+static int find_last_record(const struct control *c, json_t **last)
 {
     char *first =
         control_path("/history?limit=1000&delayed_id=", c->words[0], "");
@@ -387,8 +386,7 @@ static int find_last_record(const struct control *c, const char *topic,
         for (size_t i = 0; i < json_array_size(rows); i++) {
             json_t *row = json_array_get(rows, i);
             if (has_text(row, "kind", "timer") &&
-                (topic == NULL || has_text(row, "topic", topic) ||
-                 !has_text(*last, "topic", topic))) {
+                !has_text(row, "outcome", "refused")) {
                 json_decref(*last);
                 *last = json_incref(row);
             }
@@ -414,16 +412,6 @@ static const char *end_of(const json_t *record)
                                                     : "been cancelled";
 }
 
-static void print_end(const struct control *c, const json_t *record)
-{
-    char *owner = owner_of_record(record);
-    (void)control_error("the time-out '%s' on topic '%s' belonged to %s, and "
-                        "has already %s",
-                        c->words[0], c->words[1],
-                        LOG_TEXT(owner, strlen(owner)), end_of(record));
-    mem_free(owner);
-}
-
 /* After a 404 for a name that no owner has pending. The node names only a
  * recent owner of a settled name, and the history can be off. */
 static void report_story(const struct control *c, const json_t *answer)
@@ -432,7 +420,7 @@ static void report_story(const struct control *c, const json_t *answer)
         json_string_value(json_object_get(answer, "settled_for"));
     json_t *last = NULL;
     if (settler == NULL && has_text(answer, "timeout_state", "unknown")) {
-        (void)find_last_record(c, NULL, &last);
+        (void)find_last_record(c, &last);
     }
     bool has_ended = last != NULL && !has_text(last, "outcome", "scheduled") &&
                      !has_text(last, "outcome", "replaced");
@@ -450,84 +438,52 @@ static void report_story(const struct control *c, const json_t *answer)
     json_decref(last);
 }
 
-static int ask_to_set_again(void)
-{
-    (void)control_error("this sets it again, and it will then fire");
-    return deletion_ask_or("nothing was set");
-}
-
-/* Sets *found if another owner's application has ended the name. Scripts rely
- * on taking over a name that has fired, or that an operator has cancelled.
- * Only the history knows the topic, but it can be off or have a gap. Then
- * `settled_for`, the owner that the node names, decides. */
-static int report_ended(const struct control *c, struct bytes settled_for,
-                        bool *found)
-{
-    json_t *last = NULL;
-    int rc = find_last_record(c, c->words[1], &last);
-    bool is_same = rc == DONE && has_text(last, "topic", c->words[1]);
-    bool lacks_end =
-        last == NULL || (is_same && (has_text(last, "outcome", "scheduled") ||
-                                     has_text(last, "outcome", "replaced")));
-    if (rc == DONE && lacks_end && settled_for.len > 0) {
-        *found = true;
-        (void)control_error("the time-out '%s' belonged to %s, and has already "
-                            "been settled, for example by a payment",
-                            c->words[0],
-                            LOG_TEXT(settled_for.p, settled_for.len));
-    } else if (is_same && has_text(last, "outcome", "cancelled") &&
-               !has_text(last, "reason", "operator") &&
-               !has_text(last, "reason", "revoked")) {
-        *found = true;
-        print_end(c, last);
-    } else if (is_same && has_text(last, "outcome", "fired") &&
-               deletion_may_ask(c)) {
-        print_end(c, last);
-        rc = ask_to_set_again();
-    }
-    json_decref(last);
-    return rc;
-}
-
-/* A payment cancels only its own time-out, so a second one would close the paid
- * order, whether it is set before or after the payment. Scripts may reuse their
- * own names. */
-static int check_name_is_free(const struct control *c)
-{
-    bool is_callers = c->username == NULL;
-    if (c->force || c->owner != NULL || (!is_callers && !deletion_may_ask(c))) {
-        return DONE;
-    }
-    struct api_reply own;
-    bool found = false;
-    char *path = timeout_path(c, "");
-    int rc = control_look(c, path, &own);
-    if (rc == DONE && is_callers && !has_text(own.body, "topic", c->words[1])) {
-        rc = report_owner(c, c->words[1], &found);
-    }
-    if (rc == DONE && is_callers && !found &&
-        has_text(own.body, "timeout_state", "unknown")) {
-        rc = report_ended(c, json_get_bytes(own.body, "settled_for"), &found);
-    }
-    if (rc == DONE && !found && !c->once &&
-        has_text(own.body, "timeout_state", "settled") && deletion_may_ask(c)) {
-        (void)control_error("the time-out '%s' has already been settled, for "
-                            "example by a payment",
-                            c->words[0]);
-        rc = ask_to_set_again();
-    }
-    api_reply_close(&own);
-    mem_free(path);
-    return found ? control_error("nothing was set; to add a second time-out of "
-                                 "your own, use --force")
-                 : rc;
-}
-
 static int confirm_time(const struct control *c, const char *time, bool creates)
 {
     char *path = timeout_path(c, "");
     int rc = due_change_confirm(c, path, time, creates);
     mem_free(path);
+    return rc;
+}
+
+/* After the node has refused to set a time-out. */
+static void report_conflict(const struct control *c, const json_t *answer)
+{
+    bool found = false;
+    if (has_text(answer, "conflict", "settled")) {
+        (void)control_error("nothing was set; to reuse the name, use --force");
+    } else if (has_text(answer, "conflict", "owner")) {
+        if (report_owner(c, c->words[1], &found) == DONE && !found) {
+            struct api_reply own;
+            char *path = timeout_path(c, "");
+            if (control_look(c, path, &own) == DONE) {
+                report_story(c, own.body);
+            }
+            api_reply_close(&own);
+            mem_free(path);
+        }
+        (void)control_error("nothing was set; to add a second time-out of "
+                            "your own, use --force");
+    }
+}
+
+/* As control_call(). With --force, it insists if another owner has the name. A
+ * node of version 0.9.0 would reject owner=self in the first request. */
+static int call_by_name(const struct control *c, const char *method,
+                        const char *path, json_t *body, struct api_reply *r)
+{
+    if (!c->force) {
+        return control_call(c, method, path, body, r);
+    }
+    int rc = control_send(c, method, path, json_incref(body), r);
+    if (rc != DONE || !has_text(r->body, "conflict", "owner")) {
+        json_decref(body);
+        return rc != DONE ? rc : control_check(c, r);
+    }
+    api_reply_close(r);
+    char *own_path = mem_printf("%s?owner=self", path);
+    rc = control_call(c, method, own_path, body, r);
+    mem_free(own_path);
     return rc;
 }
 
@@ -538,7 +494,7 @@ static int call_timeout(const struct control *c, const char *method,
     struct api_reply r;
     bool found = false;
     char *path = timeout_path(c, action);
-    int rc = control_call(c, method, path, body, &r);
+    int rc = call_by_name(c, method, path, body, &r);
     if (rc == DONE && strcmp(action, "/move") == 0) {
         due_change_print(c, &r);
     } else if (rc == DONE && r.body != NULL && c->json) {
@@ -551,6 +507,8 @@ static int call_timeout(const struct control *c, const char *method,
         if (report_owner(c, NULL, &found) == DONE && !found) {
             report_story(c, r.body);
         }
+    } else if (rc == FAILED && r.status == 409) {
+        report_conflict(c, r.body);
     }
     api_reply_close(&r);
     mem_free(path);
@@ -593,7 +551,6 @@ int timeouts_set(const struct control *c)
     json_t *body = timeout_schedule(c);
     int rc = body == NULL ? USAGE
                           : ctl_message(c, c->words[1], c->words[2], &message);
-    rc = rc == DONE ? check_name_is_free(c) : rc;
     if (rc == DONE && json_object_get(body, "every_s") == NULL) {
         rc = confirm_time(c, c->words[3], true);
     }
@@ -604,8 +561,8 @@ int timeouts_set(const struct control *c)
     }
     /* Version 0.2.0 of the node defaults to QoS 0. */
     json_object_set_new(body, "qos", json_integer(1));
-    if (c->once) {
-        json_object_set_new(body, "once", json_true());
+    if (c->once || c->force) {
+        json_object_set_new(body, "once", json_boolean(c->once));
     }
     if (c->dedup_id != NULL) {
         json_object_set_new(body, "dedup_id",

@@ -500,6 +500,15 @@ static char *search_path(const struct control *c, const char *paging)
     return path;
 }
 
+static void name_payment(json_t *letter)
+{
+    const char *name = json_string_value(json_object_get(letter, "settles"));
+    if (name != NULL) {
+        json_object_set_new(letter, "delayed_id",
+                            json_sprintf("%s (payment)", name));
+    }
+}
+
 int dead_letters_list(const struct control *c)
 {
     static const struct column queues[] = {{"SUBSCRIPTION", "subscription"},
@@ -532,7 +541,8 @@ int dead_letters_list(const struct control *c)
     if (path != NULL && strcmp(c->words[0], "$misaddressed") == 0) {
         rc = control_get_rows(c, path, misaddressed, COUNT(misaddressed));
     } else if (path != NULL) {
-        rc = control_get_rows(c, path, letters, COUNT(letters));
+        rc = control_get_rows_edited(c, path, letters, COUNT(letters),
+                                     c->json ? NULL : name_payment);
     }
     mem_free(paging);
     mem_free(path);
@@ -552,11 +562,22 @@ static int require_error_filter(const struct api_reply *r)
     return DONE;
 }
 
+/* With payload=none, a name selects a payment only with with_steps. */
+static char *selection_path(const struct control *c)
+{
+    return search_path(c, c->with_payments && c->name_count > 0
+                              ? "payload=none&with_steps=true"
+                              : "payload=none");
+}
+
 /* Appends the ids of the letters that the options select. All are collected
  * before the first is replayed, because it may fail and match again. */
 static int find_letters(const struct control *c, json_t *ids)
 {
-    char *first = search_path(c, "payload=none&limit=10000");
+    char *selection = selection_path(c);
+    char *first =
+        selection != NULL ? mem_printf("%s&limit=10000", selection) : NULL;
+    mem_free(selection);
     char *path = first != NULL ? mem_strdup(first) : NULL;
     int rc = first != NULL ? DONE : USAGE;
     while (path != NULL) {
@@ -681,7 +702,9 @@ static int change_letters(const struct control *c, const char *method,
 
 int dead_letters_replay(const struct control *c)
 {
-    return change_letters(c, "POST", "/replay", "replayed");
+    struct control all = *c;
+    all.with_payments = true;
+    return change_letters(&all, "POST", "/replay", "replayed");
 }
 
 static int count_letters(const struct control *c, json_int_t *count)
@@ -689,15 +712,35 @@ static int count_letters(const struct control *c, json_int_t *count)
     if (c->count > 1 || c->all == has_filter(c)) {
         return control_usage("specify either filters or --all");
     }
-    char *path = search_path(c, "payload=none");
+    char *path = selection_path(c);
     int rc = path != NULL ? deletion_count_rows(c, path, count) : USAGE;
     mem_free(path);
     return rc;
 }
 
+/* After a deletion by name, the letters that still match are payments. */
+static void report_kept_payments(const struct control *c)
+{
+    struct api_reply r;
+    char *path = search_path(c, "payload=none&limit=1&with_steps=true");
+    if (control_send(c, "GET", path, NULL, &r) == DONE &&
+        json_is_string(json_object_get(
+            json_array_get(json_object_get(r.body, "data"), 0), "settles"))) {
+        (void)fputs("The payment of this name was kept; to delete it too, add "
+                    "--with-payments.\n",
+                    stderr);
+    }
+    api_reply_close(&r);
+    mem_free(path);
+}
+
 static int delete_letters(const struct control *c)
 {
-    return change_letters(c, "DELETE", "", "deleted");
+    int rc = change_letters(c, "DELETE", "", "deleted");
+    if (rc == DONE && c->name_count > 0 && !c->with_payments && !c->json) {
+        report_kept_payments(c);
+    }
+    return rc;
 }
 
 int dead_letters_delete(const struct control *c)

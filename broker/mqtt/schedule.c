@@ -134,7 +134,8 @@ static bool take_once(struct topic_publish *out, struct bytes value)
 {
     bool agrees = !out->once;
     out->once = bytes_equal_str(value, "true");
-    return out->once || (agrees && bytes_equal_str(value, "false"));
+    out->reuse = bytes_equal_str(value, "false");
+    return out->once || (agrees && out->reuse);
 }
 
 static bool take_text(struct bytes *out, struct bytes value)

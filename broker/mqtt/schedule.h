@@ -7,7 +7,8 @@
  * whole numbers from 1: seconds, how often in all, UNIX seconds. The last two
  * need `every` or a cron schedule. That is the user property delayed-cron, with
  * an optional delayed-timezone; it excludes `every`, and the caller compiles
- * it. `once` or `once=true`, which is delayed-once, needs a name. */
+ * it. `once` or `once=true`, which is delayed-once, needs a name.
+ * `once=false` asks to reuse a name that has been settled. */
 #ifndef BROKER_MQTT_SCHEDULE_H
 #define BROKER_MQTT_SCHEDULE_H
 

@@ -78,6 +78,22 @@ static const struct {
     [STEP_NO_GROUP] = {REASON_TOPIC_NAME_INVALID,
                        "job-required: no group stores this topic; start a "
                        "consumer or declare the group"},
+    [STEP_NAME_SETTLED] = {REASON_TOPIC_NAME_INVALID,
+                           "this time-out is already settled, for example by a "
+                           "payment; set once to true to ignore a repeat, or "
+                           "to false to reuse the name"},
+    [STEP_NAME_OF_RIVAL] = {REASON_TOPIC_NAME_INVALID,
+                            "another login has a pending or settled time-out "
+                            "with this name and topic; name its owner, or put "
+                            "both logins into a tenant with shared_names"},
+    [STEP_NAME_FORGOTTEN] = {REASON_TOPIC_NAME_INVALID,
+                             "once: the due time precedes the oldest "
+                             "remembered name, so this time-out may have "
+                             "ended; to publish it anyway, leave once out"},
+    [STEP_EMPTY_TIMEOUT] = {REASON_TOPIC_NAME_INVALID,
+                            "an empty payload cancels a time-out, and this "
+                            "name is unknown; add a payload to set it, or use "
+                            "the delay 0 to cancel"},
     [STEP_JOBS_NEED_LEVEL] = {REASON_QUOTA_EXCEEDED,
                               "$job/retry, $job/fail and job-required require "
                               "feature level 4; upgrade all nodes"},

@@ -56,6 +56,11 @@ enum step_refusal {
     STEP_NOT_PENDING,
     STEP_READDRESSED,
     STEP_NO_GROUP,
+    /* A request for a time-out could close a paid order; it may be no step. */
+    STEP_NAME_SETTLED,
+    STEP_NAME_OF_RIVAL,
+    STEP_NAME_FORGOTTEN,
+    STEP_EMPTY_TIMEOUT,
     /* Only for the requests of job_request.h. */
     STEP_BAD_JOB_TOPIC,
     STEP_BAD_ATTEMPT,
@@ -68,6 +73,10 @@ enum step_refusal {
 /* The MQTT reason code and the reason string. Not for STEP_OK. */
 uint8_t step_refusal_code(enum step_refusal refusal);
 const char *step_refusal_text(enum step_refusal refusal);
+static inline bool step_refusal_is_timeout_guard(enum step_refusal refusal)
+{
+    return refusal >= STEP_NAME_SETTLED && refusal <= STEP_EMPTY_TIMEOUT;
+}
 
 /* Zero-initialised, it asks for nothing. The views point into the input. */
 struct step {

@@ -59,6 +59,7 @@ struct topic_publish {
     struct bytes id;   /* its name: the next message of the same user with this
                           name takes its place; an empty one cancels it */
     bool once;         /* no effect if its name has ended */
+    bool reuse;        /* once=false: it may set a settled name again */
     uint32_t every_s;  /* published again and again, this long apart */
     uint32_t times;    /* how often in all; 0: no end */
     uint64_t until_ms; /* UNIX time after which it ends; 0: none */

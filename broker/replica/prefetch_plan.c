@@ -44,13 +44,13 @@ void prefetch_plan_name(struct prefetch_plan *plan,
     timeout_name_rows_to_read(plan->machine, name, &plan->ended);
 }
 
-/* A schedule reads its name's end only if it ends the name itself, or may be a
- * duplicate of an ended one. */
+/* A schedule reads its name's end only if it ends the name itself, or may
+ * repeat an ended one. */
 static bool reads_end(const struct command_publish *p, bool is_pending)
 {
     return p->message.payload.len == 0 || p->delay == 0 ||
-           (!is_pending &&
-            (p->naming.once || timeout_schedule_fingerprint(p) != 0));
+           (!is_pending && (p->naming.once || p->naming.refuses_settled ||
+                            timeout_schedule_fingerprint(p) != 0));
 }
 
 static void plan_publish(struct prefetch_plan *plan,

@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --discard --undeclare --algorithm --salt-position --mac --iterations --prune --keep" ;;
+        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --with-payments --force --dry-run --discard --undeclare --algorithm --salt-position --mac --iterations --prune --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -87,7 +87,7 @@ _avocetctl()
         "queues drain "*) next="--yes --dry-run" ;;
         "dead-letters list "*) next="--page --limit --topic --name --reason --error --from --to" ;;
         "dead-letters replay "*) next="--topic --name --reason --error --from --to --all" ;;
-        "dead-letters delete "*) next="--topic --name --reason --error --from --to --yes --all --dry-run" ;;
+        "dead-letters delete "*) next="--topic --name --reason --error --from --to --yes --all --with-payments --dry-run" ;;
         "sinks list "*) next="--page --limit" ;;
         "bridges list "*) next="--page --limit" ;;
         "bridges delete "*) next="--discard" ;;

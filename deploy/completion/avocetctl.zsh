@@ -73,6 +73,7 @@ _avocetctl() {
         --paused'[Pause the sinks of the backup and all bridges]' \
         --frozen'[Hold time-outs, expiry, retention and deliveries, and refuse messages that must be stored, until '\''cluster unfreeze'\'']' \
         --all'[Select every dead letter of the queue]' \
+        --with-payments'[With --name, also select the payment that has settled that time-out]' \
         --force'[Replace the file if it already exists]' \
         --dry-run'[Report what the command would do, and change nothing]' \
         --discard'[Discard the messages that would otherwise be kept]' \

@@ -152,7 +152,7 @@ class AlarmTest(MistakeCase):
     def delete_a_key(self, name, **repetition):
         key = self.call(200, "POST", "/api_key", {"name": name}).body
         self.call(200, "PUT", "/mqtt/delayed/names/report",
-                  {"topic": "report", "payload": "x", "delay_s": 600, **repetition},
+                  {"topic": "report/" + name, "payload": "x", "delay_s": 600, **repetition},
                   user=(key["api_key"], key["api_secret"]))
         self.call(204, "DELETE", "/api_key/" + name)
 

@@ -12,11 +12,12 @@ from api_case import USERS
 from certificates import Certificates
 from harness import Cluster, wait_until
 from ports import free_ports
-from two_users import NO_MATCH, NOT_AUTHORIZED, TwoUsersCase
+from two_users import NOT_AUTHORIZED, TwoUsersCase
 
 NOT_AUTHORIZED_V3 = 5
 TAKEN_OVER = 0x8E
 DELAYED = "/mqtt/delayed/messages"
+EMPTY_REFUSED = 0x90  # the publisher has no such name to cancel
 NAMES = "/mqtt/delayed/names/"
 
 
@@ -208,7 +209,7 @@ class DelayedOwnerTest(TwoUsersCase):
             self.post(self.topic(named, key[0]), "x", user=key)
         self.post(self.topic(named, "admin"), "x")
         for leaf, client in clients.items():
-            self.assertEqual(client.publish(self.topic(named, leaf), "", 1).reason, NO_MATCH)
+            self.assertEqual(client.publish(self.topic(named, leaf), "", 1).reason, EMPTY_REFUSED)
             client.publish(self.topic(named, leaf), "x", 1)
         self.assertEqual(self.pending(), ["a", "admin", "anonymous", "b", "one", "two"])
 

@@ -233,7 +233,7 @@ class PublishTest(ApiCase):
             self.reader.publish(f"$delayed/900;id={name}/{self.topic}", "close", 1)
         self.timeouts("set", "x", "another/topic", "close", "+1h")
         self.timeouts("set", "y", self.topic, "close", "+1h", "--force")
-        self.call(200, "PUT", NAMES + "z", {**self.order, "delay_s": 900})
+        self.call(200, "PUT", NAMES + "z?owner=self", {**self.order, "delay_s": 900})
         self.timeouts("set", "z", self.topic, "close", "+1h")
         self.assertEqual([m["owner"] for m in self.pending()],
                          ["mqtt:shop"] * 3 + ["user:admin"] * 2)

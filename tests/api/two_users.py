@@ -9,7 +9,6 @@ from api_case import RULES, USERS, ApiCase
 from harness import wait_until
 
 NOT_AUTHORIZED = 0x87
-NO_MATCH = 0x10
 PASSWORD = "secret"
 IMPORT_USERS = "/authentication/password_based:built_in_database/import_users?type=hash"
 

@@ -98,6 +98,8 @@ static struct command_publish publish_of(const struct cue *c)
         .delayed_id = bytes_str(bit(c, 4) ? "name" : ""),
         .every_s = bit(c, 5),
         .naming = {.once = (c->which & 2) != 0,
+                   .refuses_settled = (c->which & 16) != 0,
+                   .refuses_rival = (c->which & 32) != 0,
                    .has_mount = (c->which & 1) != 0,
                    .mount_len = (c->which & 5) == 5},
         .expiry_s = bit(c, 6) ? 3 : UINT32_MAX,

@@ -216,7 +216,7 @@ class EndedGroupsTest(MemoryCase):
         self.publish(2)
         member.message(ack=False)
         member.close()
-        mqtt.Client(self.node.mqtt).publish("$delayed/5;id=x/t", "", 1)
+        mqtt.Client(self.node.mqtt, version=5).publish("$delayed/5;id=x/t", "", 1)
         self.expect_loss("warning", "further groups", "$share")
         wait_until(lambda: "messages_dropped" in self.alarms(), PATIENCE_S, "the other discard")
         self.assertEqual(sum(name.endswith(self.topic) for name in self.alarms()), 32)

@@ -92,7 +92,7 @@ class AfterTheWindowTest(NamesCase):
         self.wait_for(depth=2)
 
         self.outlast_keys()
-        self.assertIn("msgid", self.put("fixed", due_at=due + 1, dedup_id="row-1"))
+        self.assertIn("msgid", self.put("fixed", due_at=due + 1, dedup_id="row-1", once=False))
         self.call(204, "DELETE", NAMES + "fixed")
         self.assertEqual(self.pay(409, "fixed", "cash")["timeout_state"], "cancelled")
         self.assertEqual(self.pay(200, "fixed"), {"duplicate": True})
@@ -101,7 +101,7 @@ class AfterTheWindowTest(NamesCase):
         for month in "january", "february":
             self.put(self.order)
             self.assertIn("id", self.pay(200, self.order, month))
-            self.put(self.order)
+            self.put(self.order, delay_s=900, once=False)
             self.outlast_keys()
             self.assertEqual(self.pay(200, self.order, "january"), LEFT_PENDING)
         self.put(self.order, delay_s=0)
@@ -119,10 +119,10 @@ class AfterTheWindowTest(NamesCase):
         a, b = self.connect(username="a"), self.connect(username="b")
         payment = {"dedup_id": "customer-7", "delayed_cancel": self.order}
         for client, month in (a, "january"), (b, "february"):
-            self.assert_done(step(client, self.timeout()))
+            self.assert_done(step(client, self.timeout(words=";once=false")))
             self.assert_done(step(client, self.topic, month, **payment))
             self.outlast_keys()
-        self.assert_done(step(b, self.timeout()))
+        self.assert_done(step(b, self.timeout(words=";once=false")))
         answer = step(b, self.topic, "january", qos=2, **payment)
         self.assertEqual(answer.body[4:], DUPLICATE + pairs(timeout_pending="true"))
         self.assertNotIn(DUPLICATE, step(a, "another/topic", "january", **payment).body)
@@ -162,8 +162,9 @@ class NamesTest(NamesCase):
         for state in "pending", "settled", "cancelled", "fired":
             name, delay = self.order + state, 0 if state == "fired" else 900
             topic = f"$delayed/{delay};id={name};once/{self.topic}"
-            self.assertNotIn("schedule_state", self.put(name, delay_s=delay, dedup_id=name))
             self.assert_done(step(client, topic, dedup_id=name))
+            self.assertNotIn("schedule_state",
+                             self.put(name + "?owner=self", delay_s=delay, dedup_id=name))
             if state == "settled":
                 self.pay(200, name)
                 step(client, self.topic, dedup_id="card", delayed_cancel=name)
@@ -254,7 +255,7 @@ class NamesTest(NamesCase):
             self.assertIn("id", pay(200, name))
             self.assertEqual(self.state(name), "settled")
             self.assertEqual(pay(200, name), {"duplicate": True})
-            self.put(name)
+            self.put(name, delay_s=900, once=False)
             self.assertEqual(pay(200, name), LEFT_PENDING)
             self.call(204, "DELETE", NAMES + name)
         self.assertEqual(pay(409, "cart-4")["timeout_state"], "unknown")
@@ -290,7 +291,7 @@ class NamesTest(NamesCase):
         self.assert_ended(answer, "unknown")
         self.assertIn(b"another topic", answer.body)
         self.assert_ended(step(client, self.topic, "withdrawn", **payment), "settled")
-        self.put(self.order)
+        self.put(self.order + "?owner=self")
         self.pay(200, self.order)
         self.topic += "/corrected"
         self.assertEqual(self.pay(409, self.order)["timeout_state"], "unknown")
@@ -395,7 +396,7 @@ class OwnersTest(NamesCase):
         self.assertIn("duplicate", self.call(200, "POST", "/publish", repeat, user=payments).body)
         self.assertEqual(self.state(self.order), "unknown")  # to a bystander
 
-        self.put(self.order, payments)
+        self.put(self.order, payments, delay_s=900, once=False)
         successor = self.issue("add", "successor", "tenant=app")
         self.control("keys", "remove", "payments")
         self.call(204, "DELETE", NAMES + self.order, user=successor)

@@ -122,7 +122,7 @@ class AlarmTest(UndeliveredCase):
             old.publish(self.topic, bytes(20000), 1)
         for topic in "$queue/jobs", "$delayed/1ms/close", "$delayed/900":
             old.publish(topic, "x", 1)
-        old.publish("$delayed/900;id=order/empty", "", 1)
+        self.connect().publish("$delayed/900;id=order/empty", "", 1)
         for name in self.group, "$delayed", "$misaddressed":
             self.expect_alarm("dead_letters/" + name, f"dead-letters replay '{name}' --all")
         self.expect_alarm("dead_letters_at_risk", "raise max_queue_disk")

@@ -4,7 +4,7 @@ import itertools
 
 import system_modules  # noqa: F401
 from testlib.clock import DAY, MINUTE
-from testlib.step_case import NOT_PENDING, pairs, step
+from testlib.step_case import MALFORMED, NOT_PENDING, pairs, step
 
 TIMEOUT_S = 15 * MINUTE
 # Payment providers repeat a webhook for days. A name is remembered for seven.
@@ -19,6 +19,8 @@ def verdict(answer):
     for state in ("fired", "settled", "cancelled", "unknown"):
         if answer.reason == NOT_PENDING and pairs(timeout_state=state) in answer.body:
             return state
+    if answer.reason == MALFORMED and pairs(timeout_state="settled") in answer.body:
+        return "refused as settled"
     return f"refused ({answer.body!r})"
 
 
@@ -36,6 +38,9 @@ class Shop:
 
     def connection(self):
         return self.month.deployment.connection(username=self.usernames[-1])
+
+    def has_old_node(self):
+        return any(node.program for node in self.month.deployment.nodes)
 
     def expect(self, expected, what, answer):
         if verdict(answer) != expected:
@@ -71,6 +76,9 @@ class Shop:
             for number, _, paid in ended[:3] + ended[-3:]:
                 self.expect("duplicate", f"the repeat of order {number}",
                             self.schedule(client, number))
+                if paid and not self.has_old_node():
+                    careless = step(client, f"$delayed/15m;id=order-{number}/shop/close", "closed")
+                    self.expect("refused as settled", f"order {number} without once", careless)
                 self.expect("duplicate" if paid else "fired", f"a later payment of order {number}",
                             self.pay(client, number))
 
@@ -80,7 +88,7 @@ class Shop:
 
     def renew_subscription(self):
         """One name serves for every period. Before each payment, the previous one arrives again."""
-        if any(node.program for node in self.month.deployment.nodes):
+        if self.has_old_node():
             return  # before the upgrade, a reused name forgets its payment
         with self.connection() as client:
             if self.period > 0:
@@ -92,7 +100,8 @@ class Shop:
                             self.pay_period(client))
                 self.outcomes.owed.add(f"period {self.period} paid")
             self.expect("accepted", "the subscription's time-out",
-                        step(client, "$delayed/10d;id=subscription-1/shop/close", "lapsed"))
+                        step(client, "$delayed/10d;id=subscription-1;once=false/shop/close",
+                             "lapsed"))
         self.subscribed = True
 
 

@@ -101,32 +101,23 @@ class TimeOutTest(JobCase):
         ctl(self.node, *again, "--force")
         self.assertEqual(len(self.pending()), 1)
 
-    def test_set_stops_after_a_cancellation_over_mqtt(self):
-        shop = mqtt.Client(self.node.mqtt, username="till", timeout=60)
-        self.addCleanup(shop.close)
-        for payload in "close", "":
-            shop.publish(f"$delayed/900;id={self.name}/{self.topic}", payload, 1)
-        words = "timeouts", "set", self.name
-        self.assertIn("cancelled", ctl(self.node, *words, self.topic, "x", "+1h", code=1).stderr)
-        ctl(self.node, *words, "another/topic", "x", "+1h")
-
-    def test_a_script_still_takes_over_a_name(self):
+    def test_set_takes_over_a_name_that_ended_without_a_payment(self):
         for action in "cancel", "fire":
             self.schedule(action, user=self.shop)
             ctl(self.node, "timeouts", action, action, "--owner", "key:shop")
         wait_until(lambda: not self.pending(), 30, "both have ended")
-        declined = self.typed(b"no\n", "timeouts", "set", "fire", self.topic, "x", "+1h")
-        self.assertIn("has already fired", declined.stderr)
         for name in "cancel", "fire":
             ctl(self.node, "timeouts", "set", name, self.topic, "x", "+1h")
 
-    def test_only_a_person_is_asked_about_its_own_settled_name(self):
+    def test_set_reuses_its_own_settled_name_only_with_force(self):
         again = "timeouts", "set", self.name, self.topic, "close", "+1h"
         self.schedule(self.name)
         self.pay()
-        self.assertIn("settled", self.typed(b"no\n", *again).stderr)
+        self.assertRegex(ctl(self.node, *again, code=1).stderr, "settled(.|\n)*--force")
+        self.assertIn("duplicate", ctl(self.node, *again, "--once", "--force").stdout)
         self.assertEqual(self.pending(), [])
-        ctl(self.node, *again)
+        ctl(self.node, *again, "--force")
+        self.assertEqual(len(self.pending()), 1)
 
 
 class WithoutHistoryTest(JobCase):

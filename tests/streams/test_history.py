@@ -128,7 +128,7 @@ class HistoryTest(HistoryCase):
         self.set_timer(3600, name)
         ctl(self.node, "publish", "paid", "x", "--dedup-id", "p", "--delayed-cancel", name)
         records = self.expect(["scheduled", "cancelled", "scheduled", "replaced", "cancelled",
-                               "scheduled", "cancelled"], delayed_id=name)
+                               "scheduled", "settled"], delayed_id=name)
         self.assertEqual(column(records, "reason"),
                          [None, None, None, "operator", "operator", None, "step"])
         lines = ctl(self.node, "history", "--name", name).stdout.splitlines()

@@ -14,7 +14,7 @@ from testlib.step_case import step
 
 PATIENCE_S = 30
 NAMES = "/mqtt/delayed/names/"
-ENDED = ["scheduled", "cancelled"]
+ENDED = ["scheduled", "settled"]
 
 
 def column(records, name):
@@ -50,7 +50,8 @@ class StoryCase(ApiCase):
 
     def schedule(self, name, delay_s=900):
         return self.call(200, "PUT", NAMES + name, user=self.shop,
-                         body={"topic": self.topic, "payload": "close", "delay_s": delay_s}).body
+                         body={"topic": self.topic, "payload": "close", "delay_s": delay_s,
+                               "once": False}).body
 
     def pay(self, name, status=200, key=None):
         self.schedule(name)
@@ -115,7 +116,7 @@ class StoryTest(StoryCase):
                 self.assertIn(text, line)
         self.assertEqual(self.events("dead"), ["scheduled", "settled", "rejected", "dead_letter"])
 
-    def test_no_released_search_reader_or_filter_sees_a_payment(self):
+    def test_other_searches_and_readers_see_no_job_of_a_payment(self):
         self.declare()
         reader = self.connect("reader")
         reader.subscribe("$stream/avocet.history", 1)
@@ -142,10 +143,34 @@ class StoryTest(StoryCase):
         self.assertNotIn("avocet:steps", json.dumps(self.get("/shared_groups")))
         self.assertNotIn("avocet:steps", self.get("/prometheus/stats"))
 
-        ctl(self.node, "dead-letters", "delete", self.group, "--name", self.name, "--yes")
+    def test_searches_for_failures_find_a_payment(self):
+        self.declare()
+        worker = self.worker()
+        self.pay(self.name)
+        self.answer(worker, "fail", "no")
+        records = self.expect(self.name, [*ENDED, "rejected", "dead_letter"])
+        for record in records[1:]:
+            self.assertEqual(self.search(outcome=record["outcome"], topic=self.topic), [record])
+        self.assertEqual(self.search(outcome="cancelled", topic=self.topic), [])
+        self.assertEqual(self.search(outcome="rejected", topic=self.topic, with_steps="false"), [])
+        self.assertRegex(ctl(self.node, "history", "outcome=dead_letter").stdout,
+                         self.name + " .* payment")
+
         letters = self.path + "/dead_letters"
-        self.assertEqual(column(self.get(letters)["data"], "delayed_id"), [None])
-        self.assertEqual(self.get(f"{letters}?like_delayed_id={self.name}")["data"], [])
+        for name in "delayed_id", "like_delayed_id":
+            letter, = self.get(f"{letters}?{name}={self.name}")["data"]
+            self.assertEqual((letter["delayed_id"], letter["settles"]), (None, self.name))
+            for query in "with_steps=false", "payload=none":
+                self.assertEqual(self.get(f"{letters}?{name}={self.name}&{query}")["data"], [])
+        by_name = self.group, "--name", self.name
+        self.assertIn(self.name + " (payment)",
+                      ctl(self.node, "dead-letters", "list", *by_name).stdout)
+        self.assertIn("--with-payments", ctl(self.node, "dead-letters", "delete", *by_name).stderr)
+        ctl(self.node, "dead-letters", "replay", *by_name)
+        self.answer(worker, "fail", "again")
+        wait_until(lambda: self.get(letters)["data"], PATIENCE_S, "it has failed again")
+        ctl(self.node, "dead-letters", "delete", *by_name, "--with-payments")
+        self.assertEqual(self.get(letters)["data"], [])
 
     def test_a_queue_with_the_policy_keeps_its_records(self):
         self.declare(history=True)
@@ -184,7 +209,7 @@ class StoryTest(StoryCase):
         self.assertFalse(page["meta"]["hasnext"])
         self.assertEqual(self.search(delayed_id=self.name, with_steps="true", dedup_id="month-2"),
                          records[5:6])
-        self.refused("delayed_id or dedup_id", "GET", "/history?with_steps=true")
+        self.assertEqual(self.search(topic=self.topic, with_steps="true", limit=5), records)
         self.refused("cursor", "GET", "/history?with_steps=true&dedup_id=x&cursor=" + "0" * 16)
 
     def test_paid_and_cancelled_are_told_apart(self):

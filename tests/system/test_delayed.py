@@ -451,7 +451,7 @@ class NodeTest(Case):
         topic = "$delayed/600;id=%s/%s/ann" % (self.base, self.base)
         self.client(username="ann").publish(topic, "x", 1)
         bob = self.client(version=5, username="bob")
-        self.assertEqual(bob.publish(topic, "", 1).reason, NOBODY)
+        self.assertEqual(bob.publish(topic, "", 1).reason, NAME_INVALID)
         self.assertEqual([r["from_username"] for r in self.rows()], ["ann"])
         self.client(username="ann").publish(topic, "", 1)
         self.assertEqual(self.rows(), [])

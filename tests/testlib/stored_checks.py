@@ -283,7 +283,8 @@ class Checks(unittest.TestCase):
         books.disconnect()
         for order in orders:
             rows = self.get(node, "history?delayed_id=" + order)["data"]
-            self.assertEqual([row["outcome"] for row in rows], ["scheduled", "cancelled"])
+            self.assertEqual([row["outcome"] for row in rows],
+                             ["scheduled", "cancelled" if node.program else "settled"])
 
     def assert_side_lanes(self, node):
         blocked = payloads(b"blocked", BLOCKED)

@@ -149,10 +149,10 @@ const struct ctl_command commands_messages[] = {
             "on the names of an MQTT user.\n"
             "In the output, due_at is when it fires, and publish_at when it "
             "was set.\n"
-            "The command stops if another owner has this NAME and TOPIC, and "
-            "you have not, or if this owner has already settled "
-            "or cancelled it. Select a pending time-out with --owner, or add a "
-            "second one with --force.\n" HELP_PAST HELP_TIME HELP_DELAY,
+            "The cluster refuses a NAME that is already settled, and one that "
+            "another owner has pending or settled for this TOPIC. Select a "
+            "pending time-out with --owner, or set a new one with "
+            "--force.\n" HELP_PAST HELP_TIME HELP_DELAY,
         .examples =
             "avocetctl timeouts set order-17 orders/timeout 17 15m\n"
             "avocetctl timeouts set report reports/run daily 2030-01-02 "
@@ -219,8 +219,9 @@ const struct ctl_command commands_messages[] = {
         .details =
             "Named delayed messages and their jobs are recorded by default, "
             "and other jobs with the queue's policy history=true. The MSGID of "
-            "a delayed message also selects the jobs that it "
-            "became.\n" HELP_TIME " Here it may also lie in the past (-15m).",
+            "a delayed message also selects the jobs that it became. A search "
+            "for a failure, such as outcome=dead_letter, also finds "
+            "payments.\n" HELP_TIME " Here it may also lie in the past (-15m).",
         .examples = "avocetctl history --name order-17\n"
                     "avocetctl history 00000000002a0000\n"
                     "avocetctl history outcome=dead_letter --from -1h",
@@ -430,10 +431,14 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "dead-letters delete",
         .arguments = "SUBSCRIPTION [ID]...",
-        .options = OPTION(ALL) | LETTER_FILTERS | OPTIONS_DELETION,
+        .options = OPTION(ALL) | LETTER_FILTERS | OPTION(WITH_PAYMENTS) |
+                   OPTIONS_DELETION,
         .run = dead_letters_delete,
         .summary = "Delete dead letters",
-        .details = "Select them by ID, with filters, or with --all.",
+        .details =
+            "Select them by ID, with filters, or with --all. --name selects "
+            "the message of a time-out that has fired. It selects the payment "
+            "that has settled one only with --with-payments.",
         .examples = "avocetctl dead-letters delete '$share/workers/jobs' "
                     "0000000300000001\n"
                     "avocetctl dead-letters delete '$delayed' --all",

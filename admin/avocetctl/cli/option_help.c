@@ -39,7 +39,7 @@ static const struct meaning {
      "Replace the key's newer secret, if it already has two."},
     {OPTION_FORCE, "timeouts set",
      "Schedule it even if another owner has a time-out of this name, or if it "
-     "was already settled or cancelled."},
+     "was already settled."},
     {OPTION_FORCE, "cluster install",
      "Move the host's data aside, and restart the node empty."},
     {OPTION_FORCE, "cluster restore",

@@ -104,6 +104,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                        "'cluster unfreeze'."},
     [OPTION_ALL] = {"all", 0, NULL, AT(all),
                     "Select every dead letter of the queue."},
+    [OPTION_WITH_PAYMENTS] = {"with-payments", 0, NULL, AT(with_payments),
+                              "With --name, also select the payment that has "
+                              "settled that time-out."},
     [OPTION_FORCE] = {"force", 0, NULL, AT(force),
                       "Replace the file if it already exists."},
     [OPTION_DRY_RUN] =

@@ -145,6 +145,12 @@ void history_add_reason(struct buf *details, const json_t *record)
         {"filtered", "filtered by the sink's `where`"},
     };
     struct bytes reason = json_get_bytes(record, "reason");
+    if (bytes_equal_str(json_get_bytes(record, "outcome"), "refused")) {
+        history_add_detail(details, record,
+                           "late payment: the time-out was already ", "reason");
+        history_add_detail(details, record, "dedup-id ", "dedup_id");
+        return;
+    }
     for (size_t i = 0; i < sizeof meanings / sizeof *meanings; i++) {
         if (bytes_equal_str(reason, meanings[i].reason)) {
             buf_printf(details, "%s%s", details->len > 0 ? ", " : "",
@@ -159,6 +165,9 @@ void history_add_reason(struct buf *details, const json_t *record)
 static void add_details(json_t *record)
 {
     struct buf details = {0};
+    if (json_is_true(json_object_get(record, "step"))) {
+        buf_add_str(&details, "payment");
+    }
     history_add_reason(&details, record);
     history_add_detail(&details, record, "", "error");
     history_add_detail(&details, record, "jobs: ", "count");

@@ -47,38 +47,18 @@ static int select_owner(const struct control *c, const char **owner)
                                c->owner, c->owner);
 }
 
-/* Sets *known unless the node is too old for the parameter. */
-static int probe_steps(const struct control *c, bool *known)
-{
-    struct api_reply r;
-    int rc = control_look_despite(
-        c, "/history?with_steps=true&delayed_id=-&limit=1", 400, &r);
-    *known = r.status != 400;
-    api_reply_close(&r);
-    return rc;
-}
-
 static int read_story(const struct control *c, const char *owner,
                       json_t *records, bool *more)
 {
     uint64_t limit = RECORDS_DEFAULT;
-    bool with_steps = false;
-    int rc =
-        history_parse_limit(c, &limit) ? probe_steps(c, &with_steps) : USAGE;
-    if (rc != DONE) {
-        return rc;
-    }
-    if (!with_steps) {
-        (void)fputs("This node does not show the jobs of payments; upgrade "
-                    "it.\n",
-                    stderr);
+    if (!history_parse_limit(c, &limit)) {
+        return USAGE;
     }
     bool has_owner = owner != NULL && owner[0] != '\0';
     char *name = mem_printf("%s%s%s", has_owner ? owner : "",
                             has_owner ? "/" : "", c->words[0]);
-    char *query = control_path("&delayed_id=", name,
-                               with_steps ? "&with_steps=true" : "");
-    rc = history_fetch(c, query, limit, records, more);
+    char *query = control_path("&delayed_id=", name, "&with_steps=true");
+    int rc = history_fetch(c, query, limit, records, more);
     mem_free(query);
     mem_free(name);
     return rc;
@@ -92,10 +72,11 @@ static void keep_owner(json_t *records, const char *owner)
         const json_t *record = json_array_get(records, i);
         const char *id = text_of(record, "timer_id");
         bool has_owner = has_text(record, "kind", "timer") || is_step(record);
-        if (has_owner && has_text(record, "owner", owner)) {
+        bool is_owners = has_owner && has_text(record, "owner", owner);
+        if (is_owners && id[0] != '\0') { /* a refused payment has no id */
             json_object_set_new(timers, id, json_true());
         }
-        if (json_object_get(timers, id) != NULL) {
+        if (is_owners || json_object_get(timers, id) != NULL) {
             i++;
         } else {
             (void)json_array_remove(records, i);
@@ -106,6 +87,7 @@ static void keep_owner(json_t *records, const char *owner)
 
 /* ---- printing */
 
+/* A node of version 0.9.0 reports a settlement as a cancellation. */
 static const char *event_of(const json_t *record)
 {
     if (has_text(record, "kind", "timer") &&
@@ -124,7 +106,10 @@ static void add_details(json_t *record)
     if (is_step(record)) {
         history_add_detail(&details, record, "dedup-id ", "dedup_id");
     }
-    if (json_object_get(record, "caller") != NULL) {
+    if (has_text(record, "outcome", "refused")) {
+        history_add_reason(&details, record);
+        history_add_detail(&details, record, "by ", "caller");
+    } else if (json_object_get(record, "caller") != NULL) {
         history_add_detail(&details, record, "by ", "caller");
     } else if (has_text(record, "reason", "operator")) {
         buf_add_str(&details, "through the HTTP API");

@@ -5,8 +5,10 @@
  * clients cannot reach them, because their names cannot contain a '/'.
  *
  * With ?owner=, a request reads the message first. So it reaches only a pending
- * one, and only within the caller's topics. */
+ * one, and only within the caller's topics. ?owner=self is the caller, who
+ * knows that another login may have the same name. */
 #include "admin/http/core/caller.h"
+#include "admin/http/core/context.h"
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/visible.h"
@@ -72,7 +74,8 @@ static bool select_owner(struct request *q, struct target *t)
 {
     struct bytes owner = query_get(&q->query, "owner");
     t->username = query_get(&q->query, "username");
-    t->by_owner = owner.p != NULL;
+    bool is_self = bytes_equal_str(owner, "self") && t->username.p == NULL;
+    t->by_owner = owner.p != NULL && !is_self;
     if (!t->by_owner && t->username.p == NULL) {
         caller_put(&t->id, q);
     } else if (q->role != ROLE_ADMINISTRATOR) {
@@ -221,8 +224,8 @@ static void scheduled(struct request *q, struct job *j)
     } else if (s->duplicate || s->refusal != STEP_OK) {
         int http = 0;
         json_t *answer = api_step_answer((enum step_refusal)s->refusal, &http);
+        api_step_put_state(answer, (enum timeout_state)s->timeout_state);
         if (s->duplicate) {
-            api_step_put_state(answer, (enum timeout_state)s->timeout_state);
             json_object_set_new(answer, "name",
                                 json_bytes(request_parameter(q, 0)));
         } else if (http == 503) {
@@ -302,6 +305,9 @@ static void put(struct request *q)
         warn_of_other_owner(q, t);
         /* A payment may have ended it since it was read. */
         m.command.publish.naming.once |= t->by_owner;
+        api_timing_add_guards(&m, q->http->status.level,
+                              t->username.p != NULL ||
+                                  query_has(&q->query, "owner"));
         submit(q, &m.command, scheduled);
     }
     api_message_close(&m);

@@ -123,9 +123,22 @@ static bool matches(const struct query_job *s, const struct history_record *r)
     return scope_has_topic(s->job.request->scope, r->topic);
 }
 
-static bool add_record(struct history_search *search, uint64_t ts,
-                       const struct history_record *record)
+/* Below TIMEOUT_GUARDS_LEVEL, a settlement is stored as a cancellation. */
+static struct history_record as_shown(const struct history_record *stored)
 {
+    struct history_record shown = *stored;
+    if (shown.outcome == HISTORY_CANCELLED &&
+        bytes_equal_str(shown.reason, HISTORY_REASON_STEP)) {
+        shown.outcome = HISTORY_SETTLED;
+    }
+    return shown;
+}
+
+static bool add_record(struct history_search *search, uint64_t ts,
+                       const struct history_record *stored)
+{
+    const struct history_record shown = as_shown(stored);
+    const struct history_record *record = &shown;
     struct source *from = container_of(search, struct source, search);
     struct query_job *s = from->query;
     /* Dates rise again only beyond the calendar's last step back. */
@@ -371,10 +384,30 @@ static uint64_t key_of(const struct query_job *s, bool of_steps)
                                 : 0;
 }
 
+/* A search for failures must not miss a payment. Other searches do, because
+ * programs take a job with a time-out's name to mean that it has fired. */
+static bool wants_steps(const struct request *q)
+{
+    static const enum history_outcome failures[] = {
+        HISTORY_DEAD_LETTER, HISTORY_DROPPED, HISTORY_TIMED_OUT,
+        HISTORY_REJECTED, HISTORY_RETURNED};
+    const struct bytes asked = query_get(&q->query, "with_steps");
+    if (asked.len > 0) {
+        return bytes_equal_str(asked, "true");
+    }
+    const struct bytes outcome = query_get(&q->query, "outcome");
+    bool is_failure = false;
+    for (size_t i = 0; i < sizeof failures / sizeof *failures; i++) {
+        is_failure |=
+            bytes_equal_str(outcome, history_outcome_name(failures[i]));
+    }
+    return is_failure;
+}
+
 static bool parse_query(struct request *q, struct query_job *s)
 {
     struct page page;
-    s->with_steps = bytes_equal_str(query_get(&q->query, "with_steps"), "true");
+    s->with_steps = wants_steps(q);
     if (!request_page(q, &page) || !parse_cursor(q, s)) {
         return false;
     }
@@ -389,12 +422,6 @@ static bool parse_query(struct request *q, struct query_job *s)
         if (!parse_condition(q, c, s)) {
             return false;
         }
-    }
-    if (s->with_steps && s->wanted[DELAYED_ID].len == 0 &&
-        s->wanted[DEDUP_ID].len == 0) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "with_steps requires delayed_id or dedup_id");
-        return false;
     }
     return true;
 }

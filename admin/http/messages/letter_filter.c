@@ -4,11 +4,22 @@
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/walk/search.h"
 #include "broker/mqtt/job_request.h"
+#include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/delayed.h"
 
 #include <string.h>
+
+/* avocetctl 0.9.0 and its dashboard select the letters that they delete with
+ * payload=none, and rely on a name never selecting a payment. */
+static bool wants_steps(const struct request *q)
+{
+    const struct bytes asked = query_get(&q->query, "with_steps");
+    return asked.len > 0
+               ? bytes_equal_str(asked, "true")
+               : !bytes_equal_str(query_get(&q->query, "payload"), "none");
+}
 
 bool letter_filter_parse(struct letter_filter *out, struct request *q)
 {
@@ -17,6 +28,7 @@ bool letter_filter_parse(struct letter_filter *out, struct request *q)
         .reason = query_get(&q->query, "reason"),
         .delayed_id = query_get(&q->query, "delayed_id"),
         .name_part = query_get(&q->query, "like_delayed_id"),
+        .with_steps = wants_steps(q),
         .error = query_get(&q->query, "like_error"),
         .scope = q->parameters.count == 0 ? q->scope : NULL,
         .from_ms = event_of_date(request_time(q, "gte_dead_at", 0)),
@@ -54,19 +66,25 @@ static bool has_error(const struct letter *letter, struct bytes text)
            search_finds(text, job_error_line(line, letter->error));
 }
 
+static bool has_name(const struct letter_filter *f, const struct letter *letter)
+{
+    struct bytes name = timer_tag_decode(letter->message.publisher).name;
+    if (name.len == 0 && f->with_steps) {
+        name = step_tag_decode(letter->message.step_tag).name;
+    }
+    return search_finds(f->name_part, name) &&
+           (f->delayed_id.len == 0 ||
+            bytes_equal(delayed_short_name(f->delayed_id), name));
+}
+
 bool letter_filter_matches(const struct letter_filter *f,
                            const struct letter *letter)
 {
     return letter->dead_ms >= f->from_ms && letter->dead_ms <= f->to_ms &&
-           has_error(letter, f->error) &&
-           search_finds(f->name_part,
-                        timer_tag_decode(letter->message.publisher).name) &&
+           has_error(letter, f->error) && has_name(f, letter) &&
            scope_has_topic(f->scope, letter->message.topic) &&
            (f->reason.len == 0 ||
             bytes_equal_str(f->reason, letter_reason_name(letter->reason))) &&
-           (f->delayed_id.len == 0 ||
-            bytes_equal(delayed_short_name(f->delayed_id),
-                        timer_tag_decode(letter->message.publisher).name)) &&
            (f->topic.len == 0 ||
             topic_matches(f->topic, letter->message.topic));
 }

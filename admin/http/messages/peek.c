@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/identity.h"
+#include "broker/mqtt/step_tag.h"
 #include "broker/replica/backlog.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/groups.h"
@@ -105,6 +106,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         buf_add_u64(&p->rows, letter.dead_ms);
         buf_add_blob(&p->rows, letter.consumer);
         buf_add_blob(&p->rows, timer_tag_decode(letter.message.publisher).name);
+        buf_add_blob(&p->rows, step_tag_decode(letter.message.step_tag).name);
         buf_add_blob(&p->rows, letter.address);
         buf_add_blob(&p->rows, letter.publisher.client_id);
         buf_add_blob(&p->rows, letter.publisher.username);
@@ -237,8 +239,8 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
         set(o, "deliveries", json_uint(reader_u32(in)));
         set(o, "dead_at", json_event(reader_u64(in)));
         static const char *const texts[] = {"last_consumer", "delayed_id",
-                                            "published_to", "clientid",
-                                            "username"};
+                                            "settles",       "published_to",
+                                            "clientid",      "username"};
         for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
             struct bytes text = reader_blob(in);
             set(o, texts[i], text.len == 0 ? json_null() : json_bytes(text));

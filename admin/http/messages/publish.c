@@ -258,6 +258,7 @@ static const char *set_schedule(struct api_message *out,
     p->delay_absolute = t->absolute;
     p->delay = t->delay;
     p->naming.once = t->once;
+    out->reuses_name = t->reuse;
     p->every_s = t->every_s;
     p->times = t->times;
     p->until_ms = t->until_ms;
@@ -529,6 +530,9 @@ static void submit(struct request *q, struct api_message *m, size_t number)
     }
     if (m->step.request.cancel.len > 0) {
         compare_as_rounded(q, m);
+    }
+    if (c->publish.delayed_id.len > 0) {
+        api_timing_add_guards(m, q->http->status.level, false);
     }
     if (c->publish.delayed) {
         c->publish.listener = buf_bytes(&caller);

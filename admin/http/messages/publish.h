@@ -22,6 +22,7 @@ struct api_message {
     struct buf payload, properties; /* what the command points to */
     char delayed_id[SCHEDULE_ID_MAX];
     struct api_step step;
+    bool reuses_name; /* `once` is false, rather than left out */
     uint8_t reason; /* of what is wrong */
     char error[API_MESSAGE_ERROR_SIZE]; /* for an error that is not static */
 };

@@ -76,6 +76,18 @@ const char *api_step_check(const struct api_step *step, struct bytes topic,
     return error_of(step_check(&step->request, topic, qos));
 }
 
+/* NULL unless a request for a time-out conflicts with its name's past. */
+static const char *conflict_of(enum step_refusal refusal)
+{
+    if (refusal == STEP_NAME_SETTLED) {
+        return "settled";
+    }
+    if (refusal == STEP_NAME_OF_RIVAL) {
+        return "owner";
+    }
+    return refusal == STEP_NAME_FORGOTTEN ? "forgotten" : NULL;
+}
+
 json_t *api_step_answer(enum step_refusal refusal, int *http)
 {
     if (refusal == STEP_OK) {
@@ -85,16 +97,20 @@ json_t *api_step_answer(enum step_refusal refusal, int *http)
     const char *code = "SERVICE_UNAVAILABLE";
     *http = 503;
     if (refusal == STEP_NOT_PENDING || refusal == STEP_READDRESSED ||
-        refusal == STEP_NO_GROUP) {
+        refusal == STEP_NO_GROUP || conflict_of(refusal) != NULL) {
         code = "CONFLICT";
         *http = 409;
-    } else if (refusal == STEP_SCHEDULE_OVER) {
+    } else if (refusal == STEP_SCHEDULE_OVER || refusal == STEP_EMPTY_TIMEOUT) {
         code = "BAD_REQUEST";
         *http = 400;
     }
     json_t *answer = json_error(code, step_refusal_text(refusal));
     json_object_set_new(answer, "reason_code",
                         json_integer(step_refusal_code(refusal)));
+    if (conflict_of(refusal) != NULL) {
+        json_object_set_new(answer, "conflict",
+                            json_string(conflict_of(refusal)));
+    }
     return answer;
 }
 

@@ -3,6 +3,7 @@
 #include "admin/json/reply.h"
 #include "base/log.h"
 #include "base/utf8.h"
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/delayed.h"
 
@@ -111,8 +112,19 @@ const char *api_timing_parse(struct api_message *m, const json_t *object,
     p->delayed = true;
     p->expiry_from_publish = limits->delayed_expiry_from_publish;
     p->naming.once = json_is_true(json_object_get(object, "once"));
+    m->reuses_name = json_is_false(json_object_get(object, "once"));
     const char *error = parse_due_time(m, object, now_ms);
     return error != NULL ? error : parse_repetition(m, object, now_ms);
+}
+
+void api_timing_add_guards(struct api_message *m, uint32_t level,
+                           bool names_owner)
+{
+    struct command_naming *naming = &m->command.publish.naming;
+    if (level >= TIMEOUT_GUARDS_LEVEL) {
+        naming->refuses_settled = !naming->once && !m->reuses_name;
+        naming->refuses_rival = !names_owner;
+    }
 }
 
 const char *api_name_check(struct bytes name,

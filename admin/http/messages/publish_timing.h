@@ -23,4 +23,9 @@ const char *api_timing_parse_optional(struct api_message *m,
 const char *api_name_check(struct bytes name,
                            char error[API_MESSAGE_ERROR_SIZE]);
 
+/* For a named schedule: has the cluster refuse it if it could close a paid
+ * order. `level` is the cluster's feature level. */
+void api_timing_add_guards(struct api_message *m, uint32_t level,
+                           bool names_owner);
+
 #endif

@@ -301,6 +301,7 @@ static void take_limits(struct session *s, const struct packet_connect *p)
     s->expiry_s = asked < l->session_expiry_max ? asked : l->session_expiry_max;
     s->connecting->wants_response_info = props->request_response_info != 0;
     s->connecting->wants_job_requests = job_requests_are_wanted(props->raw);
+    s->is_library = s->connecting->wants_job_requests;
     take_keep_alive(s, p);
     take_alias_out(s, p);
     mount_learn(s);

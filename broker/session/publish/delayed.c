@@ -1,5 +1,6 @@
 #include "broker/session/delayed.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/core/audit.h"
@@ -36,6 +37,12 @@ void delayed_describe(const struct session *s, const struct topic_publish *t,
     c->delay_absolute = t->absolute;
     c->delayed_id = t->id;
     c->naming.once = t->once;
+    if (t->id.len > 0 && s->host->level >= TIMEOUT_GUARDS_LEVEL) {
+        /* A library sends `once` unless its caller has asked for reuse. */
+        c->naming.refuses_settled = !t->once && !t->reuse && !s->is_library;
+        /* Without `once`, many devices may use one name and topic. */
+        c->naming.refuses_rival = t->once;
+    }
     c->every_s = t->every_s;
     c->times = t->times;
     c->until_ms = t->until_ms;

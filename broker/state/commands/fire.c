@@ -12,6 +12,7 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
+#include "broker/state/commands/step.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/routing/holds.h"
@@ -20,7 +21,9 @@
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
 #include "broker/state/stalls/observer.h"
+#include "broker/state/timeouts/guards.h"
 #include "broker/state/timeouts/repeats.h"
+#include "broker/state/timeouts/step_keys.h"
 #include "broker/state/timeouts/timeout_names.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
@@ -144,7 +147,10 @@ static void cancel(struct machine *m, const struct delayed_view *v,
                    const struct command_publish *by, struct bytes caller)
 {
     const struct timeout_ending ending = timeout_ending_begin(m, v);
-    struct history_record record = {.outcome = HISTORY_CANCELLED,
+    bool is_settled =
+        state == TIMEOUT_SETTLED && machine_level(m) >= TIMEOUT_GUARDS_LEVEL;
+    struct history_record record = {.outcome = is_settled ? HISTORY_SETTLED
+                                                          : HISTORY_CANCELLED,
                                     .reason = bytes_str(reason),
                                     .caller = caller};
     if (by != NULL) {
@@ -166,7 +172,52 @@ void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
 void machine_settle_delayed(struct machine *m, const struct delayed_view *v,
                             const struct command_publish *step)
 {
-    cancel(m, v, TIMEOUT_SETTLED, "step", step, (struct bytes){0});
+    cancel(m, v, TIMEOUT_SETTLED, HISTORY_REASON_STEP, step, (struct bytes){0});
+}
+
+void machine_note_late_payment(struct machine *m,
+                               const struct command_publish *step)
+{
+    if (machine_level(m) < TIMEOUT_GUARDS_LEVEL || !step_ends_timeout(step)) {
+        return;
+    }
+    const struct timeout_name name = timeout_name_of_step(step);
+    struct delayed_owner owner;
+    enum timeout_state state =
+        timeout_name_end_and_owner(m, &name, m->at.stamp_ms, &owner).state;
+    if (state == TIMEOUT_UNKNOWN) {
+        return; /* it may be early, and is then repeated */
+    }
+    struct history_record record = {
+        .outcome = HISTORY_REFUSED,
+        .reason = bytes_str(timeout_state_name(state)),
+        .name = name.name,
+        .owner = owner.name};
+    if (name.owner.api) {
+        record.caller = name.owner.name;
+    } else {
+        record.client_id = client_of(m, step);
+    }
+    history_note_name(m, &step->message, name.owner, &record);
+}
+
+static void cancel_nothing(struct machine *m, const struct command_publish *p,
+                           struct machine_result *result)
+{
+    const struct timeout_name name = timeout_name_of(p);
+    enum timeout_state state = timeout_name_missed(m, &name, false);
+    /* It was probably meant as a time-out that needs no payload. */
+    bool is_mistake = state == TIMEOUT_UNKNOWN && p->delay != 0;
+    if (is_mistake && machine_level(m) >= TIMEOUT_STATE_LEVEL) {
+        machine_discarded(m, p->message.topic, COUNTER_MESSAGES_DELAYED_EMPTY,
+                          1);
+    }
+    if (is_mistake && machine_level(m) >= TIMEOUT_GUARDS_LEVEL) {
+        step_refuse(result, STEP_EMPTY_TIMEOUT);
+    } else {
+        result->timeout_state = (uint8_t)state;
+        result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
+    }
 }
 
 static void take_back(struct machine *m, const struct delayed_view *old,
@@ -174,15 +225,7 @@ static void take_back(struct machine *m, const struct delayed_view *old,
                       struct machine_result *result)
 {
     if (old->id == 0) {
-        const struct timeout_name name = timeout_name_of(p);
-        result->timeout_state = (uint8_t)timeout_name_missed(m, &name, false);
-        /* It was probably meant as a time-out that needs no payload. */
-        if (result->timeout_state == TIMEOUT_UNKNOWN && p->delay != 0 &&
-            machine_level(m) >= TIMEOUT_STATE_LEVEL) {
-            machine_discarded(m, p->message.topic,
-                              COUNTER_MESSAGES_DELAYED_EMPTY, 1);
-        }
-        result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
+        cancel_nothing(m, p, result);
         return;
     }
     result->id = old->id;
@@ -272,6 +315,7 @@ static bool has_room(const struct machine *m, const struct command_publish *p,
 enum later_action {
     LATER_CANCEL,    /* an empty payload cancels the message of its name */
     LATER_DUPLICATE, /* it repeats an earlier request */
+    LATER_REFUSED,   /* it could close a paid order */
     LATER_UNCHANGED, /* the same schedule is running */
     LATER_FORBIDDEN, /* its login is being removed */
     LATER_NEVER_DUE,
@@ -338,19 +382,25 @@ static enum later_action decide_schedule(const struct machine *m,
     return has_room(m, p, old) ? LATER_STORE : LATER_NO_ROOM;
 }
 
-/* Changes no replicated state. Sets `v` for LATER_STORE and LATER_PUBLISH. */
+/* Changes no replicated state. Sets `v` for LATER_STORE and LATER_PUBLISH, and
+ * `refusal` for LATER_REFUSED. */
 static enum later_action decide_later(const struct machine *m,
                                       const struct command_publish *p,
-                                      const struct delayed_view *old,
-                                      struct delayed_view *v)
+                                      struct delayed_view *old,
+                                      struct delayed_view *v,
+                                      enum step_refusal *refusal)
 {
     bool named = p->delayed_id.len > 0;
+    struct delayed_view *pending = old->id != 0 ? old : NULL;
     if (named && p->message.payload.len == 0) {
         return LATER_CANCEL;
     }
-    if (named && timeout_schedule_is_duplicate(m, p, old->id != 0 ? old : NULL,
-                                               m->at.stamp_ms)) {
+    if (named && timeout_schedule_is_duplicate(m, p, pending, m->at.stamp_ms)) {
         return LATER_DUPLICATE;
+    }
+    *refusal = named ? timeout_guards_check(m, p, pending) : STEP_OK;
+    if (*refusal != STEP_OK) {
+        return LATER_REFUSED;
     }
     *v = view_of(m, p);
     return revoke_bars(m, v) ? LATER_FORBIDDEN : decide_schedule(m, p, old, v);
@@ -376,7 +426,8 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     }
     old.due_ms = calendar_shift(old.due_ms, -clock_pending_step(m, &old));
     struct delayed_view v;
-    enum later_action action = decide_later(m, p, &old, &v);
+    enum step_refusal refusal = STEP_OK;
+    enum later_action action = decide_later(m, p, &old, &v, &refusal);
     v.id = result->id;
     switch (action) {
     case LATER_CANCEL:
@@ -388,6 +439,13 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         result->timeout_state =
             (uint8_t)timeout_repeat_note(m, p, m->at.stamp_ms);
         result->id = old.id;
+        break;
+    case LATER_REFUSED:
+        step_refuse(result, refusal);
+        /* To a payment that sets the next time-out, it would mean a refund. */
+        if (refusal == STEP_NAME_SETTLED && p->step.cancel.len == 0) {
+            result->timeout_state = TIMEOUT_SETTLED;
+        }
         break;
     case LATER_UNCHANGED:
         result->id = old.id;

@@ -29,6 +29,9 @@ void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
 /* The same for the delayed-cancel of a step. */
 void machine_settle_delayed(struct machine *m, const struct delayed_view *v,
                             const struct command_publish *step);
+/* For the history: the step was refused because its time-out is not pending. */
+void machine_note_late_payment(struct machine *m,
+                               const struct command_publish *step);
 /* For a message that was due when it was published, and has been routed. */
 void machine_fired_at_once(struct machine *m, const struct command_publish *p);
 

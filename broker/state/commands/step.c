@@ -155,7 +155,7 @@ static enum step_refusal check(struct machine *m,
     return STEP_OK;
 }
 
-static void refuse(struct machine_result *result, enum step_refusal refusal)
+void step_refuse(struct machine_result *result, enum step_refusal refusal)
 {
     result->refusal = (uint8_t)refusal;
     result->reason = step_refusal_code(refusal);
@@ -185,11 +185,12 @@ bool step_begin(struct machine *m, const struct command_publish *p,
     }
     enum step_refusal refusal = check(m, p, plan);
     if (refusal != STEP_OK) {
-        refuse(result, refusal);
+        step_refuse(result, refusal);
     }
     if (refusal == STEP_NOT_PENDING) {
         const struct timeout_name name = timeout_name_of_step(p);
         result->timeout_state = (uint8_t)timeout_name_missed(m, &name, true);
+        machine_note_late_payment(m, p);
     } else if (refusal == STEP_READDRESSED) {
         /* "settled" would have the payment refunded. It is no duplicate either:
          * the topic may be all that tells a payment from a withdrawal. */
@@ -266,7 +267,7 @@ void step_end(struct machine *m, const struct command_publish *p,
             cancel(m, p, plan->delayed, 0);
         }
         if (result->reason == REASON_IMPLEMENTATION_SPECIFIC) {
-            refuse(result, STEP_SCHEDULE_OVER);
+            step_refuse(result, STEP_SCHEDULE_OVER);
         }
         return;
     }

@@ -4,6 +4,7 @@
 #ifndef BROKER_STATE_COMMANDS_STEP_H
 #define BROKER_STATE_COMMANDS_STEP_H
 
+#include "broker/mqtt/step.h"
 #include "broker/state/model/events.h"
 
 struct step_plan {
@@ -20,5 +21,8 @@ bool step_begin(struct machine *m, const struct command_publish *p,
  * job, cancels the delayed message and stores the key. */
 void step_end(struct machine *m, const struct command_publish *p,
               const struct step_plan *plan, struct machine_result *result);
+
+/* Sets the refusal and its reason code. */
+void step_refuse(struct machine_result *result, enum step_refusal refusal);
 
 #endif

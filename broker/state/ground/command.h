@@ -172,6 +172,10 @@ struct command_interest {
 /* For `delayed_id` and a step's `cancel`. Needs machine level 4. */
 struct command_naming {
     bool once; /* a schedule is a duplicate if its name has ended */
+    /* The proposer sets these two from TIMEOUT_GUARDS_LEVEL on. The schedule is
+     * refused if its name is settled, and if another login has a pending or
+     * settled time-out with its name and topic. */
+    bool refuses_settled, refuses_rival;
     /* The publisher is an MQTT client, and the topic begins with the mount
      * point of its listener, which may be empty. */
     bool has_mount;

@@ -10,6 +10,8 @@ enum {
     SECOND_BYTE = 1U << 6, /* of flags; only in the encoding */
     HAS_RETAINER = 1U << 7,
     HAS_DEADLINE = 1U << 8,
+    REFUSES_SETTLED = 1U << 14,
+    REFUSES_RIVAL = 1U << 15,
 };
 
 static unsigned flags_of(const struct command_publish *p)
@@ -19,6 +21,8 @@ static unsigned flags_of(const struct command_publish *p)
            (p->payload_digest != 0 ? HAS_DIGEST : 0U) |
            (p->deadline_ms != 0 ? HAS_DEADLINE : 0U) |
            (p->naming.once ? ONCE : 0U) |
+           (p->naming.refuses_settled ? REFUSES_SETTLED : 0U) |
+           (p->naming.refuses_rival ? REFUSES_RIVAL : 0U) |
            (p->retainer.kind != HOLDER_UNKNOWN ? HAS_RETAINER : 0U) |
            (p->naming.has_mount ? HAS_MOUNT : 0U);
 }
@@ -70,6 +74,8 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
         p->retainer = holder_id_decode(r);
     }
     p->naming.once = (flags & ONCE) != 0;
+    p->naming.refuses_settled = (flags & REFUSES_SETTLED) != 0;
+    p->naming.refuses_rival = (flags & REFUSES_RIVAL) != 0;
     p->naming.has_mount = (flags & HAS_MOUNT) != 0;
     uint64_t mount_len = p->naming.has_mount ? reader_uvarint(r) : 0;
     p->naming.mount_len = (uint16_t)mount_len;

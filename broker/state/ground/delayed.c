@@ -1,13 +1,13 @@
 #include "broker/state/ground/delayed.h"
 
 #include "base/error.h"
-#include "base/hash.h"
 #include "base/hashmap.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/wheel.h"
 #include "broker/mqtt/levels.h"
 #include "broker/state/ground/delayed_gone.h"
+#include "broker/state/ground/delayed_names.h"
 #include "broker/state/ground/delayed_sizes.h"
 #include "broker/state/ground/delayed_value.h"
 
@@ -47,9 +47,9 @@ struct delayed {
     uint64_t near_bytes;
     /* Of all there are: */
     struct delayed_ids ids;
-    struct pairs by_due;  /* due, id; without the held ones */
-    struct pairs held;    /* due, id */
-    struct pairs by_name; /* hash of user and name, id; the named ones */
+    struct pairs by_due; /* due, id; without the held ones */
+    struct pairs held;   /* due, id */
+    struct delayed_names names;
     struct delayed_owners owners;
     struct delayed_holds holds;
     struct delayed_gone gone;
@@ -58,7 +58,7 @@ struct delayed {
     struct loading {
         struct pair *pairs;
         size_t count, cap;
-    } loading_due, loading_name;
+    } loading_due;
     uint64_t bytes;
 };
 
@@ -70,27 +70,9 @@ static void encode_row(void *ctx, const struct row *row, struct buf *out)
 
 /* ---- names */
 
-/* The user's part of the hash. Equal names are neighbours in the index. */
-#define USER_BITS UINT64_C(0xffffff)
-
-/* Nobody can choose names that meet: the hash is keyed. */
-static uint64_t name_hash(struct bytes username, struct bytes name)
+static struct bytes username_of(struct delayed_owner owner)
 {
-    uint64_t user = hash_bytes(username.p, username.len);
-    struct bytes text = delayed_short_name(name);
-    return (hash_bytes(text.p, text.len) & ~USER_BITS) | (user & USER_BITS);
-}
-
-static struct pair name_pair(const struct delayed_view *v)
-{
-    return (struct pair){name_hash(v->username, v->name), v->id};
-}
-
-/* Where a search for the owner's name begins. */
-static struct pair owned_pair(struct delayed_owner owner, struct bytes name)
-{
-    struct bytes username = owner.api ? (struct bytes){0} : owner.name;
-    return (struct pair){name_hash(username, name), 0};
+    return owner.api ? (struct bytes){0} : owner.name;
 }
 
 /* ---- life */
@@ -121,13 +103,12 @@ void delayed_destroy(struct delayed *d)
     }
     u64map_close(&d->items);
     mem_free(d->loading_due.pairs);
-    mem_free(d->loading_name.pairs);
     delayed_gone_close(&d->gone);
     delayed_ids_close(&d->ids);
     pairs_close(&d->by_due);
     pairs_close(&d->held);
     delayed_holds_close(&d->holds);
-    pairs_close(&d->by_name);
+    delayed_names_close(&d->names);
     delayed_owners_close(&d->owners);
     wheel_destroy(d->wheel);
     mem_free(d);
@@ -364,16 +345,15 @@ bool delayed_is_on_disk(const struct delayed *d, uint64_t id)
 uint64_t delayed_named_on_disk(const struct delayed *d, struct bytes username,
                                struct bytes name)
 {
-    const struct pair from = {name_hash(username, name), 0};
-    const struct pair *p = pairs_at(&d->by_name, pairs_seek(&d->by_name, from));
-    bool found = p != NULL && p->high == from.high;
-    return found && u64map_get(&d->items, p->low) == NULL ? p->low : 0;
+    struct name_search s = delayed_names_of_user(&d->names, username, name);
+    uint64_t id = name_search_next(&s);
+    return id != 0 && u64map_get(&d->items, id) == NULL ? id : 0;
 }
 
 void delayed_prefetch_name(struct delayed *d, struct delayed_owner owner,
                            struct bytes name)
 {
-    pairs_prefetch(&d->by_name, owned_pair(owner, name));
+    delayed_names_prefetch(&d->names, username_of(owner), name);
 }
 
 void delayed_prefetch_removal(struct delayed *d, const struct delayed_view *v)
@@ -443,15 +423,19 @@ void delayed_add(struct delayed *d, const struct delayed_view *v)
     rows_resize(d->rows, &item->row, item->len);
     add_id(d, v);
     (void)u64map_put(&d->items, v->id, item);
-    if (v->name.len > 0) {
-        pairs_add(&d->by_name, name_pair(v));
-    }
     delayed_owners_add(&d->owners, delayed_owner_of(v), v->id,
                        delayed_repeats(v));
     d->peak = delayed_count(d) > d->peak ? delayed_count(d) : d->peak;
     d->bytes += item->len;
     item_changed(d, item);
     item_place(d, item);
+    uint64_t namesake = v->name.len > 0 ? delayed_names_add(&d->names, v) : 0;
+    if (namesake != 0) {
+        struct delayed_view other;
+        bool open = view_of(d, namesake, &other);
+        assert(open);
+        delayed_names_share(&d->names, &other);
+    }
 }
 
 /* Takes it out of the indexes that go by its due time, and ends its hold.
@@ -520,8 +504,9 @@ void delayed_remove(struct delayed *d, uint64_t id)
 {
     struct item *item = item_of(d, id);
     const struct delayed_view v = item_unplace(d, item);
-    bool there = v.name.len == 0 || pairs_remove(&d->by_name, name_pair(&v));
-    assert(there);
+    if (v.name.len > 0) {
+        delayed_names_remove(&d->names, &v);
+    }
     delayed_owners_remove(&d->owners, delayed_owner_of(&v), id,
                           delayed_repeats(&v));
     delayed_value_charge(d->rows, &v, -1);
@@ -587,7 +572,7 @@ uint64_t delayed_bytes(const struct delayed *d)
 struct delayed_sizes delayed_sizes(const struct delayed *d)
 {
     return (struct delayed_sizes){d->by_due.count, d->held.count,
-                                  d->by_name.count};
+                                  d->names.by_name.count};
 }
 
 struct pair delayed_timeline_next(const struct delayed *d, struct pair after)
@@ -618,15 +603,13 @@ bool delayed_get(const struct delayed *d, uint64_t id, struct delayed_view *out)
 bool delayed_find(const struct delayed *d, struct bytes username,
                   struct bytes name, struct delayed_view *out)
 {
-    const struct pair from = {name_hash(username, name), 0};
-    struct pairs_pos pos = pairs_seek(&d->by_name, from);
-    const struct pair *p = NULL;
-    while ((p = pairs_at(&d->by_name, pos)) != NULL && p->high == from.high) {
-        if (view_of(d, p->low, out) && bytes_equal(out->username, username) &&
+    struct name_search s = delayed_names_of_user(&d->names, username, name);
+    uint64_t id = 0;
+    while ((id = name_search_next(&s)) != 0) {
+        if (view_of(d, id, out) && bytes_equal(out->username, username) &&
             bytes_equal(out->name, name)) {
             return true;
         }
-        pos = pairs_next(&d->by_name, pos);
     }
     return false;
 }
@@ -635,18 +618,37 @@ bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
                         struct bytes name, delayed_accept_fn *accepts,
                         const void *ctx, struct delayed_view *out)
 {
-    const struct pair from = owned_pair(owner, name);
-    struct pairs_pos pos = pairs_seek(&d->by_name, from);
-    const struct pair *p = NULL;
-    while ((p = pairs_at(&d->by_name, pos)) != NULL && p->high == from.high) {
-        if (view_of(d, p->low, out) &&
+    struct name_search s =
+        delayed_names_of_user(&d->names, username_of(owner), name);
+    uint64_t id = 0;
+    while ((id = name_search_next(&s)) != 0) {
+        if (view_of(d, id, out) &&
             delayed_owner_equal(delayed_owner_of(out), owner) &&
             bytes_equal(delayed_short_name(out->name),
                         delayed_short_name(name)) &&
             accepts(ctx, out)) {
             return true;
         }
-        pos = pairs_next(&d->by_name, pos);
+    }
+    return false;
+}
+
+bool delayed_has_namesake(const struct delayed *d, struct bytes name,
+                          struct bytes topic, delayed_accept_fn *accepts,
+                          const void *ctx)
+{
+    struct name_search s = delayed_names_with_topic(&d->names, name, topic);
+    unsigned left = DELAYED_NAMESAKES_MAX;
+    uint64_t id = 0;
+    while (left > 0 && (id = name_search_next(&s)) != 0) {
+        struct delayed_view v;
+        if (view_of(d, id, &v) && bytes_equal(v.message.topic, topic) &&
+            bytes_equal(delayed_short_name(v.name), name)) {
+            if (accepts(ctx, &v)) {
+                return true;
+            }
+            left--;
+        }
     }
     return false;
 }
@@ -654,16 +656,9 @@ bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
 bool delayed_find_unique(const struct delayed *d, struct bytes name,
                          struct delayed_view *out)
 {
-    uint64_t hash = name_hash((struct bytes){0}, name) & ~USER_BITS;
-    struct pairs_pos pos = pairs_seek(&d->by_name, (struct pair){hash, 0});
-    const struct pair *p = pairs_at(&d->by_name, pos);
-    if (p == NULL || (p->high & ~USER_BITS) != hash) {
-        return false;
-    }
-    const struct pair *next =
-        pairs_at(&d->by_name, pairs_next(&d->by_name, pos));
-    return (next == NULL || (next->high & ~USER_BITS) != hash) &&
-           view_of(d, p->low, out) &&
+    struct name_search s = delayed_names_of_anyone(&d->names, name);
+    uint64_t id = name_search_next(&s);
+    return id != 0 && name_search_next(&s) == 0 && view_of(d, id, out) &&
            bytes_equal(delayed_short_name(out->name), name);
 }
 
@@ -762,7 +757,7 @@ int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
     }
     add_id(d, &v);
     if (v.name.len > 0) {
-        loading_add(&d->loading_name, name_pair(&v));
+        delayed_names_load(&d->names, &v);
     }
     delayed_owners_add(&d->owners, delayed_owner_of(&v), id,
                        delayed_repeats(&v));
@@ -777,7 +772,7 @@ void delayed_loaded(struct delayed *d)
 {
     removals_loaded(d->gone.removals);
     loading_end(&d->loading_due, &d->by_due);
-    loading_end(&d->loading_name, &d->by_name);
+    delayed_names_loaded(&d->names);
 }
 
 void delayed_rows(const struct delayed *d, rows_visit_fn *fn, void *ctx)

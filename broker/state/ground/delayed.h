@@ -88,6 +88,12 @@ typedef bool delayed_accept_fn(const void *ctx, const struct delayed_view *v);
 bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
                         struct bytes name, delayed_accept_fn *accepts,
                         const void *ctx, struct delayed_view *out);
+/* Does `accepts` take one of the oldest DELAYED_NAMESAKES_MAX messages with
+ * this short name and this topic, of any owner? */
+#define DELAYED_NAMESAKES_MAX 64U
+bool delayed_has_namesake(const struct delayed *d, struct bytes name,
+                          struct bytes topic, delayed_accept_fn *accepts,
+                          const void *ctx);
 /* The only one of this name among all owners. A node may rarely miss it, so the
  * result must not change the replicated state. */
 bool delayed_find_unique(const struct delayed *d, struct bytes name,

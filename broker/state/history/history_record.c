@@ -36,6 +36,8 @@ static const struct {
     [HISTORY_REPLACED] = OUTCOME("replaced"),
     [HISTORY_CANCELLED] = OUTCOME("cancelled"),
     [HISTORY_FIRED] = OUTCOME("fired"),
+    [HISTORY_SETTLED] = OUTCOME("settled"),
+    [HISTORY_REFUSED] = OUTCOME("refused"),
 };
 
 const char *history_outcome_name(enum history_outcome outcome)

@@ -29,9 +29,13 @@ enum history_outcome {
     HISTORY_REPLACED,
     HISTORY_CANCELLED,
     HISTORY_FIRED,
+    /* These two are stored from TIMEOUT_GUARDS_LEVEL on. */
+    HISTORY_SETTLED, /* before that: HISTORY_CANCELLED, with the same reason */
+    HISTORY_REFUSED, /* a step came after the timer had ended */
     HISTORY_OUTCOMES
 };
 const char *history_outcome_name(enum history_outcome outcome);
+#define HISTORY_REASON_STEP "step" /* of a settled timer */
 
 /* A field that is 0 or empty is left out. Times are cluster times. */
 struct history_record {

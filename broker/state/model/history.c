@@ -116,23 +116,32 @@ struct bytes history_step_tag(struct machine *m,
     return buf_bytes(&m->history->step_tag);
 }
 
+void history_note_name(struct machine *m, const struct message_parts *message,
+                       struct delayed_owner login,
+                       struct history_record *record)
+{
+    if (!m->history->recording || m->limits.no_delayed_history) {
+        return;
+    }
+    record->of_timer = true;
+    record->topic = message->topic;
+    history_record_set_properties(record, message->properties);
+    note(m, record, m->quotas->tenant_of(m, delayed_owner_id(login)));
+}
+
 void history_note_timer(struct machine *m, const struct delayed_view *timer,
                         struct history_record record)
 {
-    if (timer->name.len == 0 || !m->history->recording ||
-        m->limits.no_delayed_history) {
+    if (timer->name.len == 0) {
         return;
     }
-    record.of_timer = true;
+    const struct delayed_owner owner = delayed_owner_of(timer);
     record.timer_id = timer->id;
     record.name = delayed_short_name(timer->name);
-    record.topic = timer->message.topic;
-    history_record_set_properties(&record, timer->message.properties);
-    record.owner = delayed_owner_of(timer).name;
+    record.owner = owner.name;
     record.published_ms = timer->message.published_ms;
     record.due_ms = timer->due_ms;
-    note(m, &record,
-         m->quotas->tenant_of(m, delayed_owner_id(delayed_owner_of(timer))));
+    history_note_name(m, &timer->message, owner, &record);
 }
 
 static bool names_history(struct bytes filter)

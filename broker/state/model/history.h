@@ -39,6 +39,11 @@ bool history_flush(struct machine *m);
  * the rest. They do nothing if the subject is not recorded. */
 void history_note_timer(struct machine *m, const struct delayed_view *timer,
                         struct history_record record);
+/* For a timer that may have ended, so the caller also fills in the name and the
+ * owner. The record counts for the tenant of `login`. */
+void history_note_name(struct machine *m, const struct message_parts *message,
+                       struct delayed_owner login,
+                       struct history_record *record);
 /* `session` is the consumer's, or 0. */
 void history_note_job(struct machine *m, const struct group_entry *e,
                       uint64_t session, struct history_record record);

@@ -181,6 +181,7 @@ void settings_review_quotas(struct machine *m)
                    m->level >= NAMES_ON_DISK_LEVEL && limit(m, "ended_max") == 0
                        ? limit(m, ENDED_DISK_SETTING)
                        : 0);
+    ended_record_losses(m->ended, m->level >= TIMEOUT_GUARDS_LEVEL);
     q->share = tenant_share(m);
     q->shared_until_ms = limit(m, QUOTA_SHARED_SETTING);
     q->has_lone_login =

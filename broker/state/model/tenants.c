@@ -377,6 +377,13 @@ static bool is_undecided(const struct machine *m, struct tenant_mismatch pair)
     return a == NULL || b == NULL || (a == b && !a->shared_names);
 }
 
+bool tenants_may_collide(const struct machine *m, struct delayed_owner a,
+                         struct delayed_owner b)
+{
+    return !delayed_owner_equal(a, b) &&
+           is_undecided(m, (struct tenant_mismatch){a, b});
+}
+
 void tenants_note_mismatch(struct machine *m, struct tenant_mismatch pair)
 {
     if (!is_undecided(m, pair)) {

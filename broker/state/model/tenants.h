@@ -84,6 +84,11 @@ const struct tenant *tenant_of(const struct machine *m,
 size_t tenant_peers(const struct machine *m, struct delayed_owner login,
                     struct delayed_owner out[TENANT_MEMBERS_MAX]);
 
+/* May two logins mean the same time-out by a name, although each has its own
+ * names? Not if they are in different tenants. */
+bool tenants_may_collide(const struct machine *m, struct delayed_owner a,
+                         struct delayed_owner b);
+
 /* A login that tried to cancel a time-out, and the one that owns it. Only the
  * latest pair is kept, and it is not replicated. */
 #define TENANT_MISMATCH_KEEP_MS 3600000U

@@ -31,6 +31,7 @@ static void slot_put(struct ended *e, struct delayed_owner owner,
 {
     assert(end.settled_by != 0);
     end.schedule = end.until_ms;
+    end.subject = 0;
     ended_put(e, owner, digest, end, now_ms);
 }
 

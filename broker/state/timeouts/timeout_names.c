@@ -151,7 +151,8 @@ static struct timeout_name name_of_view(const struct delayed_view *v)
 {
     return (struct timeout_name){.owner = delayed_owner_of(v),
                                  .name = delayed_short_name(v->name),
-                                 .mount = mount_of(v)};
+                                 .mount = mount_of(v),
+                                 .topic = v->message.topic};
 }
 
 void timeout_name_rows_to_read(const struct machine *m,
@@ -187,17 +188,93 @@ void timeout_name_prefetch(struct machine *m, const struct timeout_name *n)
     ended_prefetch(m->ended, digest_for(m, n, n->owner));
 }
 
-struct name_end timeout_name_end(const struct machine *m,
-                                 const struct timeout_name *n, uint64_t now_ms)
+struct name_end timeout_name_end_and_owner(const struct machine *m,
+                                           const struct timeout_name *n,
+                                           uint64_t now_ms,
+                                           struct delayed_owner *owner)
 {
     struct delayed_owner peers[TENANT_MEMBERS_MAX];
     size_t count = tenant_peers(m, n->owner, peers);
     struct name_end end = {.state = TIMEOUT_UNKNOWN};
     for (size_t i = 0; i < count && end.state == TIMEOUT_UNKNOWN; i++) {
         end = ended_get(m->ended, digest_for(m, n, peers[i]), now_ms);
+        *owner = peers[i];
     }
     return end;
 }
+
+struct name_end timeout_name_end(const struct machine *m,
+                                 const struct timeout_name *n, uint64_t now_ms)
+{
+    struct delayed_owner owner;
+    return timeout_name_end_and_owner(m, n, now_ms, &owner);
+}
+
+/* ---- other logins with the same name and topic */
+
+struct rival_search {
+    const struct machine *m;
+    const struct timeout_name *name;
+    uint32_t subject;
+    bool found;
+};
+
+/* It is stored, and never 0. */
+static uint32_t subject_of(const struct timeout_name *n)
+{
+    uint64_t hash = hash_stable(0, n->name.p, n->name.len);
+    uint32_t subject = (uint32_t)hash_stable(hash, n->topic.p, n->topic.len);
+    return subject + (subject == 0);
+}
+
+static bool try_rival(void *ctx, struct delayed_owner owner)
+{
+    struct rival_search *s = ctx;
+    const struct machine *m = s->m;
+    s->found =
+        tenants_may_collide(m, s->name->owner, owner) &&
+        ended_get(m->ended, digest_for(m, s->name, owner), m->at.stamp_ms)
+                .subject == s->subject;
+    return !s->found;
+}
+
+static bool is_settled_by_rival(const struct machine *m,
+                                const struct timeout_name *n, uint32_t subject)
+{
+    struct rival_search s = {.m = m, .name = n, .subject = subject};
+    ended_owners_of_subject(m->ended, subject, try_rival, &s);
+    return s.found;
+}
+
+static bool is_pending_rival(const void *ctx, const struct delayed_view *v)
+{
+    const struct rival_search *s = ctx;
+    return is_within_reach(s->name, v) &&
+           tenants_may_collide(s->m, s->name->owner, delayed_owner_of(v));
+}
+
+bool timeout_name_has_rival(const struct machine *m,
+                            const struct timeout_name *n)
+{
+    const struct rival_search s = {.m = m, .name = n};
+    return delayed_has_namesake(m->delayed, n->name, n->topic, is_pending_rival,
+                                &s) ||
+           is_settled_by_rival(m, n, subject_of(n));
+}
+
+/* One end is enough to refuse the others. So a fleet whose devices all settle
+ * one name on one topic does not fill the index with equal entries. */
+static uint32_t subject_to_store(const struct machine *m,
+                                 const struct timeout_name *n)
+{
+    if (machine_level(m) < TIMEOUT_GUARDS_LEVEL) {
+        return 0;
+    }
+    uint32_t subject = subject_of(n);
+    return is_settled_by_rival(m, n, subject) ? 0 : subject;
+}
+
+/* ---- settlements */
 
 struct settler_search {
     const struct machine *m;
@@ -317,6 +394,7 @@ void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
     }
     bool by_step = by != NULL && state == TIMEOUT_SETTLED;
     end.settled_by = by_step ? settlement_fingerprint(m, by) : 0;
+    end.subject = by_step ? subject_to_store(m, &e->name) : 0;
     put_end(m, &e->name, e->digest, end);
     /* The caller must find the end of a name that it reached elsewhere. */
     if (by != NULL && (by->naming.mount_len != v->mount_len ||
@@ -385,7 +463,7 @@ bool timeout_schedule_is_duplicate(const struct machine *m,
     const struct name_end end = timeout_name_end(m, &n, now_ms);
     return end.state != TIMEOUT_UNKNOWN && end.state != TIMEOUT_NONE &&
            !restarts_cron(m, p, end.state) &&
-           (p->naming.once || end.schedule == fingerprint);
+           (p->naming.once || name_end_has_schedule(end, fingerprint));
 }
 
 struct ended_usage timeout_names_usage(const struct machine *m, uint64_t now_ms)

@@ -35,6 +35,16 @@ bool timeout_name_find(const struct machine *m, const struct timeout_name *n,
  * state is TIMEOUT_NONE if it cannot be read, as while a snapshot is loaded. */
 struct name_end timeout_name_end(const struct machine *m,
                                  const struct timeout_name *n, uint64_t now_ms);
+/* The same, with the member of its tenant whose time-out that was. */
+struct name_end timeout_name_end_and_owner(const struct machine *m,
+                                           const struct timeout_name *n,
+                                           uint64_t now_ms,
+                                           struct delayed_owner *owner);
+/* Has another login a pending or settled time-out with this name and topic?
+ * See tenants_may_collide(). Only for apply. Settlements count from
+ * TIMEOUT_GUARDS_LEVEL on, and within the name's mount point. */
+bool timeout_name_has_rival(const struct machine *m,
+                            const struct timeout_name *n);
 /* Returns the state to report for a cancellation that found nothing pending.
  * If another login has that name, it is noted for an alarm. */
 enum timeout_state timeout_name_missed(struct machine *m,

@@ -24,6 +24,7 @@ class Timeout:
     user: str
     name: str
     message: Message = None
+    is_settled: bool = False
 
 
 def is_pending(message):
@@ -36,7 +37,7 @@ def withdraw(message, certain):
         message.decide(Fate.VOID if certain and is_pending(message) else Fate.OPEN)
 
 
-def schedule(world, user, parameters):
+def schedule(world, user, parameters, may_be_refused=False):
     """Returns the message and the outcome."""
     repeats = bool(parameters.keys() & {"every", "cron"})
     delay_s = world.pick((0, 1, 1) if repeats else (0, 1, 1, 2, DISTANT_S, DISTANT_S))
@@ -46,10 +47,11 @@ def schedule(world, user, parameters):
         distant=delay_s == DISTANT_S, not_before=time.monotonic() + delay_s)
     message.size = min(message.size, PAYLOAD_SHOWN_MAX)
     if user == HTTP:
+        once = {"once": parameters["once"] == "true"} if "once" in parameters else {}
         return message, post(world, message, "PUT " + NAME, parameters["id"], delay_s=delay_s,
-                             once="once" in parameters)
-    # MQTT 3 cannot report a duplicate, and has no syntax for cron.
-    needs_v5 = parameters.keys() & {"once", "cron"}
+                             **once)
+    # MQTT 3 cannot report a duplicate or a refusal, and has no syntax for cron.
+    needs_v5 = may_be_refused or parameters.get("once") == "true" or "cron" in parameters
     client = publisher(world, user, (5,)) if needs_v5 else publisher(world, user)
     if needs_v5 or (client.version == 5 and world.chance(0.5)):
         properties = {f"delayed-{name}": value for name, value in parameters.items()}
@@ -80,11 +82,14 @@ def set_timeout(world):
         timeout = world.timeouts[-1]
     else:
         timeout = world.pick(world.timeouts)
-    once = {"once": "true"} if world.chance(0.3) else {}
-    message, outcome = schedule(world, timeout.user, {"id": timeout.name, **once})
+    once = world.pick(({"once": "true"}, {"once": "false"}, {}))
+    is_stray = timeout.is_settled and not once
+    message, outcome = schedule(world, timeout.user, {"id": timeout.name, **once}, is_stray)
+    if is_stray and "max_ended_names" not in world.model.limits:
+        assert not outcome.accepted, f"M8: {timeout} was set again after its payment"
     if outcome.accepted or outcome.reason is None:
         withdraw(timeout.message, outcome.accepted)
-        timeout.message = message
+        timeout.message, timeout.is_settled = message, False
     if outcome.reason is None or timeout.message is None:
         world.timeouts.remove(timeout)
 
@@ -110,6 +115,7 @@ def pay(world):
     if outcome.accepted:
         assert timeout.message.fate is not Fate.VOID, f"M8: {timeout} was paid after its end"
         timeout.message.decide(Fate.VOID)
+        timeout.is_settled = True
         if "max_ended_names" not in world.model.limits:
             repeat = attempt()
             assert repeat.duplicate or repeat.reason is None, f"M8: {key} repeats as {repeat}"

@@ -1,5 +1,6 @@
 #include "tests/sim/jobs/shop.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/session/step.h"
 #include "broker/state/model/tenants.h"
 #include "tests/sim/jobs/jobs.h"
@@ -30,6 +31,27 @@ static void declare(struct jobs *j)
     buf_close(&value);
 }
 
+#define STRANGER "key:support"
+
+/* Some requests for a paid order lack `once`, or come from another login. A
+ * payment that precedes an upgrade does not stop another login. */
+static void add_guards(const struct jobs *j, unsigned order,
+                       struct command_publish *p)
+{
+    if (j->scenario.trouble == TROUBLE_UPGRADE ||
+        machine_level(j->reference) < TIMEOUT_GUARDS_LEVEL) {
+        return;
+    }
+    bool is_paid = j->shop.orders[order].end == TIMEOUT_SETTLED;
+    p->naming.refuses_rival = true;
+    if (is_paid && j->shop.ticks % 3 == 0) {
+        p->naming.once = false;
+        p->naming.refuses_settled = true;
+    } else if (is_paid && j->shop.ticks % 3 == 1) {
+        p->listener = bytes_str(STRANGER);
+    }
+}
+
 /* A keyed schedule has the same key and topic as the first payment. */
 static void request(struct jobs *j, unsigned order)
 {
@@ -55,6 +77,9 @@ static void request(struct jobs *j, unsigned order)
         c.publish.delayed_id = bytes_str(name);
         c.publish.listener = caller.name;
         c.publish.naming.once = true;
+    }
+    if (kind == SET) {
+        add_guards(j, order, &c.publish);
     }
     struct buf properties = {0};
     if (kind != SET && kind != CANCEL) {
@@ -90,6 +115,12 @@ static bool schedule_is_right(const struct shop *shop, struct shop_order *o,
                               const struct command_publish *p,
                               const struct machine_result *result)
 {
+    if (p->naming.refuses_settled) {
+        return result->refusal == STEP_NAME_SETTLED;
+    }
+    if (bytes_equal_str(p->listener, STRANGER)) {
+        return result->refusal == STEP_NAME_OF_RIVAL;
+    }
     if (result->duplicate) {
         uint8_t state = result->timeout_state; /* none below its level */
         bool state_is_right = state == TIMEOUT_NONE || state == o->end ||
@@ -112,6 +143,9 @@ static bool ending_is_right(const struct shop *shop, struct shop_order *o,
     bool repeats = payment != 0 && payment == o->payment;
     if (repeats || result->duplicate) {
         return repeats && result->duplicate;
+    }
+    if (result->refusal == STEP_EMPTY_TIMEOUT) {
+        return !o->scheduled;
     }
     if (!is_pending(o)) {
         return !result->routed && result->timeout_state ==

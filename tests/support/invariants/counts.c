@@ -178,10 +178,10 @@ static const char *check_fanouts(const struct fanouts *fs)
 /* ---- ended names */
 
 /* A page has its time and its owner. Each end has flags, 64 bits of a name,
- * and three optional numbers. */
+ * and four optional numbers. A subject takes half of the schedule. */
 static void count_names(void *distinct, uint64_t key, struct bytes value)
 {
-    enum { HAS_KEY = 4, HAS_SCHEDULE = 8, HAS_HIGH = 16 };
+    enum { HAS_KEY = 4, HAS_SCHEDULE = 8, HAS_HIGH = 16, HAS_SUBJECT = 32 };
     struct reader r = reader_of(value);
     (void)reader_uvarint(&r);
     (void)reader_u8(&r);
@@ -191,7 +191,8 @@ static void count_names(void *distinct, uint64_t key, struct bytes value)
         (void)u64map_put(distinct, reader_u64(&r), distinct);
         (void)reader_bytes(&r, (flags & HAS_HIGH) != 0 ? 4 : 0);
         (void)reader_bytes(&r, (flags & HAS_KEY) != 0 ? 8 : 0);
-        (void)reader_bytes(&r, (flags & HAS_SCHEDULE) != 0 ? 8 : 0);
+        size_t subject = (flags & HAS_SUBJECT) != 0 ? 4 : 0;
+        (void)reader_bytes(&r, (flags & HAS_SCHEDULE) != 0 ? 8 : subject);
     }
 }
 

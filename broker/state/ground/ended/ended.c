@@ -66,22 +66,33 @@ static bool holder_matches(const struct hashmap_node *node, const void *key)
         *(const struct delayed_owner *)key);
 }
 
+static uint64_t holder_hash(struct delayed_owner owner)
+{
+    return hash_bytes(owner.name.p, owner.name.len);
+}
+
+struct ended_holder *ended_find_holder(const struct ended *e,
+                                       struct delayed_owner owner)
+{
+    struct hashmap_node *node =
+        hashmap_get(&e->holders, holder_hash(owner), holder_matches, &owner);
+    return node != NULL ? container_of(node, struct ended_holder, node) : NULL;
+}
+
 /* The caller gives a new holder a page. */
 static struct ended_holder *holder_of(struct ended *e,
                                       struct delayed_owner owner)
 {
-    uint64_t hash = hash_bytes(owner.name.p, owner.name.len);
-    struct hashmap_node *node =
-        hashmap_get(&e->holders, hash, holder_matches, &owner);
-    if (node != NULL) {
-        return container_of(node, struct ended_holder, node);
+    struct ended_holder *h = ended_find_holder(e, owner);
+    if (h != NULL) {
+        return h;
     }
-    struct ended_holder *h = mem_zalloc(1, sizeof *h + owner.name.len);
+    h = mem_zalloc(1, sizeof *h + owner.name.len);
     list_init(&h->pages);
     bytes_put(h->name, owner.name);
     h->owner =
         (struct delayed_owner){owner.api, bytes_of(h->name, owner.name.len)};
-    hashmap_add(&e->holders, &h->node, hash);
+    hashmap_add(&e->holders, &h->node, holder_hash(owner));
     e->memory_bytes += ended_holder_bytes(h);
     return h;
 }
@@ -93,6 +104,7 @@ static void holder_update(struct ended *e, struct ended_holder *h)
     struct pair rank = {0};
     if (list_empty(&h->pages)) {
         hashmap_remove(&e->holders, &h->node);
+        ended_subjects_forget_holder(e, h);
         e->memory_bytes -= ended_holder_bytes(h);
         mem_free(h);
     } else {
@@ -178,20 +190,15 @@ static struct lookup look_up(const struct ended *e, struct name_digest name)
     return found;
 }
 
-static uint64_t page_until_ms(const struct ended_page *page)
-{
-    return page->first_ms + ENDED_SPAN_MS + ENDED_KEEP_MS;
-}
-
 struct name_end ended_get(const struct ended *e, struct name_digest name,
                           uint64_t now_ms)
 {
     struct lookup found = look_up(e, name);
-    if (found.page == NULL || now_ms > page_until_ms(found.page)) {
+    if (found.page == NULL || now_ms > ended_page_until_ms(found.page)) {
         return (struct name_end){.state = found.is_closed ? TIMEOUT_NONE
                                                           : TIMEOUT_UNKNOWN};
     }
-    found.place.entry.end.until_ms = page_until_ms(found.page);
+    found.place.entry.end.until_ms = ended_page_until_ms(found.page);
     return found.place.entry.end;
 }
 
@@ -220,11 +227,16 @@ static uint64_t last_key(const struct ended *e)
 
 /* The caller gives it a row, and updates the holder. */
 static struct ended_page *page_create(struct ended *e, struct ended_holder *h,
-                                      uint64_t key, uint64_t first_ms)
+                                      uint64_t key, uint64_t first_ms,
+                                      uint8_t losses)
 {
     struct ended_page *page = mem_alloc(sizeof *page);
-    *page = (struct ended_page){
-        .holder = h, .key = key, .first_ms = first_ms, .is_recent = true};
+    *page = (struct ended_page){.holder = h,
+                                .key = key,
+                                .first_ms = first_ms,
+                                .is_recent = true,
+                                .losses = losses};
+    ended_subjects_open_page(e, page);
     page->number = tag_index_open_page(&e->index, page);
     list_push_back(&e->pages, &page->link);
     e->recent = e->recent == &e->pages ? &page->link : e->recent;
@@ -233,21 +245,24 @@ static struct ended_page *page_create(struct ended *e, struct ended_holder *h,
     return page;
 }
 
-/* Appends an entry to the page's `row`. `old` is the earlier page that had the
- * name's latest end, or NULL. The caller updates the holder. */
+/* Appends an entry to the page's `row`. `latest` has the earlier page with the
+ * name's latest end, if any. The caller updates the holder. */
 static void page_append(struct ended *e, struct ended_page *page,
                         struct buf *row, const struct ended_entry *entry,
-                        struct ended_page *old)
+                        const struct lookup *latest)
 {
+    struct ended_page *old = latest->page;
     assert(page->count < ENDED_PAGE_NAMES && old != page);
     uint64_t hash = hash_of(e, entry->name);
     if (old != NULL) {
         tag_index_remove(&e->index, hash, old->number);
+        ended_subjects_remove(e, old, latest->place.entry.end.subject);
         old->visible--;
     } else {
         e->names++;
     }
     tag_index_add(&e->index, hash, page->number);
+    ended_subjects_add(e, page, entry->end.subject);
     ended_row_append(row, entry);
     ended_uncount_page(e, page);
     page->count++;
@@ -260,7 +275,8 @@ static void page_append(struct ended *e, struct ended_page *page,
  * would reappear at the next start. */
 static void page_remove(struct ended *e, struct ended_page *page)
 {
-    tag_index_close_page(&e->index, page->number, (uint8_t)page->visible);
+    tag_index_close_page(&e->index, page->number,
+                         (uint8_t)(page->visible + page->subjects));
     e->names -= page->visible;
     ended_uncount_page(e, page);
     e->recent = e->recent == &page->link ? page->link.next : e->recent;
@@ -285,7 +301,8 @@ static struct ended_page *open_page(struct ended *e, struct ended_holder *h,
             return last;
         }
     }
-    struct ended_page *page = page_create(e, h, last_key(e) + 1, now_ms);
+    struct ended_page *page = page_create(e, h, last_key(e) + 1, now_ms,
+                                          ended_losses_inherited(e, h));
     (void)ended_value_create(&e->values, page, false);
     return page;
 }
@@ -295,12 +312,14 @@ static void trim(struct ended *e, uint64_t now_ms)
     for (unsigned n = 0; n < TRIM_MAX; n++) {
         struct ended_page *page =
             container_of(e->pages.next, struct ended_page, link);
-        if (now_ms <= page_until_ms(page)) {
+        bool has_expired = now_ms > ended_page_until_ms(page);
+        if (!has_expired) {
             page = ended_excess_page(e);
         }
         if (page == NULL || page->key == last_key(e)) {
             return;
         }
+        ended_losses_record(e, page, !has_expired);
         page_remove(e, page);
     }
 }
@@ -321,9 +340,11 @@ void ended_put(struct ended *e, struct delayed_owner owner,
     struct ended_page *page = open_page(e, h, now_ms);
     struct buf *row = ended_value_edit(&e->values, page);
     if (old.page == page) {
+        ended_subjects_remove(e, page, old.place.entry.end.subject);
+        ended_subjects_add(e, page, end.subject);
         ended_row_replace(row, &old.place, &entry);
     } else {
-        page_append(e, page, row, &entry, old.page);
+        page_append(e, page, row, &entry, &old);
     }
     ended_value_edited(&e->values, page);
     holder_update(e, h);
@@ -338,7 +359,9 @@ void ended_put(struct ended *e, struct delayed_owner owner,
 void ended_trim(struct ended *e, size_t pages)
 {
     for (size_t n = 0; n < pages && ended_needs_trim(e); n++) {
-        page_remove(e, ended_excess_page(e));
+        struct ended_page *page = ended_excess_page(e);
+        ended_losses_record(e, page, true);
+        page_remove(e, page);
     }
     ended_review_recent(e, pages);
 }
@@ -352,11 +375,12 @@ static bool load_entries(struct ended *e, struct ended_page *page,
     struct buf *row = ended_value_create(&e->values, page, true);
     (void)buf_reserve(row, count * ENDED_ENTRY_BYTES_MAX);
     for (size_t i = 0; i < count; i++) {
-        struct ended_page *old = look_up(e, entries[i].name).page;
-        if (old == page || (old != NULL && old->holder != page->holder)) {
+        const struct lookup old = look_up(e, entries[i].name);
+        if (old.page == page ||
+            (old.page != NULL && old.page->holder != page->holder)) {
             return false;
         }
-        page_append(e, page, row, &entries[i], old);
+        page_append(e, page, row, &entries[i], &old);
     }
     return true;
 }
@@ -375,7 +399,8 @@ int ended_load(struct ended *e, uint64_t key, struct bytes value)
         return ERR_CORRUPT;
     }
     struct ended_holder *h = holder_of(e, header.owner);
-    struct ended_page *page = page_create(e, h, key, header.first_ms);
+    struct ended_page *page =
+        page_create(e, h, key, header.first_ms, header.losses);
     bool is_valid = load_entries(e, page, entries, count);
     if (e->values.source.read != NULL) {
         ended_value_evict(&e->values, page);

@@ -1,9 +1,9 @@
 /* How the names of delayed messages have ended. Needs feature level 4.
  *
  * Each owner appends its ends to a page, which is one row of ROW_ENDED. A page
- * takes ends for a minute and then never changes, so a checkpoint writes only
- * near the end of the table. A later end of a name hides the earlier one. A
- * page is removed when all its ends are hidden, when it expires, or at the
+ * takes ends for a minute and then keeps them unchanged, so a checkpoint writes
+ * only near the end of the table. A later end of a name hides the earlier one.
+ * A page is removed when all its ends are hidden, when it expires, or at the
  * limit, where the largest owner loses its oldest page.
  *
  * Once a checkpoint has written a page, only its header and its entries in a
@@ -51,9 +51,17 @@ struct name_end {
     enum timeout_state state;
     uint64_t settled_by; /* fingerprint of the step's key; 0: none */
     uint64_t schedule;   /* see struct delayed_view */
+    /* Of a settled time-out's name and topic; 0: none. With it, only the low 32
+     * bits of `schedule` are stored. Needs TIMEOUT_GUARDS_LEVEL. */
+    uint32_t subject;
     /* ended_get() sets this to the last time at which the end is remembered. */
     uint64_t until_ms;
 };
+
+static inline bool name_end_has_schedule(struct name_end end, uint64_t schedule)
+{
+    return end.schedule == (end.subject != 0 ? (uint32_t)schedule : schedule);
+}
 
 /* Reads a row that a finished checkpoint has; see struct delayed_options. If
  * `read` is NULL, all rows stay in memory. Any error but ERR_CLOSED is fatal.
@@ -75,6 +83,10 @@ void ended_set_limit(struct ended *e, uint64_t names);
  * of the limit. 0 allows none. */
 void ended_set_disk(struct ended *e, uint64_t bytes);
 
+/* From now on, the rows record that names were forgotten. Off at first. Needs
+ * TIMEOUT_GUARDS_LEVEL. */
+void ended_record_losses(struct ended *e, bool enabled);
+
 /* Starts to load the memory that a call with this name will need. */
 void ended_prefetch(const struct ended *e, struct name_digest name);
 /* This never fails. It also removes a few pages that have expired or exceed the
@@ -85,6 +97,21 @@ void ended_put(struct ended *e, struct delayed_owner owner,
  * the source has returned ERR_CLOSED, which it never does during apply. */
 struct name_end ended_get(const struct ended *e, struct name_digest name,
                           uint64_t now_ms);
+
+/* Visits every owner that has an end with this subject, until `fn` returns
+ * false. It also visits a few others, in an order that differs between nodes.
+ * `fn` may look names up, but must change nothing. */
+typedef bool ended_owner_fn(void *ctx, struct delayed_owner owner);
+void ended_owners_of_subject(const struct ended *e, uint32_t subject,
+                             ended_owner_fn *fn, void *ctx);
+
+/* The time of the oldest remembered name: the owner's, if the limit has cost it
+ * names. Otherwise it is that of any owner, but at least ENDED_RECENT_MS ago,
+ * because a quiet cluster may have only a name from the last minute. 0 if no
+ * name has been forgotten. */
+#define ENDED_RECENT_MS (UINT64_C(24) * 3600 * 1000)
+uint64_t ended_remembers_since(const struct ended *e,
+                               struct delayed_owner owner, uint64_t now_ms);
 
 /* Must additional names give way, without waiting for further ends? */
 bool ended_needs_trim(const struct ended *e);

@@ -10,7 +10,6 @@
 
 /* Visits the owners that have one of the newest pages, until `fn` returns
  * false. An owner's name is valid until the next change. */
-typedef bool ended_owner_fn(void *ctx, struct delayed_owner owner);
 void ended_recent_owners(const struct ended *e, ended_owner_fn *fn, void *ctx);
 
 #endif

@@ -5,6 +5,9 @@
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/ground/store/tag_index.h"
 
+/* How many large owners are spared the index of subjects. */
+#define ENDED_PROBED_MAX 4U
+
 /* An owner with at least one page. */
 struct ended_holder {
     struct hashmap_node node;
@@ -12,6 +15,7 @@ struct ended_holder {
     uint64_t weight;
     struct pair rank; /* in ended.ranking; zero: not there */
     struct delayed_owner owner;
+    bool has_subjects; /* it has had an end with one; not replicated */
     uint8_t name[];
 };
 
@@ -30,6 +34,10 @@ struct ended_page {
     unsigned is_on_disk : 1;
     uint8_t reused; /* entries that hid an earlier one; not replicated */
     bool is_recent; /* see ended.recent */
+    uint8_t losses; /* enum ended_loss, as in its row */
+    /* Not replicated: see ended_subjects.c. */
+    bool indexes_subjects;
+    uint8_t subjects; /* its entries in ended.index for those */
 };
 
 /* The rows that are in memory. */
@@ -63,9 +71,45 @@ struct ended {
     struct u64map oldest; /* those pages, by key */
     /* Not replicated. It keeps clients from choosing slots of the index. */
     uint64_t salt;
-    struct tag_index index; /* the visible entries */
+    struct tag_index index; /* the visible entries, and their subjects */
+    /* Not replicated: see ended_subjects.c. A free place is NULL. */
+    const struct ended_holder *probed[ENDED_PROBED_MAX];
+    bool records_losses;
     struct ended_values values;
 };
+
+static inline uint64_t ended_page_until_ms(const struct ended_page *page)
+{
+    return page->first_ms + ENDED_SPAN_MS + ENDED_KEEP_MS;
+}
+
+/* ---- ended.c */
+
+/* NULL if the owner has no page. */
+struct ended_holder *ended_find_holder(const struct ended *e,
+                                       struct delayed_owner owner);
+
+/* ---- ended_subjects.c */
+
+/* Call for a new page, and before a holder is freed. */
+void ended_subjects_open_page(struct ended *e, struct ended_page *page);
+void ended_subjects_forget_holder(struct ended *e,
+                                  const struct ended_holder *h);
+/* Call when an entry of the page becomes visible, and when it is hidden or
+ * replaced. `subject` may be 0. */
+void ended_subjects_add(struct ended *e, struct ended_page *page,
+                        uint32_t subject);
+void ended_subjects_remove(struct ended *e, struct ended_page *page,
+                           uint32_t subject);
+
+/* ---- ended_losses.c */
+
+/* The losses that the holder's next page takes over. */
+uint8_t ended_losses_inherited(const struct ended *e,
+                               const struct ended_holder *h);
+/* Call before a page is removed that has expired, or exceeds the limit. */
+void ended_losses_record(struct ended *e, const struct ended_page *page,
+                         bool exceeds_limit);
 
 /* ---- ended_values.c */
 

@@ -6,30 +6,49 @@
 /* So that no sum with a stored time overflows. */
 #define TIME_MAX_MS (UINT64_C(1) << 62)
 
+/* The header's byte of flags also has those of enum ended_loss. */
+enum { API_OWNER = 1, LOSSES = ENDED_LOSS_ANY | ENDED_LOSS_OWN };
+
 /* The first byte of an entry. `low` follows, and then the optional fields:
- * `high` (from level 9 on), the key and the schedule. */
-enum { STATE_MASK = 3, HAS_KEY = 4, HAS_SCHEDULE = 8, HAS_HIGH = 16 };
+ * `high` (from level 9 on), the key, the subject (from level 10 on) and the
+ * schedule. A subject takes half of the schedule's bytes, so that two full rows
+ * still fit into a page of the database. */
+enum {
+    STATE_MASK = 3,
+    HAS_KEY = 4,
+    HAS_SCHEDULE = 8,
+    HAS_HIGH = 16,
+    HAS_SUBJECT = 32,
+    ENTRY_FLAGS = 63
+};
 
 static size_t entry_length(unsigned flags)
 {
+    size_t subject = (flags & HAS_SUBJECT) != 0 ? sizeof(uint32_t) : 0;
     return 1 + sizeof(uint64_t) +
            ((flags & HAS_HIGH) != 0 ? sizeof(uint32_t) : 0) +
            ((flags & HAS_KEY) != 0 ? sizeof(uint64_t) : 0) +
-           ((flags & HAS_SCHEDULE) != 0 ? sizeof(uint64_t) : 0);
+           ((flags & HAS_SCHEDULE) != 0 ? sizeof(uint64_t) : subject);
 }
 
 static size_t encode(uint8_t *out, const struct ended_entry *entry)
 {
     const struct name_end *end = &entry->end;
+    uint64_t schedule =
+        end->subject != 0 ? (uint32_t)end->schedule : end->schedule;
     unsigned flags = end->state | (entry->name.high != 0 ? HAS_HIGH : 0U) |
                      (end->settled_by != 0 ? HAS_KEY : 0U) |
-                     (end->schedule != 0 ? HAS_SCHEDULE : 0U);
+                     (end->subject != 0 ? HAS_SUBJECT : 0U) |
+                     (schedule != 0 ? HAS_SCHEDULE : 0U);
     out[0] = (uint8_t)flags;
     out = bytes_put_u64(out + 1, entry->name.low);
     out = entry->name.high != 0 ? bytes_put_u32(out, entry->name.high) : out;
     out = end->settled_by != 0 ? bytes_put_u64(out, end->settled_by) : out;
-    if (end->schedule != 0) {
-        (void)bytes_put_u64(out, end->schedule);
+    out = end->subject != 0 ? bytes_put_u32(out, end->subject) : out;
+    if (schedule != 0 && end->subject != 0) {
+        (void)bytes_put_u32(out, (uint32_t)schedule);
+    } else if (schedule != 0) {
+        (void)bytes_put_u64(out, schedule);
     }
     return entry_length(flags);
 }
@@ -37,8 +56,17 @@ static size_t encode(uint8_t *out, const struct ended_entry *entry)
 void ended_row_begin(struct buf *row, struct ended_header header)
 {
     buf_add_uvarint(row, header.first_ms);
-    buf_add_u8(row, header.owner.api);
+    buf_add_u8(row,
+               (uint8_t)((header.owner.api ? API_OWNER : 0) | header.losses));
     buf_add_blob(row, header.owner.name);
+}
+
+void ended_row_add_loss(struct buf *row, enum ended_loss loss)
+{
+    struct reader r = reader_of(buf_bytes(row));
+    (void)reader_uvarint(&r);
+    assert(reader_left(&r) > 0);
+    row->data[row->len - reader_left(&r)] |= (uint8_t)loss;
 }
 
 void ended_row_append(struct buf *row, const struct ended_entry *entry)
@@ -63,10 +91,11 @@ void ended_row_replace(struct buf *row, const struct ended_place *place,
 struct ended_header ended_row_header(struct reader *r)
 {
     uint64_t first_ms = reader_uvarint(r);
-    unsigned api = reader_u8(r);
+    unsigned flags = reader_u8(r);
     const struct bytes owner = reader_blob(r);
-    r->failed |= api > 1 || first_ms > TIME_MAX_MS;
-    return (struct ended_header){first_ms, {api != 0, owner}};
+    r->failed |= flags > (API_OWNER | LOSSES) || first_ms > TIME_MAX_MS;
+    return (struct ended_header){
+        first_ms, {(flags & API_OWNER) != 0, owner}, (uint8_t)(flags & LOSSES)};
 }
 
 struct ended_entry ended_row_entry(struct reader *r)
@@ -76,9 +105,13 @@ struct ended_entry ended_row_entry(struct reader *r)
     entry.name.high = (flags & HAS_HIGH) != 0 ? reader_u32(r) : 0;
     entry.end.state = (enum timeout_state)(flags & STATE_MASK);
     entry.end.settled_by = (flags & HAS_KEY) != 0 ? reader_u64(r) : 0;
-    entry.end.schedule = (flags & HAS_SCHEDULE) != 0 ? reader_u64(r) : 0;
-    r->failed |= entry.end.state == TIMEOUT_NONE ||
-                 flags > (STATE_MASK | HAS_KEY | HAS_SCHEDULE | HAS_HIGH) ||
+    bool has_subject = (flags & HAS_SUBJECT) != 0;
+    entry.end.subject = has_subject ? reader_u32(r) : 0;
+    if ((flags & HAS_SCHEDULE) != 0) {
+        entry.end.schedule = has_subject ? reader_u32(r) : reader_u64(r);
+    }
+    r->failed |= entry.end.state == TIMEOUT_NONE || flags > ENTRY_FLAGS ||
+                 (has_subject && entry.end.subject == 0) ||
                  entry.end.settled_by > ENDED_KEY_MASK;
     return entry;
 }

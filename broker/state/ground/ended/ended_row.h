@@ -7,9 +7,16 @@
 
 #define ENDED_ENTRY_BYTES_MAX 29U
 
+/* These bits are stored, from level 10 on. */
+enum ended_loss {
+    ENDED_LOSS_ANY = 2, /* some name has been forgotten */
+    ENDED_LOSS_OWN = 4, /* the limit has cost this owner a name */
+};
+
 struct ended_header {
     uint64_t first_ms;
     struct delayed_owner owner; /* points into the row */
+    uint8_t losses;             /* enum ended_loss */
 };
 
 struct ended_entry {
@@ -30,6 +37,7 @@ enum ended_match {
 };
 
 void ended_row_begin(struct buf *row, struct ended_header header);
+void ended_row_add_loss(struct buf *row, enum ended_loss loss);
 void ended_row_append(struct buf *row, const struct ended_entry *entry);
 void ended_row_replace(struct buf *row, const struct ended_place *place,
                        const struct ended_entry *entry);

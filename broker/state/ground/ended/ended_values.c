@@ -73,7 +73,8 @@ struct buf *ended_value_create(struct ended_values *vs, struct ended_page *page,
         v->generation = rows_generation(vs->rows);
     }
     ended_row_begin(&v->bytes,
-                    (struct ended_header){page->first_ms, page->holder->owner});
+                    (struct ended_header){page->first_ms, page->holder->owner,
+                                          page->losses});
     return &v->bytes;
 }
 

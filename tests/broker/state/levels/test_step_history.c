@@ -100,7 +100,11 @@ static void expect_records(const struct lane *lane, const char *expected)
     buf_close(&text);
 }
 
-#define TIMER_RECORDS "scheduled order-1 shop;cancelled order-1 shop;"
+/* The records of a paid order's timer, followed by a string literal. */
+#define TIMER_RECORDS_AND(rest)                                                \
+    (HAS_LEVEL(TIMEOUT_GUARDS_LEVEL)                                           \
+         ? "scheduled order-1 shop;settled order-1 shop;" rest                 \
+         : "scheduled order-1 shop;cancelled order-1 shop;" rest)
 
 TEST_BOTH_SIDES(step_history, a_payment_is_followed_through_a_replay,
                 STEP_HISTORY_LEVEL)
@@ -117,7 +121,7 @@ TEST_BOTH_SIDES(step_history, a_payment_is_followed_through_a_replay,
     (void)request_letters(GROUP, true, 0);
     settle();
     expect_acknowledged(1, 1);
-    expect_records(history_lane(f->m[1]), TIMER_RECORDS);
+    expect_records(history_lane(f->m[1]), TIMER_RECORDS_AND(""));
     expect_records(history_steps_lane(f->m[1]),
                    has_level ? "rejected order-1 shop;dead_letter order-1 shop;"
                                "acknowledged order-1 shop;"
@@ -131,7 +135,7 @@ TEST_BOTH_SIDES(step_history, a_queue_with_the_policy_keeps_its_record,
     join(0, 1, false);
     cr_assert_eq(pay_order(1), REASON_SUCCESS);
     settle();
-    expect_records(history_lane(f->m[1]), TIMER_RECORDS "acknowledged;");
+    expect_records(history_lane(f->m[1]), TIMER_RECORDS_AND("acknowledged;"));
     expect_records(history_steps_lane(f->m[1]),
                    has_level ? "acknowledged order-1 shop copy;" : "");
 }

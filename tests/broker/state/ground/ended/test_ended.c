@@ -33,7 +33,10 @@ static void put_in(struct ended *e, uint32_t owner, uint64_t number,
 {
     ended_put(e, (struct delayed_owner){.name = bytes_of(&owner, sizeof owner)},
               name_of(owner, number),
-              (struct name_end){TIMEOUT_SETTLED, now_ms, number, 0}, now_ms);
+              (struct name_end){.state = TIMEOUT_SETTLED,
+                                .settled_by = now_ms,
+                                .schedule = number},
+              now_ms);
 }
 
 static bool is_known(uint32_t owner, uint64_t number, uint64_t now_ms)
@@ -294,5 +297,98 @@ Test(ended, malformed_pages_are_refused)
         bytes_of("\1\1\0\1namename", 12)};          /* of two owners */
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         cr_assert_eq(ended_load(ended, 2 + i, bad[i]), ERR_CORRUPT, "%zu", i);
+    }
+}
+
+/* ---- subjects and losses */
+
+struct subject_search {
+    uint32_t owner, visits;
+    bool found;
+};
+
+static bool visit_owner(void *ctx, struct delayed_owner owner)
+{
+    struct subject_search *s = ctx;
+    s->visits++;
+    s->found |= bytes_equal(owner.name, bytes_of(&s->owner, sizeof s->owner));
+    return true;
+}
+
+static uint32_t subject_of(uint32_t owner, uint32_t number)
+{
+    return 1 + (owner << 16 | number);
+}
+
+static void settle_in(struct ended *e, uint32_t owner, uint32_t number,
+                      uint64_t now_ms)
+{
+    const struct name_end end = {.state = TIMEOUT_SETTLED,
+                                 .settled_by = 1,
+                                 .schedule = UINT64_MAX - number,
+                                 .subject = subject_of(owner, number)};
+    ended_put(e, (struct delayed_owner){.name = bytes_of(&owner, sizeof owner)},
+              name_of(owner, number), end, now_ms);
+}
+
+static void expect_subject(const struct ended *e, uint32_t owner,
+                           uint32_t number, uint64_t now_ms)
+{
+    const struct name_end end = ended_get(e, name_of(owner, number), now_ms);
+    struct subject_search s = {.owner = owner};
+    ended_owners_of_subject(e, subject_of(owner, number), visit_owner, &s);
+    cr_assert(s.visits < 8, "%u owners were visited", s.visits);
+    if (end.subject != 0) {
+        cr_assert(s.found && end.subject == subject_of(owner, number));
+        cr_assert(name_end_has_schedule(end, UINT64_MAX - number));
+        cr_assert_not(name_end_has_schedule(end, UINT64_MAX - number - 1));
+    }
+}
+
+/* Six owners grow large enough to be probed, which only four can be. */
+Test(ended, a_subject_leads_to_its_owner_among_many)
+{
+    enum { OWNERS = 500, LARGE = 6, NAMES = 2000, ENDS = 60000 };
+    ended_set_limit(ended, 20000);
+    ended_record_losses(ended, true);
+    for (uint32_t n = 0; n < ENDS; n++) {
+        uint64_t draw = hash_u64(n);
+        bool is_large = draw % 4 != 0;
+        uint32_t owner = (uint32_t)(draw >> 8) % (is_large ? LARGE : OWNERS);
+        uint32_t number = (uint32_t)(draw >> 32) % (is_large ? NAMES : 3);
+        if (n % 5 == 0) {
+            put_in(ended, owner, number, n);
+        } else {
+            settle_in(ended, owner, number, n);
+            cr_assert_neq(ended_get(ended, name_of(owner, number), n).subject,
+                          0);
+        }
+    }
+    struct rows *other_rows = rows_create();
+    struct ended *loaded = ended_create(other_rows);
+    cr_assert(ended_rows(ended, load_row, loaded));
+    for (uint32_t owner = 0; owner < OWNERS; owner++) {
+        for (uint32_t n = 0; n < (owner < LARGE ? NAMES : 3); n++) {
+            expect_subject(ended, owner, n, ENDS);
+            expect_subject(loaded, owner, n, ENDS);
+        }
+        const struct delayed_owner login = {.name =
+                                                bytes_of(&owner, sizeof owner)};
+        uint64_t since_ms = ended_remembers_since(ended, login, ENDS);
+        cr_assert_eq(ended_remembers_since(loaded, login, ENDS), since_ms);
+        cr_assert_eq(since_ms > 0, owner < LARGE);
+    }
+    ended_destroy(loaded);
+    rows_destroy(other_rows);
+}
+
+Test(ended, a_name_that_is_used_again_is_not_forgotten)
+{
+    const struct delayed_owner anyone = {0};
+    ended_record_losses(ended, true);
+    uint64_t now_ms = ENDED_KEEP_MS;
+    for (unsigned n = 0; n < 30; n++, now_ms += 24 * HOUR_MS) {
+        settle_in(ended, 1, 1, now_ms);
+        cr_assert_eq(ended_remembers_since(ended, anyone, now_ms), 0);
     }
 }
