@@ -4,7 +4,7 @@
 # Make each group that the application subscribes to durable. Otherwise it loses
 # messages when a replica or a node stops. The time-out retries failed messages:
 #
-#   avocetctl queues set '$share/billing/orders/new' durable=true ack_timeout_s=60
+#   avocetctl queues set '$share/billing/orders/new' ack_timeout_s=60
 #
 # After a reconnect, Dapr calls the handler twice for each message: see
 # docs/guides/mqtt-libraries.md.
