@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/mqtt/expiry.h"
 #include "broker/mqtt/identity.h"
 #include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/wire.h"
@@ -232,18 +233,6 @@ size_t message_publish_size(const struct message *m,
     return 1 + packet_varint_size((uint32_t)remaining) + remaining;
 }
 
-/* Seconds until the message expires, rounded up, so that what is not expired
- * never goes out with zero [MQTT-3.3.2-6]. */
-static uint32_t remaining_expiry(const struct message *m, uint64_t now_ms)
-{
-    if (now_ms >= m->expires_ms) {
-        return 1;
-    }
-    uint64_t left_ms = m->expires_ms - now_ms;
-    uint64_t seconds = left_ms / 1000 + (left_ms % 1000 != 0);
-    return seconds < UINT32_MAX ? (uint32_t)seconds : UINT32_MAX;
-}
-
 static uint8_t *put_list(uint8_t *w, const struct message *m,
                          const struct message_delivery *d, size_t list)
 {
@@ -257,7 +246,8 @@ static uint8_t *put_list(uint8_t *w, const struct message *m,
     }
     if (m->expires_ms != 0) {
         *w++ = PROPERTY_MESSAGE_EXPIRY;
-        w = bytes_put_u32(w, remaining_expiry(m, d->now_ms));
+        w = bytes_put_u32(
+            w, expiry_seconds_left(m->published_ms, m->expires_ms, d->now_ms));
     }
     for (size_t i = 0; i < d->subscription_id_count; i++) {
         *w++ = PROPERTY_SUBSCRIPTION_ID;

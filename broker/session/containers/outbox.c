@@ -242,6 +242,7 @@ static void encode_head(struct buf *out, const struct message *m,
         &(struct message_parts){.topic = message_topic(m),
                                 .properties = message_properties(m),
                                 .qos = m->qos,
+                                .published_ms = m->published_ms,
                                 .expires_ms = m->expires_ms});
     message_publish_encode(out, bare, d);
     message_unref(bare);

@@ -4,6 +4,7 @@
 #include "base/discard.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/mqtt/expiry.h"
 #include "broker/mqtt/message.h"
 #include "broker/session/containers/alias_out.h"
 #include "broker/session/containers/outbox.h"
@@ -69,15 +70,6 @@ bool delivery_fits(const struct session *s, const struct publication *p,
            layout_of(s, p, d, topic, 0).size <= s->packet_max;
 }
 
-static uint32_t seconds_left(const struct publication *p)
-{
-    if (p->now_ms >= p->expires_ms) {
-        return 0; /* just now, or it was never to be kept */
-    }
-    uint64_t s = (p->expires_ms - p->now_ms + 999) / 1000;
-    return s < UINT32_MAX ? (uint32_t)s : UINT32_MAX;
-}
-
 INLINED uint8_t *put_properties(uint8_t *w, const struct publication *p,
                                 const struct delivery *d,
                                 const struct layout *l)
@@ -88,7 +80,10 @@ INLINED uint8_t *put_properties(uint8_t *w, const struct publication *p,
         w = bytes_put_u16(w, l->alias);
     }
     if (p->expires_ms != 0) { /* [MQTT-3.3.2-6] */
-        uint32_t left = seconds_left(p);
+        uint64_t published_ms =
+            p->message != NULL ? p->message->published_ms : 0;
+        uint32_t left =
+            expiry_seconds_left(published_ms, p->expires_ms, p->now_ms);
         *w++ = PROPERTY_MESSAGE_EXPIRY;
         w = bytes_put_u32(w, left);
     }

@@ -36,6 +36,7 @@ static struct message *make_random(struct rand *r, struct buf *pool)
         .published_ms = rand_u64(r) >> 20,
         .expires_ms = rand_below(r, 2) * 1000000,
     };
+    parts.published_ms %= parts.expires_ms != 0 ? 500 : UINT64_MAX;
     struct message *m = message_create(&parts);
     buf_close(&list);
     return m;
@@ -245,6 +246,7 @@ Test(message, a_delivery_carries_what_its_receiver_needs)
 static uint32_t expiry_at(uint64_t expires_ms, uint64_t now_ms)
 {
     struct message_parts parts = {.topic = bytes_str("t"),
+                                  .published_ms = 1000,
                                   .expires_ms = expires_ms};
     struct message *m = message_create(&parts);
     struct message_delivery d = {.version = MQTT_5_0, .now_ms = now_ms};
@@ -266,10 +268,17 @@ Test(message, the_time_a_message_waited_is_taken_off_its_expiry)
     cr_assert_eq(expiry_at(61000, 1001), 60);
     cr_assert_eq(expiry_at(61000, 2000), 59);
     cr_assert_eq(expiry_at(61000, 60999), 1);
-    cr_assert_eq(expiry_at(61000, 61000), 1);
-    cr_assert_eq(expiry_at(61000, 99999), 1);
+    cr_assert_eq(expiry_at(61000, 61000), 0);
+    cr_assert_eq(expiry_at(61000, 99999), 0);
     cr_assert_eq(expiry_at(UINT64_MAX, 0), UINT32_MAX);
-    cr_assert_eq(expiry_at(UINT32_MAX * 1000ull, 0), UINT32_MAX);
+    cr_assert_eq(expiry_at(1000 + UINT32_MAX * 1000ull, 0), UINT32_MAX);
+}
+
+Test(message, a_clock_that_is_behind_does_not_extend_the_expiry)
+{
+    cr_assert_eq(expiry_at(61000, 999), 60);
+    cr_assert_eq(expiry_at(1000, 999), 0);
+    cr_assert_eq(expiry_at(1000, 1000), 0);
 }
 
 Test(message, deliveries_are_appended)
