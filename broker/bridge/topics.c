@@ -33,7 +33,7 @@ static bool take_direction(struct topic_rule *r, const char *word)
 
 static bool take_qos(struct topic_rule *r, const char *word)
 {
-    word = word == NULL || word[0] == '\0' ? "0" : word;
+    word = word == NULL || word[0] == '\0' ? "1" : word;
     bool good = word[0] >= '0' && word[0] <= '2' && word[1] == '\0';
     /* Messages are acknowledged on one side when they are on the other. */
     r->qos = word[0] == '0' ? 0 : 1;

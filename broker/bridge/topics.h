@@ -18,8 +18,8 @@ struct topics {
     size_t count, cap;
 };
 
-/* "PATTERN [out|in|both [QOS [LOCAL [REMOTE]]]]", where "" is an empty word (as
- * QOS it means 0). 0, or -1 with a sentence in error. */
+/* "PATTERN [out|in|both [QOS [LOCAL [REMOTE]]]]", where "" is an empty word. An
+ * omitted or empty QOS means 1. 0, or -1 with a sentence in error. */
 int topics_add(struct topics *t, const char *line, char *error,
                size_t error_size);
 void topics_close(struct topics *t);

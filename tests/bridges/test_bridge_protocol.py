@@ -131,7 +131,7 @@ class HubTest(BridgeCase):
     def check_retained(self, version):
         hub = self.start()
         link = self.own(Link(hub.mqtt))
-        node = self.start_bridge(link.port, "topic out/# out", "topic both/# both 1",
+        node = self.start_bridge(link.port, "topic out/# out 0", "topic both/# both 1",
                                  "bridge_protocol_version " + version)
         here, there = self.client(node.mqtt), self.client(hub.mqtt)
         values = dict.fromkeys(("out/same", "out/a", "out/gone", "both/a", "both/b"), b"old")

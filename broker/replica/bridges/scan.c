@@ -1,4 +1,6 @@
 /* Finds the retained messages that a bridge needs after an outage. */
+#include "base/saturating.h"
+#include "broker/mqtt/expiry.h"
 #include "broker/replica/bridges/private.h"
 
 /* The limits of one slice, and of one step of it. */
@@ -10,17 +12,28 @@ struct scanning {
     struct bridge_port *port;
     const struct bridge_rule *rule;
     uint64_t session, mark, now_ms;
+    struct bytes queued; /* of the bridge's record */
 };
 
+/* Did it enter the backlog, if the rule matches it? */
+static bool is_queued(const struct scanning *s, const struct bridge_rule *rule,
+                      const struct body *body)
+{
+    struct bridge_filter since = {.text = bytes_str(rule->local)};
+    return !s->port->clean && rule->qos > 0 && body->message->qos > 0 &&
+           bridge_filter_find(s->queued, &since) && body->row.key > since.mark;
+}
+
 /* Is this the first rule that sends it, and does no backlog hold it? */
-static bool depends_on_scan(const struct scanning *s, const struct message *msg)
+static bool depends_on_scan(const struct scanning *s, const struct body *body)
 {
     const struct bridge_port *port = s->port;
     for (size_t i = 0; i < port->rule_count; i++) {
         const struct bridge_rule *rule = &port->rules[i];
-        bool is_queued = !port->clean && rule->qos > 0 && msg->qos > 0;
-        if (rule->out && (rule < s->rule || is_queued) &&
-            topic_matches(bytes_str(rule->local), message_topic(msg))) {
+        if (rule->out &&
+            topic_matches(bytes_str(rule->local),
+                          message_topic(body->message)) &&
+            (rule < s->rule || is_queued(s, rule, body))) {
             return false;
         }
     }
@@ -39,9 +52,14 @@ static void visit(void *ctx, const struct retained_item *item)
     bool is_remote = msg->origin != 0 && (msg->origin == s->session ||
                                           msg->origin == s->port->last_session);
     if (s->rule->out && item->body->row.key > s->mark && !is_remote &&
-        depends_on_scan(s, msg)) {
+        depends_on_scan(s, item->body)) {
         struct message_parts parts = message_parts_of(msg);
-        parts.expires_ms -= parts.expires_ms != 0 ? s->now_ms : 0;
+        if (parts.expires_ms != 0) {
+            parts.expires_ms = max_u64(
+                expiry_left_ms(parts.published_ms, parts.expires_ms, s->now_ms),
+                1);
+        }
+        parts.published_ms = 0; /* the bridge has another clock */
         message_parts_encode(&scan->changed, &parts);
     }
 }
@@ -92,8 +110,9 @@ void bridges_scan(struct replica *r, struct bridge_port *port, uint64_t session,
         const struct bridge_rule *rule = &port->rules[scan->rule];
         struct bridge_filter stored = {.text = bytes_str(rule->local)};
         (void)bridge_filter_find(record->filters, &stored);
-        struct scanning s = {port, rule, session, stored.mark,
-                             replica_now_ms(r)};
+        struct scanning s = {
+            port,          rule, session, stored.mark, replica_now_ms(r),
+            record->queued};
         looks += scan_rule(r->machine, &s, SLICE_LOOKS - looks);
     }
     scan->is_wanted = false;

@@ -68,25 +68,57 @@ void bridges_publish(struct replica_bridges *b, struct bytes topic,
 
 struct search {
     struct bytes filter;
+    uint8_t qos_min;
     bool found;
 };
 
 static bool compare_filter(void *ctx, const struct machine_subscription *s)
 {
     struct search *search = ctx;
-    search->found = search->found || bytes_equal(s->full, search->filter);
+    search->found = search->found || (s->qos >= search->qos_min &&
+                                      bytes_equal(s->full, search->filter));
     return !search->found;
+}
+
+static bool has_subscription(const struct machine *m, struct bytes client_id,
+                             struct bytes filter, uint8_t qos_min)
+{
+    struct machine_session session;
+    struct search search = {.filter = filter, .qos_min = qos_min};
+    if (machine_session_get(m, client_id, &session) && session.durable) {
+        machine_subscriptions_list(m, session.id, compare_filter, &search);
+    }
+    return search.found;
 }
 
 bool bridges_is_subscribed(const struct machine *m, struct bytes client_id,
                            struct bytes filter)
 {
-    struct machine_session session;
-    struct search search = {.filter = filter};
-    if (machine_session_get(m, client_id, &session) && session.durable) {
-        machine_subscriptions_list(m, session.id, compare_filter, &search);
+    return has_subscription(m, client_id, filter, 0);
+}
+
+/* Appends bridge_record.queued. A new subscription puts all retained values
+ * into the backlog. One whose QoS was raised does not, so a scan must still
+ * find those that have changed before. */
+static void list_queued(const struct machine *m, const struct bridge_port *port,
+                        const struct bridge_record *old, struct buf *out)
+{
+    for (size_t i = 0; i < port->rule_count; i++) {
+        const struct bridge_rule *rule = &port->rules[i];
+        struct bridge_filter f = {.text = bytes_str(rule->local)};
+        struct bridge_filter known = f;
+        if (!rule->out || rule->qos == 0) {
+            continue;
+        }
+        if (!bridge_filter_find(old->queued, &f) &&
+            bridge_filter_find(old->filters, &known)) {
+            if (!has_subscription(m, bytes_str(port->local_id), f.text, 1)) {
+                continue;
+            }
+            f.mark = port->position;
+        }
+        bridge_filter_encode(out, &f);
     }
-    return search.found;
 }
 
 /* Appends the filters of the file, each with its new mark. */
@@ -192,6 +224,8 @@ static void review_record(struct replica_bridges *b, struct bridge_port *port,
     struct buf filters = {0};
     struct buf deletions = {0};
     struct buf destinations = {0};
+    struct buf queued = {0};
+    list_queued(b->replica->machine, port, old, &queued);
     review_destinations(port, old->destinations, &destinations);
     add_current(b->replica->machine, port, configured, old->filters, &filters);
     add_former(b, port, configured, old, &filters);
@@ -207,12 +241,14 @@ static void review_record(struct replica_bridges *b, struct bridge_port *port,
         .filters = buf_bytes(&filters),
         .deletions = buf_bytes(&deletions),
         .destinations = buf_bytes(&destinations),
-        .session = session};
+        .session = session,
+        .queued = buf_bytes(&queued)};
     port->record_ticket = bridges_store(b, record.local_id, &record);
     port->review_ms = now_ms + BRIDGES_REVIEW_MS;
     buf_close(&filters);
     buf_close(&deletions);
     buf_close(&destinations);
+    buf_close(&queued);
 }
 
 /* ---- requests */

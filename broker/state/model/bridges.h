@@ -24,6 +24,9 @@ struct bridge_record {
      * of the remote filter that has their retained values, or 0 if none has. */
     struct bytes destinations;
     uint64_t session; /* the id of its local session, which may be unlogged */
+    /* Of bridge_filter_encode(): the outgoing filters of QoS 1. Their messages
+     * have entered the backlog since the message id in the mark. */
+    struct bytes queued;
 };
 
 struct bridge_filter {

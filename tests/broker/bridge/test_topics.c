@@ -44,7 +44,6 @@ Test(topics, go_one_way_or_both)
     cr_assert_str_eq(carried(SIDE_LOCAL, "b/1"), "b/1");
     cr_assert_str_eq(carried(SIDE_REMOTE, "b/1"), "b/1");
     cr_assert_str_eq(carried(SIDE_REMOTE, "b/1/2"), "-");
-    cr_assert_eq(topics.v[0].qos, 0);
     cr_assert_eq(topics.v[2].qos, 1);
 }
 
@@ -83,11 +82,23 @@ Test(topics, a_wildcard_gives_nobody_names_that_begin_with_a_dollar)
                      "$delayed/5/a");
 }
 
+Test(topics, an_omitted_qos_means_1)
+{
+    add("a");
+    add("b in");
+    add("c both");
+    add("d out 0");
+    for (size_t i = 0; i < 3; i++) {
+        cr_assert_eq(topics.v[i].qos, 1);
+    }
+    cr_assert_eq(topics.v[3].qos, 0);
+}
+
 Test(topics, spellings_that_mosquitto_accepts)
 {
     add("d/+ out \"\" \"\"");
     add("e/# BOTH \"\" here/");
-    cr_assert_eq(topics.v[0].qos, 0);
+    cr_assert_eq(topics.v[0].qos, 1);
     cr_assert_str_eq(carried(SIDE_LOCAL, "d/1"), "d/1");
     cr_assert_str_eq(carried(SIDE_REMOTE, "e/1"), "here/e/1");
 }

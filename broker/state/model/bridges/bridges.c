@@ -64,6 +64,7 @@ void bridge_record_encode(struct buf *out, const struct bridge_record *record)
     buf_add_blob(out, record->deletions);
     buf_add_blob(out, record->destinations);
     buf_add_uvarint(out, record->session);
+    buf_add_blob(out, record->queued);
 }
 
 /* A later version may append fields. */
@@ -82,6 +83,7 @@ static bool decode(struct bridge_record *out, struct bytes value)
         reader_left(&r) > 0 ? reader_blob(&r) : (struct bytes){0};
     bool is_valid = !r.failed;
     out->session = reader_left(&r) > 0 ? reader_uvarint(&r) : 0;
+    out->queued = reader_left(&r) > 0 ? reader_blob(&r) : (struct bytes){0};
     return is_valid;
 }
 
