@@ -13,10 +13,6 @@ static const struct {
 } mosquitto_plugins[] = {
     {"dynamic_security", "set 'user_database true' and load its users and "
                          "roles with 'avocetctl import dynamic-security FILE'"},
-    {"mosquitto_password_file", "use password_file PATH instead"},
-    {"mosquitto_acl_file", "use acl_file PATH instead"},
-    {"mosquitto_persist_sqlite",
-     "remove it, because all state is stored in persistence_location"},
     {"go-auth",
      "use 'plugin http', 'plugin jwt', password_file or user_database instead"},
     {"auth-plug.so",
@@ -25,10 +21,17 @@ static const struct {
     {"mosquitto_topic_jail", "use mount_point or 'plugin rewrite' instead"},
 };
 
-bool config_reject_mosquitto_plugin(struct config_parser *p, const char *path)
+static const struct {
+    const char *pattern; /* part of the file name */
+    const char *builtin; /* the bundled plugin that reads the same file */
+    const char *option;  /* that names the file */
+} file_plugins[] = {
+    {"mosquitto_password_file", "password-file", "password_file"},
+    {"mosquitto_acl_file", "acl-file", "acl_file"},
+};
+
+static bool reject_plugin(struct config_parser *p, const char *name)
 {
-    const char *slash = strrchr(path, '/');
-    const char *name = slash == NULL ? path : slash + 1;
     for (size_t i = 0; i < sizeof mosquitto_plugins / sizeof *mosquitto_plugins;
          i++) {
         if (strstr(name, mosquitto_plugins[i].pattern) != NULL) {
@@ -40,6 +43,30 @@ bool config_reject_mosquitto_plugin(struct config_parser *p, const char *path)
         }
     }
     return false;
+}
+
+bool config_replace_mosquitto_plugin(struct config_parser *p,
+                                     struct config_plugin *plugin)
+{
+    const char *slash = strrchr(plugin->spec.plugin, '/');
+    const char *name = slash == NULL ? plugin->spec.plugin : slash + 1;
+    for (size_t i = 0; i < sizeof file_plugins / sizeof *file_plugins; i++) {
+        if (strstr(name, file_plugins[i].pattern) != NULL) {
+            config_set_text(&plugin->spec.plugin, file_plugins[i].builtin);
+            plugin->file_option = file_plugins[i].option;
+            return true;
+        }
+    }
+    if (strstr(name, "mosquitto_persist_sqlite") != NULL) {
+        plugin->is_ignored = true;
+        config_warn_at(p, p->at,
+                       "the retained messages, sessions and queues in "
+                       "Mosquitto's SQLite database are not loaded; Avocet "
+                       "stores its own in persistence_location, so remove this "
+                       "plugin and its options");
+        return true;
+    }
+    return reject_plugin(p, name);
 }
 
 void config_take_persistence_file(struct config_parser *p, char **words,

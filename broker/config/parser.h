@@ -21,6 +21,9 @@ struct config_plugin {
     struct plugin_spec spec;
     char *name;   /* plugin_load's; NULL: none */
     bool implied; /* by password_file and the like */
+    /* For a Mosquitto plugin that Avocet replaces: */
+    const char *file_option; /* its name for the option `file`; NULL: none */
+    bool is_ignored;         /* nothing is loaded for it */
 };
 
 /* What the options about rights say, for all listeners or for one. */
@@ -237,8 +240,10 @@ void config_take_port(struct config_parser *p, char **words, size_t n);
 void config_take_bind_address(struct config_parser *p, char **words, size_t n);
 
 /* ---- moving from Mosquitto (migration.c) */
-/* True, after an error that names the replacement, for a known plugin. */
-bool config_reject_mosquitto_plugin(struct config_parser *p, const char *path);
+/* True for a known plugin of Mosquitto. It then becomes its bundled equivalent,
+ * or is ignored with a warning, or an error names its replacement. */
+bool config_replace_mosquitto_plugin(struct config_parser *p,
+                                     struct config_plugin *plugin);
 void config_take_persistence_file(struct config_parser *p, char **words,
                                   size_t n);
 void config_warn_of_old_database(struct config_parser *p);

@@ -208,7 +208,8 @@ static struct config_plugin *take_plugin(struct config_parser *p,
                                          const char *path)
 {
     p->plugin = config_plugin_new(p, path);
-    if (!config_reject_mosquitto_plugin(p, path) && strchr(path, '/') != NULL) {
+    if (!config_replace_mosquitto_plugin(p, p->plugin) &&
+        strchr(path, '/') != NULL) {
         note_file(p, p->plugin, path);
     }
     return p->plugin;
@@ -216,14 +217,19 @@ static struct config_plugin *take_plugin(struct config_parser *p,
 
 void config_take_plugin(struct config_parser *p, char **words, size_t n)
 {
-    rights_add(p, rights(p), take_plugin(p, words[0]));
+    struct config_plugin *plugin = take_plugin(p, words[0]);
+    if (!plugin->is_ignored) {
+        rights_add(p, rights(p), plugin);
+    }
 }
 
 void config_take_global_plugin(struct config_parser *p, char **words, size_t n)
 {
-    struct config_rights *r =
-        p->config->per_listener_settings ? &p->global : rights(p);
-    rights_add(p, r, take_plugin(p, words[0]));
+    struct config_plugin *plugin = take_plugin(p, words[0]);
+    if (!plugin->is_ignored) {
+        rights_add(p, p->config->per_listener_settings ? &p->global : rights(p),
+                   plugin);
+    }
 }
 
 static struct config_plugin *find_loaded(const struct config_parser *p,
@@ -262,7 +268,9 @@ void config_take_plugin_use(struct config_parser *p, char **words, size_t n)
         return;
     }
     p->plugin = plugin;
-    rights_add(p, config_listener_rights(p, p->listener), plugin);
+    if (!plugin->is_ignored) {
+        rights_add(p, config_listener_rights(p, p->listener), plugin);
+    }
 }
 
 void config_take_plugin_option(struct config_parser *p, char **words, size_t n)
@@ -275,6 +283,13 @@ void config_take_plugin_option(struct config_parser *p, char **words, size_t n)
             p, "%s must be followed by an option name, as in plugin_opt_file",
             p->option);
     } else {
+        const char *file_option = p->plugin->file_option;
+        if (file_option != NULL && strcmp(key, file_option) == 0) {
+            key = "file";
+            config_note_file(p, p->plugin, words[0],
+                             &(struct config_option){.name = file_option,
+                                                     .kind = CONFIG_FILE});
+        }
         config_plugin_add_option(&p->plugin->spec, key, words[0]);
         config_check_plugin_option(p, &p->plugin->spec);
     }

@@ -254,11 +254,9 @@ Test(config_mosquitto, bridges_are_a_plugin_with_a_listener_of_its_own)
 Test(config_mosquitto, mosquittos_plugins_are_refused_with_their_replacement)
 {
     expect_error(
-        "plugin /usr/lib/mosquitto_password_file.so\nplugin_opt_password_file "
-        "/etc/pw\n",
-        1,
-        "plugin: mosquitto_password_file.so is a Mosquitto plugin, which "
-        "Avocet cannot load; use password_file PATH instead");
+        "plugin /usr/lib/mosquitto_topic_modification.so\n", 1,
+        "plugin: mosquitto_topic_modification.so is a Mosquitto plugin, which "
+        "Avocet cannot load; use 'plugin rewrite' instead");
     cr_assert_eq(load("global_plugin /lib/mosquitto_dynamic_security.so\n"),
                  ERR_SYNTAX);
     cr_assert_not_null(strstr(errors, "avocetctl import dynamic-security"));

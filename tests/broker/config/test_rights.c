@@ -228,6 +228,42 @@ Test(config_rights, a_loaded_plugin_is_used_by_the_listeners_that_say_so)
                  config.realms[1].plugins[2].line);
 }
 
+Test(config_rights, mosquittos_file_plugins_become_the_bundled_ones)
+{
+    expect_fine("listener 1\nplugin /usr/lib/mosquitto_password_file.so\n"
+                "plugin_opt_password_file {dir}/pw\n"
+                "global_plugin /usr/lib/mosquitto_acl_file.so\n"
+                "plugin_opt_acl_file {dir}/acl\n");
+    expect_realm(0, "password-file:file={dir}/pw acl-file:file={dir}/acl");
+    expect_fine("plugin_load pw mosquitto_password_file.so\n"
+                "plugin_opt_password_file {dir}/pw\n"
+                "listener 1\nplugin_use pw\n"
+                "listener 2\nlistener_allow_anonymous true\n");
+    expect_realm(0, "password-file:file={dir}/pw");
+    expect_realm(1, "");
+    cr_assert_neq(load("listener 1\nplugin mosquitto_acl_file.so\n"
+                       "plugin_opt_acl_file {dir}/none\n"),
+                  0);
+    cr_assert_not_null(strstr(errors, "acl_file"), "%s", errors);
+}
+
+Test(config_rights, mosquittos_sqlite_plugin_is_ignored_with_a_warning)
+{
+    static const char *const lines[] = {"plugin", "global_plugin",
+                                        "plugin_load db"};
+    for (size_t i = 0; i < 3; i++) {
+        char *text = mem_printf("%s /usr/lib/mosquitto_persist_sqlite.so\n"
+                                "plugin_opt_db_file {dir}/db.sqlite3\n"
+                                "per_listener_settings true\n"
+                                "listener 1\nallow_anonymous true\n%s",
+                                lines[i], i == 2 ? "plugin_use db\n" : "");
+        cr_assert_eq(load(text), 0, "%s", errors);
+        cr_assert_not_null(strstr(errors, "SQLite database are not loaded"));
+        expect_realm(0, "");
+        mem_free(text);
+    }
+}
+
 Test(config_rights, loading_and_using_name_the_same)
 {
     expect_error("plugin_load one\n", 1, "plugin_load requires NAME PATH");
