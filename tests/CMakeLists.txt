@@ -248,7 +248,7 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(system_shares PROPERTIES RUN_SERIAL TRUE)
 
   # It measures delivery delays at a fixed message rate.
-  set_tests_properties(system_slow_readers PROPERTIES RUN_SERIAL TRUE)
+  set_tests_properties(system_slow_readers system_backpressure PROPERTIES RUN_SERIAL TRUE)
 
   # The destinations of sinks, against real servers.
   add_executable(sink_driver sinks/driver.c)

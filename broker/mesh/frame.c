@@ -31,6 +31,15 @@ static int decode_data(struct mesh_frame *out, struct reader *r)
     return topic_name_valid(out->parts.topic) ? 0 : ERR_CORRUPT;
 }
 
+static int decode_lag(struct lag_notice *out, struct reader *r)
+{
+    out->subscriber = reader_u64(r);
+    out->publisher = reader_u64(r);
+    uint8_t is_sole = reader_u8(r);
+    out->is_sole = is_sole != 0;
+    return out->subscriber != 0 && is_sole <= 1 ? 0 : ERR_CORRUPT;
+}
+
 static int decode_body(struct mesh_frame *out, struct reader *r)
 {
     switch ((enum mesh_frame_kind)out->kind) {
@@ -43,6 +52,8 @@ static int decode_body(struct mesh_frame *out, struct reader *r)
         return decode_data(out, r);
     case MESH_FRAME_PING:
         return 0;
+    case MESH_FRAME_LAG:
+        return decode_lag(&out->lag, r);
     }
     return ERR_CORRUPT;
 }
@@ -122,5 +133,14 @@ void mesh_frame_data(struct buf *out, const struct mesh_data *data,
 void mesh_frame_ping(struct buf *out)
 {
     size_t at = begin(out, MESH_FRAME_PING);
+    end(out, at);
+}
+
+void mesh_frame_lag(struct buf *out, const struct lag_notice *notice)
+{
+    size_t at = begin(out, MESH_FRAME_LAG);
+    buf_add_u64(out, notice->subscriber);
+    buf_add_u64(out, notice->publisher);
+    buf_add_u8(out, notice->is_sole);
     end(out, at);
 }

@@ -5,13 +5,15 @@
  *   ACK     seq u64: everything up to it has arrived
  *   DATA    seq, after, group, member: uvarints; then message_encode()
  *   PING
+ *   LAG     subscriber u64, publisher u64, is_sole u8; from MESH_LAG_LEVEL on
  *
  * The dialer sends START first, answered by ACK; then DATA and PING; the
- * acceptor sends nothing but ACKs. Pure. */
+ * acceptor sends ACK and LAG. Pure. */
 #ifndef BROKER_ROUTE_MESH_FRAME_H
 #define BROKER_ROUTE_MESH_FRAME_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/lag_notice.h"
 #include "broker/mqtt/message.h"
 
 #include <stdint.h>
@@ -22,6 +24,7 @@ enum mesh_frame_kind {
     MESH_FRAME_ACK,
     MESH_FRAME_DATA,
     MESH_FRAME_PING,
+    MESH_FRAME_LAG,
 };
 
 #define MESH_FRAME_VERSION 1u
@@ -38,7 +41,10 @@ struct mesh_data {
 
 struct mesh_frame {
     uint8_t kind;
-    struct mesh_start start;
+    union {
+        struct mesh_start start;
+        struct lag_notice lag;
+    };
     struct mesh_data data;      /* ACK: seq */
     struct message_parts parts; /* DATA: views into the input */
 };
@@ -52,5 +58,6 @@ void mesh_frame_ack(struct buf *out, uint64_t seq);
 void mesh_frame_data(struct buf *out, const struct mesh_data *data,
                      const struct message *m);
 void mesh_frame_ping(struct buf *out);
+void mesh_frame_lag(struct buf *out, const struct lag_notice *notice);
 
 #endif

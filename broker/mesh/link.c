@@ -220,6 +220,19 @@ static void acked(struct mesh_link *l, uint64_t seq)
              (unsigned long long)l->node);
 }
 
+static bool take_frame(struct mesh_link *l, const struct mesh_frame *f)
+{
+    if (f->kind == MESH_FRAME_LAG) {
+        l->mesh->opt.events.lag(l->mesh->opt.events.ctx, &f->lag);
+        return true;
+    }
+    if (f->kind != MESH_FRAME_ACK || f->data.seq >= l->next_seq) {
+        return false; /* the latter was never sent */
+    }
+    acked(l, f->data.seq);
+    return true;
+}
+
 /* False when the peer breaks the rules. */
 static bool take_frames(struct mesh_link *l)
 {
@@ -228,16 +241,12 @@ static bool take_frames(struct mesh_link *l)
         struct mesh_frame f;
         ssize_t n = mesh_frame_decode(&f, l->wire.in.data + used,
                                       l->wire.in.len - used);
-        if (n < 0 || (n > 0 && f.kind != MESH_FRAME_ACK)) {
-            return false;
-        }
         if (n == 0) {
             break;
         }
-        if (f.data.seq >= l->next_seq) {
-            return false; /* what was never sent */
+        if (n < 0 || !take_frame(l, &f)) {
+            return false;
         }
-        acked(l, f.data.seq);
         used += (size_t)n;
     }
     mesh_wire_used(&l->wire, used);

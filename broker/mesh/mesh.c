@@ -12,6 +12,10 @@
 /* Links look at the time this often per unreachable_ms. */
 #define TICKS_PER_LIMIT 4u
 #define TICK_MIN_MS     10u
+/* See mesh_excess(). This is the largest send buffer of Linux by default, so a
+ * publisher that waits beyond it does not leave a long link idle. */
+#define LAG_BYTES   (4U << 20)
+#define LAG_DIVISOR 4U
 
 static uint64_t bit(uint64_t node)
 {
@@ -259,6 +263,24 @@ bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
     }
     mesh_ticket_answer(m, t);
     return true;
+}
+
+int64_t mesh_excess(const struct mesh *m, uint64_t node)
+{
+    assert(node < MESH_NODES_MAX);
+    size_t part = m->opt.link_bytes_max / LAG_DIVISOR;
+    const struct mesh_link *l = m->links[node];
+    return l == NULL ? INT64_MIN
+                     : (int64_t)l->bytes -
+                           (int64_t)(part < LAG_BYTES ? part : LAG_BYTES);
+}
+
+void mesh_report_lag(struct mesh *m, const struct lag_notice *notice)
+{
+    LIST_FOREACH_LINK (link, &m->peers) {
+        mesh_peer_report_lag(container_of(link, struct mesh_peer, link),
+                             notice);
+    }
 }
 
 void mesh_fence(struct mesh *m)

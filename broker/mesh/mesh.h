@@ -13,10 +13,14 @@
 #define BROKER_ROUTE_MESH_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/lag_notice.h"
 #include "broker/mqtt/message.h"
 
 #include <stdbool.h>
 #include <stdint.h>
+
+/* The `group` of a frame that is a probe; see forward_probe(). */
+#define MESH_PROBE_GROUP (UINT64_MAX - 1)
 
 struct channel_context;
 struct event_base;
@@ -51,6 +55,8 @@ struct mesh_events {
                  bool sent);
     /* A link that was full has room again. */
     void (*room)(void *ctx);
+    /* Another node has called mesh_report_lag(). */
+    void (*lag)(void *ctx, const struct lag_notice *notice);
     /* No link to a live node for D ms. The time in which the current
      * handshake has advanced does not count. */
     void (*unreachable)(void *ctx, uint64_t node, uint64_t incarnation);
@@ -88,6 +94,14 @@ void mesh_accept(struct mesh *m, const struct exchange_mesh *conn);
 bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
                uint64_t group, uint64_t member, uint64_t after,
                uint64_t ticket);
+/* A link lags while it has more unacknowledged bytes than TCP usually has in
+ * flight, or than a quarter of its limit. Returns by how many bytes the link to
+ * `node` exceeds that. Negative if it does not lag, or does not exist. */
+int64_t mesh_excess(const struct mesh *m, uint64_t node);
+/* Sends a notice to every worker whose frames arrive here. It travels against
+ * the messages, so none of them delays it. It is not acknowledged, and is lost
+ * if a connection is down or is not read. Needs MESH_LAG_LEVEL. */
+void mesh_report_lag(struct mesh *m, const struct lag_notice *notice);
 /* No later message overtakes those sent so far. Call it when a connection's
  * messages get another origin. */
 void mesh_fence(struct mesh *m);

@@ -5,6 +5,9 @@
 
 #include <assert.h>
 
+/* Lag notices are dropped while a connection has so much unwritten output. */
+#define NOTICE_BYTES_MAX (256U << 10)
+
 /* The connection is over; the numbers stay, for the next one. */
 static void disconnect(struct mesh_peer *p)
 {
@@ -65,6 +68,7 @@ static bool is_allowed(const struct mesh_peer *p, const struct mesh_frame *f)
     case MESH_FRAME_PING:
         return p->started;
     case MESH_FRAME_ACK:
+    case MESH_FRAME_LAG:
         return false;
     }
     return false;
@@ -148,6 +152,14 @@ static void on_writable(evutil_socket_t fd, short what, void *arg)
 void mesh_peer_resume(struct mesh_peer *p)
 {
     work(p);
+}
+
+void mesh_peer_report_lag(struct mesh_peer *p, const struct lag_notice *notice)
+{
+    if (p->started && mesh_wire_unwritten(&p->wire) < NOTICE_BYTES_MAX) {
+        mesh_frame_lag(&p->wire.out, notice);
+        p->owes = true;
+    }
 }
 
 void mesh_peer_tick(struct mesh_peer *p)

@@ -150,6 +150,7 @@ void mesh_dial_close(struct mesh_link *l);
 void mesh_peer_accept(struct mesh *m, const struct exchange_mesh *conn);
 void mesh_peer_destroy(struct mesh_peer *p);
 void mesh_peer_resume(struct mesh_peer *p);
+void mesh_peer_report_lag(struct mesh_peer *p, const struct lag_notice *notice);
 void mesh_peer_tick(struct mesh_peer *p);
 void mesh_peer_flush(struct mesh_peer *p);
 

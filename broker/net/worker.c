@@ -126,6 +126,14 @@ static void on_mesh_room(void *ctx)
     session_mesh_room(&w->host);
 }
 
+static void on_mesh_lag(void *ctx, const struct lag_notice *notice)
+{
+    struct worker *w = ctx;
+    connections_wake(&w->connections);
+    w->connections.busy = true;
+    session_mesh_lag(&w->host, notice);
+}
+
 static void on_unreachable(void *ctx, uint64_t node, uint64_t incarnation)
 {
     struct worker *w = ctx;
@@ -471,6 +479,7 @@ static struct mesh *new_mesh(struct worker *w)
                                           .acked = on_mesh_acked,
                                           .lost = on_mesh_lost,
                                           .room = on_mesh_room,
+                                          .lag = on_mesh_lag,
                                           .unreachable = on_unreachable,
                                           .ctx = w}};
     return mesh_create(&opt);

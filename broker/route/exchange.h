@@ -402,15 +402,16 @@ struct exchange_reply {
 
 /* ---- between workers */
 /* What one worker gives another; each entry names the publisher (conn). The
- * receiver sends a credit back per entry, late where its own receivers lag, so
- * that a publisher is never far ahead of them.
+ * receiver sends a credit back per entry, so that a publisher is never far
+ * ahead of it.
  *
  *                           message  conn       group     member
  *   for all subscriptions   m        publisher  0         0
  *   for a group's member    m        publisher  group     member
  *   a run of packets        m        publisher  all ones  1: of 5.0
  *   a probe                 topic    publisher  below that  cost
- *   credit                  NULL     publisher  0         cost */
+ *   credit                  NULL     publisher  0         cost
+ *   a lag notice            NULL     publisher  subscriber, and origin or 0 */
 struct exchange_forward {
     struct inbox_item item;
     size_t count, cap;
@@ -418,7 +419,7 @@ struct exchange_forward {
         struct message *message; /* a reference */
         uint64_t conn;
         uint64_t group, member;
-        bool one_route; /* the publisher's messages go to this worker only */
+        bool one_route; /* no other worker of this node gets the message */
     } * v;
 };
 struct exchange_socket {

@@ -82,7 +82,7 @@
  *   audit.c          log lines for refusals
  * containers/  data structures that know no session: the outbox and its
  *              ledger, in-flight ids, pending topics, topic aliases, rates,
- *              frames that wait for a link */
+ *              frames that wait for a link, lag notices */
 #ifndef BROKER_SESSION_SESSION_H
 #define BROKER_SESSION_SESSION_H
 
@@ -329,6 +329,7 @@ void session_mesh_acked(void *host, uint64_t ticket);
 void session_mesh_lost(void *host, struct message *m, uint64_t group,
                        uint64_t member, bool sent);
 void session_mesh_room(void *host);
+void session_mesh_lag(void *host, const struct lag_notice *notice);
 /* Asks up to `max` clients to go on at another server; not those on unix
  * sockets, which have no other. Returns how many it asked. */
 size_t session_host_evict(struct session_host *h, size_t max);

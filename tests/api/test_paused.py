@@ -97,7 +97,7 @@ class ManualTest(unittest.TestCase):
                                "broker/session/core/hold.c"))
         own = found(r'^#define PAUSE_\w+ +"(\w+)"', "broker/net/pause.h")
         self.names = [*self.held, *own]
-        self.rows = found(r"^\| `(\w+)` \|(?:[^|\n]+\|){3} (?:`(.+)`|none) \|$",
+        self.rows = found(r"^\| `(\w+)` \|[^|\n]+?(?: Counter: `?([\w.]+?)`?\.)? \|$",
                           "docs/reference/flow-control.md")
 
     def test_the_table_has_each_reason_once(self):
@@ -108,8 +108,9 @@ class ManualTest(unittest.TestCase):
         counters = dict(found(r'X\((\w+), "(.+)"\)', "base/counter.h"))
         expected = {name: counters[counter] for name, counter in self.held.items()}
         expected |= {"byte_rate": counters["CLIENT_THROTTLED_BYTES"],
-                     "memory": counters["CLIENT_HELD_MEMORY"], "unread_output": ""}
-        self.assertEqual(dict(self.rows), expected)
+                     "memory": counters["CLIENT_HELD_MEMORY"], "unread_output": "none"}
+        self.assertEqual({name: counter or "client.held." + name for name, counter in self.rows},
+                         expected)
 
     def test_the_api_and_the_dashboard_have_the_same_words_for_each(self):
         rows = found(r'\{"(\w+)",\s+"([^}]+)"\}', "admin/http/clients/paused.c")

@@ -53,7 +53,10 @@ class RollingUpgradeTest(unittest.TestCase):
             if node.program:
                 self.check_basic_rules([node, *others], "between restarts")
                 continue
-            load = next(self.loads)
+            # A subscriber pauses a publisher on another node only when all are upgraded.
+            is_mixed = any(other.program for other in others)
+            load = next(load for load in self.loads
+                        if not (is_mixed and load.is_paced_across_nodes))
             nodes = others[:load.place] + [node] + others[load.place:]
             self.note(runner.verify(load, lambda load: self.play(load, nodes)), nodes,
                       "between restarts")

@@ -30,6 +30,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             assert(bytes_equal(g.parts.payload, f.parts.payload));
             message_unref(m);
         }
+        if (f.kind == MESH_FRAME_LAG) {
+            buf_clear(&again);
+            mesh_frame_lag(&again, &f.lag);
+            assert(
+                bytes_equal(buf_bytes(&again), bytes_of(data + at, (size_t)n)));
+        }
         at += (size_t)n;
     }
     buf_close(&again);

@@ -390,6 +390,7 @@ static struct mesh *new_mesh(struct session_host *h)
                    .acked = session_mesh_acked,
                    .lost = session_mesh_lost,
                    .room = session_mesh_room,
+                   .lag = session_mesh_lag,
                    .unreachable = on_unreachable,
                    .ctx = h}};
     return mesh_create(&opt);

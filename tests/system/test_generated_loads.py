@@ -37,6 +37,9 @@ class ProgramTest(unittest.TestCase):
     def test_a_slow_subscriber_paces_an_import_with_retained_progress(self):
         self.assert_passes("import")
 
+    def test_a_slow_subscriber_on_another_node_does_the_same(self):
+        self.assert_passes("remote-import")
+
     def test_an_upload_is_complete_although_its_socket_closes_at_once(self):
         self.assert_passes("upload")
 

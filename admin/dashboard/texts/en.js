@@ -496,7 +496,7 @@ export default {
   "client.paused.fanout": "Its messages are still being copied to many sessions or queues.",
   "client.paused.link": "A link to another node is full.",
   "client.paused.group_link": "The link to the node of a group's consumer is full.",
-  "client.paused.other_worker": "Another worker thread, or a subscriber there, is behind with its messages.",
+  "client.paused.other_worker": "Another worker thread is behind with its messages.",
   "client.paused.slow_subscriber": "It publishes faster than one of its subscribers reads.",
   "client.paused.byte_rate": "It sends more bytes than client_byte_rate allows.",
   "client.paused.memory": "The node has too little free memory for its next packet.",

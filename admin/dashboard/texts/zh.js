@@ -496,7 +496,7 @@ export default {
   "client.paused.fanout": "其消息仍在复制到大量会话或队列。",
   "client.paused.link": "通往另一节点的链路已满。",
   "client.paused.group_link": "通往组内消费者所在节点的链路已满。",
-  "client.paused.other_worker": "另一工作线程或其上的订阅者未能及时处理其消息。",
+  "client.paused.other_worker": "另一工作线程未能及时处理其消息。",
   "client.paused.slow_subscriber": "有订阅者的读取速度低于其发布速度。",
   "client.paused.byte_rate": "其发送的字节数超过 client_byte_rate 的限制。",
   "client.paused.memory": "节点的可用内存不足以接收其下一个报文。",

@@ -26,8 +26,7 @@ static const struct {
      "Its messages are still being copied to many sessions or queues."},
     {"link", "A link to another node is full."},
     {"group_link", "The link to the node of a group's consumer is full."},
-    {"other_worker", "Another worker thread, or a subscriber there, is behind "
-                     "with its messages."},
+    {"other_worker", "Another worker thread is behind with its messages."},
     {"slow_subscriber",
      "It publishes faster than one of its subscribers reads."},
     {"byte_rate", "It sends more bytes than client_byte_rate allows."},

@@ -73,8 +73,7 @@ static const struct {
     {"client.held.order", "Times a client was paused because too many of its "
                           "messages waited for their order."},
     {"client.held.other_worker",
-     "Times a publisher was paused because another worker thread, or a "
-     "subscriber there, lagged."},
+     "Times a publisher was paused because another worker thread lagged."},
     {"client.held.replication",
      "Times a publisher was paused because a node was behind."},
     {"client.held.session",

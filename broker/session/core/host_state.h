@@ -7,6 +7,7 @@
 #include "base/time/calendar.h"
 #include "broker/mqtt/message.h"
 #include "broker/route/awaited.h"
+#include "broker/session/containers/notices.h"
 #include "broker/session/containers/rate.h"
 #include "broker/session/containers/recent.h"
 #include "broker/session/containers/retries.h"
@@ -52,6 +53,8 @@ struct host_state {
         bool in_use;
     } allowance;
     struct list lags;
+    struct list reported_lags; /* those that other workers have notices of */
+    struct notices notices;
     struct audit *audit;      /* created at the first use */
     struct disconnect_log *disconnects; /* the same */
     uint32_t reserve_used[2]; /* see memory.h */
@@ -62,10 +65,9 @@ struct host_state {
     size_t ticket_cap;
     uint64_t ticket_first, ticket_next;
     struct retries retries;
-    struct list lagging;     /* see forward.c */
     uint64_t publishing;     /* conn whose PUBLISH is being routed, or 0 */
-    uint64_t forwarding;     /* the same of another worker */
-    bool from_mesh;          /* or of another node */
+    uint64_t forwarding;     /* the same elsewhere, if it can be paused */
+    bool from_mesh;          /* a frame of another node is being routed */
     uint64_t mesh_forwarded; /* bytes for other workers, without credit yet */
     bool mesh_held;          /* links wait for that */
     struct apart apart;

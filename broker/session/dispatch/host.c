@@ -34,7 +34,7 @@ void session_host_init(struct session_host *h)
     for (int i = 0; i < HOLD_COUNT; i++) {
         list_init(&st->held[i]);
     }
-    list_init(&st->lagging);
+    list_init(&st->reported_lags);
     list_init(&st->lags);
     list_init(&st->returning);
     list_init(&st->resenders);
@@ -57,6 +57,7 @@ void session_host_close(struct session_host *h)
     struct host_state *st = host_state(h);
     assert(h->by_conn.count == 0); /* sessions were destroyed before */
     retries_close(&st->retries);
+    notices_close(&st->notices);
     if (h->batch != NULL) {
         exchange_free(&h->batch->item);
     }
@@ -204,7 +205,7 @@ void session_host_flush(struct session_host *h)
     if (!list_empty(&st->held[HOLD_RATE])) {
         release_rate(h);
     }
-    forward_post(h); /* credits that were found just now */
+    forward_post(h); /* notices that were withdrawn just now */
 }
 
 bool session_host_has_work(const struct session_host *h)

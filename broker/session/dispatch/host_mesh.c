@@ -11,11 +11,14 @@
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
+#include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/delivery.h"
 #include "broker/session/flow/forward.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/ticket.h"
 #include "broker/session/session.h"
+
+#include <assert.h>
 
 /* Answered once this node has applied `index`. */
 static void want_applied(struct session_host *h, uint64_t index)
@@ -40,7 +43,7 @@ static void take_from_mesh(struct session_host *h, struct message *m,
         calls_pass_reply(h, m);
         return;
     }
-    if (group != 0) {
+    if (group != 0 && group != MESH_PROBE_GROUP) {
         if (!publication_drop_if_late(h, m)) {
             shared_to_member(h, m, group, member, true);
         }
@@ -48,6 +51,11 @@ static void take_from_mesh(struct session_host *h, struct message *m,
     }
     const struct router_match *match =
         router_match(h->router, message_topic(m));
+    host_state(h)->one_route = backpressure_has_one_worker(match);
+    if (group == MESH_PROBE_GROUP) {
+        forward_pass_probe(h, match, m);
+        return;
+    }
     struct publication p;
     publication_of(&p, h, m);
     if (!delivery_expired(h, m)) {
@@ -71,9 +79,13 @@ bool session_mesh_received(void *host, struct message *m, uint64_t group,
         st->mesh_held = true; /* until other workers have taken some */
         return false;
     }
-    latency_add(LATENCY_DELIVERY, m->published_ms, host_cluster_ms(h));
+    if (group != MESH_PROBE_GROUP) {
+        latency_add(LATENCY_DELIVERY, m->published_ms, host_cluster_ms(h));
+    }
     st->from_mesh = true;
+    backpressure_begin_forwarded(h, FORWARD_MESH(h->worker), m, false);
     take_from_mesh(h, m, group, member);
+    backpressure_end_forwarded(h, m);
     st->from_mesh = false;
     return true;
 }
@@ -96,6 +108,8 @@ void session_mesh_acked(void *host, uint64_t number)
     if (s == NULL || s->state != SESSION_CONNECTED) {
         return;
     }
+    assert(s->publisher->meshed >= answered.bytes);
+    s->publisher->meshed -= answered.bytes;
     if (answered.unanswered) {
         acks_unanswered(s, answered.slot, PENDING_MESH);
     } else {
@@ -106,7 +120,7 @@ void session_mesh_acked(void *host, uint64_t number)
 void session_mesh_lost(void *host, struct message *m, uint64_t group,
                        uint64_t member, bool sent)
 {
-    if (group != CALLS_MESH_GROUP) {
+    if (group != CALLS_MESH_GROUP && group != MESH_PROBE_GROUP) {
         shared_lost(host, m, group, member, sent);
     }
 }
@@ -119,4 +133,9 @@ void session_mesh_room(void *host)
     publish_retry(h);
     hold_review_all(h, HOLD_GROUP_LINK);
     hold_release_all(h, HOLD_LINK);
+}
+
+void session_mesh_lag(void *host, const struct lag_notice *notice)
+{
+    backpressure_take_notice(host, notice);
 }

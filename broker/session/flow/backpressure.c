@@ -15,6 +15,9 @@
 
 #include <assert.h>
 
+/* In the name of a subscriber in a notice, its node follows its conn. */
+#define NODE_SHIFT 56U
+
 /* ---- which subscribers lag */
 
 /* Whether the backlog is above 1/`divisor` of the high watermark. A configured
@@ -48,6 +51,7 @@ struct lag *backpressure_lag(struct session *s)
     if (x->lag == NULL) {
         x->lag = mem_zalloc(1, sizeof(*x->lag));
         x->lag->session = s;
+        list_init(&x->lag->reported_link);
         list_push_back(&host_state(s->host)->lags, &x->lag->link);
     }
     return x->lag;
@@ -81,7 +85,7 @@ static bool keeps_pace(struct session *s)
     return lag->on_pace;
 }
 
-static bool has_local_publisher(const struct session *s)
+static bool has_publisher(const struct session *s)
 {
     const struct host_state *st = host_state(s->host);
     uint64_t publisher = st->publishing != 0 ? st->publishing : st->forwarding;
@@ -92,7 +96,7 @@ static bool has_local_publisher(const struct session *s)
 
 bool backpressure_is_catching_up(struct session *s)
 {
-    return has_local_publisher(s) && (!s->lagging || keeps_pace(s));
+    return has_publisher(s) && (!s->lagging || keeps_pace(s));
 }
 
 bool backpressure_gave_up(struct session *s)
@@ -133,7 +137,9 @@ void backpressure_note(struct session *s)
     struct session_host *h = s->host;
     struct host_state *st = host_state(h);
     bool exclusive = st->one_route && st->one_subscriber;
-    if (backpressure_is_catching_up(s) && (exclusive || has_allowance(h))) {
+    bool is_local = st->publishing != 0;
+    if (backpressure_is_catching_up(s) &&
+        (exclusive || !is_local || has_allowance(h))) {
         st->pause = (struct pause){.subscriber = s->conn,
                                    .until_ms = h->now_ms + PACE_MS,
                                    .exclusive = exclusive};
@@ -180,36 +186,200 @@ bool backpressure_expects_carried(struct session *s)
            (!s->lagging || keeps_pace(s));
 }
 
-void backpressure_engage(struct session_host *h, const struct pause *p)
+bool backpressure_expects_meshed(const struct session *s)
 {
-    assert(p->subscriber != 0);
+    const struct host_state *st = host_state(s->host);
+    return forward_is_mesh(st->forwarding) && st->pause.subscriber == s->conn &&
+           st->pause.exclusive;
+}
+
+/* Starts the clock of a pause. */
+static void engage(struct session_host *h, const struct pause *p)
+{
     host_state(h)->allowance.in_use |= !p->exclusive;
     h->pausing = true;
 }
 
-int backpressure_pause(struct session *s)
+static int begin_pause(struct session *s, const struct pause *p)
 {
-    s->publisher->pause = host_state(s->host)->pause;
-    backpressure_engage(s->host, &s->publisher->pause);
-    return hold_session(s, HOLD_SLOW, TAKEN_HOLD);
+    s->publisher->pause = *p;
+    engage(s->host, p);
+    return hold_session(s, p->link != 0 ? HOLD_LINK : HOLD_SLOW, TAKEN_HOLD);
 }
 
-bool backpressure_continues(struct session_host *h, const struct pause *p)
+int backpressure_pause(struct session *s)
 {
-    struct session *s = session_connected(h, p->subscriber, 0);
+    assert(host_state(s->host)->pause.subscriber != 0);
+    return begin_pause(s, &host_state(s->host)->pause);
+}
+
+/* Whether publishers are still to wait for this subscriber; it may be NULL. */
+static bool is_awaited(struct session *s)
+{
     if (s == NULL || !s->lagging) {
         return false;
     }
-    if (!is_behind(s, 2)) {
-        s->lagging = false;
+    s->lagging = is_behind(s, 2);
+    return s->lagging && keeps_pace(s);
+}
+
+/* ---- subscribers on other workers and nodes */
+
+static uint64_t notice_name(const struct session *s)
+{
+    assert(s->conn >> NODE_SHIFT == 0);
+    return s->host->self_node << NODE_SHIFT | s->conn;
+}
+
+void backpressure_report(struct session_host *h, uint64_t origin)
+{
+    struct host_state *st = host_state(h);
+    struct session *s = session_by_conn(h, st->pause.subscriber);
+    st->pause.subscriber = 0;
+    struct lag *lag = backpressure_lag(s);
+    if (lag->told_publisher == origin && lag->told_ms == h->now_ms) {
+        return;
+    }
+    lag->told_publisher = origin;
+    lag->told_ms = h->now_ms;
+    *(forward_is_mesh(st->forwarding) ? &lag->told_meshes
+                                      : &lag->told_workers) |=
+        UINT64_C(1) << EXCHANGE_CONN_WORKER(st->forwarding);
+    list_remove(&lag->reported_link);
+    list_push_back(&st->reported_lags, &lag->reported_link);
+    h->pausing = true;
+    forward_notice(h, st->forwarding,
+                   &(struct lag_notice){.subscriber = notice_name(s),
+                                        .publisher = origin,
+                                        .is_sole = st->pause.exclusive});
+}
+
+static void withdraw_notices(struct lag *lag)
+{
+    struct session_host *h = lag->session->host;
+    const struct lag_notice end = {.subscriber = notice_name(lag->session)};
+    for (; lag->told_workers != 0; lag->told_workers &= lag->told_workers - 1) {
+        forward_notice(h, EXCHANGE_CONN(__builtin_ctzll(lag->told_workers), 0),
+                       &end);
+    }
+    for (; lag->told_meshes != 0; lag->told_meshes &= lag->told_meshes - 1) {
+        forward_notice(h, FORWARD_MESH(__builtin_ctzll(lag->told_meshes)),
+                       &end);
+    }
+    lag->told_publisher = 0;
+    list_remove(&lag->reported_link);
+    h->pausing = true; /* if the flush has passed, another one must follow */
+}
+
+static void check_notices(struct session_host *h)
+{
+    LIST_FOREACH_SAFE (it, &host_state(h)->reported_lags) {
+        struct lag *lag = container_of(it, struct lag, reported_link);
+        if (h->now_ms < lag->told_ms + NOTICE_MS &&
+            lag->session->state == SESSION_CONNECTED &&
+            is_awaited(lag->session)) {
+            h->pausing = true;
+        } else {
+            withdraw_notices(lag);
+        }
+    }
+}
+
+void backpressure_take_notice(struct session_host *h,
+                              const struct lag_notice *notice)
+{
+    struct notices *all = &host_state(h)->notices;
+    if (notice->publisher != 0) {
+        notices_put(all, notice, h->now_ms + NOTICE_MS);
+    } else {
+        notices_withdraw(all, notice->subscriber);
+    }
+}
+
+bool backpressure_obey_notice(struct session *s)
+{
+    struct session_host *h = s->host;
+    struct host_state *st = host_state(h);
+    const struct lag_notice *n = notices_find(&st->notices, s->id, h->now_ms);
+    /* The id of a local-only session is unique only on its own node. */
+    if (n == NULL ||
+        (s->apart && n->subscriber >> NODE_SHIFT != h->self_node)) {
         return false;
     }
-    if (h->now_ms >= p->until_ms || !keeps_pace(s) ||
-        !(p->exclusive || has_allowance(h))) {
+    const struct pause p = {.subscriber = n->subscriber,
+                            .until_ms = h->now_ms + PACE_MS,
+                            .exclusive = st->one_route && n->is_sole,
+                            .is_noticed = true};
+    if (!p.exclusive && !has_allowance(h)) {
         return false;
     }
-    backpressure_engage(h, p);
+    (void)begin_pause(s, &p);
     return true;
+}
+
+/* ---- links */
+
+int backpressure_pause_for_link(struct session *s, uint64_t nodes, size_t bytes)
+{
+    struct session_host *h = s->host;
+    struct publisher *p = s->publisher;
+    if (!host_state(h)->one_route || h->level < MESH_LAG_LEVEL) {
+        return TAKEN;
+    }
+    /* The latest message does not count. Otherwise, the link would be idle for
+     * a round trip after each large one. */
+    uint8_t node = (uint8_t)__builtin_ctzll(nodes);
+    if (p->meshed <= LINK_SHARE_BYTES + bytes ||
+        mesh_excess(h->mesh, node) <= (int64_t)bytes) {
+        p->outruns_link = false;
+        return TAKEN;
+    }
+    if (p->outruns_link) {
+        return TAKEN;
+    }
+    return begin_pause(s, &(struct pause){.until_ms = h->now_ms + PACE_MS,
+                                          .meshed = p->meshed,
+                                          .exclusive = true,
+                                          .link = node});
+}
+
+/* The link has carried half a share for this publisher, or no longer lags. */
+static bool link_has_advanced(const struct session *s)
+{
+    const struct publisher *p = s->publisher;
+    return p->meshed + LINK_SHARE_BYTES / 2 <= p->pause.meshed ||
+           mesh_excess(s->host->mesh, p->pause.link) <=
+               -(int64_t)LINK_SHARE_BYTES;
+}
+
+static void check_links(struct session_host *h)
+{
+    LIST_FOREACH_SAFE (it, &host_state(h)->held[HOLD_LINK]) {
+        struct session *s = hold_session_of(it, HOLD_LINK);
+        struct publisher *p = s->publisher;
+        if (p->pause.link == 0) {
+            continue; /* it waits for room on a full link */
+        }
+        bool has_advanced = link_has_advanced(s);
+        if (!has_advanced && h->now_ms < p->pause.until_ms) {
+            h->pausing = true;
+            continue;
+        }
+        p->outruns_link = !has_advanced;
+        p->pause.link = 0;
+        hold_release_backpressure(s);
+    }
+}
+
+/* ---- the end of pauses */
+
+static bool pause_continues(struct session *s)
+{
+    struct session_host *h = s->host;
+    const struct pause *p = &s->publisher->pause;
+    return (p->is_noticed ||
+            is_awaited(session_connected(h, p->subscriber, 0))) &&
+           !hold_is_over(s, HOLD_SLOW) && (p->exclusive || has_allowance(h));
 }
 
 void backpressure_check(struct session_host *h)
@@ -223,11 +393,14 @@ void backpressure_check(struct session_host *h)
     h->pausing = false;
     LIST_FOREACH_SAFE (it, &st->held[HOLD_SLOW]) {
         struct session *s = hold_session_of(it, HOLD_SLOW);
-        if (!backpressure_continues(h, &s->publisher->pause)) {
+        if (pause_continues(s)) {
+            engage(h, &s->publisher->pause);
+        } else {
             hold_release_backpressure(s);
         }
     }
-    forward_check(h);
+    check_links(h);
+    check_notices(h);
 }
 
 void backpressure_relieve(struct session *s)
@@ -264,6 +437,9 @@ void backpressure_close(struct session *s)
         return;
     }
     report_drops(lag);
+    if (lag->told_publisher != 0) {
+        withdraw_notices(lag);
+    }
     list_remove(&lag->link);
     mem_free(lag);
     s->extra->lag = NULL;
@@ -280,5 +456,6 @@ void backpressure_tick(struct session_host *h)
             backpressure_close(lag->session);
         }
     }
+    notices_expire(&host_state(h)->notices, h->now_ms);
     backpressure_check(h);
 }

@@ -126,7 +126,9 @@ bool overflow_drops_qos0(struct session *s)
     bool drops = h->pool.ledger.pressure && bytes > OUTBOX_PRESSURE_BYTES;
     if (!drops && bytes > LAG_BYTES) {
         backpressure_note(s);
-        uint64_t grace = backpressure_expects_carried(s) ? BATCH_BYTES_MAX : 0;
+        uint64_t grace = backpressure_expects_meshed(s) ? OVERFLOW_GRACE_BYTES
+                         : backpressure_expects_carried(s) ? BATCH_BYTES_MAX
+                                                           : 0;
         drops = bytes > h->limits.outbox_bytes_max + grace ||
                 backpressure_gave_up(s);
     }

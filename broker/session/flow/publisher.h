@@ -29,6 +29,9 @@ INLINED int go_on(struct session *s)
     if (retries_have_publisher(&st->retries, s->id)) {
         return hold_session(s, HOLD_GROUP_LINK, TAKEN_HOLD);
     }
+    if (notices_any(&st->notices) && backpressure_obey_notice(s)) {
+        return TAKEN_HOLD;
+    }
     if (s->publisher->forwarded > FORWARD_BYTES_MAX) {
         return hold_session(s, HOLD_FORWARD, TAKEN_HOLD);
     }

@@ -8,8 +8,9 @@
 /* One mesh frame whose acknowledgement somebody waits for. */
 struct ticket {
     uint64_t conn;
-    uint32_t slot;   /* or, unanswered: the topic's hash */
-    bool unanswered; /* QoS 0: only the order of the topic waits */
+    uint32_t slot;           /* or, unanswered: the topic's hash */
+    uint32_t bytes : 31;     /* its part of publisher.meshed */
+    uint32_t unanswered : 1; /* QoS 0: only the order of the topic waits */
 };
 
 uint64_t ticket_take(struct session_host *h, const struct ticket *t);

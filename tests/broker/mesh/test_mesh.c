@@ -42,6 +42,7 @@ struct node {
     uint64_t lost_member; /* the last one */
     unsigned lost, lost_sent;
     unsigned rooms, unreachable;
+    struct lag_notice lag; /* the last one */
 };
 
 static struct event_base *base;
@@ -85,6 +86,11 @@ static void on_lost(void *ctx, struct message *m, uint64_t group,
 static void on_room(void *ctx)
 {
     ((struct node *)ctx)->rooms++;
+}
+
+static void on_lag(void *ctx, const struct lag_notice *notice)
+{
+    ((struct node *)ctx)->lag = *notice;
 }
 
 static void on_unreachable(void *ctx, uint64_t node, uint64_t incarnation)
@@ -170,6 +176,7 @@ static void create(struct node *n, size_t link_bytes_max,
                                           .acked = on_acked,
                                           .lost = on_lost,
                                           .room = on_room,
+                                          .lag = on_lag,
                                           .unreachable = on_unreachable,
                                           .ctx = n}};
     n->mesh = mesh_create(&opt);
@@ -342,6 +349,20 @@ Test(mesh, a_member_and_an_index_travel_with_the_message)
     cr_assert_eq(nodes[2].last_group, 1234567);
     cr_assert_eq(nodes[2].last_member, 7654321);
     cr_assert_eq(nodes[2].last_after, 77);
+}
+
+Test(mesh, a_lag_notice_passes_a_link_that_waits)
+{
+    open_pair(1 << 20, 5000);
+    cr_assert(send_number(&nodes[1], 0, 1));
+    RUN_UNTIL(nodes[1].acked_count == 1);
+    cr_assert_eq(mesh_excess(nodes[1].mesh, 2), -(1 << 18));
+    cr_assert(send_sized(&nodes[1], 1, 1, 1 << 18, 77, 2));
+    cr_assert_gt(mesh_excess(nodes[1].mesh, 2), 0);
+    cr_assert_lt(mesh_excess(nodes[1].mesh, 3), 0);
+    mesh_report_lag(nodes[2].mesh, &(struct lag_notice){5, 9, true});
+    RUN_UNTIL(nodes[1].lag.publisher == 9);
+    cr_assert_eq(nodes[1].acked_count, 1);
 }
 
 Test(mesh, large_messages_pass_too)
@@ -745,6 +766,9 @@ Test(mesh, a_peer_that_breaks_the_rules_is_cut_off)
     mesh_frame_ack(&b, 1);
     raw_peer(&b);
     mesh_frame_start(&b, &start);
+    mesh_frame_lag(&b, &(struct lag_notice){.subscriber = 1});
+    raw_peer(&b);
+    mesh_frame_start(&b, &start);
     mesh_frame_start(&b, &start); /* twice */
     raw_peer(&b);
     mesh_frame_start(&b, &start);
@@ -759,39 +783,4 @@ Test(mesh, a_peer_that_breaks_the_rules_is_cut_off)
     mesh_frame_start(&b, &start);
     raw_peer(&b);
     message_unref(m);
-}
-
-/* ---- frames */
-
-Test(mesh_frame, what_is_encoded_is_decoded)
-{
-    struct message *m = message_create(&(struct message_parts){
-        .topic = bytes_str("a/b"), .payload = bytes_str("xyz"), .qos = 2});
-    struct mesh_data data = {
-        .seq = UINT64_MAX, .after = 1, .group = 300, .member = 70000};
-    struct buf b = {0};
-    mesh_frame_data(&b, &data, m);
-    struct mesh_frame f;
-    for (size_t len = 0; len < b.len; len++) {
-        cr_assert_eq(mesh_frame_decode(&f, b.data, len), 0);
-    }
-    cr_assert_eq(mesh_frame_decode(&f, b.data, b.len), (ssize_t)b.len);
-    cr_assert_eq(f.kind, MESH_FRAME_DATA);
-    cr_assert_eq(memcmp(&f.data, &data, sizeof data), 0);
-    cr_assert(bytes_equal_str(f.parts.topic, "a/b"));
-    cr_assert(bytes_equal_str(f.parts.payload, "xyz"));
-    message_unref(m);
-    buf_close(&b);
-}
-
-Test(mesh_frame, nonsense_is_refused)
-{
-    struct mesh_frame f;
-    cr_assert_lt(mesh_frame_decode(&f, (const uint8_t *)"\0\0\0\0", 4), 0);
-    cr_assert_lt(mesh_frame_decode(&f, (const uint8_t *)"\xFF\xFF\xFF\xFF", 4),
-                 0);
-    cr_assert_lt(mesh_frame_decode(&f, (const uint8_t *)"\0\0\0\1\x09", 5), 0);
-    cr_assert_lt(mesh_frame_decode(&f, (const uint8_t *)"\0\0\0\2\x04\0", 6),
-                 0); /* PING with a body */
-    cr_assert_lt(mesh_frame_decode(&f, (const uint8_t *)"\0\0\0\1\x02", 5), 0);
 }

@@ -70,6 +70,9 @@ static struct rig {
     bool mesh_full;
     uint64_t full_links; /* a bit for each node */
     unsigned mesh_resumed;
+    int64_t mesh_excess;
+    struct lag_notice notice; /* the last one for other nodes */
+    unsigned notices;
 
     /* access */
     struct session_listener listeners[2];
@@ -112,6 +115,15 @@ bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
 }
 void mesh_nodes(struct mesh *m, const struct exchange_nodes *nodes)
 {
+}
+int64_t mesh_excess(const struct mesh *m, uint64_t node)
+{
+    return rig.mesh_excess;
+}
+void mesh_report_lag(struct mesh *m, const struct lag_notice *notice)
+{
+    rig.notice = *notice;
+    rig.notices++;
 }
 void mesh_fence(struct mesh *m)
 {

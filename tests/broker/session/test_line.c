@@ -179,6 +179,39 @@ Test(line, carried_messages_take_the_credit_of_other_workers)
     client_gone(device);
 }
 
+static size_t probes_for_carried(uint32_t level)
+{
+    rig.host.mesh = (struct mesh *)(void *)&rig; /* never looked into */
+    rig.host.live = 0xE;
+    rig.host.level = level;
+    give_route(
+        &(struct exchange_route){.kind = EXCHANGE_ROUTE_FILTER, .nodes = 4},
+        "far");
+    for (int i = 0; i < 50; i++) {
+        send_state(0, 0);
+        publish(device, "far", text_of(10000), 0, 0);
+    }
+    commit_all();
+    size_t probes = 0;
+    for (size_t i = 0; i < rig.mesh_count; i++) {
+        probes += rig.mesh[i].group == MESH_PROBE_GROUP &&
+                  rig.mesh[i].message->origin == client_session(device);
+    }
+    cr_assert_eq(carried, 49);
+    return probes;
+}
+
+Test(line, carried_messages_probe_other_nodes_now_and_then)
+{
+    cr_assert_eq(probes_for_carried(MESH_LAG_LEVEL),
+                 49 / (FORWARD_PROBE_BYTES / 10000 + 1));
+}
+
+Test(line, older_nodes_get_no_probe)
+{
+    cr_assert_eq(probes_for_carried(MESH_LAG_LEVEL - 1), 0);
+}
+
 Test(line, a_pause_for_a_subscriber_does_not_count_as_a_stall)
 {
     watch("state", 0);

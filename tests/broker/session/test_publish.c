@@ -617,41 +617,6 @@ Test(publish, other_nodes_wait_when_another_worker_has_much_of_theirs)
     mem_free(big);
 }
 
-Test(publish, a_credit_waits_for_a_receiver_that_lags)
-{
-    struct client *s = connected(MQTT_3_1_1, "s");
-    subscribe(s, "t", 1);
-    uint64_t conn = EXCHANGE_CONN(1, 5);
-    uint64_t credited = 0;
-    uint64_t size = 0;
-    for (int i = 0; i < 10; i++) {
-        struct message *m = message_made("t", "x", 1);
-        size = message_size(m) + 2048; /* QoS 1 costs more */
-        session_host_receive(&rig.host, &forward_of(conn, m, 0)->item);
-        rig.forwarded = NULL;
-        rig_turn();
-        if (rig.forwarded != NULL) {
-            cr_assert_null(rig.forwarded->v[0].message);
-            cr_assert_eq(rig.forwarded->v[0].conn, conn);
-            credited += rig.forwarded->v[0].member;
-            exchange_free(&rig.forwarded->item);
-            rig.forwarded = NULL;
-        }
-    }
-    cr_assert_eq(credited, 7 * size); /* until half its queue was full */
-    for (uint16_t i = 1; i <= 10; i++) {
-        send_ack(s, PACKET_PUBACK, i, 0);
-        for (size_t k = 0; rig.forwarded && k < rig.forwarded->count; k++) {
-            credited += rig.forwarded->v[k].member;
-        }
-        if (rig.forwarded != NULL) {
-            exchange_free(&rig.forwarded->item);
-            rig.forwarded = NULL;
-        }
-    }
-    cr_assert_eq(credited, 10 * size);
-}
-
 Test(publish, events_become_reserved_for_a_client_that_has_published_there)
 {
     struct client *c = connected(MQTT_5_0, "c");

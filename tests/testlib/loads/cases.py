@@ -42,6 +42,9 @@ CASES = {case.load.name: case for case in (
               (Subscriber(SLOW),), name="import"), "backpressure",
          lambda load: load.is_paced_by_subscriber and alternates(load)
          and transient(load).qos > 0),
+    Case(Load(NEAR, (Item(TRANSIENT, 1, 20, 100_000), Item(RETAINED, 1)), 25,
+              (Subscriber(SLOW, 1),), name="remote-import"), "backpressure",
+         lambda load: load.is_paced_across_nodes and transient(load).qos > 0),
     Case(Load(NEAR, (Item(TRANSIENT, size=1000),), 600, REMOTE, ending=DISCONNECTS, place=1,
               opening=(Item(RETAINED, 1), Item(RETAINED, 0)), name="upload"), "lost",
          lambda load: load.ending == DISCONNECTS and load.bytes > 500_000

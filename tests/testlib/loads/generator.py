@@ -112,10 +112,13 @@ class Load:
     @property
     def is_paced_by_subscriber(self):
         """Whether "Slow subscribers" pause this publisher for as long as they need."""
-        first = self.subscribers[0]
-        return (len(self.subscribers) == 1 and first.kind == SLOW
-                and not self.has(SUBSCRIBE, QUEUED)
-                and (first.place - self.place) % self.setting.nodes == 0)
+        return (len(self.subscribers) == 1 and self.subscribers[0].kind == SLOW
+                and not self.has(SUBSCRIBE, QUEUED))
+
+    @property
+    def is_paced_across_nodes(self):
+        return (self.is_paced_by_subscriber
+                and (self.subscribers[0].place - self.place) % self.setting.nodes != 0)
 
     def __str__(self):
         def where(place):
@@ -262,7 +265,7 @@ class Draw(random.Random):
         load = self.base(pattern, 1)
         slow = Subscriber(SLOW, load.place, qos, self.chance(0.5))
         subscribers = self.weighted({(slow,): 4, (load.subscribers[0], slow): 1,
-                                     (dataclasses.replace(slow, place=(load.place + 1) % 3),): 1})
+                                     (dataclasses.replace(slow, place=(load.place + 1) % 3),): 4})
         load = dataclasses.replace(load, subscribers=subscribers)
         total = 30_000_000 if load.is_paced_by_subscriber else 6_000_000
         return dataclasses.replace(load, repetitions=total // load.bytes)
