@@ -54,8 +54,6 @@ static void print_state(const struct control *c, const json_t *answer,
 static int publish(const struct control *c, json_t *message)
 {
     struct api_reply r;
-    bool is_plain_qos0 = c->qos == NULL && c->dedup_id == NULL &&
-                         c->delayed_cancel == NULL && !c->retain;
     int rc = control_call(c, "POST", "/publish", message, &r);
     if (rc == DONE && c->json) {
         control_print_json(r.body);
@@ -70,10 +68,6 @@ static int publish(const struct control *c, json_t *message)
         }
     } else if (rc == DONE && r.status == 202) {
         puts("published: no matching subscribers");
-        if (is_plain_qos0) {
-            (void)control_error("if this was meant as a job, use --qos 1: a "
-                                "queue does not store messages with QoS 0");
-        }
     } else if (rc == DONE) {
         printf("published: %s\n",
                json_string_value(json_object_get(r.body, "id")));

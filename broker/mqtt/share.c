@@ -150,7 +150,7 @@ static const struct word {
     {WORD(max_deliveries, WORD_U32, 1), .keyword = SHARE_MAX_DELIVERIES},
     {WORD(dead_letter, WORD_TOPIC, 1)},
     {WORD(tenant, WORD_TENANT, TENANT_LEVEL)},
-    {WORD(ack_timeout_s, WORD_U32, 1)},
+    {WORD(ack_timeout_s, WORD_U32, 1), .keyword = SHARE_ACK_TIMEOUT},
     {WORD(grace_s, WORD_U32, 1)},
     {WORD(retry_min_s, WORD_U32, 2), .keyword = SHARE_RETRY_MIN},
     {WORD(retry_max_s, WORD_U32, 2)},
@@ -172,6 +172,7 @@ static const struct word {
     {WORD(history, WORD_BOOL, 3)},
     {WORD(job_properties, WORD_BOOL, 3)},
     {WORD(durable, WORD_BOOL, DURABLE_POLICY_LEVEL), .keyword = SHARE_DURABLE},
+    {WORD(allow_qos0, WORD_BOOL, QOS0_MEMBERS_LEVEL)},
 };
 #define KNOWN_WORDS (sizeof known_words / sizeof *known_words)
 

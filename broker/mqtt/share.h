@@ -35,6 +35,7 @@ enum share_keyword {
     SHARE_RETRY_MIN = 1U << 2,
     SHARE_DURABLE = 1U << 3,
     SHARE_LETTER_AGE = 1U << 5,
+    SHARE_ACK_TIMEOUT = 1U << 7,
 };
 
 /* Text: words `name=value` with one space between them, in any order; the names
@@ -76,6 +77,12 @@ struct share_policy {
     uint32_t max_inflight_per_key; /* unacknowledged messages of one key */
     /* Needs DURABLE_POLICY_LEVEL. */
     bool durable; /* the group has the defaults of a $queue */
+    /* Needs QOS0_MEMBERS_LEVEL. */
+    bool allow_qos0; /* members at QoS 0 get the jobs of a declared queue */
+
+    /* These two: see share_acks.h. */
+    bool bars_qos0;           /* members at QoS 0 get no stored job */
+    bool default_ack_timeout; /* it applies; ack_timeout_s is then 0 */
 
     bool sink;     /* the group is a sink's; no text can set this */
     /* The same for a stream's group, and for that of a plain subscription of a

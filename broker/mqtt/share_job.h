@@ -39,6 +39,10 @@ struct share_job {
     uint16_t prefetch; /* 0: the window adapts */
     uint16_t attempt;  /* as in the property job-attempt */
     uint8_t priority;
+    bool default_ack_timeout; /* see share_acks.h; ack_timeout_s is then 0 */
+    /* An MQTT 5.0 connection has let it reach that time-out, and may still hold
+     * it. That connection must refuse it. */
+    bool overdue;
     bool redeliver_qos2;
     bool single_attempt; /* the group has max_deliveries=1 */
     bool ordered;        /* a rejection needs a RETURN directly before it */

@@ -113,7 +113,7 @@ class TimeoutTest(ApiCase):
         wait_until(lambda: not self.get("/mqtt/delayed/messages?topic=waits")["data"], 10,
                    "all have fired")
         waiting = self.get(group + "/messages")["data"]
-        self.assertEqual(sorted(message["qos"] for message in waiting), [0] * 2 + [1] * 5)
+        self.assertEqual([message["qos"] for message in waiting], [1] * 7)
 
     def test_an_identical_put_changes_nothing(self):
         yesterday = int(time.time()) - 86400

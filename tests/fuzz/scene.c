@@ -400,6 +400,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_PUBLISH:
         out->publish = publish_of(c);
         out->publish.deadline_ms = deadline_of(m, c);
+        out->publish.is_job = c->which % 2 == 1;
         break;
     case COMMAND_RELEASE:
         out->release =

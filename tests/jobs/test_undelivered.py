@@ -82,7 +82,7 @@ class SingleNodeTest(UndeliveredCase):
         self.assertEqual(self.replay(UNMATCHED)["replayed"], 0)
         worker = self.member()
         self.assertEqual(self.replay(UNMATCHED)["replayed"], 2)
-        self.assertCountEqual([worker.message().qos for _ in range(2)], [0, 1])
+        self.assertEqual([worker.message().qos for _ in range(2)], [1, 1])
         self.assertEqual(len(self.get("/stream/audit/messages")["data"]), 2)
 
 

@@ -32,6 +32,7 @@ class Message:
     expires: bool = False
     deferred: bool = False  # it is routed some time after its acknowledgement
     awaited: bool = False  # a time-out or a result, which transient groups also store
+    is_job: bool = False  # queues, sinks and streams get it at QoS 1, even if it has QoS 0
     maybe_unretained: bool = False  # MQTT 3 cannot report a limit on retained messages
     misaddressed: bool = False
     distant: bool = False  # it cannot fire unless it is rescheduled
@@ -76,7 +77,7 @@ class Receiver:
 
     def stores(self, message):
         """Is a new message certain to enter the backlog?"""
-        return self.exists and message.qos > 0
+        return self.exists and (message.qos > 0 or message.is_job)
 
     def may_drop(self):
         """May a message leave the backlog without being completed?"""
@@ -117,7 +118,8 @@ class Subscription(Receiver):
         self.latest = {}
 
     def stores(self, message):
-        return super().stores(message) and self.qos > 0 and not self.model.limits & {
+        is_acknowledged = self.qos > 0 and (message.qos > 0 or self.stream is not None)
+        return super().stores(message) and is_acknowledged and not self.model.limits & {
             "max_queue_disk", "max_backlog_bytes", "max_queued_messages", "max_queued_bytes"}
 
     def may_drop(self):
@@ -170,7 +172,9 @@ class Group(Receiver):
     def may_drop(self):
         policy = self.policy
         may_end = "linger_s" in policy or "durable_queues" in self.model.limits
-        return (super().may_drop() or self.has_qos0_member
+        bars_qos0 = (self.declared or policy.get("durable")) and not (
+            self.stream or policy.get("allow_qos0"))
+        return (super().may_drop() or (self.has_qos0_member and not bars_qos0)
                 or policy.get("overflow", "reject") != "reject"
                 or ("max_age_s" in policy and policy.get("on_max_age") != "dead_letter")
                 or (not self.declared and (self.has_guest or (self.stream and may_end))))
@@ -202,7 +206,7 @@ class Group(Receiver):
 
     def receive(self, topic, payload):
         message = super().receive(topic, payload)
-        if self.paused_after is not None and self.declared and message.qos > 0:
+        if self.paused_after is not None and self.declared and (message.qos > 0 or message.is_job):
             assert message.number <= self.paused_after, f"M6: paused {self.name} sent {message}"
         return message
 

@@ -112,13 +112,17 @@ def colleague_looks_at_all_topics(month):
 
 
 def colleague_takes_one_job(month):
-    """At QoS 0, from a backlog. The printed job counts as done, and no other may be missing."""
+    """At QoS 0, from a backlog. The printed job counts as done, and no other may be missing.
+    A declared queue gives it none."""
     service = any_service(month)
     service.stop()
     month.trade()
-    job, = mosquitto_sub(month, f"-t '{service.subscription}' -C 1 -W 20")
-    service.record(job)
-    month.operator.await_warning("group_qos0", service.subscription)
+    if month.deployment.group(service.subscription)["policy"]["declared"]:
+        assert not mosquitto_sub(month, f"-t '{service.subscription}' -C 1 -W 1")
+    else:
+        job, = mosquitto_sub(month, f"-t '{service.subscription}' -C 1 -W 20")
+        service.record(job)
+        month.operator.await_warning("group_qos0", service.subscription)
     service.start()
     month.wait(2 * MINUTE)
 

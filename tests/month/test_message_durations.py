@@ -122,7 +122,7 @@ class TimeoutTest(DurationCase):
 
     def test_deduplication_key(self):
         self.publish("jobs", dedup_id="key")
-        self.assert_lasts(2 * MINUTE,
+        self.assert_lasts(10 * MINUTE,
                           lambda: verdict(self.publish("jobs", dedup_id="key")) == "duplicate")
 
     def test_ended_name(self):

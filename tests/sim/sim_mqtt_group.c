@@ -239,9 +239,21 @@ static void operate_import(struct mq_node *n, struct rand *random)
         rand_below(random, 50) != 0) {
         return;
     }
+    /* With every seventh seed, it is a queue that gets jobs without a QoS. */
+    bool has_queue =
+        sim_current->opt.seed % 7 == 0 &&
+        machine_level(replica_machine(n->replica)) >= BROKER_JOBS_LEVEL;
+    if (has_queue) {
+        mq_submit(n, &(struct command){
+                         .type = COMMAND_PUBLISH,
+                         .publish = {.is_job = true,
+                                     .expiry_s = UINT32_MAX,
+                                     .message.topic = bytes_str("imported")}});
+    }
     struct buf record = {0};
     import_sample(&record, 1 + (unsigned)rand_below(random, 3),
-                  bytes_str("imported"), bytes_str("imported/#"));
+                  bytes_str("imported"),
+                  bytes_str(has_queue ? "$queue/imported" : "imported/#"));
     mq_submit(n, &(struct command){.type = COMMAND_IMPORT,
                                    .import = buf_bytes(&record)});
     buf_close(&record);

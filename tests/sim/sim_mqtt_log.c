@@ -447,7 +447,9 @@ static void do_publish(struct mq_step *st, const struct command_publish *p,
         return;
     }
     if (p->message.payload.len == 0) {
-        st->log->retained[R0_TOPIC] = 0;
+        if (p->message.retain) {
+            st->log->retained[R0_TOPIC] = 0;
+        }
         return;
     }
     uint64_t number = number_in(p->message.payload);

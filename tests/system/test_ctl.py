@@ -234,12 +234,11 @@ class NodeTest(unittest.TestCase):
                          " listed .* user:admin ")
         self.out("timeouts", "cancel", "listed", "--owner", "user:admin")
 
-    def test_a_job_that_is_not_stored_for_its_qos_has_a_hint(self):
+    def test_a_queue_stores_a_message_without_a_qos(self):
         self.out("queues", "set", "$queue/hint", "prefetch=1")
-        done = ctl(self.node, "publish", "hint", "1")
-        self.assertEqual(done.stdout, "published: no matching subscribers\n")
-        self.assertIn("--qos 1", done.stderr)
-        self.assertEqual(ctl(self.node, "publish", "hint", "1", "--qos", "1").stderr, "")
+        self.assertRegex(self.out("publish", "hint", "1"), r"^published: [0-9A-F]{16}$")
+        self.assertEqual(self.out("publish", "hint", "1", "--qos", "0"),
+                         "published: no matching subscribers\n")
 
     def test_cancelling_by_name_leaves_the_other_messages(self):
         for name in ("order-1", "order-2"):

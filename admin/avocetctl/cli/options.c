@@ -63,7 +63,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                    "Only messages that are due at or before TIME."},
     [OPTION_QOS] = {"qos", 0, "N", AT(qos),
                     "QoS: 0, 1 or 2. Default: 1 for a named delayed message "
-                    "and with --dedup-id, otherwise 0."},
+                    "and with --dedup-id. Otherwise queues, sinks and streams "
+                    "get the message at 1, and other subscribers at 0."},
     [OPTION_RETAIN] = {"retain", 0, NULL, AT(retain),
                        "Publish a retained message."},
     [OPTION_BASE64] = {"base64", 0, NULL, AT(base64),

@@ -21,6 +21,7 @@ const OTHERS = {
   job_properties: FLAG,
   keep_dead_letters: FLAG,
   redeliver_qos2: FLAG,
+  allow_qos0: FLAG,
   strategy: ["round_robin", "random", "least_inflight", "local", "sticky", "hash_topic", "hash_clientid"],
   prefetch: {...NUMBER, max: 1024},
   priority: {...NUMBER, max: 2},

@@ -3,6 +3,7 @@
 #include "admin/http/core/dates.h"
 #include "admin/http/messages/group_wait.h"
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/share_acks.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_fields.h"
 #include "broker/state/ground/groups/linger.h"
@@ -230,6 +231,7 @@ json_t *group_policy_json(const struct share_policy *p)
     for (size_t i = 0; share_field_at(p, i, &field); i++) {
         set(o, field.keyword, field_json(&field));
     }
+    set(o, "ack_timeout_s", json_uint(share_ack_timeout_s(p)));
     return o;
 }
 

@@ -15,6 +15,7 @@ const char *wait_reason_name(enum wait_reason reason)
         [WAIT_BLOCKED_KEYS] = "blocked_keys",
         [WAIT_RETRY_DELAY] = "retry_delay",
         [WAIT_DISK_SPACE] = "disk_space",
+        [WAIT_QOS0_CONSUMERS] = "qos0_consumers",
     };
     assert((unsigned)reason < WAIT_REASONS);
     return names[reason];
@@ -70,6 +71,10 @@ const char *wait_remedy(char out[WAIT_REMEDY_SIZE], enum wait_reason reason,
         return "its jobs become dead letters, and the disks are full; correct "
                "the cause, and delete or replay its dead letters, or add disk "
                "space";
+    case WAIT_QOS0_CONSUMERS:
+        return "its consumers have subscribed at QoS 0, and so get no stored "
+               "jobs; subscribe at QoS 1, or set allow_qos0=true if jobs may "
+               "be lost";
     case WAIT_NONE:
     case WAIT_REASONS:
         break;

@@ -524,6 +524,9 @@ static void submit(struct request *q, struct api_message *m, size_t number)
     struct command *c = &m->command;
     struct buf caller = {0};
     caller_put(&caller, q);
+    c->publish.is_job = c->publish.message.qos == 0 &&
+                        json_object_get(message_of(q, number), "qos") == NULL &&
+                        q->http->status.level >= BROKER_JOBS_LEVEL;
     if (!step_is_empty(&m->step.request)) {
         step_describe(c, &m->step.request,
                       (struct delayed_owner){true, buf_bytes(&caller)});

@@ -33,8 +33,8 @@ struct api_limits api_limits_now(const struct http *h);
  * then out->reason says it in MQTT's words. */
 const char *api_message_parse(struct api_message *out, const json_t *object,
                               const struct api_limits *limits);
-/* The default of a named delayed message: at QoS 0, no group would store it for
- * its consumers. api_message_parse() applies it if the topic has the name. */
+/* The default of a named delayed message: at QoS 0, no session would store it.
+ * api_message_parse() applies it if the topic has the name. */
 void api_message_default_to_qos_1(struct api_message *m, const json_t *object);
 void api_message_close(struct api_message *p);
 

@@ -158,7 +158,7 @@ static void put_budgets(struct buf *out, const struct http *h)
     put(out, "gauge", "backlog_keys_limit", backlog->key_lanes_max,
         "From this number on, unrelated keys may wait for each other.");
     put(out, "gauge", "dedup_keys", backlog->dedup_keys,
-        "Deduplication keys that the cluster remembers.");
+        "Deduplication keys that count towards max_dedup_keys.");
     put(out, "gauge", "dedup_keys_limit", backlog->dedup_max,
         "Effective max_dedup_keys.");
     put(out, "gauge", "ended_names", backlog->ended_names,

@@ -77,6 +77,20 @@ void handback_count_revoked(struct session *s, struct inflight_entry *e)
     }
 }
 
+bool handback_count_spared(struct session *s, struct inflight_entry *e)
+{
+    e->revoked = true;
+    if (++s->receiver->revoked < JOB_FAILED_MAX) {
+        return true;
+    }
+    if (s->state == SESSION_CONNECTED) {
+        session_extra(s)->cause = "too many failed jobs were not acknowledged";
+        counter_add(COUNTER_CLIENT_CLOSED_UNACKNOWLEDGED, 1);
+        session_end(s, REASON_QUOTA_EXCEEDED);
+    }
+    return false;
+}
+
 static void revoke_sent(struct session *s, struct inflight_entry *e)
 {
     window_leave(s, e, false);

@@ -17,6 +17,9 @@
 void handback_revoke(struct session *s, const struct exchange_delivery *x);
 /* Marks a delivery that has left the window as revoked. */
 void handback_count_revoked(struct session *s, struct inflight_entry *e);
+/* The same for a job that has failed or has had the default time-out, to which
+ * only JOB_FAILED_MAX applies. False if that ends the connection. */
+bool handback_count_spared(struct session *s, struct inflight_entry *e);
 /* Ends a connection that revoked deliveries would stall. */
 void handback_disconnect(struct session *s);
 /* Reports the queued deliveries of durable groups as unsent, so that other

@@ -93,8 +93,12 @@ struct job_list *job_list_durable(struct session *s,
     if (job->epoch > l->epoch) {
         l->epoch = job->epoch;
     }
-    if (job->ack_timeout_s != l->ack_timeout_s) {
+    /* A bridge leaves messages unacknowledged while their target is full. */
+    bool by_default = job->default_ack_timeout && !s->bridge && !s->own_bridge;
+    if (job->ack_timeout_s != l->ack_timeout_s ||
+        by_default != l->default_ack_timeout) {
         l->ack_timeout_s = job->ack_timeout_s;
+        l->default_ack_timeout = by_default;
         c->due_ms = 0;
     }
     l->ordered = job->ordered;

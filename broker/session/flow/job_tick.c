@@ -157,8 +157,10 @@ static void time_out(struct consumer *c)
     while ((job = job_clock_next_overdue(c, from)) != NULL) {
         from = job->link.next;
         job_report_return(job->list);
+        job->defaulted = job->list->default_ack_timeout;
         bool excused = job_clock_classify(job) == JOB_EXCUSED;
-        if (excused && !c->unordered && is_behind_longer_job(job)) {
+        if (excused && !job->defaulted && !c->unordered &&
+            is_behind_longer_job(job)) {
             mistake_note(MISTAKE_SHORT_TIMEOUT, session_client_id(s));
         }
         job_report_timed_out(job, excused);

@@ -291,6 +291,9 @@ static void send_reservation(struct held_job *job)
     } else if (!group_rights_may_have(s, &p, job->qos, job->retain,
                                       job->list->group)) {
         deny(job);
+    } else if (job->overdue && s->version == MQTT_5_0 &&
+               job_clock_has_defaulted(job->list->consumer, job->id)) {
+        refuse(job); /* [MQTT-4.4.0-1] */
     } else if (job->list->refused && !job->resent) {
         /* It may have the key of a refused job, which another member gets. */
         job_report_return(job->list);
@@ -443,6 +446,7 @@ void jobs_deliver(struct session *s, struct exchange_delivery *x)
             queued ? x->retain : x->message->retain && x->retain_as_published,
         .dup = queued && x->dup,
         .begun = x->begun,
+        .overdue = x->job.overdue,
         .resent = x->job.resent};
     l->group = x->group;
     l->qos2 = job->qos == 2;
@@ -503,6 +507,7 @@ static void leave(struct job_list *l)
     c->last = NULL;
     l->left = true;
     l->ack_timeout_s = 0;
+    l->default_ack_timeout = false;
 }
 
 void jobs_notice(struct session *s, const struct exchange_delivery *x)
@@ -561,7 +566,11 @@ void jobs_revoke_sent(struct held_job *job)
     leave_window(e, false);
     job_clock_revoke(job);
     job->list->revoked_count++;
-    handback_count_revoked(s, e);
+    if (job->defaulted) {
+        (void)handback_count_spared(s, e);
+    } else {
+        handback_count_revoked(s, e);
+    }
 }
 
 void jobs_fail_sent(struct held_job *job)
@@ -576,16 +585,11 @@ void jobs_fail_sent(struct held_job *job)
     c->progress_ms = job->restart_ms = s->host->now_ms;
     job_clock_revoke(job);
     job->failed = true;
-    e->revoked = true;
     l->revoked_count++;
-    if (++s->receiver->revoked >= JOB_FAILED_MAX) {
-        session_extra(s)->cause = "too many failed jobs were not acknowledged";
-        counter_add(COUNTER_CLIENT_CLOSED_UNACKNOWLEDGED, 1);
-        session_end(s, REASON_QUOTA_EXCEEDED);
-        return;
+    if (handback_count_spared(s, e)) {
+        window_pump(s);
+        job_tick_progress(l);
     }
-    window_pump(s);
-    job_tick_progress(l);
 }
 
 static struct held_job *find_revoked(const struct list *jobs,

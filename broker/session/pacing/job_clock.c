@@ -1,6 +1,7 @@
 #include "broker/session/pacing/job_clock.h"
 
 #include "base/saturating.h"
+#include "broker/mqtt/share_acks.h"
 #include "broker/session/core/host_state.h"
 
 #include <assert.h>
@@ -8,6 +9,14 @@
 static uint64_t now_of(const struct consumer *c)
 {
     return c->session->host->now_ms;
+}
+
+/* 0: none. */
+static uint64_t timeout_ms_of(const struct held_job *job)
+{
+    bool is_default = job->list->default_ack_timeout && job->qos == 1;
+    return UINT64_C(1000) * (is_default ? SHARE_DEFAULT_ACK_TIMEOUT_S
+                                        : job->list->ack_timeout_s);
 }
 
 static void note_deadline(struct consumer *c, uint64_t due_ms)
@@ -50,8 +59,8 @@ void job_clock_start(struct held_job *job)
     job->order = ++c->sent_order;
     job->since_ms = now_of(c);
     list_push_back(&c->sent, &job->link);
-    if (job->list->ack_timeout_s != 0) {
-        note_deadline(c, now_of(c) + job->list->ack_timeout_s * UINT64_C(1000));
+    if (timeout_ms_of(job) != 0) {
+        note_deadline(c, now_of(c) + timeout_ms_of(job));
     }
 }
 
@@ -96,11 +105,11 @@ struct held_job *job_clock_next_overdue(struct consumer *c, struct list *from)
     for (struct list *it = from; it != &c->sent; it = it->next) {
         struct held_job *job = held_job_of(it);
         restart_from(c, it->next, job->restart_ms);
-        if (job->list->ack_timeout_s == 0) {
+        if (timeout_ms_of(job) == 0) {
             continue;
         }
-        uint64_t due_ms = max_u64(job->since_ms, job->restart_ms) +
-                          job->list->ack_timeout_s * UINT64_C(1000);
+        uint64_t due_ms =
+            max_u64(job->since_ms, job->restart_ms) + timeout_ms_of(job);
         if (due_ms <= now_of(c)) {
             return job;
         }
@@ -162,16 +171,29 @@ static bool has_revoked_other_than(const struct consumer *c, uint64_t id)
     return false;
 }
 
+bool job_clock_has_defaulted(const struct consumer *c, uint64_t id)
+{
+    LIST_FOREACH_LINK (it, &c->revoked) {
+        if (held_job_of(it)->id == id && held_job_of(it)->defaulted) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum job_time_out job_clock_classify(const struct held_job *job)
 {
     struct consumer *c = job->list->consumer;
+    if (job->defaulted) {
+        return JOB_EXCUSED;
+    }
     if (c->acked_order > job->order) {
         return JOB_CHARGED;
     }
     const struct held_job *oldest = c->unordered ? job : oldest_of(c);
     bool oldest_is_revoked = &oldest->link != c->sent.next && oldest != job;
     if (oldest_is_revoked && oldest->revoked_order < job->order) {
-        c->blocked |= has_revoked_other_than(c, job->id);
+        c->blocked |= !oldest->defaulted && has_revoked_other_than(c, job->id);
         return oldest->id == job->id ? JOB_CHARGED : JOB_EXCUSED;
     }
     return waited_behind_another(job) ? JOB_EXCUSED : JOB_CHARGED;

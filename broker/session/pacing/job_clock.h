@@ -14,6 +14,8 @@
  * out times out too. It is then closed with 0x97, and that time-out is excused.
  * A connection that has ever acknowledged out of order is never blocked, nor is
  * one that holds only copies of a single job.
+ *
+ * The default time-out (share_acks.h) is always excused, and never blocks.
  * Private to broker/session. Owner: the worker. */
 #ifndef BROKER_SESSION_PACING_JOB_CLOCK_H
 #define BROKER_SESSION_PACING_JOB_CLOCK_H
@@ -28,13 +30,17 @@ void job_clock_stop(struct held_job *job, bool revoked);
 void job_clock_revoke(struct held_job *job);
 /* The time on the clock of the first job of consumer.sent, which has one. */
 uint64_t job_clock_oldest_ms(const struct consumer *c);
-/* The longest clock of the jobs that cannot time out, and were sent before an
+/* The longest clock of the jobs without ack_timeout_s that were sent before an
  * acknowledged one. Their handlers may have failed. 0 if there is none. */
 uint64_t job_clock_skipped_ms(const struct consumer *c);
 /* The first job of consumer.sent, from `from` on, that has timed out; NULL if
  * there is none. Pass NULL to begin, and then the link that followed the last
  * result, after revoking it. */
 struct held_job *job_clock_next_overdue(struct consumer *c, struct list *from);
+
+/* Has the default time-out revoked an unacknowledged copy of this job? Linear
+ * in consumer.revoked. */
+bool job_clock_has_defaulted(const struct consumer *c, uint64_t id);
 
 enum job_time_out {
     JOB_CHARGED,

@@ -36,7 +36,9 @@ struct held_job {
     bool begun : 1;  /* see struct machine_delivery */
     bool resent : 1; /* see struct share_job */
     bool failed : 1; /* revoked; its acknowledgement only frees the packet id */
-    bool stored : 1; /* see job_store.h; `id` is 0 until that is committed */
+    bool overdue : 1;   /* reserved: see struct share_job */
+    bool defaulted : 1; /* revoked by the default time-out */
+    bool stored : 1;    /* see job_store.h; `id` is 0 until that is committed */
 };
 
 /* The numbers of a REPORT_PACE. */
@@ -57,6 +59,7 @@ struct job_list {
     uint32_t reserved_count, sent_count, revoked_count;
     uint32_t skipped_count; /* of sent_count; see send_order.h */
     uint32_t ack_timeout_s;
+    bool default_ack_timeout; /* see struct share_job */
     uint16_t prefetch;
     uint8_t priority;
 

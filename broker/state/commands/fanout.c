@@ -74,8 +74,13 @@ static void finish(struct machine *m, struct fanout *f)
     bool matched = (f->flags & FANOUT_MATCHED) != 0;
     bool streamed = (f->flags & FANOUT_STREAMED) != 0;
     if (!matched && (f->flags & FANOUT_LETTER) != 0) {
-        letters_keep_unmatched(m, f->body->row.key, f->body->message, streamed,
+        /* A replay must not reach sessions either. */
+        struct message *msg = f->session_next == FANOUT_NO_SESSIONS
+                                  ? routing_copy_at_qos(f->body->message, 0)
+                                  : message_ref(f->body->message);
+        letters_keep_unmatched(m, f->body->row.key, msg, streamed,
                                (struct holder_id){0}, f->origin.due_ms);
+        message_unref(msg);
     }
     if (m->opt.events->fanout_done != NULL) {
         m->opt.events->fanout_done(m->opt.ctx, f->row.key, matched || streamed,

@@ -103,6 +103,7 @@ static struct delayed_view view_of(const struct machine *m,
     v.expiry_from_publish = p->expiry_from_publish;
     v.external_login = p->external_login && machine_level(m) >= OWNERS_LEVEL;
     v.on_calendar = p->delay_absolute && machine_level(m) >= CLOCK_LEVEL;
+    v.is_job = p->is_job && machine_level(m) >= BROKER_JOBS_LEVEL;
     v.left = p->times;
     v.times = machine_level(m) >= RESCHEDULE_LEVEL ? p->times : 0;
     v.until_ms = p->until_ms;
@@ -577,6 +578,7 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
         .username = v->username,
         .login = delayed_owner_id(delayed_owner_of(v)),
         .delayed = true,
+        .is_job = delayed_is_job(v),
         .due_ms = date_of(m, v->due_ms),
         .keep_unmatched = !machine_is_wanted(wanted, v->id) && !msg->retain &&
                           is_worth_keeping(m, v)};

@@ -118,6 +118,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     }
     context.conditional = command_step_is_outcome(&p->step);
     context.is_request = has_deadline(m, p);
+    context.is_job = p->is_job || p->delayed_id.len > 0;
     context.keep_unmatched = is_kept_if_unmatched(m, p);
     context.settles =
         p->step.cancel.len > 0 && machine_level(m) >= TIMEOUT_STATE_LEVEL;

@@ -223,6 +223,9 @@ struct command_publish {
     /* Unless 0, the cluster time at which it expires, in place of expiry_s. A
      * proposal can wait for a quorum for any time. Needs REQUEST_LEVEL. */
     uint64_t deadline_ms;
+    /* Its publisher named no QoS, so it has QoS 0, and 1 in queues, sinks and
+     * streams. Needs BROKER_JOBS_LEVEL. */
+    bool is_job;
 };
 
 /* Is it a delayed or retained message that counts for its publisher? A payment

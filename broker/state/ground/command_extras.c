@@ -10,6 +10,7 @@ enum {
     SECOND_BYTE = 1U << 6, /* of flags; only in the encoding */
     HAS_RETAINER = 1U << 7,
     HAS_DEADLINE = 1U << 8,
+    IS_JOB = 1U << 12,
     REFUSES_SETTLED = 1U << 14,
     REFUSES_RIVAL = 1U << 15,
 };
@@ -23,6 +24,7 @@ static unsigned flags_of(const struct command_publish *p)
            (p->naming.once ? ONCE : 0U) |
            (p->naming.refuses_settled ? REFUSES_SETTLED : 0U) |
            (p->naming.refuses_rival ? REFUSES_RIVAL : 0U) |
+           (p->is_job ? IS_JOB : 0U) |
            (p->retainer.kind != HOLDER_UNKNOWN ? HAS_RETAINER : 0U) |
            (p->naming.has_mount ? HAS_MOUNT : 0U);
 }
@@ -66,6 +68,7 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
     }
     p->wanted = (flags & WANTED) != 0;
     p->bridged = (flags & BRIDGED) != 0;
+    p->is_job = (flags & IS_JOB) != 0;
     if ((flags & MISADDRESSED) != 0) {
         p->address = reader_blob(r);
         p->address_error = reader_blob(r);

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/saturating.h"
 #include "broker/state/ground/store/position_index.h"
 
 #include <assert.h>
@@ -15,9 +16,11 @@
 #define SPANS_PER_WINDOW 64U
 /* Pages expire at multiples of this, so that they share a command. */
 #define EXPIRY_STEP_MS 100U
-#define TIME_MAX_MS    (UINT64_C(1) << 62)
+#define TIME_MAX_MS    ((UINT64_C(1) << 62) - 1)
 /* With first_ms in a row, from machine level 4 on: the users follow. */
 #define HAS_USERS (UINT64_C(1) << 63)
+/* Likewise, from level 10 on. A spare page has no users. */
+#define IS_SPARE (UINT64_C(1) << 62)
 
 _Static_assert(DEDUP_PAGE_KEYS <= 1U << SLOT_BITS, "a slot fits its bits");
 
@@ -26,6 +29,7 @@ struct page {
     uint64_t first_ms, last_ms; /* when its first and last key were added */
     uint32_t count;
     uint32_t user_count;
+    bool is_spare;
     struct page_user {
         struct holder *holder; /* a reference */
         uint32_t keys;
@@ -36,11 +40,14 @@ struct page {
 struct dedup {
     struct rows *rows;
     uint64_t window_ms;
-    uint64_t count;
+    bool has_default_window;
+    uint64_t room;               /* see dedup_set_room() */
+    uint64_t count, spare_count; /* keys */
     /* Not replicated: the pages' numbers, and the index. */
     struct page **ring; /* by number; its capacity is a power of two */
     uint32_t capacity;
     uint32_t first, pages;
+    uint32_t spare_pages; /* the first ones */
     struct position_index index;
 };
 
@@ -60,8 +67,9 @@ static uint64_t hash_of(struct pair digest)
 static void encode(void *ctx, const struct row *row, struct buf *out)
 {
     const struct page *page = container_of(row, const struct page, row);
-    buf_add_uvarint(out,
-                    page->first_ms | (page->user_count > 0 ? HAS_USERS : 0));
+    buf_add_uvarint(out, page->first_ms |
+                             (page->user_count > 0 ? HAS_USERS : 0) |
+                             (page->is_spare ? IS_SPARE : 0));
     buf_add_uvarint(out, page->last_ms);
     if (page->user_count > 0) {
         buf_add_u8(out, (uint8_t)page->user_count);
@@ -98,14 +106,32 @@ void dedup_destroy(struct dedup *d)
 
 void dedup_set_window(struct dedup *d, uint64_t window_s)
 {
+    d->has_default_window = window_s == 0;
     window_s = window_s != 0 ? window_s : DEDUP_WINDOW_DEFAULT_S;
     window_s = window_s < DEDUP_WINDOW_MAX_S ? window_s : DEDUP_WINDOW_MAX_S;
     d->window_ms = window_s * 1000;
 }
 
+void dedup_set_room(struct dedup *d, uint64_t keys_max)
+{
+    d->room = keys_max;
+}
+
 uint64_t dedup_count(const struct dedup *d)
 {
-    return d->count;
+    return d->count - d->spare_count;
+}
+
+static bool keeps_spares(const struct dedup *d)
+{
+    return d->has_default_window && d->room != 0;
+}
+
+/* How long a key lasts if there is room. */
+static uint64_t life_ms(const struct dedup *d)
+{
+    return keeps_spares(d) ? DEDUP_SPARE_WINDOW_S * UINT64_C(1000)
+                           : d->window_ms;
 }
 
 struct search {
@@ -123,7 +149,7 @@ static bool is_at(const void *ctx, uint32_t position)
     struct pair found = page->digests[position & ((1U << SLOT_BITS) - 1)];
     uint64_t tag = found.low ^ search->digest.low;
     if (found.high != search->digest.high || tag > UINT32_MAX ||
-        search->now_ms > page->last_ms + search->dedup->window_ms) {
+        search->now_ms > page->last_ms + life_ms(search->dedup)) {
         return false;
     }
     return search->counts != NULL ? search->counts(search->ctx, (uint32_t)tag)
@@ -159,7 +185,7 @@ void dedup_prefetch(const struct dedup *d, const struct pair *digests,
     position_index_prefetch(&d->index, hashes, count);
 }
 
-/* ---- adding */
+/* ---- pages */
 
 static void grow_ring(struct dedup *d)
 {
@@ -223,11 +249,92 @@ static void add_user(struct dedup *d, struct page *page, struct holder_id user,
     holdings_release(rows_holdings(d->rows), h);
 }
 
+/* ---- expiry */
+
+static uint64_t expiry_of(const struct dedup *d, uint32_t at, uint64_t after_ms)
+{
+    uint64_t end_ms = page_at(d, d->first + at)->last_ms + after_ms;
+    return (end_ms / EXPIRY_STEP_MS + 1) * EXPIRY_STEP_MS;
+}
+
+/* When the oldest spare page goes; UINT64_MAX: there is none. */
+static uint64_t spare_expiry(const struct dedup *d)
+{
+    if (d->spare_pages == 0) {
+        return UINT64_MAX;
+    }
+    return expiry_of(d, 0, d->count > d->room ? 0 : life_ms(d));
+}
+
+/* The same for the window of the oldest other page. */
+static uint64_t window_expiry(const struct dedup *d)
+{
+    return d->pages > d->spare_pages
+               ? expiry_of(d, d->spare_pages, d->window_ms)
+               : UINT64_MAX;
+}
+
+uint64_t dedup_next_expiry(const struct dedup *d)
+{
+    return min_u64(spare_expiry(d), window_expiry(d));
+}
+
+/* Turns the oldest page that is not spare into a spare one. */
+static void release_page(struct dedup *d)
+{
+    struct page *page = page_at(d, d->first + d->spare_pages++);
+    for (uint32_t i = 0; i < page->user_count; i++) {
+        attribute(d, page->users[i].holder, -(int64_t)page->users[i].keys);
+        holdings_release(rows_holdings(d->rows), page->users[i].holder);
+    }
+    holdings_add(rows_holdings(d->rows), NULL, USE_KEYS, -(int64_t)page->count);
+    mem_free(page->users);
+    page->users = NULL;
+    page->user_count = 0;
+    page->is_spare = true;
+    d->spare_count += page->count;
+}
+
+static void remove_first_page(struct dedup *d)
+{
+    struct page *page = page_at(d, d->first);
+    rows_remove(d->rows, &page->row);
+    if (!page->is_spare) {
+        release_page(d);
+    }
+    d->count -= page->count;
+    d->spare_count -= page->count;
+    d->first++;
+    d->pages--;
+    d->spare_pages--;
+    position_index_expire(&d->index, d->first << SLOT_BITS, page->count);
+    mem_free(page);
+}
+
+void dedup_expire(struct dedup *d, uint64_t now_ms)
+{
+    for (unsigned n = 0; n < DEDUP_EXPIRE_PAGES && d->pages > 0 &&
+                         dedup_next_expiry(d) <= now_ms;
+         n++) {
+        if (spare_expiry(d) <= now_ms || !keeps_spares(d)) {
+            remove_first_page(d);
+        } else {
+            rows_touch(d->rows, &page_at(d, d->first + d->spare_pages)->row);
+            release_page(d);
+        }
+    }
+}
+
+/* ---- new keys */
+
 void dedup_add(struct dedup *d, struct pair digest, uint64_t id,
                uint64_t now_ms, struct holder_id user)
 {
+    if (d->spare_pages > 0 && d->count >= d->room) {
+        remove_first_page(d);
+    }
     struct page *page =
-        d->pages > 0 ? page_at(d, d->first + d->pages - 1) : NULL;
+        d->pages > d->spare_pages ? page_at(d, d->first + d->pages - 1) : NULL;
     if (page == NULL || page->count == DEDUP_PAGE_KEYS ||
         now_ms > page->first_ms + d->window_ms / SPANS_PER_WINDOW) {
         assert(page == NULL || id > page->row.key);
@@ -245,43 +352,6 @@ void dedup_add(struct dedup *d, struct pair digest, uint64_t id,
     }
 }
 
-/* ---- expiry */
-
-uint64_t dedup_next_expiry(const struct dedup *d)
-{
-    if (d->pages == 0) {
-        return UINT64_MAX;
-    }
-    uint64_t end_ms = page_at(d, d->first)->last_ms + d->window_ms;
-    return (end_ms / EXPIRY_STEP_MS + 1) * EXPIRY_STEP_MS;
-}
-
-static void remove_first_page(struct dedup *d)
-{
-    struct page *page = page_at(d, d->first);
-    d->count -= page->count;
-    d->first++;
-    d->pages--;
-    position_index_expire(&d->index, d->first << SLOT_BITS, page->count);
-    rows_remove(d->rows, &page->row);
-    for (uint32_t i = 0; i < page->user_count; i++) {
-        attribute(d, page->users[i].holder, -(int64_t)page->users[i].keys);
-        holdings_release(rows_holdings(d->rows), page->users[i].holder);
-    }
-    holdings_add(rows_holdings(d->rows), NULL, USE_KEYS, -(int64_t)page->count);
-    mem_free(page->users);
-    mem_free(page);
-}
-
-void dedup_expire(struct dedup *d, uint64_t now_ms)
-{
-    for (unsigned n = 0; n < DEDUP_EXPIRE_PAGES && d->pages > 0 &&
-                         dedup_next_expiry(d) <= now_ms;
-         n++) {
-        remove_first_page(d);
-    }
-}
-
 /* ---- rows */
 
 int dedup_load(struct dedup *d, uint64_t key, struct bytes value)
@@ -290,9 +360,10 @@ int dedup_load(struct dedup *d, uint64_t key, struct bytes value)
     uint64_t first_ms = reader_uvarint(&r);
     uint64_t last_ms = reader_uvarint(&r);
     unsigned users = (first_ms & HAS_USERS) != 0 ? reader_u8(&r) : 0;
-    first_ms &= ~HAS_USERS;
-    if (r.failed || first_ms > last_ms || last_ms > TIME_MAX_MS ||
-        d->pages == PAGES_MAX) {
+    bool is_spare = (first_ms & IS_SPARE) != 0;
+    first_ms &= ~(HAS_USERS | IS_SPARE);
+    if (r.failed || (is_spare && d->pages > d->spare_pages) ||
+        first_ms > last_ms || last_ms > TIME_MAX_MS || d->pages == PAGES_MAX) {
         return ERR_CORRUPT;
     }
     struct page *page = append_page(d, first_ms);
@@ -314,6 +385,9 @@ int dedup_load(struct dedup *d, uint64_t key, struct bytes value)
             return ERR_CORRUPT;
         }
         append_digest(d, digest);
+    }
+    if (is_spare) {
+        release_page(d);
     }
     return reader_done(&r) ? 0 : ERR_CORRUPT;
 }

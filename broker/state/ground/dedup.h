@@ -3,6 +3,10 @@
  * one window after its last key. It takes keys for 1/64 of the window, so that
  * is by how much a key can outlive the window. Needs feature level 3.
  *
+ * After the default window, a page stays as a spare one while there is room.
+ * Its keys are still found, but count for no limit and no tenant, and give way
+ * to new keys. So they never cause a refusal.
+ *
  * Times are cluster time in milliseconds. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_DEDUP_H
 #define BROKER_STATE_GROUND_DEDUP_H
@@ -12,9 +16,11 @@
 #include "broker/state/ground/store/rows.h"
 
 #define DEDUP_WINDOW_DEFAULT_S 120U
-#define DEDUP_WINDOW_MAX_S     2592000U /* 30 days */
-#define DEDUP_KEYS_DEFAULT     2000000U
-#define DEDUP_KEYS_MAX         1000000000U
+/* Spare keys last so long in all. It covers a job's default retries. */
+#define DEDUP_SPARE_WINDOW_S 600U
+#define DEDUP_WINDOW_MAX_S   2592000U /* 30 days */
+#define DEDUP_KEYS_DEFAULT   2000000U
+#define DEDUP_KEYS_MAX       1000000000U
 /* Memory for one key, with its share of the index, at most. */
 #define DEDUP_KEY_BYTES 40U
 /* Two such rows fit into one page of the store. */
@@ -28,7 +34,11 @@ struct dedup *dedup_create(struct rows *rs);
 void dedup_destroy(struct dedup *d);
 /* Applies to the stored keys too. 0 selects the default. */
 void dedup_set_window(struct dedup *d, uint64_t window_s);
+/* Keys are kept as spare ones while all keys together are at most `keys_max`.
+ * It is 0 at first, and must be so below DEDUP_WINDOW_LEVEL. */
+void dedup_set_room(struct dedup *d, uint64_t keys_max);
 
+/* Without the spare keys. */
 uint64_t dedup_count(const struct dedup *d);
 bool dedup_contains(const struct dedup *d, struct pair digest);
 /* The same, but false for a key that only waits for dedup_expire(). */

@@ -41,6 +41,7 @@ struct delayed_view {
     struct bytes listener; /* name of the publisher's; empty: not known */
     bool for_anonymous;    /* see delayed_owner_of(); needs machine level 3 */
     bool external_login;   /* see struct command_open */
+    bool is_job;           /* see struct command_publish */
     struct bytes hold;     /* encoded; empty unless delayed_hold() was called */
     /* These three are of a named message, and need machine level 4. */
     bool has_mount;     /* see struct command_naming */
@@ -55,6 +56,12 @@ typedef bool delayed_visit_fn(void *ctx, const struct delayed_view *v);
 static inline bool delayed_repeats(const struct delayed_view *v)
 {
     return v->every_s != 0 || v->cron.len > 0;
+}
+
+/* Do queues, sinks and streams get it at QoS 1, even if it has QoS 0? */
+static inline bool delayed_is_job(const struct delayed_view *v)
+{
+    return v->is_job || v->name.len > 0;
 }
 
 /* A message of an MQTT client belongs to its user name. One of the HTTP API has

@@ -2,6 +2,9 @@
 
 #include "base/error.h"
 
+/* With every_s, because the byte of flags is full. From feature level 10 on. */
+#define EVERY_IS_JOB (UINT64_C(1) << 32)
+
 void delayed_value_encode(struct buf *out, const struct delayed_view *v)
 {
     bool naming = v->has_mount || v->schedule != 0;
@@ -15,7 +18,7 @@ void delayed_value_encode(struct buf *out, const struct delayed_view *v)
                               (v->on_calendar ? FLAG_CALENDAR : 0) |
                               (v->times != 0 ? FLAG_TIMES : 0)));
     buf_add_u32(out, v->expiry_s);
-    buf_add_uvarint(out, v->every_s);
+    buf_add_uvarint(out, v->every_s | (v->is_job ? EVERY_IS_JOB : 0));
     buf_add_uvarint(out, v->until_ms);
     buf_add_blob(out, v->name);
     buf_add_blob(out, v->client_id);
@@ -48,6 +51,8 @@ int delayed_value_decode(struct bytes value, uint64_t id,
     out->on_calendar = (flags & FLAG_CALENDAR) != 0;
     out->expiry_s = reader_u32(&r);
     uint64_t every_s = reader_uvarint(&r);
+    out->is_job = (every_s & EVERY_IS_JOB) != 0;
+    every_s &= ~EVERY_IS_JOB;
     out->every_s = (uint32_t)every_s;
     out->until_ms = reader_uvarint(&r);
     out->name = reader_blob(&r);

@@ -27,6 +27,9 @@
 /* See fanouts_full_sessions(). */
 #define FANOUT_FULL_SESSIONS 64U
 
+/* fanout.session_next of a message that only its groups get. */
+#define FANOUT_NO_SESSIONS UINT64_MAX
+
 enum fanout_flag {
     FANOUT_ACCEPTED = 1u << 0, /* no publisher waits for the result */
     FANOUT_LETTER = 1u << 1,   /* unless it is matched, it is a dead letter */

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/saturating.h"
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/share_acks.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/backlog_private.h"
@@ -177,6 +178,8 @@ void settings_review_quotas(struct machine *m)
 {
     struct quotas *q = m->quotas;
     m->limits.dedup_max = dedup_limit(m); /* it depends on the level */
+    bool has_room = m->level >= DEDUP_WINDOW_LEVEL && !m->limits.disks_are_full;
+    dedup_set_room(m->dedup, has_room ? machine_dedup_max(m) : 0);
     ended_set_disk(m->ended,
                    m->level >= NAMES_ON_DISK_LEVEL && limit(m, "ended_max") == 0
                        ? limit(m, ENDED_DISK_SETTING)
@@ -273,7 +276,8 @@ void settings_policy_with(const struct machine *m, struct bytes name,
     policy_add(out, policy_words(m, &key, draft));
     buf_add_u8(&key, '/');
     buf_add(&key, filter.p, filter.len);
-    policy_add(out, policy_words(m, &key, draft));
+    struct bytes own_words = policy_words(m, &key, draft);
+    policy_add(out, own_words);
     buf_close(&key);
     out->sink = sink_owns_group(m, name, filter);
     out->declared |= out->sink;
@@ -287,6 +291,7 @@ void settings_policy_with(const struct machine *m, struct bytes name,
         share_defaults_apply(out, name, m->level);
     }
     stream_adjust_policy(m, name, filter, out);
+    share_acks_apply(out, name, filter, own_words, m->level);
     out->paused |= m->clock.frozen;
     if (m->level >= NO_AGE_LIMIT_LEVEL && (out->named & SHARE_LETTER_AGE) == 0) {
         out->dead_letter_max_age_s = 0;

@@ -17,6 +17,13 @@
 #include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letters_private.h"
 
+struct message *routing_copy_at_qos(const struct message *msg, uint8_t qos)
+{
+    struct message_parts parts = message_parts_of(msg);
+    parts.qos = qos;
+    return message_create(&parts);
+}
+
 struct body *routing_body(struct routing *r)
 {
     if (r->body == NULL) {
@@ -207,26 +214,33 @@ bool deliver_is_durable(const struct routing *r, const struct group *g)
             (!group_is_abandoned(g) || group_is_expiring(g)));
 }
 
+/* Could a member get a message now? It must not overtake a backlog, unless the
+ * member gets none of that. */
 static bool has_live_member(const struct machine *m, const struct group *g)
 {
+    bool has_backlog = g->waiting.count > 0 || g->lane != NULL;
+    bool found = false;
     LIST_FOREACH_LINK (it, &g->members) {
         const struct group_member *gm =
             container_of(it, const struct group_member, link);
-        if ((m->live >> gm->node & 1) != 0 && !gm->leaving && !gm->held) {
-            return true;
+        if ((m->live >> gm->node & 1) == 0 || gm->leaving || gm->held) {
+            continue;
         }
+        if (!has_backlog || !group_member_is_barred(gm)) {
+            return !has_backlog;
+        }
+        found = true;
     }
-    return false;
+    return found;
 }
 
-/* A time-out at QoS 0 is stored only if it cannot be sent now. */
+/* A delayed message at QoS 0 is stored only if it cannot be sent now. */
 static bool qos0_must_wait(const struct routing *r, const struct group *g)
 {
     return r->awaited && machine_level(r->m) >= AWAITED_TIMERS_LEVEL &&
            deliver_is_durable(r, g) &&
            admission_of_cluster(r->m, unrefusable_class(r)) == ADMIT_STORE &&
-           (g->waiting.count > 0 || g->lane != NULL ||
-            groups_gate_is_paused(g) || !has_live_member(r->m, g));
+           (groups_gate_is_paused(g) || !has_live_member(r->m, g));
 }
 
 static void report_unlimited(struct machine *m, const struct group *g)
@@ -247,16 +261,17 @@ static void route_group(struct routing *r, struct group *g,
     struct machine *m = r->m;
     /* No publisher could repeat a message that was accepted earlier, so it
      * waits for its acknowledgement in a transient group as well. */
-    bool queues = deliver_is_durable(r, g) ||
-                  (is_accepted(r) && g->member_count > g->leaving);
+    bool stores = deliver_is_durable(r, g);
+    bool queues = stores || (is_accepted(r) && g->member_count > g->leaving);
+    struct message *msg = stores ? r->msg : routing_plain(r);
     if (!queues && group_is_vacant(g)) {
-        if (r->msg->qos > 0) {
+        if (msg->qos > 0) {
             departures_note_miss(g);
         }
         return; /* for ordinary messages, the group has ended */
     }
     bool is_leftover = group_is_leftover(g);
-    if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
+    if (msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
         bool has_reserve =
             (r->in_reserve && admission_group_has_reserve(m, g)) ||
             (r->awaited && admission_reserves_awaited(m, g));
@@ -282,7 +297,7 @@ static void route_group(struct routing *r, struct group *g,
         return; /* at QoS 0, the group has ended */
     }
     struct group_member *gm =
-        groups_pick(m->groups, g, r->msg, origin, m->live, hash_u64(r->id));
+        groups_pick(m->groups, g, msg, origin, m->live, hash_u64(r->id));
     if (gm == NULL) {
         machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
         if (r->awaited) {
@@ -296,7 +311,7 @@ static void route_group(struct routing *r, struct group *g,
     r->matched = true;
     report_unlimited(m, g);
     if (machine_concern(m, gm->node)) {
-        m->opt.events->group_deliver(m->opt.ctx, gm, 0, r->msg, false);
+        m->opt.events->group_deliver(m->opt.ctx, gm, 0, msg, false);
     }
 }
 

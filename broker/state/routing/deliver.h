@@ -9,6 +9,9 @@
 struct routing {
     struct machine *m;
     struct message *msg;
+    /* Unless NULL, `msg` is a copy at QoS 1 of this message at QoS 0. Only the
+     * groups that store it get the copy; see route_context.is_job. */
+    struct message *plain;
     uint64_t id;
     enum backlog_admission admission;
     struct body *body;     /* a reference, or NULL */
@@ -24,6 +27,14 @@ struct routing {
     uint64_t promised;
     uint64_t refuser; /* as in struct route_result */
 };
+
+/* The message as it was published. */
+static inline struct message *routing_plain(const struct routing *r)
+{
+    return r->plain != NULL ? r->plain : r->msg;
+}
+/* Returns a copy with another QoS, which the caller releases. */
+struct message *routing_copy_at_qos(const struct message *msg, uint8_t qos);
 
 struct body *routing_body(struct routing *r);
 /* Releases the bodies. */

@@ -40,6 +40,7 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
         return;
     }
     if (qos == 0 && e->qos > 0 && !e->group->stream.reads &&
+        !e->group->policy.allow_qos0 &&
         (e->group->policy.declared || e->group->policy.lasting ||
          (e->group->durable && e->group->policy.queue))) {
         groups_incident_note(e->group, GROUP_INCIDENT_QOS0);

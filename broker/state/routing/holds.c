@@ -110,7 +110,10 @@ bool holds_fanouts_are_crowded(const struct machine *m)
 
 static bool adds_to_crowd(struct machine *m, const struct delayed_view *v)
 {
-    return v->message.qos > 0 && holds_fanouts_are_crowded(m) &&
+    bool is_stored =
+        v->message.qos > 0 ||
+        (delayed_is_job(v) && machine_level(m) >= BROKER_JOBS_LEVEL);
+    return is_stored && holds_fanouts_are_crowded(m) &&
            quota_is_shared(m->quotas) && survey_of(m, v).fans_out;
 }
 

@@ -429,6 +429,7 @@ static bool send_again(struct machine *m, struct bytes name,
         const struct route_context context = {
             .delayed = true,
             .replay = true,
+            .is_job = bytes_equal_str(name, LETTERS_UNMATCHED),
             .due_ms = letter->origin.due_ms,
             .streamed = letter->streamed,
             .keep_unmatched = !wanted,

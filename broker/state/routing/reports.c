@@ -60,10 +60,13 @@ static struct group_entry *assignment_of(const struct machine *m,
     return holds ? e : NULL;
 }
 
-static void time_out(struct machine *m, const struct command_report *report)
+static void time_out(struct machine *m, const struct session *s,
+                     const struct command_report *report)
 {
     struct group_entry *e = assignment_of(m, report);
-    if (e != NULL) {
+    if (e != NULL && e->group->policy.default_ack_timeout && e->handed == 1) {
+        groups_default_time_out(m->groups, e, s->version == MQTT_5_0);
+    } else if (e != NULL) {
         groups_time_out(m->groups, e, report->excused);
     }
 }
@@ -149,7 +152,7 @@ void reports_apply(struct machine *m, struct bytes encoded)
     } else if (report.kind == REPORT_RETURN) {
         return_unsent(m, s, gm, &report);
     } else if (report.kind == REPORT_TIMED_OUT) {
-        time_out(m, &report);
+        time_out(m, s, &report);
     } else if (machine_level(m) >= JOB_REQUEST_LEVEL) {
         fail(m, gm, &report);
     }

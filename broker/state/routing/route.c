@@ -74,7 +74,7 @@ static void announce_replacement(const struct routing *r)
 {
     const struct machine_options *opt = &r->m->opt;
     if (opt->events->retained_replaced != NULL) {
-        opt->events->retained_replaced(opt->ctx, r->msg);
+        opt->events->retained_replaced(opt->ctx, routing_plain(r));
     }
 }
 
@@ -98,8 +98,11 @@ static bool route_retained(struct routing *r,
         return false;
     }
     announce_replacement(r);
-    retained_set(m->retained, r->id, routing_body(r), m->at.index,
-                 context->login);
+    struct body *body = r->plain != NULL
+                            ? body_add(m->bodies, machine_new_id(m), r->plain)
+                            : body_ref(routing_body(r));
+    retained_set(m->retained, r->id, body, m->at.index, context->login);
+    body_unref(m->bodies, body);
     return true;
 }
 
@@ -188,6 +191,7 @@ struct plan {
     uint64_t publisher; /* as in struct fanout */
     uint64_t receivers; /* the durable ones; 0 below level 3 */
     bool deferred;      /* they are left to a fan-out */
+    struct message *job; /* see routing.plain; a reference, or NULL */
 };
 
 static struct group *planned_group(const struct machine *m,
@@ -205,7 +209,7 @@ static struct group *planned_group(const struct machine *m,
 static bool count_receivers(struct plan *plan, const struct routing *r)
 {
     const struct machine *m = r->m;
-    plan->receivers = receivers_count(m);
+    plan->receivers = r->plain == NULL ? receivers_count(m) : 0;
     for (size_t i = 0; i < plan->groups; i++) {
         const struct group *g = planned_group(m, plan, i);
         plan->receivers += g != NULL && deliver_is_durable(r, g);
@@ -213,6 +217,19 @@ static bool count_receivers(struct plan *plan, const struct routing *r)
     return plan->receivers <= MACHINE_RECEIVERS_FREE ||
            (plan->receivers <= m->receiver_budget &&
             fanouts_credit_covers(m->fanouts, m->at.stamp_ms, plan->receivers));
+}
+
+static bool becomes_job(const struct plan *plan, const struct routing *r)
+{
+    bool may = plan->context->is_job && r->msg->qos == 0 &&
+               machine_level(r->m) >= BROKER_JOBS_LEVEL;
+    for (size_t i = 0; may && i < plan->groups; i++) {
+        const struct group *g = planned_group(r->m, plan, i);
+        if (g != NULL && deliver_is_durable(r, g)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Only replicated state counts: transient groups differ on a replay. */
@@ -228,6 +245,10 @@ static void plan_init(struct plan *plan, struct routing *r,
     *plan = (struct plan){.context = context,
                           .groups = groups_collect(m, r->awaited),
                           .publisher = r->msg->origin};
+    if (becomes_job(plan, r)) {
+        r->plain = r->msg;
+        r->msg = plan->job = routing_copy_at_qos(r->plain, 1);
+    }
     if (machine_level(m) < FANOUT_LEVEL || r->msg->qos == 0) {
         return;
     }
@@ -343,12 +364,14 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     struct machine *m = r->m;
     uint64_t on_disk = lanes_totals(m->lanes)->queued;
     struct fanout rest = {.publisher = plan->publisher,
-                          .promised = r->promised};
+                          .promised = r->promised,
+                          .session_next =
+                              r->plain != NULL ? FANOUT_NO_SESSIONS : 0};
     bool is_unretained = !route_retained(r, plan->context);
     uint64_t interested = interested_nodes(m);
     m->concerned |= r->msg->retain ? UINT64_MAX : interested;
     r->matched = interested != 0;
-    if (r->msg->qos > 0 && !plan->deferred) {
+    if (routing_plain(r)->qos > 0 && !plan->deferred) {
         route_sessions(r);
     }
     if (plan->groups > 0) {
@@ -361,8 +384,9 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     }
     uint64_t now_on_disk = lanes_totals(m->lanes)->queued;
     charge(m, plan, now_on_disk > on_disk ? now_on_disk - on_disk : 0);
-    bool local = !is_reported_unmatched_elsewhere(r, plan) &&
-                 m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
+    bool local =
+        !is_reported_unmatched_elsewhere(r, plan) &&
+        m->opt.events->publish(m->opt.ctx, routing_plain(r), m->at.index);
     bool received = r->matched || r->streamed || local;
     struct route_result result = {.reason = r->reason,
                                   .routed = true,
@@ -420,6 +444,7 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
     struct message *copy = add_publisher(&r, &plan);
     (void)route(&r, &plan);
     message_unref(copy);
+    message_unref(plan.job);
     return keep_unmatched(&r, &plan, msg) || r.matched || r.streamed ||
            plan.deferred;
 }
@@ -544,8 +569,9 @@ static bool needs_full_disk(struct routing *r, const struct plan *plan)
     bool needs =
         plan->deferred &&
         (is_full ? admission_of_cluster(m, class_of(plan)) == ADMIT_REFUSE
-                 : reaches_full_session(r, plan));
-    struct receivers receivers = receivers_begin(m, 0);
+                 : r->plain == NULL && reaches_full_session(r, plan));
+    struct receivers receivers =
+        receivers_begin(m, r->plain != NULL ? FANOUT_NO_SESSIONS : 0);
     while (!needs && !receivers_done(&receivers) &&
            (!plan->deferred || looks-- > 0)) {
         needs = session_needs_full_disk(r, plan, receivers_next(&receivers));
@@ -754,6 +780,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
         (void)keep_unmatched(&r, &plan, msg);
     }
     message_unref(copy);
+    message_unref(plan.job);
     return result;
 }
 

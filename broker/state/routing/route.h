@@ -31,6 +31,9 @@ struct route_context {
     /* Of POST /request, whose caller is told "has not run" if it is unmatched.
      */
     bool is_request;
+    /* If it has QoS 0, queues, sinks and streams get it at QoS 1. Ignored below
+     * BROKER_JOBS_LEVEL. */
+    bool is_job;
     /* A will or a delayed message gets its publisher's names only now, if it
      * reaches a sink. */
     bool adds_publisher;

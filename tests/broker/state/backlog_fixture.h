@@ -71,4 +71,12 @@ static inline struct backlog_status fixture_backlog(const struct fixture *f)
     return status;
 }
 
+/* Members at QoS 0 get the jobs of the groups named "g" at every level. */
+static inline void fixture_allow_qos0(struct fixture *f)
+{
+    if (machine_level(f->m[0]) >= QOS0_MEMBERS_LEVEL) {
+        (void)fixture_setting(f, "shared_group/g", "allow_qos0=true");
+    }
+}
+
 #endif

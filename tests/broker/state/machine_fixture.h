@@ -677,15 +677,14 @@ struct publish_options {
     uint64_t node, conn, session;
     const char *topic, *payload;
     uint8_t qos;
-    bool retain;
+    bool retain, delayed;
     uint16_t packet_id;
     uint32_t expiry_s; /* 0: never */
-    bool delayed;
     uint64_t delay_ms, until_ms;
     const char *name, *username; /* of a delayed one */
     uint32_t every_s, times;
     struct bytes cron;
-    bool expiry_from_publish;
+    bool expiry_from_publish, is_job;
 };
 #define PUBLISH(f, ...)                                                        \
     fixture_do_publish((f), &(const struct publish_options){__VA_ARGS__})
@@ -706,6 +705,7 @@ fixture_do_publish(struct fixture *f, const struct publish_options *o)
                     .times = o->times,
                     .until_ms = o->until_ms,
                     .expiry_from_publish = o->expiry_from_publish,
+                    .is_job = o->is_job,
                     .expiry_s = o->expiry_s == 0 ? NEVER : o->expiry_s,
                     .client_id = bytes_str(o->delayed ? "publisher" : ""),
                     .username = bytes_str(o->username),

@@ -22,9 +22,10 @@ static inline struct bytes random_policy(void)
         "declared=true fair=true max_inflight_per_key=1 ack_timeout_s=2",
         "declared=true ordered=true ack_timeout_s=1 retry_min_s=3",
         "durable=true",
-        "durable=true linger_s=4"};
+        "durable=true linger_s=4",
+        "declared=true allow_qos0=true"};
     static const size_t counts[] = {7,  7,  7,  9,  11, 11,
-                                    13, 13, 13, 13, 13}; /* by level */
+                                    13, 13, 13, 13, 14}; /* by level */
     _Static_assert(sizeof counts / sizeof *counts == MACHINE_LEVEL_MAX + 1,
                    "each level has its count");
     return bytes_str(texts[below(counts[w->f->at.level])]);

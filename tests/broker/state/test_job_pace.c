@@ -136,6 +136,7 @@ Test(job_pace, a_gated_group_reserves_nothing_beyond_the_window)
 
 Test(job_pace, a_member_at_qos_0_keeps_the_fixed_window)
 {
+    fixture_allow_qos0(f);
     cr_assert_eq(held_with("", 0, false), 20);
     cr_assert_eq(members[0].held[0].member, 0);
 }

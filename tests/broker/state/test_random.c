@@ -194,6 +194,8 @@ static void do_publish(void)
     } else if (w->f->at.level >= REQUEST_LEVEL && below(4) == 0) {
         cmd.publish.deadline_ms = w->f->at.stamp_ms - 1000 + below(6000);
     }
+    cmd.publish.is_job = w->f->at.level >= BROKER_JOBS_LEVEL &&
+                         cmd.publish.message.qos == 0 && below(2) == 0;
     put(c == NULL ? 1 : c->node, &cmd);
 }
 

@@ -145,7 +145,7 @@ static void add_short_queue(unsigned number, const char *filter)
 Test(steps, a_repeat_has_no_effect_until_the_window_has_passed)
 {
     expect_accepted(STEP(.key = 1));
-    pass_ms(119999);
+    pass_ms(HAS_LEVEL(DEDUP_WINDOW_LEVEL) ? 599999 : 119999);
     expect_duplicate(STEP(.key = 1));
     fixture_check(f);
     expect_duplicate(STEP(.key = 1, .retain = true));

@@ -373,6 +373,7 @@ Test(work_queue, a_member_that_has_left_may_still_settle_its_qos_2_messages)
 
 Test(work_queue, a_late_report_does_not_stop_a_resumed_member_at_qos_0)
 {
+    fixture_allow_qos0(f);
     set_policy("declared=true");
     consumers[0].answer = hang;
     join(0, 0, true);

@@ -9,6 +9,7 @@ from testlib.ending import GROUP, LETTER_LISTS, letters, letters_route
 
 BOTH = (True, False)
 KEYWORDS = {
+    "allow_qos0": BOTH,
     "ack_timeout_s": (1, 2), "dead_letter": (DEAD + "/k1",), "dead_letter_max_age_s": (1,),
     "dead_letter_max_bytes": (2000,), "declared": BOTH, "durable": BOTH, "fair": BOTH,
     "grace_s": (1,), "history": BOTH, "job_properties": BOTH, "keep_dead_letters": BOTH,

@@ -84,7 +84,9 @@ def http_body(message, prefix="", **fields):
     properties = {"user_properties": {"customer": str(message.number % 3)}}
     if message.expires:
         properties["message_expiry_interval"] = 1
-    return {"topic": prefix + message.topic, "qos": message.qos, "retain": message.retain,
+    # A named time-out is a job even with an explicit QoS of 0.
+    qos = {} if message.is_job and not message.awaited else {"qos": message.qos}
+    return {"topic": prefix + message.topic, **qos, "retain": message.retain,
             **fields, "properties": properties, "payload": message.payload}
 
 
@@ -92,7 +94,7 @@ def post(world, message, route="POST /publish", *names, **fields):
     answer = world.api.try_once(route, *names, body=http_body(message, **fields))
     assert answer.ok or answer.undecided or answer.status == 409, f"{route}: {answer}"
     outcome = Outcome()
-    if not answer.undecided and message.qos > 0:
+    if not answer.undecided and (message.qos > 0 or message.is_job):
         outcome = Outcome(0 if answer.ok else 0x83, answer.body.get("duplicate", False),
                           answer.body.get("timeout_state"))
     elif answer.status == 503 and answer.body.get("refused") and not answer.body.get("routed"):
@@ -122,7 +124,8 @@ def publish_burst(world):
 
 @action(10, "POST /publish")
 def publish_over_http(world):
-    post(world, draw_message(world, retain=world.chance(0.25), expires=world.chance(0.1)))
+    traits = {"qos": (0,), "is_job": True} if world.chance(0.25) else {}
+    post(world, draw_message(world, retain=world.chance(0.25), expires=world.chance(0.1), **traits))
 
 
 @action(4, "POST /publish/bulk")

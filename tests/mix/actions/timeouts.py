@@ -42,7 +42,7 @@ def schedule(world, user, parameters, may_be_refused=False):
     repeats = bool(parameters.keys() & {"every", "cron"})
     delay_s = world.pick((0, 1, 1) if repeats else (0, 1, 1, 2, DISTANT_S, DISTANT_S))
     message = draw_message(
-        world, (0, 0, 1, 1, 1, 2), deferred=True, awaited=True,
+        world, (0, 0, 1, 1, 1, 2), deferred=True, awaited=True, is_job="id" in parameters,
         retain=user != GUEST and world.chance(0.05), expires=world.chance(0.05),
         distant=delay_s == DISTANT_S, not_before=time.monotonic() + delay_s)
     message.size = min(message.size, PAYLOAD_SHOWN_MAX)

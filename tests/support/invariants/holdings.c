@@ -102,7 +102,12 @@ static void count_keys(void *ctx, const struct row *row)
     struct buf value = {0};
     rows_encode(c->rows, row, &value);
     struct reader r = reader_of(buf_bytes(&value));
-    bool has_users = reader_uvarint(&r) > INT64_MAX;
+    uint64_t flags = reader_uvarint(&r) >> 62;
+    bool has_users = (flags & 2) != 0;
+    if ((flags & 1) != 0) { /* spare keys count for nothing */
+        buf_close(&value);
+        return;
+    }
     (void)reader_uvarint(&r);
     uint64_t known = 0;
     for (unsigned n = has_users ? reader_u8(&r) : 0; n > 0; n--) {

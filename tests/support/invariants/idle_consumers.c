@@ -51,7 +51,8 @@ static bool could_take_probe(const struct group_member *m,
 {
     const struct group *g = m->group;
     return g->groups->level >= GROUP_JOBS_LEVEL && m->held && m->online &&
-           m->assigned == 0 && groups_member_window_is_open(m) &&
+           (m->qos > 0 || !g->policy.bars_qos0) && m->assigned == 0 &&
+           groups_member_window_is_open(m) &&
            g->policy.strategy != SHARE_STICKY && e->seen == NULL &&
            may_have(m, e) && (e->key == NULL || groups_key_is_free(e));
 }

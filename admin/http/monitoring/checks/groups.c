@@ -4,8 +4,10 @@
 #include "admin/http/messages/group_wait.h"
 #include "admin/http/monitoring/checks/owners.h"
 #include "base/mem.h"
+#include "broker/mqtt/share_acks.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
+#include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/stream_gaps.h"
 #include "broker/state/model/streams.h"
 
@@ -59,7 +61,8 @@ static void advise_on_wait(struct finding *f, const struct group *g)
 static void check_progress(struct findings *out, const struct machine *m,
                            struct group *g, uint64_t now_ms, uint32_t silence_s)
 {
-    if (!group_is_stalled(g, now_ms)) {
+    if (!group_is_stalled(g, now_ms) ||
+        group_wait_reason(g) == WAIT_QOS0_CONSUMERS) { /* see check_members() */
         return;
     }
     const struct group_entry *job = longest_held(g);
@@ -84,7 +87,7 @@ static void check_progress(struct findings *out, const struct machine *m,
                    "ack_timeout_s (now %" PRIu32
                    ") and max_deliveries (now %" PRIu32
                    ") limit how long one job can hold up the others",
-                   g->policy.ack_timeout_s, g->policy.max_deliveries);
+                   share_ack_timeout_s(&g->policy), g->policy.max_deliveries);
     finding_advise(f, "see which consumers hold its jobs");
     finding_command(f, "avocetctl groups show %s", SHELL_WORD(name));
     struct machine_session holder;
@@ -93,6 +96,29 @@ static void check_progress(struct findings *out, const struct machine *m,
         finding_caused_by(f, ALARM_CONSUMER_SILENT, holder.client_id);
     }
     buf_close(&full);
+}
+
+/* Other jobs may flow past this one, so that the queue is not stalled. */
+static bool check_overdue(struct findings *out, const struct group *g)
+{
+    const struct group_entry *job = groups_oldest(g);
+    if (job == NULL || !job->overdue || g->online == 0 ||
+        !groups_is_unwanted(job)) {
+        return false;
+    }
+    struct buf full = {0};
+    groups_full(&full, g);
+    struct bytes name = buf_bytes(&full);
+    struct finding *f = findings_add_for(
+        out, owners_of_group(g), ALARM_GROUP_STALLED, SEVERITY_WARNING, name,
+        "the job with msgid %016" PRIX64 " of queue \"%s\" was not "
+        "acknowledged in %u minutes, and waits for another connection",
+        job->body->row.key, BYTES_TEXT(name), SHARE_DEFAULT_ACK_TIMEOUT_S / 60);
+    finding_advise(f, "restart its consumer, or start another one");
+    finding_advise(f, "if jobs take this long, publish to $job/extend, or set "
+                      "ack_timeout_s above the longest job");
+    buf_close(&full);
+    return true;
 }
 
 static void check_losses(struct findings *out, const struct group *g,
@@ -125,7 +151,8 @@ static void check_losses(struct findings *out, const struct group *g,
 static uint64_t count_qos0_members(const struct group *g)
 {
     uint64_t count = 0;
-    if (g->stream.reads || !g->policy.declared) {
+    if (g->stream.reads || g->policy.allow_qos0 ||
+        !(g->policy.declared || g->policy.bars_qos0)) {
         return 0;
     }
     LIST_FOREACH_LINK (it, &g->members) {
@@ -147,10 +174,15 @@ static void check_members(struct findings *out, const struct group *g)
     struct finding *f = findings_add_for(
         out, owners_of_group(g), ALARM_GROUP_QOS0, SEVERITY_WARNING,
         buf_bytes(&name),
-        "queue \"%s\" has consumers at QoS 0 (%" PRIu64
-        "), whose jobs are finished when sent and are lost in a crash",
-        LOG_TEXT(name.data, name.len), count);
+        "queue \"%s\" has consumers at QoS 0 (%" PRIu64 "), %s",
+        LOG_TEXT(name.data, name.len), count,
+        g->policy.bars_qos0
+            ? "which get none of its stored jobs"
+            : "whose jobs are finished when sent and are lost in a crash");
     finding_advise(f, "subscribe at QoS 1");
+    if (g->policy.bars_qos0) {
+        finding_advise(f, "or set allow_qos0=true, if its jobs may be lost");
+    }
     buf_close(&name);
 }
 
@@ -175,7 +207,9 @@ void group_alarms_sample_group(struct findings *out, const struct machine *m,
                                struct group *g, uint64_t now_ms,
                                uint32_t silence_s)
 {
-    check_progress(out, m, g, now_ms, silence_s);
+    if (!check_overdue(out, g)) {
+        check_progress(out, m, g, now_ms, silence_s);
+    }
     check_losses(out, g, now_ms);
     check_members(out, g);
     check_stream(out, g);

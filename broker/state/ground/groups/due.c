@@ -151,6 +151,17 @@ void groups_time_out(struct groups *gs, struct group_entry *e, bool excused)
     }
 }
 
+void groups_default_time_out(struct groups *gs, struct group_entry *e,
+                             bool is_mqtt5)
+{
+    if (is_mqtt5) {
+        rows_touch(gs->rows, &e->row);
+        e->overdue = true;
+        groups_refusal_note(gs, e, e->member->session);
+    }
+    groups_time_out(gs, e, true);
+}
+
 /* Its grace is over, or the time of a QoS 2 delivery that has stayed with it.
  */
 static void member_absent(struct groups *gs, struct group_member *m)

@@ -158,6 +158,9 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
  * messages for who comes. */
 bool groups_is_wanted(const struct group_entry *e)
 {
+    if (e->overdue) {
+        return true;
+    }
     if (e->group->policy.declared || e->refused->count == GROUP_REFUSED_MAX) {
         return e->group->policy.declared;
     }

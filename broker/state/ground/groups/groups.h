@@ -212,6 +212,7 @@ struct group_entry {
 
     /* From level 9 on: see yield.h. */
     bool lost_alone : 1; /* at a strike, its connection had no other job */
+    bool overdue : 1;    /* from level 10 on: see groups_default_time_out() */
     uint8_t strikes;     /* stays at the highest */
 };
 
@@ -293,6 +294,11 @@ struct group {
     bool is_in_crash_loop;
     struct move_account moves;
 };
+/* It has QoS 0 in a queue that gives such members no stored job. */
+static inline bool group_member_is_barred(const struct group_member *m)
+{
+    return m->qos == 0 && m->group->policy.bars_qos0;
+}
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)
 {

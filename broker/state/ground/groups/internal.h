@@ -114,7 +114,8 @@ void groups_member_review(struct group_member *m);
 /* May it get anything, once it has room? */
 static inline bool groups_member_serves(const struct group_member *m)
 {
-    return m->node != 0 && !m->held && !m->leaving;
+    return m->node != 0 && !m->held && !m->leaving &&
+           !group_member_is_barred(m);
 }
 /* It serves now, or does not any more. */
 void groups_member_serves_changed(struct group_member *m);

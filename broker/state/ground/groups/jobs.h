@@ -61,6 +61,13 @@ bool groups_end_epoch(struct groups *gs, struct group_member *m,
 /* Takes back an assigned entry, and in an ordered group the member's later ones
  * of the same key. The member is held. */
 void groups_time_out(struct groups *gs, struct group_entry *e, bool excused);
+/* The same for SHARE_DEFAULT_ACK_TIMEOUT_S, which uses no attempt. MQTT 5.0
+ * forbids sending a message again on its connection [MQTT-4.4.0-1], so with
+ * `is_mqtt5` the member counts as having refused the entry. Such an `overdue`
+ * entry waits even if all members have refused it. When the refusal has lapsed,
+ * the member's worker renews it, unless the client has reconnected. */
+void groups_default_time_out(struct groups *gs, struct group_entry *e,
+                             bool is_mqtt5);
 /* The member's access rules have changed: its refusals lapse. */
 void groups_rights_changed(struct groups *gs, struct group_member *m);
 /* Assigns what can be assigned in the member's group. Frees a leaving member

@@ -68,7 +68,7 @@ enum {
     JOB_HAS_ERROR = 0x10,   /* the same */
     JOB_HAS_STRIKES = 0x20, /* from level 9 on */
     JOB_LOST_ALONE = 0x40,  /* only with that */
-    JOB_MASK = 0x7f,
+    JOB_OVERDUE = 0x80,     /* from level 10 on */
 };
 
 static unsigned member_job_flags(const struct group_member *m)
@@ -150,7 +150,8 @@ static uint32_t entry_generation(const struct group_entry *e)
 
 static bool entry_has_level_3(const struct group_entry *e)
 {
-    return e->losses != 0 || e->parked || e->answered || e->number != 0 ||
+    return e->losses != 0 || e->parked || e->answered || e->overdue ||
+           e->number != 0 ||
            e->due_ms != 0 || entry_generation(e) != 0 || e->error != NULL ||
            e->strikes != 0;
 }
@@ -287,6 +288,7 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
                                   (e->error != NULL ? JOB_HAS_ERROR : 0) |
                                   (e->strikes != 0 ? JOB_HAS_STRIKES : 0) |
                                   (e->lost_alone ? JOB_LOST_ALONE : 0) |
+                                  (e->overdue ? JOB_OVERDUE : 0) |
                                   (e->answered ? JOB_ANSWERED : 0)));
         buf_add_uvarint(out, e->number);
         buf_add_uvarint(out, e->due_ms);
@@ -539,7 +541,7 @@ static bool history_decode(const struct groups *gs, struct reader r,
         out->due_ms = reader_uvarint(&r);
         out->generation = read_u32(&r);
         bool assigned = out->number != 0 || (out->job_flags & JOB_PARKED) != 0;
-        r.failed |= gs->level < GROUP_JOBS_LEVEL || out->job_flags > JOB_MASK ||
+        r.failed |= gs->level < GROUP_JOBS_LEVEL ||
                     (out->job_flags & JOB_LOSSES_MASK) > GROUP_SUSPECT ||
                     (assigned && (out->member == 0 || out->offered));
     }
@@ -553,6 +555,8 @@ static bool history_decode(const struct groups *gs, struct reader r,
         r.failed |= gs->level < LOSS_YIELD_LEVEL || out->strikes == 0;
     }
     r.failed |= (out->job_flags & JOB_LOST_ALONE) != 0 && out->strikes == 0;
+    r.failed |= (out->job_flags & JOB_OVERDUE) != 0 &&
+                gs->level < DEFAULT_ACK_TIMEOUT_LEVEL;
     out->seen = r;
     while (!r.failed && reader_left(&r) > 0) {
         (void)reader_uvarint(&r);
@@ -635,6 +639,7 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
     e->losses = v->job_flags & 3u;
     e->answered = (v->job_flags & JOB_ANSWERED) != 0;
     e->lost_alone = (v->job_flags & JOB_LOST_ALONE) != 0;
+    e->overdue = (v->job_flags & JOB_OVERDUE) != 0;
     e->strikes = v->strikes;
     e->due_ms = v->due_ms;
     struct reader seen = v->seen;

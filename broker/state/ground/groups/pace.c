@@ -194,6 +194,7 @@ struct share_job groups_job_terms(const struct group_member *m)
     return (struct share_job){.member = m->row.key,
                               .epoch = m->returns + 1,
                               .ack_timeout_s = p->ack_timeout_s,
+                              .default_ack_timeout = p->default_ack_timeout,
                               .prefetch = (uint16_t)prefetch_of(m),
                               .priority = (uint8_t)p->priority,
                               .redeliver_qos2 = p->redeliver_qos2,
@@ -214,6 +215,7 @@ struct share_job groups_job_of(const struct group_entry *e)
     job.id = e->row.key;
     job.number = e->number;
     job.attempt = e->deliveries;
+    job.overdue = e->overdue;
     job.interval_ms = groups_gate_interval_ms(e->group);
     job.resent = e->number <= e->member->resent_upto;
     return job;

@@ -417,6 +417,32 @@ struct group_member *groups_choose(const struct group *g,
     return choose_with_room(g, &w);
 }
 
+static bool has_barred_member(const struct group *g)
+{
+    if (!g->policy.bars_qos0 || g->ready.count == g->online) {
+        return false;
+    }
+    LIST_FOREACH_LINK (it, &g->members) {
+        const struct group_member *m =
+            container_of(it, const struct group_member, link);
+        if (m->online && group_member_is_barred(m)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* NULL if no member that gets jobs has room. */
+static struct group_member *pick_serving(struct group *g, const struct wish *w)
+{
+    struct group_member *m =
+        group_has_exact_keys(g) ? groups_home(g, w->key) : NULL;
+    if (m != NULL && may_have(m, w)) {
+        return m;
+    }
+    return strategy_of(g) == SHARE_STICKY ? NULL : choose_with_room(g, w);
+}
+
 struct group_member *groups_pick(struct groups *gs, struct group *g,
                                  const struct message *msg,
                                  const struct group_origin *origin,
@@ -426,13 +452,10 @@ struct group_member *groups_pick(struct groups *gs, struct group *g,
     if (group_hashes(g)) {
         w.key = groups_bucket(g, groups_key_of(g, msg, origin->publisher));
     }
-    struct group_member *m =
-        group_has_exact_keys(g) ? groups_home(g, w.key) : NULL;
-    if (m == NULL || !may_have(m, &w)) {
-        m = strategy_of(g) == SHARE_STICKY ? NULL : choose_with_room(g, &w);
-    }
+    /* A barred member never has room, but gets its share of these messages. */
+    struct group_member *m = has_barred_member(g) ? NULL : pick_serving(g, &w);
     if (m == NULL) {
-        m = scan(g, &w, false); /* nobody has room */
+        m = scan(g, &w, false);
     }
     if (m != NULL) {
         groups_served(gs, g, m, origin->node);

@@ -90,6 +90,7 @@ void groups_take_policy(struct groups *gs, struct group *g)
     }
     share_defaults_promote(&p, g->is_job_queue, gs->level);
     void *old = (void *)(uintptr_t)g->policy.key.p;
+    bool changes_bar = p.bars_qos0 != g->policy.bars_qos0;
     if (g->policy.paused && !p.paused) {
         groups_linger_resume(gs, g);
     }
@@ -121,6 +122,9 @@ void groups_take_policy(struct groups *gs, struct group *g)
     groups_group_arm(gs, g);
     LIST_FOREACH_LINK (it, &g->members) {
         struct group_member *m = container_of(it, struct group_member, link);
+        if (changes_bar && m->qos == 0) {
+            groups_member_serves_changed(m);
+        }
         groups_member_review(m);
         groups_member_arm(gs, m);
     }

@@ -1,13 +1,18 @@
 /* A member that lets a message time out is held, because it may hang. But it
  * may also have failed on that one message only, so it gets probes: one message
  * right away, and another whenever it has none left. Its first acknowledgement
- * ends the hold. A member that hangs thus delays one message at a time. */
+ * ends the hold. A member that hangs thus delays one message at a time.
+ *
+ * Under the default time-out, a probe that fails would stop the whole group for
+ * 30 minutes. So while no member serves, probes fill the window. */
 #include "broker/mqtt/levels.h"
 #include "broker/state/ground/groups/key.h"
 
-static bool wants_probe(const struct group_member *m)
+static bool wants_probe(const struct group_member *m, bool others)
 {
-    return m->held && m->node != 0 && (m->probe_due || m->assigned == 0) &&
+    bool is_due = m->probe_due || m->assigned == 0 ||
+                  (!others && m->group->policy.default_ack_timeout);
+    return m->held && m->node != 0 && is_due && !group_member_is_barred(m) &&
            groups_member_window_is_open(m);
 }
 
@@ -66,7 +71,8 @@ struct group_entry *groups_next_probe(const struct groups *gs,
     }
     LIST_FOREACH_LINK (it, &g->members) {
         struct group_member *m = container_of(it, struct group_member, link);
-        struct group_entry *e = wants_probe(m) ? probe_for(g, m, others) : NULL;
+        struct group_entry *e =
+            wants_probe(m, others) ? probe_for(g, m, others) : NULL;
         if (e != NULL) {
             *to = m;
             return e;

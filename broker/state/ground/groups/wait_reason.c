@@ -4,6 +4,7 @@
 
 struct members {
     bool can_receive;      /* one is online, and has not unsubscribed */
+    bool has_barred;       /* the same, but for its QoS */
     bool has_reservations; /* one has jobs that it cannot be sent yet */
     bool has_spare_keys;   /* several keys wait for the same one */
 };
@@ -14,7 +15,9 @@ static struct members survey_members(const struct group *g)
     LIST_FOREACH_LINK (it, &g->members) {
         const struct group_member *m =
             container_of(it, const struct group_member, link);
-        all.can_receive |= m->online && !m->leaving;
+        bool is_there = m->online && !m->leaving;
+        all.can_receive |= is_there && !group_member_is_barred(m);
+        all.has_barred |= is_there && group_member_is_barred(m);
         all.has_reservations |=
             m->parked > 0 || m->assigned > group_member_window(m);
         all.has_spare_keys |= m->keys.count > 1;
@@ -50,6 +53,9 @@ enum wait_reason group_wait_reason(const struct group *g)
     enum wait_reason gate = groups_gate_reason(g->groups, g);
     if (gate == WAIT_PAUSED) {
         return gate;
+    }
+    if (!all.can_receive && all.has_barred) {
+        return WAIT_QOS0_CONSUMERS;
     }
     const struct group_entry *oldest = groups_oldest(g);
     if (!all.can_receive || (oldest != NULL && groups_is_unwanted(oldest))) {

@@ -17,7 +17,8 @@ enum wait_reason {
     WAIT_MAX_INFLIGHT,
     WAIT_BLOCKED_KEYS,
     WAIT_RETRY_DELAY,
-    WAIT_DISK_SPACE, /* for further dead letters; see model/moves.h */
+    WAIT_DISK_SPACE,     /* for further dead letters; see model/moves.h */
+    WAIT_QOS0_CONSUMERS, /* all that are online have QoS 0, and are barred */
     WAIT_REASONS
 };
 

@@ -7,6 +7,7 @@ static void open_at(uint32_t level)
 {
     world_open();
     f->at.level = level;
+    fixture_allow_qos0(f);
     set_policy("declared=true");
 }
 

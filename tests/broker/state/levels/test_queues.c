@@ -194,6 +194,7 @@ static enum job_state state_of(uint64_t job)
 
 TEST_BOTH_SIDES(queue_levels, a_claim_at_qos_0_has_a_timer, CLAIM_TIMER_LEVEL)
 {
+    fixture_allow_qos0(f);
     set_policy("declared=true ack_timeout_s=1");
     join(0, 2, false);
     (void)offer_a_job();
