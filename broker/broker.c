@@ -556,6 +556,7 @@ static void share_settings(struct broker *b, struct settings *s)
         buf_close(&value);
     }
     access_set_system_publish(s->access, s->shared.limits.system_publish);
+    access_set_message_size_max(s->access, s->shared.limits.message_size_max);
 }
 
 void broker_on_shared(struct broker *b, void (*fn)(void))

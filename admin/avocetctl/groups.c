@@ -349,6 +349,20 @@ int groups_queue(const struct control *c)
                    columns, COUNT(columns));
 }
 
+/* Why a replay leaves letters in their list. */
+static const struct {
+    const char *field, *cause;
+} left_letters[] = {
+    {"denied", "their publishers may not publish to their topics"},
+    {"ambiguous",
+     "a replay leaves messages with $delayed or $dedup; publish them again if "
+     "they are still needed, and delete them from the list"},
+    {"too_large", "they exceed message_size_limit"},
+    {"unreplayable",
+     "they were already delivered, are refused requests, have no valid topic, "
+     "or cannot be authorized again; read their errors, and delete them"},
+};
+
 /* Prints the response's field `outcome`, which is a number of messages. */
 static void print_change(const struct control *c, const json_t *response,
                          const char *outcome)
@@ -362,20 +376,15 @@ static void print_change(const struct control *c, const json_t *response,
            json_is_true(json_object_get(response, "pending"))
                ? " (continuing in the background)"
                : "");
-    json_int_t denied = json_integer_value(json_object_get(response, "denied"));
-    if (denied > 0) {
-        printf("denied: %" JSON_INTEGER_FORMAT " (their publishers may not "
-               "publish to their topics)\n",
-               denied);
-    }
-    json_int_t ambiguous =
-        json_integer_value(json_object_get(response, "ambiguous"));
-    if (ambiguous > 0) {
-        printf(
-            "ambiguous: %" JSON_INTEGER_FORMAT
-            " (a replay leaves messages with $delayed or $dedup; publish them "
-            "again if they are still needed, and delete them from the list)\n",
-            ambiguous);
+    json_int_t left = 0;
+    for (size_t i = 0; i < COUNT(left_letters); i++) {
+        json_int_t n = json_integer_value(
+            json_object_get(response, left_letters[i].field));
+        if (n > 0) {
+            printf("%s: %" JSON_INTEGER_FORMAT " (%s)\n", left_letters[i].field,
+                   n, left_letters[i].cause);
+        }
+        left += n;
     }
     json_int_t remaining =
         json_integer_value(json_object_get(response, "remaining"));
@@ -383,12 +392,12 @@ static void print_change(const struct control *c, const json_t *response,
         printf("remaining: %" JSON_INTEGER_FORMAT " (the group is full; replay "
                "again when it has room)\n",
                remaining);
-    } else if (c->all && remaining > denied + ambiguous &&
+    } else if (c->all && remaining > left &&
                strchr(c->words[0], '/') == NULL && /* it is no group */
                !json_is_true(json_object_get(response, "pending"))) {
         printf("remaining: %" JSON_INTEGER_FORMAT " (start a subscriber for "
                "their topics, and replay again)\n",
-               remaining - denied - ambiguous);
+               remaining - left);
     }
 }
 
@@ -527,6 +536,7 @@ int dead_letters_list(const struct control *c)
         {"ID", "id"},           {"PUBLISHED TO", "published_to"},
         {"REPLAY TO", "topic"}, {"CLIENT", "clientid"},
         {"USER", "username"},   {"SINCE", "dead_at"},
+        {"REASON", "reason"},   {"REPLAYABLE", "replayable"},
         {"ERROR", "error"},     {"PAYLOAD", "payload"}};
     if (c->count == 0) {
         return has_filter(c)
@@ -641,8 +651,9 @@ static int change_batch(const struct control *c, struct letters_change *change,
             json_int_t gone = integer_of(total, "remaining") -
                               integer_of(r.body, "remaining");
             done += first ? integer_of(r.body, change->outcome) : MAX(gone, 0);
-            carry_count(r.body, total, "denied");
-            carry_count(r.body, total, "ambiguous");
+            for (size_t k = 0; k < COUNT(left_letters); k++) {
+                carry_count(r.body, total, left_letters[k].field);
+            }
             (void)json_object_update(total, r.body);
             json_object_set_new(total, change->outcome, json_integer(done));
         }

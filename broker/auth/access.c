@@ -143,6 +143,16 @@ void access_set_system_publish(struct access *a, bool on)
     atomic_store(&a->system_publish, on);
 }
 
+void access_set_message_size_max(struct access *a, uint32_t bytes)
+{
+    atomic_store(&a->message_size_max, bytes);
+}
+
+uint32_t access_message_size_max(const struct access *a)
+{
+    return atomic_load(&a->message_size_max);
+}
+
 int access_open(struct access **out, const struct config *cfg, char *error)
 {
     assert(cfg->realm_count <= CONFIG_LISTENERS_MAX);
@@ -152,6 +162,7 @@ int access_open(struct access **out, const struct config *cfg, char *error)
     a->listener_count = cfg->listener_count;
     a->realm_count = cfg->realm_count;
     access_set_system_publish(a, cfg->limits.system_publish);
+    access_set_message_size_max(a, cfg->limits.message_size_max);
     int rc =
         host_open(&a->host, cfg->realms, cfg->realm_count, on_answer, a, error);
     if (rc != 0) {

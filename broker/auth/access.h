@@ -36,6 +36,9 @@ struct session_access;
 int access_open(struct access **out, const struct config *cfg, char *error);
 /* What the cluster says of it counts, too. Any thread. */
 void access_set_system_publish(struct access *a, bool on);
+/* The effective message_size_limit, for replays; 0: none. Any thread. */
+void access_set_message_size_max(struct access *a, uint32_t bytes);
+uint32_t access_message_size_max(const struct access *a);
 struct access *access_ref(struct access *a);
 /* The last one stops (see access_stop) and closes the plugins. */
 void access_unref(struct access *a); /* accepts NULL */
@@ -56,7 +59,8 @@ struct tls_psk access_psk(struct access *a);
 bool access_decides(const struct access *a);
 /* May this message go out now, though its publisher is not connected here (a
  * delayed message, a will)? Where the listener that it came through is not
- * known, all realms have to allow it. */
+ * known, all realms have to allow it. For one that `was_denied`, every source
+ * is asked, and one that cannot answer at once denies. */
 bool access_allow_late(struct access *a, const struct machine_late *late);
 /* Tells plugins that the session of a client, who may have been elsewhere, is
  * over. */

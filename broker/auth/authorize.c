@@ -278,7 +278,7 @@ bool access_allow_late(struct access *a, const struct machine_late *late)
                                 .topic = late->message.topic,
                                 .qos = late->message.qos,
                                 .retain = late->message.retain,
-                                .due = true};
+                                .due = !late->was_denied};
     if (who.realm >= a->realm_count) {
         return false;
     }

@@ -17,6 +17,7 @@ struct access {
     struct listener_options listeners[CONFIG_LISTENERS_MAX];
     size_t listener_count, realm_count;
     atomic_bool system_publish;
+    _Atomic uint32_t message_size_max;
     struct host *host;
     /* Deferred authorization results (authorize.c). Each slot holds the upper
      * bits of a request's key, and enum session_decision + 1 in its lowest two.

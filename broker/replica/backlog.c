@@ -254,9 +254,9 @@ static void on_fetched(void *ctx, struct lane_read *read)
         struct buf command = {0};
         uint64_t now_ms = replica_now_ms(r);
         struct machine_judge judge;
-        int rc = backlog_propose(r->machine, read, now_ms,
-                                 replica_judge(r, &judge, REPLICA_QUESTIONS),
-                                 &command);
+        /* A denied message always needs the judge. */
+        (void)replica_judge(r, &judge, REPLICA_QUESTIONS);
+        int rc = backlog_propose(r->machine, read, now_ms, &judge, &command);
         if (rc == ERR_CORRUPT && cluster_report_damage(r->cluster)) {
             buf_clear(&command); /* the next leader reads its own copy */
         } else if (rc != 0) {

@@ -40,7 +40,7 @@ struct access *replica_access(const struct replica *r)
 static bool allow(void *ctx, const struct machine_late *late)
 {
     const struct replica *r = ctx;
-    return access_allow_late(r->access, late);
+    return r->access == NULL || access_allow_late(r->access, late);
 }
 
 /* NULL when nobody decides: then a million messages that are due are not a
@@ -49,9 +49,12 @@ struct machine_judge *replica_judge(struct replica *r,
                                     struct machine_judge *judge,
                                     uint32_t questions)
 {
-    *judge =
-        (struct machine_judge){.allow = allow, .ctx = r, .left = questions};
-    return r->access != NULL && access_decides(r->access) ? judge : NULL;
+    *judge = (struct machine_judge){.allow = allow,
+                                    .ctx = r,
+                                    .left = questions,
+                                    .only_denied = r->access == NULL ||
+                                                   !access_decides(r->access)};
+    return judge->only_denied ? NULL : judge;
 }
 
 bool replica_judge_open(struct replica *r, struct bytes command,

@@ -50,6 +50,13 @@ static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
     return rc;
 }
 
+/* machine_options.message_size_max */
+static uint32_t message_size_max(void *ctx)
+{
+    const struct replica *r = ctx;
+    return r->access != NULL ? access_message_size_max(r->access) : 0;
+}
+
 /* machine_options.is_wanted */
 static bool is_wanted(void *ctx, struct bytes topic)
 {
@@ -595,6 +602,7 @@ int replica_open(struct replica **out, const struct replica_options *opt,
         .events = &replica_machine_events,
         .ctx = r,
         .read = read_row,
+        .message_size_max = message_size_max,
         .is_wanted = opt->cluster.listen == NULL ? is_wanted : NULL};
     r->machine = machine_create(&r->machine_options);
     int rc = open_state(r, opt, &position, error);

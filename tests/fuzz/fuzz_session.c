@@ -180,6 +180,11 @@ const char *mq_listener(const struct mq_role *role)
     return "tcp:default";
 }
 
+uint32_t access_message_size_max(const struct access *a)
+{
+    return 0;
+}
+
 bool access_decides(const struct access *a)
 {
     return false;

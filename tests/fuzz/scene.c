@@ -401,6 +401,12 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         out->publish = publish_of(c);
         out->publish.deadline_ms = deadline_of(m, c);
         out->publish.is_job = c->which % 2 == 1;
+        if (c->which >= 0xE0 && out->publish.delayed) {
+            out->publish.address = PICK(filters, c->how);
+            out->publish.username = c->client;
+            out->publish.refusal = (struct command_refusal){
+                c->which & 15U, bit(c, 4), bytes_str(bit(c, 5) ? "::1" : "")};
+        }
         break;
     case COMMAND_RELEASE:
         out->release =

@@ -131,10 +131,12 @@ class StepTest(StepCase):
 
         client.publish(self.topic, "x", 0, properties=pairs(dedup_id="k"))
         self.assert_refused(client.expect(mqtt.DISCONNECT), MALFORMED, "require QoS 1")
-        for topic, qos in (("$dedup//" + self.topic, 1), ("$dedup/k/" + self.topic, 0)):
-            old = self.connect(version=4)
-            old.publish(topic, "x", qos, wait=False)
-            self.assert_disconnected(old)
+        old = self.connect(version=4)
+        old.publish("$dedup//" + self.topic, "x", 1)
+        self.assertIn("dedup-id must have", self.get("/mqtt/misaddressed")["data"][0]["error"])
+        self.call(200, "DELETE", "/mqtt/misaddressed")
+        old.publish("$dedup/k/" + self.topic, "x", 0)
+        self.assert_disconnected(old)
         will = {"topic": "$dedup/k/" + self.topic, "payload": "x", "qos": 1}
         self.assert_refused(self.connect(will=will).connack, MALFORMED, "a will cannot")
         self.assertEqual(self.get(self.path)["depth"], 0)

@@ -127,7 +127,8 @@ class AlarmTest(UndeliveredCase):
             self.expect_alarm("dead_letters/" + name, f"dead-letters replay '{name}' --all")
         self.expect_alarm("dead_letters_at_risk", "raise max_queue_disk")
         self.assertEqual(self.get("/metrics?aggregate=true")["shared.dead_letters.dropped"], 0)
-        self.expect_alarm("messages_dropped", '"$delayed/900" (messages.misaddressed)')
+        self.assertEqual([m["published_to"] for m in self.get(MISADDRESSED)["data"]][:2],
+                         ["$queue/jobs", "$delayed/900"])
         self.expect_alarm("messages_dropped", "give it a payload")
         for path in UNMATCHED, MISADDRESSED, self.path + "/dead_letters":
             self.call(200, "DELETE", path)
@@ -215,12 +216,13 @@ class PermissionTest(UndeliveredCase):
         pending, = self.get("/mqtt/delayed/messages")["data"]
         ctl(self.node, "delayed", "move", pending["msgid"], "+1s")
         self.assertEqual(self.kept(UNMATCHED, 1)[0]["reason"], "denied")
-        for path, count in (MISADDRESSED, 300), (UNMATCHED, 1):
+        for path, count in (MISADDRESSED, 301), (UNMATCHED, 1):
             answer = self.replay(path)
             self.assertEqual((answer["denied"], answer["remaining"]), (count, count))
         self.allow("shop", "jobs")
-        for path in MISADDRESSED, UNMATCHED:
-            self.assertEqual(self.replay(path)["remaining"], 0)
+        self.assertEqual([self.replay(path)["remaining"] for path in (MISADDRESSED, UNMATCHED)],
+                         [1, 0])
+        self.assertEqual(self.kept(MISADDRESSED, 1)[0]["payload"], "forbidden")
         self.assertEqual([worker.message().payload for _ in range(301)],
                          [b"job"] * 300 + [b"time-out"])
 

@@ -17,6 +17,11 @@ static const struct mq_node *node_of(const struct access *a)
     return (const struct mq_node *)(const void *)a;
 }
 
+uint32_t access_message_size_max(const struct access *a)
+{
+    return 0;
+}
+
 bool access_decides(const struct access *a)
 {
     const struct sim_node *n = node_of(a)->node;

@@ -402,7 +402,8 @@ const struct ctl_command commands_messages[] = {
             "Without SUBSCRIPTION, lists the queues that have dead letters. "
             "The name $delayed stands for messages that reached no subscriber "
             "and were delayed, cancelled a time-out or completed a job, and "
-            "$misaddressed for messages with an invalid topic. With --json, "
+            "$misaddressed for messages that were refused or had an invalid "
+            "topic, and whose publisher could not be told. With --json, "
             "payloads up to 16 KiB are shown whole.",
         .examples = "avocetctl dead-letters list\n"
                     "avocetctl dead-letters list '$share/workers/jobs'\n"
@@ -420,8 +421,10 @@ const struct ctl_command commands_messages[] = {
             "The queue must have a consumer, or be declared with 'queues set'. "
             "Messages that do not fit into the queue stay dead letters. "
             "Messages under $delayed and $misaddressed are published again. A "
-            "misaddressed message with $delayed or $dedup in its topic stays: "
-            "publish it again if it is still needed, and delete it.",
+            "message stays if its publisher lacks the permission, or if the "
+            "list shows that it is not replayable, as with $delayed or $dedup "
+            "in its topic. Publish such a message again if it is still needed, "
+            "and delete it.",
         .examples =
             "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
             "avocetctl dead-letters replay '$queue/mail' --reason rejected\n"

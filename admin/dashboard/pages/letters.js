@@ -18,7 +18,10 @@ const PAGE_SIZE = 20;
 const BATCH = 100;  // ids in one request
 const REASONS = [
   "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer", "no_subscriber", "max_age", "misaddressed",
+  "not_authorized", "too_large", "invalid_topic", "plugin", "not_retained", "bad_request",
 ];
+// The fields of a replay's answer that count the letters that stay.
+const CAUSES = ["denied", "ambiguous", "too_large", "unreplayable"];
 
 const linkTo = (name, text) => link(`letters/${encodeURIComponent(name)}`, text);
 
@@ -92,29 +95,29 @@ async function findIds(path, filters) {
 /** Replays or deletes in batches, and sums up the answers. A request without ids waits for the last one. */
 async function inBatches(ids, outcome, send) {
   let total = {[outcome]: 0};
-  let denied = 0;
-  let ambiguous = 0;
+  const left = Object.fromEntries(CAUSES.map((cause) => [cause, 0]));
   for (let i = 0; i < ids.length && !total.group_full; i += BATCH) {
     // One letter that has expired meanwhile must not stop the others.
     const answer = await send({ids: ids.slice(i, i + BATCH), ignore_missing: ids.length > 1});
     total = {...answer, [outcome]: total[outcome] + answer[outcome]};
-    denied += answer.denied ?? 0;
-    ambiguous += answer.ambiguous ?? 0;
+    for (const cause of CAUSES) left[cause] += answer[cause] ?? 0;
     while (total.pending) {
       const later = await send({ids: []});
       total = {...later, [outcome]: total[outcome] + Math.max(0, total.remaining - later.remaining || 0)};
     }
   }
-  return {...total, denied, ambiguous};
+  return {...total, ...left};
 }
 
 /** Names each reason for which letters have stayed. Without ids, the replay was for all letters. */
-function reportReplay(name, ids, {replayed: n, remaining, pending, denied = 0, ambiguous = 0, group_full: full}) {
+function reportReplay(name, ids, answer) {
+  const {replayed: n, remaining, pending, group_full: full} = answer;
+  const causes = CAUSES.filter((cause) => answer[cause] > 0);
   const left = Math.min(remaining, ids ? ids.length - n : Infinity);
-  const unmatched = GROUPLESS.has(name) && !pending ? left - denied - ambiguous : 0;
+  const unmatched =
+    GROUPLESS.has(name) && !pending ? causes.reduce((rest, cause) => rest - answer[cause], left) : 0;
   const reasons = [
-    denied > 0 && t("letters.left.denied", {denied}),
-    ambiguous > 0 && t("letters.left.ambiguous", {ambiguous}),
+    ...causes.map((cause) => t(`letters.left.${cause}`, {n: answer[cause]})),
     unmatched > 0 && t("letters.left.unmatched", {unmatched}),
   ].filter(Boolean);
   if (full) say(t("letters.replayed.full", {n, remaining}), "bad");
@@ -219,6 +222,7 @@ function lettersPage(page, name) {
           textOr(`letter.${letter.reason}`, letter.reason),
           letter.published_to && h("small", {}, t("letters.published", letter)),
           errorSummary(letter, inDialog),
+          letter.replayable === false && h("small", {}, t("letters.final")),
           letter.last_consumer && h("small", {}, t("history.consumer", {name: letter.last_consumer})),
         ],
       },

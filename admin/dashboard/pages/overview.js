@@ -122,6 +122,9 @@ function nodesPanel() {
   return {element: section(t("menu.nodes"), rows.element), update};
 }
 
+const DROP_METRIC =
+  /^((messages|delivery)\.dropped\..*|packets\.publish\.auth_error|messages\.misaddressed)$/;
+
 /** Why messages were dropped since the nodes started, the most frequent first. */
 function dropsPanel() {
   const list = h("div", {class: "drops"});
@@ -129,8 +132,7 @@ function dropsPanel() {
     const totals = new Map();
     for (const node of nodes) {
       for (const [name, n] of Object.entries(node)) {
-        if (/^(messages|delivery)\.dropped\./.test(name) && n > 0)
-          totals.set(name, (totals.get(name) ?? 0) + n);
+        if (DROP_METRIC.test(name) && n > 0) totals.set(name, (totals.get(name) ?? 0) + n);
       }
     }
     const rows = [...totals].sort(([, a], [, b]) => b - a);

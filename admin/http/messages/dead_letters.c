@@ -155,9 +155,8 @@ struct progress {
     uint64_t ticket;    /* 0: a deletion, or the feature level is below 3 */
     uint64_t changed;   /* without a ticket: the letters that were scheduled */
     uint64_t remaining; /* all letters of this name */
-    uint64_t denied;    /* their publisher is not authorized */
-    uint64_t ambiguous; /* their invalid topic has a delay or a key */
-    uint64_t until_ms;  /* boot time */
+    uint64_t left[TICKET_CAUSES];
+    uint64_t until_ms; /* boot time */
     bool pending, full;
     bool unknown; /* no group and no list has this name */
 };
@@ -173,11 +172,15 @@ static void reply_changed(struct request *q, const struct progress *p)
         json_object_set_new(o, "remaining", json_uint(p->remaining));
         json_object_set_new(o, "group_full", json_boolean(p->full));
     }
-    if (p->denied > 0) {
-        json_object_set_new(o, "denied", json_uint(p->denied));
-    }
-    if (p->ambiguous > 0) {
-        json_object_set_new(o, "ambiguous", json_uint(p->ambiguous));
+    static const char *const causes[TICKET_CAUSES] = {
+        [TICKET_DENIED] = "denied",
+        [TICKET_AMBIGUOUS] = "ambiguous",
+        [TICKET_TOO_LARGE] = "too_large",
+        [TICKET_UNREPLAYABLE] = "unreplayable"};
+    for (size_t i = 0; i < TICKET_CAUSES; i++) {
+        if (p->left[i] > 0) {
+            json_object_set_new(o, causes[i], json_uint(p->left[i]));
+        }
     }
     if (p->unknown && p->changed == 0) {
         request_warn(q, "\"%s\" is not a group, and has no dead letters",
@@ -202,8 +205,7 @@ static void progress_run(void *owner, struct job *j)
     p->pending = outcome.pending;
     if (outcome.known) {
         p->changed = outcome.done;
-        p->denied = outcome.denied;
-        p->ambiguous = outcome.ambiguous;
+        memcpy(p->left, outcome.left, sizeof p->left);
         p->full = outcome.full;
     }
 }

@@ -16,6 +16,7 @@
 #include "broker/state/model/bridges.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/routing/letters.h"
+#include "broker/state/routing/refused_letters.h"
 
 #include <inttypes.h>
 
@@ -102,6 +103,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
     } else if (letter_decode(&letter, p->lane, item)) {
         add_message(p, letter.id, &letter.message);
         buf_add_u8(&p->rows, (uint8_t)letter.reason);
+        buf_add_u8(&p->rows, refused_letter_obstacle(&letter) == TICKET_CAUSES);
         buf_add_u32(&p->rows, letter.deliveries);
         buf_add_u64(&p->rows, letter.dead_ms);
         buf_add_blob(&p->rows, letter.consumer);
@@ -236,6 +238,7 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
     listed_message_read(o, in, &p->payload);
     if (p->letters) {
         set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
+        set(o, "replayable", json_boolean(reader_u8(in)));
         set(o, "deliveries", json_uint(reader_u32(in)));
         set(o, "dead_at", json_event(reader_u64(in)));
         static const char *const texts[] = {"last_consumer", "delayed_id",

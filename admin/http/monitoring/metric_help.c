@@ -254,7 +254,7 @@ static const struct {
      "Published messages refused because the disk was full."},
     {"messages.forward", "Messages forwarded to another worker or node."},
     {"messages.misaddressed",
-     "Messages with an invalid topic whose publisher could not be told."},
+     "Invalid topics and requests whose publisher could not be told."},
     {"messages.persisted", "Messages submitted to the Raft log."},
     {"messages.publish",
      "Messages published by clients or through the HTTP API."},

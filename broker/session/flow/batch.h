@@ -21,6 +21,7 @@ enum batch_waiter {
     BATCH_REFUSAL,    /* slot of acks.c; the command is a RELEASE */
     BATCH_PASS,       /* nobody: a message that goes back to its group */
     BATCH_SENT,       /* slot of job_store.c */
+    BATCH_RECORD,     /* slot of acks.c, which gets success in any case */
 };
 /* Adds a command; `slot` and `kind` come back with it. */
 void batch_add(struct session_host *h, uint64_t conn, const struct command *c,

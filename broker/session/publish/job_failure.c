@@ -8,6 +8,7 @@
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/returns.h"
+#include "broker/session/publish/refused.h"
 
 /* A delivery from memory can get an id later (see job_store.h), but it has no
  * assignment number, without which the state machine ignores a report. */
@@ -94,10 +95,23 @@ void job_failure_note_refusal(const struct publishing *w,
 }
 
 /* A client that gets no reason code would go on to complete its failed job, so
- * it is disconnected. A mere repeat must not cost it its other jobs. */
+ * it is disconnected. A mere repeat must not cost it its other jobs. If it is
+ * not marked as one, it is kept like any other refused message. */
 static int refuse(struct publishing *w, enum step_refusal refusal)
 {
     struct session *s = w->session;
+    bool may_repeat =
+        refusal == STEP_JOB_NOT_HELD || refusal == STEP_JOB_AMBIGUOUS;
+    bool is_kept = may_repeat && !w->packet.dup && refused_is_kept(w);
+    int taken = TAKEN;
+    if (is_kept) {
+        taken = refused_keep(w, LETTER_BAD_REQUEST, step_refusal_text(refusal));
+    } else {
+        count_received(w);
+    }
+    if (taken == TAKEN_NOT) {
+        return taken;
+    }
     job_failure_note_refusal(w, refusal);
     counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
     audit_refused(s, AUDIT_STEP_REFUSED, w->packet.topic,
@@ -111,8 +125,8 @@ static int refuse(struct publishing *w, enum step_refusal refusal)
         acks_refuse_step(s, ack_type(w->packet.qos), w->packet.id, refusal);
         return TAKEN;
     }
-    if (refusal == STEP_JOB_NOT_HELD || refusal == STEP_JOB_AMBIGUOUS) {
-        return acknowledge(w);
+    if (may_repeat) {
+        return is_kept ? taken : acknowledge(w);
     }
     session_extra(s)->cause = step_refusal_text(refusal);
     return -step_refusal_code(refusal);
@@ -148,7 +162,6 @@ int job_failure_handle(struct publishing *w)
 {
     struct consumer *c = consumer_of(w->session);
     struct job_request request;
-    count_received(w);
     enum step_refusal refusal =
         job_request_parse(&request, w->packet.topic, w->packet.properties.raw);
     if (refusal != STEP_OK) {
@@ -160,6 +173,7 @@ int job_failure_handle(struct publishing *w)
     if (refusal != STEP_OK) {
         return refuse(w, refusal);
     }
+    count_received(w);
     if (found.latest == NULL) {
         return acknowledge(w);
     }

@@ -2,7 +2,6 @@
 
 #include "base/counter.h"
 #include "base/discard.h"
-#include "base/utf8.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/typos.h"
 #include "broker/mqtt/unforwarded.h"
@@ -61,9 +60,4 @@ void misaddressed_check_unmatched(struct bytes topic)
         counter_add(COUNTER_MESSAGES_MISADDRESSED, 1);
         discard_note(COUNTER_MESSAGES_MISADDRESSED, topic, 1);
     }
-}
-
-struct bytes misaddressed_excerpt(struct bytes topic)
-{
-    return utf8_truncate(topic, MISADDRESSED_EXCERPT_MAX);
 }

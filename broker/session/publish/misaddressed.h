@@ -7,8 +7,6 @@
 
 #include "broker/session/publish/publishing.h"
 
-#define MISADDRESSED_EXCERPT_MAX 256U /* bytes */
-
 /* Call it for an invalid topic. If the message is to be kept, sets w->topic,
  * w->address and w->address_error, and returns true. Otherwise it may set the
  * reason string. */
@@ -16,7 +14,5 @@ bool misaddressed_redirect(struct publishing *w);
 /* Call it for a valid topic without a subscriber. Raises an alarm if the topic
  * looks like a misspelt $delayed. */
 void misaddressed_check_unmatched(struct bytes topic);
-/* The part of the invalid topic that is stored: whole characters only. */
-struct bytes misaddressed_excerpt(struct bytes topic);
 
 #endif

@@ -15,6 +15,7 @@ struct queued_address {
     struct step step;
     struct bytes packet_topic, packet_properties, address, compiled_cron;
     const char *address_error;
+    uint8_t refusal;
     bool is_step;
 };
 
@@ -36,6 +37,7 @@ static struct queued_address address_of(const struct publishing *w)
     struct queued_address a = {.topic.kind = w->topic.kind,
                                .packet_topic = w->packet.topic,
                                .address_error = w->address_error,
+                               .refusal = w->refusal,
                                .is_step = w->is_step};
     if (w->topic.kind == TOPIC_DELAYED) {
         a.topic = w->topic;
@@ -150,6 +152,7 @@ static void restore_address(struct publishing *w, const struct queued *m)
     w->step = a.step;
     w->address = a.address;
     w->address_error = a.address_error;
+    w->refusal = a.refusal;
     if (a.topic.cron.len > 0) {
         struct buf *cron = &host_state(w->session->host)->cron;
         buf_clear(cron);

@@ -1,9 +1,11 @@
 #include "broker/session/publish/step_request.h"
 
 #include "base/counter.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/levels.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/flow/acks.h"
+#include "broker/session/publish/refused.h"
 #include "broker/session/step.h"
 
 enum step_refusal step_request_read(struct publishing *w)
@@ -35,12 +37,26 @@ int step_request_refuse(struct publishing *w, enum step_refusal refusal)
 {
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
-    count_received(w);
+    /* A consumer would go on to complete the job that it has reported. */
+    bool is_kept = refused_is_kept(w) && !job_request_is_topic(p->topic);
+    int taken = TAKEN;
+    if (is_kept) {
+        taken =
+            refused_keep(w, LETTER_INVALID_TOPIC, step_refusal_text(refusal));
+    } else {
+        count_received(w);
+    }
+    if (taken == TAKEN_NOT) {
+        return taken;
+    }
     counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
     counter_add(COUNTER_MESSAGES_DROPPED, 1);
     counter_add(COUNTER_STEPS_MALFORMED, 1);
     audit_refused(s, AUDIT_STEP_REFUSED, p->topic, step_refusal_code(refusal),
                   step_refusal_text(refusal));
+    if (is_kept) {
+        return taken;
+    }
     if (p->qos == 0 || s->version != MQTT_5_0) {
         session_extra(s)->cause = step_refusal_text(refusal);
         return -step_refusal_code(refusal);

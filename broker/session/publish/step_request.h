@@ -17,8 +17,8 @@ static inline bool step_request_is_possible(const struct publishing *w)
  * topic. Call it again after plugins have changed the packet: they can add to
  * the request, but cannot remove or alter a part of it. */
 enum step_refusal step_request_read(struct publishing *w);
-/* Answers the packet. A client that cannot be sent a reason code for it is
- * disconnected. Returns TAKEN, or minus the reason code. */
+/* Answers the packet, or keeps it (refused.h). Otherwise its client is
+ * disconnected. Returns an enum session_taken, or minus the reason code. */
 int step_request_refuse(struct publishing *w, enum step_refusal refusal);
 /* Turns the packet's command into a STEP, which is valid until the next call.
  */

@@ -9,6 +9,7 @@
 #include "broker/state/backlog/backlog_refill.h"
 #include "broker/state/backlog/backlog_side.h"
 #include "broker/state/backlog/held_plan.h"
+#include "broker/state/backlog/letter_shares.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/held_topics.h"
@@ -17,6 +18,7 @@
 #include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/refused_letters.h"
 #include "broker/state/routing/route.h"
 #include "broker/state/stalls/stalls.h"
 
@@ -153,6 +155,9 @@ static bool plan_refill(const struct machine *m, struct lane *lane,
 
 static uint64_t excess_bytes(const struct machine *m, const struct lane *lane)
 {
+    if (letters_are_bounded_by_login(m, lane)) {
+        return 0; /* letter_shares_plan() removes it */
+    }
     return lane->kind == LANE_STREAM ? stream_excess_bytes(m, lane)
                                      : letters_excess_bytes(m, lane);
 }
@@ -193,8 +198,8 @@ static void narrow_to_excess(const struct machine *m, const struct lane *lane,
 }
 
 /* False if the lane needs nothing now. */
-static bool plan_lane(const struct machine *m, struct lane *lane,
-                      uint64_t now_ms, struct lane_range *range)
+static bool plan_lane(struct machine *m, struct lane *lane, uint64_t now_ms,
+                      struct lane_range *range)
 {
     *range = (struct lane_range){.lane = (uint32_t)lane->row.key,
                                  .from = lane->front,
@@ -214,6 +219,10 @@ static bool plan_lane(const struct machine *m, struct lane *lane,
         }
         lane->searched = true;
         plan_request(lane, range);
+        return true;
+    }
+    if (letters_are_bounded_by_login(m, lane) &&
+        letter_shares_plan(m, lane, range)) {
         return true;
     }
     uint64_t excess = excess_bytes(m, lane);
@@ -361,6 +370,7 @@ struct building {
     uint64_t cutoff_ms;    /* REFILL_TRIM: a record with this time goes too */
     bool only_left_behind; /* REFILL_TRIM: see struct letter_ageing */
     bool met_live;         /* REFILL_TRIM: it stopped at a record that stays */
+    bool rotates;          /* REFILL_TRIM: live records move to the end */
     uint64_t live_ms;      /* the time of that record */
     struct letter_flood flood;
 };
@@ -425,12 +435,16 @@ static bool prepare_replay(struct building *b, const struct lane_item *item)
 {
     struct letter letter;
     if (letter_decode(&letter, b->run.lane, item) &&
-        letter.publisher.client_id.len > 0) {
+        letter.publisher.client_id.len > 0 &&
+        refused_letter_obstacle(&letter) == TICKET_CAUSES &&
+        !refused_letter_is_too_large(b->m, &letter)) {
         const struct machine_late late = {
             .id = item->record.id,
             .client_id = letter.publisher.client_id,
             .username = letter.publisher.username,
+            .peer = letter.publisher.peer,
             .listener = letter.publisher.listener,
+            .was_denied = letter.reason == LETTER_NOT_AUTHORIZED,
             .external_login = letter.publisher.external_login,
             .message = letter.message};
         bool allowed = false;
@@ -471,10 +485,14 @@ static bool add_record(void *ctx, const struct lane_item *item)
         !refill_is_sought(b->lane, &item->record, &b->lane->requests[0])) {
         return true;
     }
+    if (b->run.action == REFILL_PRUNE &&
+        !letter_shares_prunes(b->m, item->receipt.position)) {
+        return true;
+    }
     struct shelf_use *use = u64map_get(&b->shelves, item->record.shelf);
     bool moves = b->run.action == REFILL_TRIM &&
                  item->record.time_ms > b->cutoff_ms &&
-                 letter_flood_spares(&b->flood, item);
+                 (b->rotates || letter_flood_spares(&b->flood, item));
     struct bytes value =
         b->with_values || moves ? item->value : (struct bytes){0};
     size_t bytes = value.len + sizeof item->receipt;
@@ -512,9 +530,11 @@ static void begin_run(struct building *b, const struct machine *m,
 {
     b->lane = lane;
     b->now_ms = now_ms;
-    b->run = (struct refill_run){.lane = range->lane,
-                                 .action = (enum refill_action)range->purpose,
-                                 .from = range->from};
+    b->rotates = range->purpose == REFILL_ROTATE;
+    b->run = (struct refill_run){
+        .lane = range->lane,
+        .action = b->rotates ? REFILL_TRIM : (enum refill_action)range->purpose,
+        .from = range->from};
     b->run_offset = b->runs.len;
     refill_put_run(&b->runs, &b->run);
     b->met_live = false;
@@ -532,10 +552,13 @@ static void begin_run(struct building *b, const struct machine *m,
         b->bytes_left = UINT64_MAX;
     } else if (b->run.action == REFILL_TRIM) {
         b->with_values = false;
-        b->bytes_left = excess_bytes(m, lane);
+        b->bytes_left = b->rotates ? UINT64_MAX : excess_bytes(m, lane);
         b->cutoff_ms = cutoff_ms(m, lane, now_ms);
         b->only_left_behind = lane->kind == LANE_NAMED &&
                               letters_ageing(m, lane).only_left_behind;
+    } else if (b->run.action == REFILL_PRUNE) {
+        b->with_values = false;
+        b->bytes_left = UINT64_MAX;
     } else if (b->run.action == REFILL_REQUEST) {
         b->with_values = lane->requests[0].replay;
         b->bytes_left = UINT64_MAX;
@@ -615,6 +638,10 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
         struct lane *lane = lanes_get(m->lanes, range->lane);
         if (range->purpose == REFILL_COPY ||
             (lane->kind == LANE_ORPHAN && range->from != lane->front)) {
+            continue;
+        }
+        if (range->purpose == REFILL_INDEX) {
+            rc = letter_shares_index(m, read, range);
             continue;
         }
         begin_run(&b, m, lane, range, now_ms);

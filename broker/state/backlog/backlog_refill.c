@@ -8,6 +8,7 @@
 #include "broker/mqtt/identity.h"
 #include "broker/mqtt/levels.h"
 #include "broker/state/backlog/incoming_plan.h"
+#include "broker/state/backlog/letter_shares.h"
 #include "broker/state/backlog/stream_copy.h"
 #include "broker/state/backlog/unusable.h"
 #include "broker/state/commands/handlers.h"
@@ -349,6 +350,9 @@ static bool run_fits(const struct lane *lane, const struct refill_run *run)
     if (run->action == REFILL_SEARCH) {
         return requested && lane_is_of_group(lane) && run->count <= 1;
     }
+    if (run->action == REFILL_PRUNE) {
+        return end <= lane_span(lane);
+    }
     if (run->span - run->count > lane_span(lane) - lane->count) {
         return false;
     }
@@ -437,6 +441,7 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
         return RECORD_MOVES;
     }
     if (lane->kind == LANE_ORPHAN || run->action == REFILL_TRIM ||
+        run->action == REFILL_PRUNE ||
         (run->action == REFILL_REQUEST && !lane->requests[0].replay)) {
         return RECORD_LEAVES;
     }
@@ -471,10 +476,10 @@ static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
                                          const struct refill_run *run,
                                          struct reader *r)
 {
-    bool search = run->action == REFILL_SEARCH;
+    bool selects = run->action == REFILL_SEARCH || run->action == REFILL_PRUNE;
     bool dense =
-        !search && lane_is_queue(lane) && lane->count == lane_span(lane);
-    struct run_outcome out = {.cleared = search ? 0 : run->span};
+        !selects && lane_is_queue(lane) && lane->count == lane_span(lane);
+    struct run_outcome out = {.cleared = selects ? 0 : run->span};
     uint32_t offset = 0; /* the lowest that the next record may have */
     for (uint32_t n = 0; n < run->count && !r->failed; n++) {
         struct lane_receipt receipt;
@@ -501,6 +506,7 @@ static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
             shelf->receipt.refs--;
             shelf->used = true;
         }
+        letter_shares_note_removal(f->m, lane, receipt.position);
         lane_remove(lane, &receipt);
         out.removed += verdict == RECORD_LEAVES;
     }
@@ -590,7 +596,8 @@ static bool apply_run(struct refilling *f, struct reader *r)
     run.action = evicts ? REFILL_TRIM : run.action;
     struct lane *lane = lanes_get(m->lanes, run.lane);
     const struct stall_key key = {STALL_LANE, run.lane};
-    if (!run_fits(lane, &run)) {
+    if (!run_fits(lane, &run) || (run.action == REFILL_PRUNE &&
+                                  !letters_are_bounded_by_login(m, lane))) {
         if (lane != NULL) {
             stall_note(m, key, false);
         }
@@ -611,7 +618,7 @@ static bool apply_run(struct refilling *f, struct reader *r)
     if (evicts && lane->kind == LANE_STREAM) {
         machine_group_dropped(m, groups_get(m->groups, lane->owner),
                               COUNTER_STREAMS_EVICTED, out.removed);
-    } else if (run.action == REFILL_TRIM) {
+    } else if (run.action == REFILL_TRIM || run.action == REFILL_PRUNE) {
         count_trimmed(m, lane, out.removed);
     } else if (whole && is_request) {
         advance_request(lane, &run, out.ended);

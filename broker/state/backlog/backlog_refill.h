@@ -21,8 +21,13 @@ enum refill_action {
                       */
     /* As REFILL_TRIM, for records within their stream's own limits; level 7. */
     REFILL_EVICT,
+    /* As REFILL_TRIM, for some records anywhere in a list; letter_shares.h. */
+    REFILL_PRUNE,
     REFILL_ACTIONS,
-    REFILL_COPY /* only the purpose of a range: see stream_copy.h */
+    /* These are only the purposes of ranges. */
+    REFILL_COPY,  /* see stream_copy.h */
+    REFILL_INDEX, /* these two: see letter_shares.h */
+    REFILL_ROTATE
 };
 /* struct command_refill.runs is a list of these, each followed by `count`
  * records: a receipt and, if the message is needed, the value. */

@@ -34,7 +34,8 @@ struct asking {
 bool machine_judge_ask(struct machine_judge *judge,
                        const struct machine_late *late, bool *allowed)
 {
-    *allowed = judge == NULL || late->client_id.len == 0;
+    *allowed = judge == NULL || late->client_id.len == 0 ||
+               (judge->only_denied && !late->was_denied);
     if (*allowed || judge->left == 0) {
         return *allowed;
     }

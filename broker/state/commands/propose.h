@@ -13,13 +13,15 @@ struct machine_late {
     struct bytes peer;     /* empty: not known any more */
     struct bytes listener; /* its name; empty: not known */
     bool external_login;   /* see struct command_open */
+    bool was_denied;       /* on arrival, so no source has allowed it yet */
     struct message_parts message;
 };
 /* NULL for a `struct machine_judge *`: nobody decides, all may go out. */
 struct machine_judge {
     bool (*allow)(void *ctx, const struct machine_late *late);
     void *ctx;
-    uint32_t left; /* questions that may still be asked; counted down */
+    uint32_t left;    /* questions that may still be asked; counted down */
+    bool only_denied; /* all messages without `was_denied` may go out */
 };
 /* False if no question is left. Messages of the API need none. */
 bool machine_judge_ask(struct machine_judge *judge,

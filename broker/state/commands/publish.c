@@ -18,6 +18,7 @@
 #include "broker/state/routing/incoming.h"
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/refused_letters.h"
 #include "broker/state/routing/route.h"
 
 struct holder_id machine_publisher_of(const struct machine *m,
@@ -35,26 +36,38 @@ struct holder_id machine_publisher_of(const struct machine *m,
 static uint8_t keep_misaddressed(struct machine *m,
                                  const struct command_publish *p)
 {
-    if (machine_level(m) < MISADDRESSED_LEVEL) {
+    enum letter_reason reason = p->refusal.reason != 0
+                                    ? (enum letter_reason)p->refusal.reason
+                                    : LETTER_MISADDRESSED;
+    if (machine_level(m) < MISADDRESSED_LEVEL ||
+        (p->refusal.reason != 0 && (machine_level(m) < REFUSED_MESSAGES_LEVEL ||
+                                    !letter_reason_is_refusal(reason)))) {
         return REASON_TOPIC_NAME_INVALID;
     }
     /* Deleting the oldest has fallen behind: spare the reserve. */
-    if (admission_of_cluster(m, CLASS_TIMEOUT) != ADMIT_STORE) {
+    if (admission_of_cluster(m, CLASS_TIMEOUT) != ADMIT_STORE ||
+        refused_letters_overflow(m)) {
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return REASON_QUOTA_EXCEEDED;
     }
-    struct letter letter = {.reason = LETTER_MISADDRESSED,
+    struct letter letter = {.reason = reason,
+                            .is_final = p->refusal.is_final,
                             .error = p->address_error,
                             .address = p->address,
                             .publisher = {p->client_id, p->username,
-                                          p->listener, p->external_login},
+                                          p->listener, p->external_login,
+                                          p->refusal.peer},
                             .message = p->message};
     letter.message.published_ms = m->at.stamp_ms;
     if (unforwarded_is(p->address, UNFORWARDED_OUT)) {
         letter.message.origin = 0; /* No Local would hide it from the bridge */
     }
     letter.tenant = letter_tenant_of(m, machine_publisher_of(m, p));
-    machine_counted(m, COUNTER_MESSAGES_MISADDRESSED);
+    /* The other reasons have counters of their own. */
+    if (reason == LETTER_MISADDRESSED || reason == LETTER_INVALID_TOPIC ||
+        reason == LETTER_BAD_REQUEST) {
+        machine_counted(m, COUNTER_MESSAGES_MISADDRESSED);
+    }
     letters_keep(m, bytes_str(LETTERS_MISADDRESSED), &letter);
     return REASON_SUCCESS;
 }
@@ -88,6 +101,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     result->id = machine_new_id(m);
     if (p->address.len > 0) {
         result->reason = keep_misaddressed(m, p);
+        result->id = p->refusal.reason != 0 ? 0 : result->id; /* not accepted */
         return result->reason;
     }
     if (p->delayed && machine_publish_later(m, p, result)) {

@@ -182,6 +182,14 @@ struct command_naming {
     uint16_t mount_len;
 };
 
+/* Why a message with an `address` was refused, unless it is misaddressed. Needs
+ * REFUSED_MESSAGES_LEVEL. */
+struct command_refusal {
+    uint8_t reason;    /* enum letter_reason; 0: there is no refusal */
+    bool is_final;     /* the message must never be replayed */
+    struct bytes peer; /* the publisher's network address; may be empty */
+};
+
 struct command_publish {
     uint64_t session;   /* publisher's registry id, 0: none (API) */
     uint64_t conn;      /* 0: none */
@@ -212,6 +220,7 @@ struct command_publish {
     /* The invalid topic of a misaddressed message, which is only kept for a
      * replay. Such a command is `delayed`, so that it names its publisher. */
     struct bytes address, address_error;
+    struct command_refusal refusal;
     struct holder_id
         retainer; /* publisher of a retained message, unless delayed */
     /* Its publisher is the bridge `client_id`: see routing/incoming.h. With it,

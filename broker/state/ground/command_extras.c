@@ -10,6 +10,8 @@ enum {
     SECOND_BYTE = 1U << 6, /* of flags; only in the encoding */
     HAS_RETAINER = 1U << 7,
     HAS_DEADLINE = 1U << 8,
+    REFUSED = 1U << 9,
+    FINAL = 1U << 10,
     IS_JOB = 1U << 12,
     REFUSES_SETTLED = 1U << 14,
     REFUSES_RIVAL = 1U << 15,
@@ -17,8 +19,11 @@ enum {
 
 static unsigned flags_of(const struct command_publish *p)
 {
+    bool is_refused = p->address.len > 0 && p->refusal.reason != 0;
     return (p->wanted ? WANTED : 0U) | (p->bridged ? BRIDGED : 0U) |
            (p->address.len > 0 ? MISADDRESSED : 0U) |
+           (is_refused ? REFUSED : 0U) |
+           (is_refused && p->refusal.is_final ? FINAL : 0U) |
            (p->payload_digest != 0 ? HAS_DIGEST : 0U) |
            (p->deadline_ms != 0 ? HAS_DEADLINE : 0U) |
            (p->naming.once ? ONCE : 0U) |
@@ -41,6 +46,10 @@ void command_extras_encode(struct buf *out, const struct command_publish *p)
     if ((flags & MISADDRESSED) != 0) {
         buf_add_blob(out, p->address);
         buf_add_blob(out, p->address_error);
+    }
+    if ((flags & REFUSED) != 0) {
+        buf_add_u8(out, p->refusal.reason);
+        buf_add_blob(out, p->refusal.peer);
     }
     if ((flags & HAS_RETAINER) != 0) {
         holder_id_encode(out, p->retainer);
@@ -72,6 +81,11 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
     if ((flags & MISADDRESSED) != 0) {
         p->address = reader_blob(r);
         p->address_error = reader_blob(r);
+    }
+    if ((flags & REFUSED) != 0) {
+        p->refusal.reason = reader_u8(r);
+        p->refusal.is_final = (flags & FINAL) != 0;
+        p->refusal.peer = reader_blob(r);
     }
     if ((flags & HAS_RETAINER) != 0) {
         p->retainer = holder_id_decode(r);

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/mqtt/levels.h"
+#include "broker/state/backlog/letter_shares.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/machine/machine_load.h"
@@ -95,6 +96,7 @@ void machine_destroy(struct machine *m)
     buf_close(&m->reasons);
     buf_close(&m->text);
     buf_close(&m->note);
+    letter_shares_drop(m);
     mem_free(m->finished);
     mem_free(m->letters);
     mem_free(m->hits);

@@ -167,6 +167,8 @@ struct machine_options {
     /* Has this node a subscriber for the topic that the log does not know?
      * Only a cluster of one has any. Never called by apply. May be NULL. */
     bool (*is_wanted)(void *ctx, struct bytes topic);
+    /* This node's message_size_limit; 0: none. May be NULL. */
+    uint32_t (*message_size_max)(void *ctx);
 };
 
 /* What it means if only full queues match a PUBLISH. */

@@ -200,6 +200,7 @@ struct machine {
         uint32_t tenant;
         uint64_t lead_bytes;
     } unmatched_flood, misaddressed_flood;
+    struct letter_shares *letter_shares; /* see backlog/letter_shares.h */
     struct fire_cursor fire_cursor;
     struct stalls *stalls;                   /* see stalls/stalls.h */
     const struct machine_observer *observer; /* may be NULL */

@@ -5,6 +5,7 @@
 #include "broker/state/model/machine_internal.h"
 
 #include <assert.h>
+#include <string.h>
 
 /* TICKETS_MAX if there is none. */
 static size_t index_of(const struct machine *m, uint64_t ticket)
@@ -35,19 +36,12 @@ void ticket_count(struct machine *m, uint64_t ticket)
     }
 }
 
-void ticket_count_denied(struct machine *m, uint64_t ticket)
+void ticket_count_left(struct machine *m, uint64_t ticket,
+                       enum ticket_cause cause)
 {
     size_t i = index_of(m, ticket);
     if (i < TICKETS_MAX) {
-        m->tickets[i].denied++;
-    }
-}
-
-void ticket_count_ambiguous(struct machine *m, uint64_t ticket)
-{
-    size_t i = index_of(m, ticket);
-    if (i < TICKETS_MAX) {
-        m->tickets[i].ambiguous++;
+        m->tickets[i].left[cause]++;
     }
 }
 
@@ -103,8 +97,7 @@ struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
     if (i < TICKETS_MAX) {
         outcome.known = true;
         outcome.done = m->tickets[i].done;
-        outcome.denied = m->tickets[i].denied;
-        outcome.ambiguous = m->tickets[i].ambiguous;
+        memcpy(outcome.left, m->tickets[i].left, sizeof outcome.left);
         outcome.full = m->tickets[i].full;
     }
     return outcome;

@@ -13,19 +13,27 @@
 
 struct machine;
 
+/* Why a replay has left a letter in its list. */
+enum ticket_cause {
+    TICKET_DENIED,       /* its publisher is not authorized */
+    TICKET_AMBIGUOUS,    /* the topic that was sent has a delay or a key */
+    TICKET_TOO_LARGE,    /* it exceeds message_size_limit */
+    TICKET_UNREPLAYABLE, /* see letter.is_final */
+    TICKET_CAUSES
+};
+
 struct ticket {
-    uint64_t id;     /* 0: unused */
-    uint64_t done;   /* letters that were replayed, or jobs that were found */
-    uint64_t denied; /* letters whose publisher is not authorized */
-    uint64_t ambiguous; /* letters whose invalid topic has a delay or a key */
-    bool full;          /* a letter stayed because its queue is at a limit */
+    uint64_t id;   /* 0: unused */
+    uint64_t done; /* letters that were replayed, or jobs that were found */
+    uint64_t left[TICKET_CAUSES];
+    bool full; /* a letter stayed because its queue is at a limit */
 };
 
 struct ticket_outcome {
     bool known;   /* if not, `done` and `full` are 0 */
     bool pending; /* the leader is still at it */
     bool full;
-    uint64_t done, denied, ambiguous;
+    uint64_t done, left[TICKET_CAUSES];
 };
 /* `name` is the group's subscription, or LETTERS_UNMATCHED. */
 struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
@@ -37,8 +45,8 @@ struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
 uint64_t ticket_issue(struct machine *m);
 /* These do nothing if the ticket is 0 or forgotten. */
 void ticket_count(struct machine *m, uint64_t ticket);
-void ticket_count_denied(struct machine *m, uint64_t ticket);
-void ticket_count_ambiguous(struct machine *m, uint64_t ticket);
+void ticket_count_left(struct machine *m, uint64_t ticket,
+                       enum ticket_cause cause);
 void ticket_mark_full(struct machine *m, uint64_t ticket);
 
 #endif

@@ -16,6 +16,7 @@
 #include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letter_threshold.h"
 #include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/refused_letters.h"
 #include "broker/state/routing/route.h"
 
 #include <assert.h>
@@ -24,6 +25,9 @@
  * publisher must not be able to fill a small bound between two scans. */
 #define SPACE_SCAN_MS      5u
 #define SPACE_LANES_PER_MS 100u
+/* $misaddressed as a whole may have so many times the limit of one login. Its
+ * part of the disk stays within LETTERS_DISK_FLOOR. */
+#define FULL_LOGINS_MAX 4U
 
 const char *letter_reason_name(enum letter_reason reason)
 {
@@ -36,6 +40,12 @@ const char *letter_reason_name(enum letter_reason reason)
         [LETTER_NO_SUBSCRIBER] = "no_subscriber",
         [LETTER_MAX_AGE] = "max_age",
         [LETTER_MISADDRESSED] = "misaddressed",
+        [LETTER_NOT_AUTHORIZED] = "not_authorized",
+        [LETTER_TOO_LARGE] = "too_large",
+        [LETTER_INVALID_TOPIC] = "invalid_topic",
+        [LETTER_PLUGIN] = "plugin",
+        [LETTER_NOT_RETAINED] = "not_retained",
+        [LETTER_BAD_REQUEST] = "bad_request",
     };
     assert(reason < LETTER_REASONS);
     return names[reason];
@@ -49,6 +59,8 @@ enum {
     NOTE_EXTERNAL_LOGIN = 1U << 2,
     NOTE_TENANT = 1U << 3,
     NOTE_DUE = 1U << 4,
+    NOTE_FINAL = 1U << 5,
+    NOTE_PEER = 1U << 6,
 };
 
 static void encode_details(struct buf *note, const struct letter *letter,
@@ -60,6 +72,8 @@ static void encode_details(struct buf *note, const struct letter *letter,
                      (letter->tenant != 0 ? NOTE_TENANT : 0U) |
                      (p->client_id.len > 0 ? NOTE_PUBLISHER : 0U) |
                      (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U) |
+                     (letter->is_final ? NOTE_FINAL : 0U) |
+                     (p->peer.len > 0 ? NOTE_PEER : 0U) |
                      (has_due ? NOTE_DUE : 0U);
     if (letter->error.len > 0 || flags != 0) {
         buf_add_blob(note, letter->error);
@@ -79,6 +93,9 @@ static void encode_details(struct buf *note, const struct letter *letter,
     if (has_due) {
         buf_add_uvarint(note, letter->origin.due_ms);
     }
+    if ((flags & NOTE_PEER) != 0) {
+        buf_add_blob(note, p->peer);
+    }
 }
 
 static void decode_details(struct letter *out, struct reader *r)
@@ -97,6 +114,10 @@ static void decode_details(struct letter *out, struct reader *r)
     }
     out->tenant = (flags & NOTE_TENANT) != 0 ? reader_u32(r) : 0;
     out->origin.due_ms = (flags & NOTE_DUE) != 0 ? reader_uvarint(r) : 0;
+    out->is_final = (flags & NOTE_FINAL) != 0;
+    if ((flags & NOTE_PEER) != 0) {
+        out->publisher.peer = reader_blob(r);
+    }
 }
 
 static bool decode(struct letter *out, const struct lane_record *record)
@@ -347,7 +368,9 @@ uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane)
         return 0;
     }
     uint64_t max = letters_max_bytes(m, lane);
-    uint64_t by_policy = max != 0 && lane->bytes > max ? lane->bytes - max : 0;
+    uint64_t by_policy = max != 0 && !letters_are_bounded_by_login(m, lane)
+                             ? saturating_sub(lane->bytes, max)
+                             : 0;
     uint64_t by_space = excess_of_space(m, lane);
     return by_policy > by_space ? by_policy : by_space;
 }
@@ -361,9 +384,12 @@ uint64_t letters_bytes_at_risk(const struct machine *m, uint64_t disk_max)
         saturating_sub(total, percent * LETTERS_DISK_FLOOR));
     struct bytes name = bytes_str(LETTERS_MISADDRESSED);
     const struct lane *lane = lanes_find(m->lanes, name);
-    return max_u64(by_space,
-                   saturating_sub(lane != NULL ? lane->bytes : 0,
-                                  groupless_max_bytes(disk_max, name)));
+    uint64_t max = groupless_max_bytes(disk_max, name);
+    if (lane == NULL || (letters_are_bounded_by_login(m, lane) &&
+                         max >= letters_max_bytes(m, lane))) {
+        return by_space;
+    }
+    return max_u64(by_space, saturating_sub(lane->bytes, max));
 }
 
 struct letter_ageing letters_ageing(const struct machine *m,
@@ -387,6 +413,29 @@ bool letter_is_left_behind(const struct lane_record *record)
 uint64_t letters_max_bytes(const struct machine *m, const struct lane *lane)
 {
     return policy_of(m, lane).dead_letter_max_bytes;
+}
+
+uint64_t letters_used_bytes(const struct machine *m, const struct lane *lane)
+{
+    const struct lane_charge *charge = &lane->meter.current;
+    return letters_are_bounded_by_login(m, lane)
+               ? max_u64(lane->bytes, charge->own_bytes + charge->shared_bytes)
+               : lane->bytes;
+}
+
+bool letters_are_bounded_by_login(const struct machine *m,
+                                  const struct lane *lane)
+{
+    return lane->kind == LANE_NAMED &&
+           machine_level(m) >= REFUSED_MESSAGES_LEVEL &&
+           bytes_equal_str(buf_bytes(&lane->name), LETTERS_MISADDRESSED);
+}
+
+uint64_t letters_total_max_bytes(const struct machine *m)
+{
+    uint64_t most = FULL_LOGINS_MAX * LETTERS_MISADDRESSED_BYTES;
+    uint64_t share = m->limits.queue_disk_max / 100 * LETTERS_DISK_FLOOR;
+    return share != 0 ? min_u64(share, most) : most;
 }
 
 uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
@@ -434,6 +483,7 @@ static bool send_again(struct machine *m, struct bytes name,
             .streamed = letter->streamed,
             .keep_unmatched = !wanted,
             .adds_publisher = true,
+            .login = refused_letter_retainer(letter),
             .publisher = letter->publisher.client_id,
             .username = letter->publisher.username};
         return machine_route(m, msg, machine_new_id(m), context) || wanted;
@@ -471,17 +521,6 @@ static bool is_dated(const struct machine *m, struct bytes name,
             (g->policy.sink || g->policy.stream || g->stream.reads));
 }
 
-/* Is it just $queue/TOPIC or $share/NAME/TOPIC? Any other invalid topic has a
- * delay or a key. Only its publisher knows whether, and when, that message is
- * still wanted. The address may be truncated, even within "$delayed". */
-static bool is_group_address(struct bytes address)
-{
-    struct topic_filter parsed;
-    return topic_filter_parse(&parsed, address) == 0 && parsed.group.len > 0 &&
-           !bytes_equal_str(parsed.group, "$delayed") &&
-           parsed.filter.p[0] != '$';
-}
-
 enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
                                 const struct lane_record *record,
                                 struct letter_answers *answers)
@@ -498,15 +537,17 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
     if (bridge_owns_letters(m, name)) {
         return bridge_letter_replay(m, &letter, ticket);
     }
-    if (letter.address.len > 0 && !is_group_address(letter.address)) {
-        ticket_count_ambiguous(m, ticket);
-        return LETTER_STAYS;
-    }
-    if (letter.publisher.client_id.len > 0 &&
+    enum ticket_cause cause = refused_letter_obstacle(&letter);
+    if (cause == TICKET_CAUSES && letter.publisher.client_id.len > 0 &&
         !machine_is_wanted(&answers->allowed, record->id)) {
-        ticket_count_denied(m, ticket);
+        cause = refused_letter_is_too_large(m, &letter) ? TICKET_TOO_LARGE
+                                                        : TICKET_DENIED;
+    }
+    if (cause != TICKET_CAUSES) {
+        ticket_count_left(m, ticket, cause);
         return LETTER_STAYS;
     }
+    letter.message.retain &= !refused_letter_is_outdated(m, &letter);
     /* The operator wants it delivered, however old it is. */
     struct message_parts parts = letter.message;
     uint8_t tags[IDENTITY_PUBLISHER_MAX];
@@ -517,7 +558,9 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
     bool is_wanted =
         letters_are_groupless(name) &&
         (machine_is_wanted(&answers->wanted, record->id) || parts.retain);
-    enum backlog_fit fit = fit_of(m, name, msg);
+    enum backlog_fit fit = refused_letter_may_retain(m, &letter, msg)
+                               ? fit_of(m, name, msg)
+                               : BACKLOG_NO_ROOM;
     enum letter_fate fate = LETTER_REPLAYED;
     if (fit != BACKLOG_FITS) {
         ticket_mark_full(m, ticket);

@@ -2,9 +2,9 @@
  * acknowledged. Each group's are kept in a lane named after its subscription
  * (`$share/NAME/FILTER` or `$queue/FILTER`), which outlives the group. Delayed
  * messages and results of steps that no subscriber got are kept under
- * LETTERS_UNMATCHED, and messages with an invalid topic under
- * LETTERS_MISADDRESSED. A replay publishes those again, unless it would have to
- * guess what an invalid topic meant.
+ * LETTERS_UNMATCHED, and messages whose publisher could not be sent an error
+ * under LETTERS_MISADDRESSED. A replay publishes those again; see
+ * refused_letters.h for the exceptions.
  *
  * The group's policy bounds their age and bytes; the oldest go first. So does
  * queue_disk_max: while all lanes together exceed LETTERS_DISK_SHARE percent of
@@ -48,6 +48,7 @@ static inline bool letters_are_groupless(struct bytes name)
 struct letter_publisher {
     struct bytes client_id, username, listener;
     bool external_login;
+    struct bytes peer; /* its network address, for LETTER_NOT_AUTHORIZED */
 };
 
 struct letter {
@@ -64,11 +65,11 @@ struct letter {
     bool streamed;   /* the streams have it, so a replay leaves them out */
     uint32_t tenant; /* without a group: a hash of its tenant; 0: unknown */
     struct letter_publisher publisher;
-    struct bytes address; /* with a publisher: its invalid topic, or empty */
+    struct bytes address; /* with a publisher: the topic as sent, or empty */
+    bool is_final; /* it must never be replayed; from REFUSED_MESSAGES_LEVEL */
 };
 
-/* "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer",
- * "no_subscriber", "max_age" or "misaddressed". */
+/* Such as "max_deliveries". These names are public. */
 const char *letter_reason_name(enum letter_reason reason);
 /* Decodes a record of the named lane with this number. The views point into
  * the item. False if it is malformed. */
@@ -89,7 +90,14 @@ struct letter_ageing {
 struct letter_ageing letters_ageing(const struct machine *m,
                                     const struct lane *lane);
 bool letter_is_left_behind(const struct lane_record *record);
-/* From what lane->bytes on it deletes its oldest letters; 0: never. */
+/* From what letters_used_bytes() on it may delete letters; 0: never. */
 uint64_t letters_max_bytes(const struct machine *m, const struct lane *lane);
+uint64_t letters_used_bytes(const struct machine *m, const struct lane *lane);
+/* Does letters_max_bytes() apply to each login's letters by themselves? See
+ * backlog/letter_shares.h. */
+bool letters_are_bounded_by_login(const struct machine *m,
+                                  const struct lane *lane);
+/* For such a list, the limit of all logins together. */
+uint64_t letters_total_max_bytes(const struct machine *m);
 
 #endif

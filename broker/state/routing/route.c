@@ -70,6 +70,12 @@ static bool may_retain(const struct machine *m, const struct message *msg,
                 NULL));
 }
 
+bool machine_may_retain(const struct machine *m, const struct message *msg,
+                        struct holder_id login)
+{
+    return may_retain(m, msg, &(struct route_context){.login = login});
+}
+
 static void announce_replacement(const struct routing *r)
 {
     const struct machine_options *opt = &r->m->opt;

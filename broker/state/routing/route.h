@@ -95,5 +95,8 @@ bool machine_is_wanted(struct bytes *wanted, uint64_t id);
 /* A copy whose times start at this entry's stamp. */
 struct message *machine_restamp(const struct machine *m,
                                 const struct message *msg, uint32_t expiry_s);
+/* Do the retained limits, and the login's share of them, admit this message? */
+bool machine_may_retain(const struct machine *m, const struct message *msg,
+                        struct holder_id login);
 
 #endif

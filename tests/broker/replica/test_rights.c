@@ -42,6 +42,11 @@ void access_unref(struct access *a)
     }
 }
 
+uint32_t access_message_size_max(const struct access *a)
+{
+    return 0;
+}
+
 bool access_decides(const struct access *a)
 {
     return true;

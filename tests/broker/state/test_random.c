@@ -191,6 +191,13 @@ static void do_publish(void)
         static const char *const addresses[] = {
             "$queue/s/a", "$delayed/5/$queue/s/a", "$delayed/1.5;id=a/s/a"};
         cmd.publish.address = bytes_str(addresses[below(3)]);
+        if (w->f->at.level >= REFUSED_MESSAGES_LEVEL && below(4) != 0) {
+            cmd.publish.username = bytes_str(names[below(8)]);
+            cmd.publish.refusal = (struct command_refusal){
+                .reason = (uint8_t)(LETTER_NOT_AUTHORIZED + below(6)),
+                .is_final = below(2) == 0,
+                .peer = bytes_str("::1")};
+        }
     } else if (w->f->at.level >= REQUEST_LEVEL && below(4) == 0) {
         cmd.publish.deadline_ms = w->f->at.stamp_ms - 1000 + below(6000);
     }

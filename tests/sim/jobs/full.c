@@ -1,5 +1,6 @@
 #include "tests/sim/jobs/full.h"
 
+#include "broker/mqtt/levels.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/routing/letters.h"
@@ -21,10 +22,18 @@ static void publish(struct jobs *j, const char *topic, struct command_publish p)
 
 static void misaddress(struct jobs *j)
 {
-    publish(j, OTHER,
-            (struct command_publish){.delayed = true,
-                                     .client_id = bytes_str("shop"),
-                                     .address = bytes_str("$queue/" OTHER)});
+    struct command_publish p = {.delayed = true,
+                                .client_id = bytes_str("shop"),
+                                .address = bytes_str("$queue/" OTHER)};
+    /* Not drawn at random, which would shift the runs of seeds.txt. */
+    uint64_t turn = j->full.misaddressed % 3;
+    if (machine_level(j->reference) >= REFUSED_MESSAGES_LEVEL && turn > 0) {
+        p.refusal = (struct command_refusal){
+            .reason = turn == 1 ? LETTER_NOT_AUTHORIZED : LETTER_NOT_RETAINED,
+            .is_final = turn == 2,
+            .peer = bytes_str("::1")};
+    }
+    publish(j, OTHER, p);
 }
 
 static uint64_t waiting_in(const struct jobs *j, const char *group)

@@ -210,11 +210,12 @@ static void report_group(struct findings *out, struct overlap_cache *overlaps,
 }
 
 /* A list of a few large letters is near its limit when the next may not fit. */
-static bool is_near_limit(const struct lane *lane, uint64_t max_bytes)
+static bool is_near_limit(const struct lane *lane, uint64_t bytes,
+                          uint64_t max_bytes)
 {
     return max_bytes != 0 && lane->count > 0 &&
-           (backlog_grown(lane->bytes) >= max_bytes ||
-            lane->bytes + lane->bytes / lane->count > max_bytes);
+           (backlog_grown(bytes) >= max_bytes ||
+            bytes + bytes / lane->count > max_bytes);
 }
 
 static void check_limit(struct findings *out, struct letter_sample *s,
@@ -222,7 +223,8 @@ static void check_limit(struct findings *out, struct letter_sample *s,
 {
     struct bytes name = buf_bytes(&lane->name);
     uint64_t max_bytes = letters_max_bytes(m, lane);
-    if (!is_near_limit(lane, max_bytes)) {
+    uint64_t bytes = letters_used_bytes(m, lane);
+    if (!is_near_limit(lane, bytes, max_bytes)) {
         return;
     }
     /* The kind's last place is for the finding about max_queue_disk. */
@@ -233,13 +235,16 @@ static void check_limit(struct findings *out, struct letter_sample *s,
         return;
     }
     bool has_policy = !letters_are_groupless(name);
+    const char *limit = letters_are_bounded_by_login(m, lane)
+                            ? "the size limit for one login"
+                            : "their size limit";
     char size[UNITS_TEXT_SIZE];
     struct finding *f = findings_add_for(
         out, tenant, ALARM_LETTERS_AT_RISK, SEVERITY_WARNING, name,
         "the dead letters of \"%s\" use %" PRIu64 " %% of %s (%s); at that "
         "limit, the oldest are deleted",
-        BYTES_TEXT(name), lane->bytes * 100 / max_bytes,
-        has_policy ? "dead_letter_max_bytes" : "their size limit",
+        BYTES_TEXT(name), bytes * 100 / max_bytes,
+        has_policy ? "dead_letter_max_bytes" : limit,
         units_format_size(max_bytes, size));
     if (has_policy) {
         finding_advise(f, "to gain time, stop the failing consumers, or raise "
@@ -268,13 +273,14 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
         struct finding *f =
             findings_add_for(out, owners_of_letters(m, name),
                              ALARM_DEAD_LETTERS, SEVERITY_WARNING, name,
-                             "misaddressed messages were accepted but not "
-                             "delivered (kept: %" PRIu32 ")",
+                             "misaddressed or refused messages were "
+                             "acknowledged (kept: %" PRIu32 ")",
                              lane->count);
         letter_alarms_advise(
             f, name,
-            "correct the publisher's topic, or what keeps a bridge from "
-            "forwarding; a replay leaves messages with $delayed or $dedup, so "
+            "correct the topic, permission or limit that each one's error "
+            "names; a replay leaves some, such as those with $delayed or "
+            "$dedup, so "
             "publish those again if they are still needed, and delete them "
             "from the list; start a consumer for the others");
     } else if (s->tallies.count < LETTER_LISTS_MAX) {

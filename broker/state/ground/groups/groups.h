@@ -25,6 +25,7 @@
 #include "broker/state/ground/groups/notice.h"
 #include "broker/state/ground/groups/origin.h"
 #include "broker/state/ground/groups/stream.h"
+#include "broker/state/ground/letter_reason.h"
 #include "broker/state/ground/store/bodies.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/ground/store/ordered.h"
@@ -58,18 +59,6 @@ enum group_drop {
 /* "queue_full" ...; NULL for a number that is none. */
 const char *group_drop_name(unsigned drop);
 
-/* Why a message has become a dead letter. Stored by number. */
-enum letter_reason {
-    LETTER_MAX_DELIVERIES,
-    LETTER_REJECTED,      /* by a negative PUBACK or PUBREC */
-    LETTER_UNCONFIRMED,   /* its QoS 2 delivery began and did not complete */
-    LETTER_DENIED,        /* no member may receive it */
-    LETTER_NO_CONSUMER,   /* the group ended while it waited */
-    LETTER_NO_SUBSCRIBER, /* a delayed message matched no subscription */
-    LETTER_MAX_AGE,       /* it waited for max_age_s; from level 3 on */
-    LETTER_MISADDRESSED,  /* its topic was invalid; from level 4 on */
-    LETTER_REASONS
-};
 struct letter_cause {
     enum letter_reason reason;
     uint64_t session;   /* had the entry last; 0: none */
