@@ -7,7 +7,6 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/report/memory_groups.h"
 #include "base/tls/ticket_keys.h"
 #include "broker/auth/access.h"
 #include "broker/limits/admission.h"
@@ -399,7 +398,6 @@ void broker_stop(struct broker *b, bool graceful)
     b->running = false;
     sys_stop(b->sys);
     b->sys = NULL;
-    memory_groups_begin_stop();
     for (unsigned w = 0; w < b->worker_count; w++) {
         worker_stop(b->workers[w], graceful ? BROKER_STOP_GRACE_MS : 0);
     }
@@ -413,7 +411,6 @@ void broker_stop(struct broker *b, bool graceful)
     for (unsigned w = 0; w < b->worker_count; w++) {
         worker_join(b->workers[w]);
     }
-    memory_groups_end_stop();
     replica_stop(b->replica, graceful);
     ticket_store_stop(b->ticket_store);
     b->ticket_store = NULL;

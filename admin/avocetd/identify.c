@@ -4,7 +4,6 @@
 #include "broker/config/config.h"
 #include "broker/state/ground/store/rows.h"
 #include "broker/state/model/settings.h"
-#include "broker/state/model/stop_reports.h"
 #include "cluster/offline/identify.h"
 
 #include <jansson.h>
@@ -26,6 +25,9 @@ static const char *const automatic_settings[] = {
     DEDUP_MEMORY_SETTING,
     FULL_DISKS_SETTING,
 };
+
+/* Nodes of release 0.9.0 stored one such setting each when they stopped. */
+#define STOP_REPORT_SETTING "stop_report/"
 
 static bool is_automatic(const struct table_row *row)
 {

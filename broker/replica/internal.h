@@ -38,7 +38,6 @@
 #include "broker/replica/routes.h"
 #include "broker/replica/shortage.h"
 #include "broker/replica/start_progress.h"
-#include "broker/replica/stop_report.h"
 #include "broker/replica/subscribe.h"
 #include "broker/replica/tenants.h"
 #include "broker/state/machine/checkpoint.h"
@@ -120,7 +119,6 @@ struct replica {
         struct share_grace grace;
     } tenants;
     struct replica_logins logins;
-    struct replica_stop_report stop_report;
     uint64_t unmatched_log_ms; /* cluster time of the next such log line */
 
     /* backlogs */

@@ -436,7 +436,6 @@ static bool before_sleep(void *ctx)
         r->on_turn(r->on_turn_ctx);
     }
     replica_node_name_step(r);
-    replica_stop_report_step(r);
     replica_propose_claims(r);
     replica_routes_flush(r);
     replica_subscribe_step(r);
@@ -670,7 +669,6 @@ void replica_start(struct replica *r)
     if (r->access != NULL) {
         access_serve(r->access, replica_publish, r);
     }
-    replica_stop_report_load(r);
     r->thread = thread_start("cluster", thread_main, r);
 }
 
@@ -680,9 +678,6 @@ static void stop_call(void *owner, struct exchange_call *call)
     r->stopping = true;
     r->stop_graceful = call->arg != NULL;
     r->stop_deadline_ms = clock_mono_ms() + REPLICA_STOP_MS;
-    if (r->stop_graceful) {
-        replica_stop_report_make(r);
-    }
     mem_free(call);
 }
 
@@ -699,7 +694,6 @@ void replica_stop(struct replica *r, bool graceful)
     thread_join(r->thread);
     r->thread = NULL;
     expected_clients_store(r);
-    replica_stop_report_close(r);
     if (graceful && !r->installing && !r->unreadable) {
         checkpoint_final(r->checkpoint);
     }

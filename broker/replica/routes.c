@@ -365,7 +365,6 @@ static void group_left(struct replica *r, const struct group *g,
         struct exchange_route *e = group_route(r, w, g);
         e->kind = EXCHANGE_ROUTE_LEAVE;
         e->member = m->row.key;
-        e->qos = m->qos;
     }
     share_room_unref(u64map_remove(&r->routes.rooms, m->row.key));
 }

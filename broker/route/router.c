@@ -5,7 +5,6 @@
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
-#include "broker/route/ended_groups.h"
 #include "broker/route/exchange.h"
 #include "broker/route/router_group.h"
 
@@ -34,7 +33,6 @@ struct router {
     struct router_match match;
     struct router_entry **entries; /* of match */
     size_t entries_cap;
-    struct ended_groups ended;
 };
 
 static struct router_entry *entry_of(struct filter_node *node)
@@ -111,7 +109,6 @@ void router_destroy(struct router *r)
     u64map_close(&r->groups);
     u64map_close(&r->streams);
     filter_matches_close(&r->found);
-    ended_groups_close(&r->ended);
     mem_free(r->entries);
     mem_free(r);
 }
@@ -408,7 +405,6 @@ static void update_group(struct router *r, const struct exchange_route *route)
     struct filter_node *node = place->node;
     struct router_entry *e = entry_of(node);
     bool was_sink = place->group->sink;
-    bool was_durable = place->group->durable;
     bool was_leftover = place->group->leftover;
     e->durable_groups -= place->group->durable;
     router_group_settings(place->group, route);
@@ -428,13 +424,7 @@ static void update_group(struct router *r, const struct exchange_route *route)
         router_group_leave(place->group, route->member);
     }
     if (place->group->member_count == 0 && !place->group->durable) {
-        if (was_durable ||
-            (route->kind == EXCHANGE_ROUTE_LEAVE && route->qos > 0)) {
-            ended_groups_add(&r->ended, route);
-        }
         group_remove(r, place);
-    } else if (is_new) {
-        ended_groups_remove(&r->ended, route);
     }
     drop_if_empty(r, node);
 }
@@ -539,11 +529,6 @@ struct bytes router_stream_filter(const struct router *r, struct bytes name)
         }
     }
     return (struct bytes){0};
-}
-
-struct ended_groups *router_ended_groups(struct router *r)
-{
-    return &r->ended;
 }
 
 bool router_has_transient_member(const struct router *r)

@@ -37,11 +37,11 @@ class PolicyChangesTest(ApiCase):
         self.assertEqual(self.patch("$queue/a", prefetch=3, grace_s=None, ack_timeout_s="1m"),
                          {**kept, "prefetch": 3, "ack_timeout_s": 60})
 
-    def test_a_group_stays_in_memory(self):
+    def test_a_group_stays_undeclared(self):
         self.join("$share/b/b")
         self.assertIsNone(self.patch("$share/b/b", strategy=None))
         self.assertEqual(self.patch("$share/b/b", strategy="random"), {"strategy": "random"})
-        self.assertFalse(self.get(group("$share/b/b"))["durable"])
+        self.assertFalse(self.get(group("$share/b/b"))["policy"]["declared"])
         self.assertIsNone(self.patch("$share/b/b", strategy=None))
 
     def test_mistakes_change_nothing(self):
@@ -77,27 +77,35 @@ class PolicyChangesTest(ApiCase):
     def test_the_command_warns_of_a_declaration_on_a_follower(self):
         done = ctl(self.node, "queues", "set", "$share/f/f", "strategy=random")
         self.assertIn("declared=false", done.stderr)
-        self.assertTrue(self.get(group("$share/f/f"))["durable"])
+        self.assertTrue(self.get(group("$share/f/f"))["policy"]["declared"])
 
     def test_a_declaration_that_was_not_asked_for_has_a_warning(self):
         def warnings(name, **keywords):
             return self.call(200, "PUT", group(name), {"strategy": "random", **keywords}).warnings
         member = self.join("$share/e/e")
         self.assertIn("declared=false", warnings("$share/e/e")[0])
-        self.assertTrue(self.get(group("$share/e/e"))["durable"])
+        self.assertTrue(self.get(group("$share/e/e"))["policy"]["declared"])
         for name, keywords in (("$share/e/e", {}), ("$queue/e", {}), ("$share/e", {}),
                                ("$share/e/f", {"declared": True}),
                                ("$share/e/g", {"durable": True}),
+                               ("$share/e/h", {"durable": False}),
                                ("$share/e/f", {"declared": False})):
             self.assertEqual(warnings(name, **keywords), [], name)
-        self.assertRegex("".join(warnings("$share/e/e", declared=False)), "stays durable")
-        self.assertTrue(self.get(group("$share/e/e"))["durable"])
         self.assertEqual(warnings("$share/e/e", declared=False), [])
+        self.assertRegex("".join(warnings("$share/e/e", durable=False)), "still durable")
+        self.assertTrue(self.get(group("$share/e/e"))["durable"])
         member.unsubscribe("$share/e/e")
         wait_until(lambda: not self.get(group("$share/e/e")).get("durable"), 60, "it has ended")
         self.join("$share/e/e")
         shown = self.get(group("$share/e/e"))
         self.assertEqual((shown["durable"], shown["strategy"]), (False, "random"))
+
+    def test_durable_false_needs_no_warning_on_a_default_group(self):
+        self.join("$share/h/h")
+        done = ctl(self.node, "queues", "set", "$share/h/h", "durable=false")
+        shown = self.get(group("$share/h/h"))
+        self.assertEqual((done.stderr, shown["durable"], shown["setting"]),
+                         ("", False, {"durable": False}))
 
 
 class SilentLeaderTest(ApiCase):

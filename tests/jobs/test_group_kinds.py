@@ -1,11 +1,9 @@
-"""Groups in memory and durable groups, side by side through the same faults, at default settings.
+"""Groups in memory and durable groups, side by side through the same faults.
 All consumers use MQTT 3.1.1 and clean sessions."""
 import base64
 import collections
 import contextlib
 import itertools
-import re
-import shlex
 import threading
 import time
 import unittest
@@ -22,7 +20,8 @@ PATIENCE_S = 60
 JOB_S = 0.4
 BACKLOG = 80  # for each consumer
 QOS2_JOBS_MAX = 20  # that a durable group assigns to one consumer
-QUEUE, DURABLE, MEMORY, SILENCED = "$queue", "$share/durable", "$share/memory", "$share/silenced"
+QUEUE, DEFAULT, DURABLE, MEMORY = "$queue", "$share/default", "$share/durable", "$share/memory"
+STORING = QUEUE, DEFAULT, DURABLE
 
 
 def disconnect(client):
@@ -76,7 +75,7 @@ class Group:
         self.topic = f"{test}/{prefix[1:]}/qos{qos}/{size}"
         self.name = f"{prefix}/{self.topic}"
         self.path = "/shared_groups/" + urllib.parse.quote(self.name, safe="")
-        self.durable = prefix in (QUEUE, DURABLE)
+        self.durable = prefix in STORING
         self.job_s = JOB_S
         self.consumers, self.acknowledged, self.begun, self.handled = [], 0, set(), []
 
@@ -91,9 +90,9 @@ class GroupKindsTest(ApiCase):
     def setUpClass(cls):
         super().setUpClass()
         ctl(cls.node, "groups", "set", DURABLE, "durable=true")
-        ctl(cls.node, "groups", "set", SILENCED, "linger_s=0")
+        ctl(cls.node, "groups", "set", MEMORY, "durable=false")
 
-    def begin(self, prefixes=(QUEUE, DURABLE, MEMORY, SILENCED), backlog=BACKLOG):
+    def begin(self, prefixes=(*STORING, MEMORY), backlog=BACKLOG):
         """Leaves each group with a backlog. A single consumer is on the leader, nodes[0]."""
         self.nodes = [self.cluster.leader(), *self.cluster.followers()]
         self.node = self.nodes[1]
@@ -131,24 +130,6 @@ class GroupKindsTest(ApiCase):
 
     def of(self, *prefixes):
         return [group for group in self.groups if group.prefix in prefixes]
-
-    def alarms(self, kind):
-        names = {f"{kind}/{group.name}": group for group in self.groups}
-        return [(names[alarm["name"]], alarm) for alarm in self.get("/alarms?limit=1000")["data"]
-                if alarm["name"] in names]
-
-    def expect_alarms(self, kind, severity, text, groups):
-        """Exactly these groups get the alarm. Returns the commands that it advises."""
-        def raised():
-            return {group for group, alarm in self.alarms(kind)
-                    if alarm["severity"] == severity and text in alarm["message"]}
-        wait_until(lambda: raised() >= set(groups), PATIENCE_S, f"{kind}: {text}")
-        alarms = self.alarms(kind)
-        self.assertEqual({group.name for group, _ in alarms}, {group.name for group in groups})
-        for group, alarm in alarms:
-            self.assertEqual(alarm["commands"],
-                             [f"avocetctl groups set '{group.name}' durable=true"])
-        return {alarm["commands"][0] for _, alarm in alarms}
 
     def dead_letters(self, group):
         rows = self.get(group.path + "/dead_letters?limit=1000")["data"]
@@ -190,10 +171,8 @@ class GroupKindsTest(ApiCase):
         self.begin()
         listed = {row["subscription"]: row["durable"] for row in self.get("/shared_groups")["data"]}
         self.assertLessEqual({(g.name, g.durable) for g in self.groups}, listed.items())
-        self.expect_alarms("group_in_memory", "notice", "only in memory", self.of(MEMORY))
         self.stop_consumers(disconnect)
-        self.publish(self.of(QUEUE, DURABLE), 5)
-        self.expect_alarms("messages_dropped", "notice", "a consumer left", self.of(MEMORY))
+        self.publish(self.of(*STORING), 5)
         self.start_consumers()
         self.finish()
 
@@ -202,11 +181,10 @@ class GroupKindsTest(ApiCase):
         self.begin(backlog=0)
         self.stop_consumers(disconnect)
         with contextlib.closing(mqtt.Client(self.node.mqtt, timeout=PATIENCE_S)) as client:
-            wait_until(lambda: not any(self.get(g.path)["members"] for g in self.groups
-                                       if g.prefix == MEMORY), PATIENCE_S, "the members have left")
+            wait_until(lambda: not any(self.get(g.path)["members"] for g in self.groups),
+                       PATIENCE_S, "the members have left")
             client.subscribe("barrier", 1)  # now all routes have changed too
         self.publish(self.groups, 5)
-        self.expect_alarms("messages_dropped", "notice", "had no consumer", self.of(MEMORY))
         self.start_consumers()
         self.finish()
 
@@ -214,7 +192,6 @@ class GroupKindsTest(ApiCase):
     def test_crashed_consumers(self):
         self.begin()
         self.stop_consumers(mqtt.Client.close)
-        self.expect_alarms("messages_dropped", "warning", "lost its connection", self.of(MEMORY))
         self.start_consumers()
         self.finish()
 
@@ -223,8 +200,7 @@ class GroupKindsTest(ApiCase):
         self.nodes[0].kill()
         self.addCleanup(self.restart, self.nodes[0])
         self.cluster.leader(PATIENCE_S)
-        self.expect_alarms("messages_dropped", "warning", "a node that failed", self.of(MEMORY))
-        self.publish(self.of(QUEUE, DURABLE), 5)
+        self.publish(self.of(*STORING), 5)
         self.finish()
 
     @tier.deep_only
@@ -236,31 +212,14 @@ class GroupKindsTest(ApiCase):
             node.start()
         for node in self.nodes:
             node.wait_serving(PATIENCE_S)
-        self.expect_alarms("messages_dropped", "warning", "a node that failed", self.of(MEMORY))
         self.finish()
-
-    def expect_discards_at_the_stop(self):
-        """A consumer that reconnects during the stop may still get all its messages."""
-        def unreported():
-            counts = {group: int(re.search(r"\((\d+)\) when a consumer's node stopped",
-                                           alarm["message"])[1])
-                      for group, alarm in self.alarms("messages_dropped")
-                      if "node stopped" in alarm["message"]}
-            return [g for g in self.of(MEMORY) if len(g.unhandled()) > counts.get(g, 0)]
-        for group in self.of(MEMORY):
-            group.job_s = 0
-        wait_until(lambda: not unreported(), PATIENCE_S, "each message is handled or reported")
-        self.assertLessEqual({group for group, _ in self.alarms("messages_dropped")},
-                             {g for g in self.of(MEMORY) if g.size == 1 or g.qos == 2})
 
     def test_rolling_restart(self):
         self.begin()
         for node in self.nodes:
             self.assertEqual(node.terminate(PATIENCE_S), 0)
             self.restart(node)
-            if node is self.nodes[0]:
-                self.expect_discards_at_the_stop()
-            self.publish(self.of(QUEUE, DURABLE), 5)
+            self.publish(self.of(*STORING), 5)
         self.finish()
 
     def test_stopped_node(self):
@@ -277,14 +236,13 @@ class GroupKindsTest(ApiCase):
             wait_until(lambda g=group, e=excused: g.unhandled() <= e, PATIENCE_S,
                        f"{group.name} has all its messages")
 
-    def test_advised_command(self):
+    def test_a_switch_to_durable(self):
         """It stores the backlog that was in memory, and the jobs that had been sent."""
         self.begin([MEMORY])
         for group in self.groups:
             group.job_s = 2 * PATIENCE_S
-        for command in self.expect_alarms("group_in_memory", "notice", "", self.groups):
-            ctl(self.node, *shlex.split(command)[1:])
-        wait_until(lambda: not self.alarms("group_in_memory"), PATIENCE_S, "the notices end")
+        for group in self.groups:
+            ctl(self.node, "groups", "set", group.name, "durable=true")
         for group in self.groups:
             group.durable = True
             wait_until(lambda g=group: self.get(g.path)["unfinished"] == len(g.unhandled()),
@@ -293,15 +251,6 @@ class GroupKindsTest(ApiCase):
         self.nodes[0].kill()
         self.restart(self.nodes[0])
         self.finish(in_flight)
-
-    def test_command_too_late_for_a_failed_node(self):
-        self.begin([MEMORY], backlog=2)
-        self.nodes[2].kill()
-        self.addCleanup(self.restart, self.nodes[2])
-        groups = [group for group in self.groups if group.size == 3]
-        for group in groups:
-            self.call(200, "PUT", group.path, {"durable": True})
-        self.expect_alarms("messages_dropped", "warning", "node", groups)
 
 
 if __name__ == "__main__":

@@ -8,11 +8,18 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from ctl import ctl
-from harness import Cluster, wait_until
+from harness import wait_until
 from testlib.control_case import PATIENCE_S, ControlCase
 
+ALARM_S = 3  # an alarm follows its cause within this time
 
-class MemoryCase(ControlCase):
+
+class MemoryTest(ControlCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        ctl(cls.node, "groups", "set", "$share", "durable=false")
+
     def setUp(self):
         self.topic = self._testMethodName
         self.group = f"$share/{self.topic}/{self.topic}"
@@ -21,76 +28,22 @@ class MemoryCase(ControlCase):
     def busy_member(self):
         return self.member(version=5, receive_max=1)
 
-    def alarms(self):
-        return {alarm["name"]: alarm for alarm in self.get("/alarms")["data"]}
-
-    def expect_loss(self, severity, text, subject=None):
-        def is_raised():
-            alarm = self.alarms().get(f"messages_dropped/{subject or self.group}")
-            return alarm and alarm["severity"] == severity and text in alarm["message"]
-        wait_until(is_raised, PATIENCE_S, text)
-
-    def check_only_a_real_miss_is_reported(self):
-        """All these groups end with nothing waiting. Only self.group should get an alarm."""
-        returned, silenced, observed = (f"$share/{name}/{self.topic}"
-                                        for name in ("returned", "silenced", "observed"))
-        quiet = f"$share/quiet/quiet/{self.topic}"
-        ctl(self.node, "groups", "set", "$share/silenced", "linger_s=0")
-        member = self.member()
-        publisher = mqtt.Client(self.node.mqtt, timeout=PATIENCE_S)
-        for name in (returned, silenced, observed, quiet, self.group):
-            member.subscribe(name, 0 if name == observed else 1)
-            member.unsubscribe(name)
-        persistent = mqtt.Client(self.node.mqtt, self.topic, clean=False, timeout=PATIENCE_S)
-        persistent.subscribe("$share/persistent/" + self.topic, 1)
-        persistent.unsubscribe("$share/persistent/" + self.topic)
-        member.subscribe(returned, 1)
-        publisher.publish("quiet/" + self.topic, "", 0)
-        publisher.publish("$delayed/900/quiet/" + self.topic, "later", 1)
-        publisher.publish(self.topic, "", 1)
-        member.message()
-        self.expect_loss("notice", "while it had no consumer")
-        self.assertEqual([name for name in self.alarms() if name.endswith(self.topic)],
-                         ["messages_dropped/" + self.group])
-
-
-class DefaultsTest(MemoryCase):
     def restart(self):
         self.node.start()
         self.node.wait_serving()
 
-    def test_the_only_node_reports_the_loss_when_it_stops(self):
-        self.busy_member().subscribe("$share/idle/idle", 1)
-        self.publish(10)
-        self.node.terminate()
-        log = self.node.tail()
-        self.restart()
-        self.assertRegex(log, "at the stop count=10; .* durable=true")
-        self.expect_loss("warning", "(10) when a consumer's node stopped")
-        self.assertNotIn("messages_dropped/$share/idle/idle", self.alarms())
-
-    def test_the_only_node_raises_the_alarm_after_a_crash(self):
-        self.busy_member()
-        self.node.kill()
-        self.restart()
-        self.expect_loss("warning", "a node that failed")
-
-    def test_a_discard_after_unsubscribe_is_a_notice(self):
+    def test_a_loss_is_counted_and_raises_no_alarm(self):
+        def dropped():
+            return self.get("/metrics?aggregate=true")["delivery.dropped"]
+        before = dropped()
         member = self.busy_member()
         self.publish(10)
         member.message(ack=False)
         member.unsubscribe(self.group)
         member.close()
-        self.expect_loss("notice", "(10)")
-
-    def test_a_missed_message(self):
-        self.check_only_a_real_miss_is_reported()
-
-    def test_a_message_over_http_is_missed_after_a_consumer_crashed(self):
-        self.member().close()
-        wait_until(lambda: not self.get(self.path)["members"], PATIENCE_S, "the consumer has left")
-        self.call(202, "POST", "/publish", {"topic": self.topic, "payload": "", "qos": 1})
-        self.expect_loss("warning", "while it had no consumer")
+        wait_until(lambda: dropped() == before + 10, PATIENCE_S, "all ten are counted")
+        time.sleep(ALARM_S)
+        self.assertNotIn(self.topic, str(self.get("/alarms")))
 
     def test_a_backlog_that_was_in_memory_survives_a_crash_after_the_command(self):
         count = 50000 if tier.DEEP else 2000
@@ -177,102 +130,21 @@ class DefaultsTest(MemoryCase):
         self.assertEqual(sorted(received), list(range(500)))
         self.wait_for(durable=True, unfinished=0)
 
-    def test_messages_that_wait_in_the_client_raise_the_notice(self):
-        self.member()
-        self.publish(2)
-        wait_until(lambda: "group_in_memory/" + self.group in self.alarms(), PATIENCE_S, "notice")
-
     def test_the_list_shows_no_count_that_it_does_not_know(self):
         self.busy_member()
         self.publish(5)
         self.assertRegex(ctl(self.node, "groups", "list").stdout,
                          r"\$share/test_the_list\S+ +round_robin +no +1 +1 +- +- +- ")
 
-    def test_a_miss_after_the_policy_was_removed(self):
-        ctl(self.node, "groups", "set", "$share/" + self.topic, "durable=true")
-        member = self.member()
-        ctl(self.node, "groups", "unset", "$share/" + self.topic)
-        member.unsubscribe(self.group)
-        member.subscribe("barrier", 1)
-        member.publish(self.topic, "", 1)
-        self.expect_loss("notice", "while it had no consumer")
-
     def test_a_policy_without_effect_gets_a_warning(self):
-        for scope, policy, text in (("$share%2Fx", {"durable": True, "linger_s": 0}, "wins"),
-                                    ("$queue%2Fx", {"durable": False}, "still durable")):
+        self.member(self.topic, clean=False)
+        for scope, policy, text in (
+                ("$share%2Fx", {"durable": True, "linger_s": 0}, "wins"),
+                ("$queue%2Fx", {"durable": False}, "no effect on a $queue"),
+                ("$share%2Fy%2Fy", {"durable": False, "declared": True}, "set declared=false"),
+                (self.path.rpartition("/")[2], {"durable": False}, "persistent session")):
             warning, = self.call(200, "PUT", "/shared_groups/" + scope, policy).warnings
             self.assertIn(text, warning)
-
-
-class EndedGroupsTest(MemoryCase):
-    options = ("durable_queues false",)  # so a group is freed with its last member
-
-    def test_a_missed_message(self):
-        self.check_only_a_real_miss_is_reported()
-
-    def test_many_groups_do_not_displace_other_discards(self):
-        member = self.busy_member()
-        member.subscribe([f"$share/g{number}/{self.topic}" for number in range(400)], 1)
-        self.publish(2)
-        member.message(ack=False)
-        member.close()
-        mqtt.Client(self.node.mqtt, version=5).publish("$delayed/5;id=x/t", "", 1)
-        self.expect_loss("warning", "further groups", "$share")
-        wait_until(lambda: "messages_dropped" in self.alarms(), PATIENCE_S, "the other discard")
-        self.assertEqual(sum(name.endswith(self.topic) for name in self.alarms()), 32)
-
-
-class StopTest(unittest.TestCase):
-    def test_a_node_that_stops_in_good_order_reports_only_its_discards(self):
-        """The first node has a quorum when it stops, and the last one has none."""
-        def losses():
-            rows = cluster.leader().api("/api/v5/alarms")[1]["data"]
-            return {row["name"]: row["message"] for row in rows if "dropped" in row["name"]}
-
-        with Cluster(3) as cluster:
-            clients = []
-            for node in cluster.nodes[::2]:
-                clients.append(mqtt.Client(node.mqtt, keepalive=0, timeout=PATIENCE_S))
-                clients[-1].subscribe([f"$share/{name}/{name}/{node.number}"
-                                       for name in ("idle", "busy")], 1)
-                publisher = mqtt.Client(node.mqtt, timeout=PATIENCE_S)
-                for _ in range(node.number):
-                    publisher.publish(f"busy/{node.number}", "", 1)
-            for node in cluster.nodes[:2]:
-                self.assertEqual(node.terminate(PATIENCE_S), 0)
-                if node.number == 1:
-                    wait_until(losses, PATIENCE_S, "the alarm")
-                    time.sleep(12 if tier.DEEP else 0)  # a missing report is assumed a loss
-                    self.assertEqual(list(losses()), ["messages_dropped/$share/busy/busy/1"])
-            self.assertEqual(cluster.nodes[2].terminate(PATIENCE_S), 0)
-            cluster.start()
-            expected = {f"messages_dropped/$share/busy/busy/{n}": f"discarded messages ({n})"
-                        for n in (1, 3)}
-            wait_until(lambda: (found := losses()).keys() == expected.keys() and
-                       all(expected[name] in found[name] for name in found), PATIENCE_S, expected)
-
-    def test_the_report_of_one_node_does_not_hide_the_crash_of_another(self):
-        """Both are in their first incarnation."""
-        def await_loss(node, text):
-            def is_raised():
-                rows = leader.api("/api/v5/alarms?activated=true")[1]["data"]
-                return any(row["name"] == f"messages_dropped/$share/g/{node.number}" and
-                           text in row["message"] for row in rows)
-            wait_until(is_raised, PATIENCE_S, text)
-
-        with Cluster(3) as cluster:
-            leader, (stopped, crashed) = cluster.leader(), cluster.followers()
-            clients = []
-            for node in stopped, crashed:
-                clients.append(mqtt.Client(node.mqtt, keepalive=0, timeout=PATIENCE_S))
-                clients[-1].subscribe(f"$share/g/{node.number}", 1)
-                mqtt.Client(node.mqtt, timeout=PATIENCE_S).publish(str(node.number), "", 1)
-            self.assertEqual(stopped.terminate(PATIENCE_S), 0)
-            await_loss(stopped, "discarded messages (1)")
-            stopped.start()
-            stopped.wait_serving(PATIENCE_S)
-            crashed.kill()
-            await_loss(crashed, "a node that failed")
 
 
 if __name__ == "__main__":

@@ -10,11 +10,14 @@ import mqtt
 import tier
 from ctl import ctl
 from harness import Cluster, wait_until
-from testlib.clock import DAY, HOUR, Clock
+from testlib.clock import DAY, HOUR, MINUTE, Clock
 from testlib.control_case import PATIENCE_S
 from testlib.step_case import StepCase, step
+from testlib.stored_state import reject_next
 
 OLD, NEW = "$queue/jobs/+", "$queue/jobs/#"
+SHARED = "$share/mail/jobs/+"
+LEFTOVERS = 9900 if tier.DEEP else 200
 
 
 def path_of(group):
@@ -113,16 +116,17 @@ class ClusterTest(LifeCase):
 
 
 class CommandTest(LifeCase):
-    def test_a_paused_queue_does_not_end(self):
-        self.visit(OLD)
+    def test_a_paused_group_does_not_end(self):
+        self.path = path_of(SHARED)
+        self.visit(SHARED)
         self.send(range(5))
         self.assertIsNotNone(self.get(self.path)["ends_at"])
-        ctl(self.node, "groups", "pause", OLD)
+        ctl(self.node, "groups", "pause", SHARED)
         self.clock.advance(10 * DAY)
         self.wait_for(depth=5, ends_at=None)
-        ctl(self.node, "groups", "resume", OLD)
-        self.clock.advance(6 * DAY)
-        self.expect_jobs(self.worker(OLD), range(5))
+        ctl(self.node, "groups", "resume", SHARED)
+        self.clock.advance(50 * MINUTE)
+        self.expect_jobs(self.worker(SHARED), range(5))
 
     def test_a_move_does_what_its_dry_run_says(self):
         narrow = "$queue/jobs/mail"
@@ -237,6 +241,10 @@ class AlarmTest(LifeCase):
             self.assertIn("--dry-run", command)
         return alarm
 
+    def await_leftover(self):
+        wait_until(lambda: "is a leftover" in self.expect_alarm(OLD, "notice")["message"],
+                   PATIENCE_S, "the alarm says so")
+
     def run_commands(self, *alarms):
         for command in (command for alarm in alarms for command in alarm["commands"]):
             ctl(self.node, *shlex.split(command)[1:])
@@ -313,29 +321,60 @@ class AlarmTest(LifeCase):
         self.clock.advance(30)
         wait_until(lambda: "group_stalled" not in str(self.get("/alarms")), PATIENCE_S, "it ends")
 
-    def test_the_notice_becomes_a_warning_on_the_last_day(self):
+    def test_a_queue_that_has_become_a_leftover_can_be_declared(self):
         self.visit(OLD)
+        self.clock.advance(8 * DAY)  # the week counts only while jobs wait
         self.send(range(3))
-        self.clock.advance(6 * DAY - HOUR)
-        self.expect_alarm(OLD, "notice", self.get(self.path)["ends_at"][:10], "declared=true")
+        self.clock.advance(7 * DAY - HOUR)
+        self.assertNotRegex(self.expect_alarm(OLD, "notice")["message"], "leftover|ends at")
         self.clock.advance(HOUR)
-        self.follow(self.expect_alarm(OLD, "warning"))
-        self.clock.advance(2 * DAY)
+        self.await_leftover()
+        self.assertIsNone(self.get(self.path)["ends_at"])
+        self.follow(self.expect_alarm(OLD, "notice"))
+        self.assertTrue(self.get(self.path)["policy"]["declared"])
         self.expect_jobs(self.worker(OLD), range(3))
 
-    def test_an_empty_queue_gets_every_alarm_before_it_loses_a_job(self):
-        self.visit(OLD)
-        self.clock.advance(8 * DAY)
+    def test_a_share_group_gets_a_warning_before_and_after_its_end(self):
+        self.visit(SHARED)
         self.send(range(3))
         self.clock.advance(300)
-        self.expect_alarm(OLD, "notice")
-        self.clock.advance(6 * DAY)
-        self.expect_alarm(OLD, "warning")
-        self.clock.advance(DAY)
-        self.follow(self.expect_alarm(OLD, "warning", "expire at 20", kind="group_ended"))
-        self.expect_jobs(self.worker(OLD), range(3))
+        alarm = self.expect_alarm(SHARED, "warning", self.get(path_of(SHARED))["ends_at"][:10],
+                                  "declared=true")
+        self.assertEqual(alarm["commands"], [], "it may be the remains of one look")
+        self.clock.advance(HOUR)
+        self.follow(self.expect_alarm(SHARED, "warning", "expire at 20", kind="group_ended"))
+        self.expect_jobs(self.worker(SHARED), range(3))
 
-    def test_an_observer_takes_no_outcome_from_an_ended_queue(self):
+    def test_leftovers_neither_flood_the_alarms_nor_hide_a_queue(self):
+        """The queues come last by name."""
+        def expect_summary(kind):
+            def find():
+                alarms = self.get("/alarms?limit=1000")["data"]
+                named = [alarm for alarm in alarms if alarm["name"].startswith(kind + "/$share/p")]
+                rest = f"({LEFTOVERS - len(named)})"
+                return any(a["name"] == kind and rest in a["message"] for a in alarms) and alarms
+            self.assertLess(len(wait_until(find, PATIENCE_S, f"one {kind} for the others")), 30)
+
+        failing, waiting = "$share/y/jobs/+", "$share/z/jobs/+"
+        self.visit(waiting)
+        ctl(self.node, "groups", "set", "$share/z", "durable=true")
+        worker = self.worker(failing, version=5)
+        self.send([0])
+        reject_next(worker)
+        for first in range(0, LEFTOVERS, 100):
+            topics = [f"pods/{n}" for n in range(first, first + 100)]
+            self.worker([f"$share/pod/{topic}" for topic in topics]).disconnect()
+            self.await_departure("$share/pod/" + topics[-1])
+            self.call(200, "POST", "/publish/bulk",
+                      [{"topic": topic, "payload": "x", "qos": 1} for topic in topics])
+        self.clock.advance(300)
+        expect_summary("queue_abandoned")
+        self.expect_alarm(waiting, "notice")
+        self.clock.advance(HOUR)
+        expect_summary("dead_letters")
+        self.expect_alarm(failing, "warning", kind="dead_letters")
+
+    def test_an_observer_takes_no_outcome_from_a_leftover_queue(self):
         self.visit(OLD)
         shop = self.connect(keepalive=0)
         for number, days in enumerate((1, 10, 30)):
@@ -343,7 +382,7 @@ class AlarmTest(LifeCase):
         self.clock.advance(DAY)
         self.wait_for(depth=1)
         self.clock.advance(7 * DAY)
-        self.expect_alarm(OLD, "warning", kind="group_ended")
+        self.await_leftover()
         observer = self.worker("jobs/#", qos=0)
         self.clock.advance(2 * DAY)
         self.expect_jobs(observer, [1])
@@ -353,22 +392,24 @@ class AlarmTest(LifeCase):
         self.expect_alarm(OLD, "notice")
         self.visit(OLD)
         self.send([4])
-        worker = self.worker(OLD)
-        self.assertEqual({int(worker.message().payload) for _ in range(3)}, {1, 3, 4})
+        self.expect_jobs(self.worker(OLD), [0, 1, 3, 4])
 
     def test_a_changed_filter_is_repaired_after_the_end(self):
-        self.visit(OLD)
+        new = "$share/mail/jobs/#"
+        self.path = path_of(SHARED)
+        self.visit(SHARED)
         self.send(range(3))
-        worker = self.worker(NEW)
+        worker = self.worker(new)
         self.send(range(3, 7))
         self.expect_jobs(worker, range(3, 7))
-        self.clock.advance(7 * DAY)
-        self.run_commands(self.expect_alarm(OLD, "warning", NEW, "--undeclare", kind="group_ended"))
+        self.clock.advance(HOUR)
+        self.run_commands(
+            self.expect_alarm(SHARED, "warning", new, "--undeclare", kind="group_ended"))
         self.declare()
-        ctl(self.node, "dead-letters", "replay", OLD, "--all")
-        self.end("move", OLD, NEW, "--undeclare")
+        ctl(self.node, "dead-letters", "replay", SHARED, "--all")
+        self.end("move", SHARED, new, "--undeclare")
         self.expect_jobs(worker, range(3))
-        ctl(self.node, "dead-letters", "delete", OLD, "--reason", "no_consumer")
+        ctl(self.node, "dead-letters", "delete", SHARED, "--reason", "no_consumer")
         self.follow()
 
     @tier.deep_only
@@ -483,7 +524,7 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         self.expect_jobs(worker, range(3))
         self.clock.advance(300)
-        self.follow(self.expect_alarm("$queue/#", "warning", "--discard"))
+        self.follow(self.expect_alarm("$queue/#", "notice", "--discard"))
         self.assertEqual(self.groups(), [NEW])
 
     @tier.deep_only
@@ -502,7 +543,8 @@ class AlarmTest(LifeCase):
         self.visit("$queue/#", qos=0)
         self.visit(OLD)
         self.send(range(3))
-        self.clock.advance(7 * DAY)
+        for group in "$queue/#", OLD:
+            self.end("delete", group)
         self.follow(*(self.expect_alarm(group, "warning", kind="group_ended")
                       for group in ("$queue/#", OLD)))
         self.assertEqual(self.groups(), [OLD])

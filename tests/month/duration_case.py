@@ -6,13 +6,16 @@ import system_modules  # noqa: F401
 from deployment import Deployment
 from harness import wait_until
 from on_call import REACTION_S
+from testlib.clock import DAY, MINUTE
 from testlib.step_case import step
 from testlib.stored_state import group_path
 
-QUEUE = "$queue/jobs"
+QUEUE, SHARED = "$queue/jobs", "$share/g/jobs"
 # Real time passes as well, so a test looks this long before and after the end of a duration.
 MARGIN_S = 20
 EFFECT_S = 20
+# Stored records expire in batches, about once a minute.
+BATCH_S = 2 * MINUTE
 
 
 class DurationCase(unittest.TestCase):
@@ -37,6 +40,14 @@ class DurationCase(unittest.TestCase):
         self.assertTrue(condition(), f"it ends before {seconds} s")
         self.advance_to(since + seconds + late_s)
         self.eventually(lambda: not condition(), f"it ends after {seconds} s")
+
+    def assert_stays(self, condition):
+        self.eventually(condition, "the condition begins")
+        for days in 15, 400:
+            self.clock.advance(days * DAY)
+            self.clock.advance(BATCH_S)
+            time.sleep(REACTION_S)
+            self.assertTrue(condition(), f"it ends within {days} days")
 
     def ctl(self, arguments):
         return self.cluster.shell("avocetctl " + arguments).stdout
@@ -66,8 +77,8 @@ class DurationCase(unittest.TestCase):
     def rows(self, path):
         return self.cluster.get(path)["data"]
 
-    def letters(self):
-        return self.rows(group_path(QUEUE) + "/dead_letters")
+    def letters(self, subscription=QUEUE):
+        return self.rows(group_path(subscription) + "/dead_letters")
 
     def severity(self, kind):
         """Of the alarm of this kind, or None."""

@@ -25,10 +25,8 @@ def weekend(month):
 
 
 def holiday(month):
-    """Longer than an undeclared queue waits, so only its warning can save the jobs."""
-    service = month.random.choice([month.outcomes, month.readings])
-    month.operator.justify(ABANDONED, service.subscription)
-    month.send_away(service, 10)
+    """An undeclared queue becomes a leftover in this time. It keeps its jobs, with no warning."""
+    month.send_away(month.random.choice([month.outcomes, month.readings]), 10)
 
 
 def pause_overnight(month):

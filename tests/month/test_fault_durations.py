@@ -12,7 +12,7 @@ import requests
 import system_modules  # noqa: F401
 from certificates import Certificates
 from deployment import Deployment
-from duration_case import MARGIN_S, QUEUE, DurationCase
+from duration_case import MARGIN_S, QUEUE, SHARED, DurationCase
 from harness import PASSWORD
 from on_call import REACTION_S
 from test_access_durations import mqtt_connection
@@ -27,7 +27,7 @@ from testlib.uplink import Link
 class AlarmTest(DurationCase):
     def test_abandoned_queue_without_the_silence_alarm(self):
         self.start("consumer_silence_alarm 0")
-        self.leave(self.join(qos=0))
+        self.leave(self.join(SHARED), SHARED)
         self.publish("jobs")
         self.assert_lasts(5 * MINUTE, lambda: not self.severity("queue_abandoned"))
 

@@ -2,37 +2,59 @@
 import unittest
 
 import system_modules  # noqa: F401
-from duration_case import MARGIN_S, QUEUE, DurationCase
+from duration_case import BATCH_S, MARGIN_S, QUEUE, SHARED, DurationCase
 from producers import verdict
 from testlib.clock import DAY, HOUR, MINUTE, WEEK
 from testlib.step_case import RETRY_LATER
 from testlib.stored_state import reject_next
-
-# Stored records expire in batches, about once a minute.
-BATCH_S = 2 * MINUTE
 
 
 class QueueTest(DurationCase):
     def setUp(self):
         self.start()
 
-    def abandon_a_job(self, qos=1):
-        self.leave(self.join(qos=qos))
-        self.assertEqual(self.publish("jobs").reason, 0)
+    def abandon_jobs(self, count=1, subscription=QUEUE, qos=1):
+        self.leave(self.join(subscription, qos), subscription)
+        for _ in range(count):
+            self.assertEqual(self.publish("jobs").reason, 0)
         return self.clock.now()
 
+    def is_leftover(self):
+        return "is a leftover" in str(self.cluster.alarms())
+
     def test_abandoned_queue(self):
-        left = self.abandon_a_job()
+        left = self.abandon_jobs(100)
         self.clock.settle()
         self.assert_lasts(5 * MINUTE, lambda: not self.severity("queue_abandoned"), left)
-        self.assert_lasts(6 * DAY, lambda: self.severity("queue_abandoned") == "notice", left)
+        self.assert_lasts(WEEK, lambda: not self.is_leftover(), left)
+        self.advance_to(left + 23 * DAY)
+        self.assertEqual(self.publish("jobs").reason, 0)
+        self.assertEqual(self.severity("queue_abandoned"), "notice")
+        worker = self.join()
+        self.assertTrue(all(worker.message() for _ in range(101)))
+        self.assertEqual(self.letters(), [])
+
+    def test_queue_that_gets_a_short_wait(self):
+        """Its jobs were meant to wait, so they still get a week."""
+        self.abandon_jobs()
+        self.ctl(f"groups set '{QUEUE}' declared=false linger_s=60")
+        changed = self.clock.now()
+        self.clock.advance(HOUR)
+        self.assert_lasts(6 * DAY, lambda: self.severity("queue_abandoned") == "notice", changed)
         self.assertEqual(self.severity("queue_abandoned"), "warning")
-        self.assert_lasts(WEEK, self.unfinished, left)
+        self.assert_lasts(WEEK, self.unfinished, changed)
         self.assertEqual([row["reason"] for row in self.letters()], ["no_consumer"])
 
     def test_queue_of_qos0_members(self):
-        self.abandon_a_job(qos=0)
-        self.assert_lasts(HOUR, self.unfinished)
+        self.abandon_jobs(qos=0)
+        self.assert_lasts(HOUR, lambda: not self.is_leftover())
+        self.assertEqual(self.unfinished(), 1)
+
+    def test_abandoned_share_group(self):
+        self.abandon_jobs(subscription=SHARED)
+        self.assert_lasts(HOUR, lambda: self.unfinished(SHARED))
+        self.assertEqual([row["reason"] for row in self.letters(SHARED)], ["no_consumer"])
+        self.assert_lasts(14 * DAY - MARGIN_S, lambda: self.letters(SHARED), late_s=BATCH_S)
 
     def test_refusal_after_the_last_member(self):
         self.ctl(f"groups set '{QUEUE}' declared=false max_messages=2")
@@ -89,15 +111,6 @@ class QueueTest(DurationCase):
             self.publish("jobs")
         self.assert_lasts(MINUTE, lambda: self.severity("messages_dropped"))
 
-    def test_loss_of_a_group_in_memory(self):
-        group = "$share/g/jobs"
-        member = self.join()
-        member.subscribe(group, 1)
-        member.unsubscribe(group)
-        member.unsubscribe(QUEUE)
-        self.publish("jobs")
-        self.assert_lasts(HOUR, lambda: self.severity("messages_dropped"))
-
     def test_longest_back_off(self):
         member = self.fail_repeatedly("retry_min_s=40m", 2, lambda _: 40 * MINUTE)
         self.assert_lasts(HOUR, lambda: not member.message(0.1))
@@ -106,11 +119,12 @@ class QueueTest(DurationCase):
         member = self.fail_repeatedly("ordered=true", 8, lambda _: MINUTE)
         self.assert_lasts(MINUTE, lambda: not member.message(0.1))
 
-    def test_dead_letter(self):
-        member = self.join()
+    def test_dead_letters_never_expire(self):
+        members = self.join(), self.join(SHARED)
         self.publish("jobs")
-        reject_next(member)
-        self.assert_lasts(14 * DAY, self.letters, late_s=BATCH_S)
+        for member in members:
+            reject_next(member)
+        self.assert_stays(lambda: self.letters() and self.letters(SHARED))
 
 
 class TimeoutTest(DurationCase):
@@ -143,9 +157,9 @@ class TimeoutTest(DurationCase):
         self.assertEqual(self.pay("payments"), "unknown")
         self.assert_lasts(HOUR, lambda: self.severity("timeout_owner_mismatch"))
 
-    def test_message_without_a_subscriber(self):
+    def test_message_without_a_subscriber_never_expires(self):
         self.publish("$delayed/1/close")
-        self.assert_lasts(WEEK, lambda: self.rows("mqtt/delayed/unmatched"), late_s=BATCH_S)
+        self.assert_stays(lambda: self.rows("mqtt/delayed/unmatched"))
 
     def test_misaddressed_message(self):
         self.publish(QUEUE, version=4)

@@ -133,7 +133,7 @@ struct sim_totals {
     uint64_t jobs, returns, time_outs, dead_letters;
     uint64_t steps, late_steps, duplicates;
     uint64_t stream_deliveries, stream_skips; /* of sim_streams */
-    uint64_t stream_evictions, stop_reports;
+    uint64_t stream_evictions;
     uint64_t scenes; /* of sim_order */
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };

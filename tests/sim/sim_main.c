@@ -221,7 +221,6 @@ static void totals_print(void)
         {"read from streams", t->stream_deliveries},
         {"overtaken", t->stream_skips},
         {"evicted", t->stream_evictions},
-        {"stop reports", t->stop_reports},
         {"scenes", t->scenes},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {

@@ -282,9 +282,10 @@ const struct ctl_command commands_messages[] = {
             "SUBSCRIPTION is $share/GROUP/FILTER or $queue/FILTER for one "
             "queue or group, $share/GROUP for all of that name, or $share for "
             "all. Settings that you do not name keep their values.\n"
-            "A policy for one group declares it: the group stores its messages "
-            "and never ends. To keep a $share group in memory, add "
-            "declared=false.\n"
+            "A policy for one group declares it, unless you add "
+            "declared=false: the group then never ends, and stores messages "
+            "without consumers. durable=false keeps a $share group of clean "
+            "sessions in memory, and does not declare it.\n"
             "A job is delivered again if it is not acknowledged within "
             "ack_timeout_s. It becomes a dead letter after max_deliveries "
             "attempts, or if its consumer rejects it, unless on_reject=retry.\n"
@@ -293,7 +294,8 @@ const struct ctl_command commands_messages[] = {
             "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
             "prefetch, priority, rate_messages, rate_period_s, max_inflight, "
             "max_inflight_per_key, fair, tenant, job_properties, history and "
-            "durable. With durable=true, a $share group behaves as a $queue.",
+            "durable. With durable=true, a $share group waits for its "
+            "consumers as long as a $queue does.",
         .examples = "avocetctl queues set '$share/workers/jobs' "
                     "strategy=random declared=false\n"
                     "avocetctl queues set '$queue/jobs' max_deliveries=5 "
@@ -324,7 +326,7 @@ const struct ctl_command commands_messages[] = {
         .run = groups_unset,
         .summary = "Remove the policy that 'queues set' stored",
         .details = "A declared $queue without consumers is deleted if it is "
-                   "empty. With jobs, it waits like any undeclared one.",
+                   "empty. With jobs, it stays as an undeclared one.",
         .examples = "avocetctl queues unset '$share/workers/jobs'",
     },
     {

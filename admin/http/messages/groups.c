@@ -255,6 +255,30 @@ static bool sets_policy(const struct request *q)
     return q->method == HTTP_PUT || q->method == HTTP_PATCH;
 }
 
+/* The group is durable, although its own policy may ask for memory. */
+static void warn_of_durability(struct request *q, const struct group_row *row,
+                               const struct share_policy *own)
+{
+    /* A policy that was read and sent back names linger_s too. */
+    bool only_says_false =
+        (own->named & (SHARE_DURABLE | SHARE_LINGER)) == SHARE_DURABLE;
+    if (own->durable || (!only_says_false && !share_never_lingers(own))) {
+        return;
+    }
+    if (only_says_false && bytes_equal_str(row->name, "$queue")) {
+        request_warn(q, "durable=false has no effect on a $queue; to keep "
+                        "messages in memory, use a $share group");
+    } else if (row->policy.declared) {
+        request_warn(q, "the group is still durable, because it is declared; "
+                        "to keep it in memory, also set declared=false");
+    } else {
+        request_warn(q, "the group is still durable, because of a persistent "
+                        "session, a job library, linger_s or an earlier "
+                        "policy; to keep it in memory, remove the cause, and "
+                        "stop all its consumers once it is empty");
+    }
+}
+
 /* `row` is NULL if the policy is for several groups. */
 static void warn_of_policy(struct request *q, const struct group_row *row,
                            struct bytes words)
@@ -269,12 +293,8 @@ static void warn_of_policy(struct request *q, const struct group_row *row,
                         "with its last consumer; remove linger_s to store its "
                         "messages, or else set durable=false");
     }
-    /* A policy that was read and sent back names linger_s too. */
-    if (row != NULL && row->durable && !policy.durable &&
-        (policy.named & (SHARE_DURABLE | SHARE_LINGER)) == SHARE_DURABLE) {
-        request_warn(q, "the group is still durable; to keep it in memory, set "
-                        "declared=false linger_s=0, and stop all its consumers "
-                        "once it is empty");
+    if (row != NULL && row->durable) {
+        warn_of_durability(q, row, &policy);
     }
     if (share_order_is_loose(row != NULL ? &row->policy : &policy)) {
         request_warn(q, SHARE_ORDER_WARNING);

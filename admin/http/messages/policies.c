@@ -247,7 +247,7 @@ static bool changes_key(struct bytes stored, struct bytes words)
                (b.strategy == SHARE_HASH_CLIENTID);
 }
 
-/* A $queue, a sink and a stream's reader are meant to store messages. */
+/* A $queue, a sink and a stream's reader are meant to last. */
 static bool is_plain_share(struct bytes scope)
 {
     struct topic_filter f;
@@ -256,25 +256,17 @@ static bool is_plain_share(struct bytes scope)
            topic_filter_parse(&f, scope) == 0 && !stream_is_named_by(f.filter);
 }
 
-static void warn_of_declaration(struct request *q,
-                                const struct group_row *group,
-                                struct bytes stored, struct bytes words)
+static void warn_of_declaration(struct request *q, struct bytes stored,
+                                struct bytes words)
 {
     const struct share_policy policy = policies_parse(words);
-    if (policy.durable || policy.declared == policies_parse(stored).declared ||
-        !is_plain_share(request_parameter(q, 0))) {
-        return;
-    }
-    if (policy.declared && json_object_get(q->body, "declared") == NULL) {
-        request_warn(q,
-                     "this also declares the group, so it stores its messages "
-                     "and never ends, even without consumers; to set only the "
-                     "given keywords, repeat this with declared=false");
-    } else if (!policy.declared && group != NULL && group->durable &&
-               !group->policy.durable && group->members > 0) {
-        request_warn(q, "the group stays durable until it ends; to have it in "
-                        "memory again, stop all its consumers once it is "
-                        "empty, and then start them");
+    if (policy.declared && !policy.durable &&
+        !policies_parse(stored).declared &&
+        json_object_get(q->body, "declared") == NULL &&
+        is_plain_share(request_parameter(q, 0))) {
+        request_warn(q, "this also declares the group, so it never ends, and "
+                        "refuses publishers when the disk is full; to set only "
+                        "the given keywords, repeat this with declared=false");
     }
 }
 
@@ -282,7 +274,7 @@ void policies_warn_of_change(struct request *q, const struct group_row *group,
                              struct bytes stored, struct bytes words)
 {
     warn_of_removed(q, stored, words);
-    warn_of_declaration(q, group, stored, words);
+    warn_of_declaration(q, stored, words);
     if (group != NULL && group->policy.ordered && group->waiting > 0 &&
         changes_key(stored, words)) {
         request_warn(q,

@@ -1,6 +1,5 @@
 #include "broker/session/flow/job_tick.h"
 
-#include "base/report/memory_groups.h"
 #include "base/report/mistake.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
@@ -78,30 +77,6 @@ void job_tick_progress(struct job_list *l)
         if (active_list(it)->stalled) {
             job_tick_review(active_list(it));
         }
-    }
-}
-
-/* Sent jobs can wait too: in the client, behind the one that it works on. */
-static bool has_backlog(const struct job_list *l)
-{
-    const struct consumer *c = l->consumer;
-    return l->reserved_count > 0 ||
-           (l->sent_count > 1 &&
-            c->session->host->now_ms >=
-                held_job_of(c->sent.next)->since_ms + JOB_STALL_MS);
-}
-
-static void report_backlog(struct job_list *l)
-{
-    struct session_host *h = l->consumer->session->host;
-    if (!has_backlog(l)) {
-        l->backlog_due_ms = 0;
-    } else if (h->now_ms >= l->backlog_due_ms) {
-        if (l->backlog_due_ms != 0) {
-            memory_groups_note(MEMORY_GROUP_BACKLOG, l->group,
-                               host_cluster_ms(h));
-        }
-        l->backlog_due_ms = h->now_ms + JOB_BACKLOG_NOTICE_MS;
     }
 }
 
@@ -184,7 +159,6 @@ static void tick_list(struct job_list *l)
         job_tick_review(l);
     } else {
         job_store_list(l);
-        report_backlog(l);
         pass_on(l);
     }
 }

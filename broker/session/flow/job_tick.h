@@ -13,8 +13,6 @@
 #define JOB_STALL_MS 500U
 /* Reservations of a transient group that are passed on per JOB_STALL_MS. */
 #define JOB_PASS_MAX 32U
-/* A backlog in memory for so long without a break raises group_in_memory. */
-#define JOB_BACKLOG_NOTICE_MS 2000U
 /* A place is kept for this long, in addition to the commits that a job needs.
  */
 #define JOB_KEEP_MS 50U

@@ -2,7 +2,6 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
-#include "base/report/memory_groups.h"
 #include "broker/session/core/group_rights.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
@@ -660,11 +659,7 @@ static bool pass_on(const struct held_job *job, bool sent)
     struct session_host *h = job->list->consumer->session->host;
     struct inflight_shared shared = {.message = job->message,
                                      .group = job->list->group};
-    if (!(sent && job->qos == 2) && shared_pass_on(h, &shared)) {
-        return true;
-    }
-    memory_groups_note(MEMORY_GROUP_DISCARD, shared.group, host_cluster_ms(h));
-    return false;
+    return !(sent && job->qos == 2) && shared_pass_on(h, &shared);
 }
 
 /* Empties the list. Returns how many jobs of a transient group are lost. */

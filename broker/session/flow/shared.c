@@ -4,7 +4,6 @@
 #include "base/discard.h"
 #include "base/list.h"
 #include "base/mem.h"
-#include "base/report/memory_groups.h"
 #include "base/report/mistake.h"
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/share.h"
@@ -318,11 +317,8 @@ give_to(struct session_host *h, struct publication *p,
                                     : give_elsewhere(h, p, g, to, way);
 }
 
-static void count_nobody(struct session_host *h, uint64_t group, uint8_t qos)
+static void count_nobody(void)
 {
-    if (qos > 0) {
-        memory_groups_note(MEMORY_GROUP_DISCARD, group, host_cluster_ms(h));
-    }
     counter_add(COUNTER_SHARED_NO_MEMBER, 1);
     counter_add(COUNTER_DELIVERY_DROPPED, 1);
 }
@@ -476,7 +472,7 @@ give_one(struct session_host *h, struct publication *p,
         counter_add(COUNTER_DELIVERY_DROPPED_QOS0, 1);
         discard_note(COUNTER_DELIVERY_DROPPED_QOS0, buf_bytes(&g->full), 1);
     } else if (result == GONE) {
-        count_nobody(h, g->id, p->qos);
+        count_nobody();
         if (g->declared && !g->sink) {
             counter_add(COUNTER_SHARED_QOS0_MISSED, 1);
             discard_note(COUNTER_SHARED_QOS0_MISSED, buf_bytes(&g->full), 1);
@@ -512,7 +508,7 @@ static void give_group(struct session_host *h, struct message *m,
     }
     const struct router_group *g = router_group(h->router, group);
     if (g == NULL) {
-        count_nobody(h, group, m->qos);
+        count_nobody();
         return;
     }
     struct publication p;
@@ -675,7 +671,7 @@ void shared_to_member(struct session_host *h, struct message *m, uint64_t group,
 {
     const struct router_group *g = router_group(h->router, group);
     if (g == NULL) {
-        count_nobody(h, group, m->qos);
+        count_nobody();
         return;
     }
     uint64_t id = member & ~SHARED_MARKS;
@@ -710,12 +706,7 @@ void shared_lost(struct session_host *h, struct message *m, uint64_t group,
         /* At most once, or begun perhaps [MQTT-4.8.2-5]. */
         counter_add(COUNTER_DELIVERY_DROPPED, 1);
         counter_add(COUNTER_DELIVERY_DROPPED_NODE_LOST, 1);
-        if (qos == 2) {
-            memory_groups_note(MEMORY_GROUP_DISCARD, group, host_cluster_ms(h));
-        } else {
-            discard_note(COUNTER_DELIVERY_DROPPED_NODE_LOST, message_topic(m),
-                         1);
-        }
+        discard_note(COUNTER_DELIVERY_DROPPED_NODE_LOST, message_topic(m), 1);
         return;
     }
     counter_add(COUNTER_SHARED_REDELIVERED, 1);

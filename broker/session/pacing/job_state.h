@@ -66,7 +66,6 @@ struct job_list {
     /* transient groups */
     uint64_t route_generation; /* at which the policy was read */
     uint64_t passed_ms;        /* when reservations were last passed on */
-    uint64_t backlog_due_ms;   /* when to report them next; 0: it has none */
 
     /* durable groups */
     uint64_t sent_number;   /* the highest */

@@ -129,7 +129,6 @@ int gate_take_message(struct publishing *w, const struct router_match *match)
         return add_message(w);
     }
     match = match != NULL ? match : find_route(w);
-    w->was_routed = true;
     if (takes_log(w, match)) {
         return s->sequencing || is_pending(w, PENDING_MESH)
                    ? add_message(w)
@@ -187,7 +186,6 @@ static const struct router_match *restore(struct publishing *w,
                                           struct session *s, struct queued *m)
 {
     queued_restore(w, s, m);
-    m->was_routed = true;
     return find_route(w);
 }
 

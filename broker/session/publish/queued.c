@@ -120,7 +120,6 @@ struct queued *queued_add(struct publishing *w, bool is_job_request)
     m->dup = p->dup;
     m->expires = property_has(&p->properties, PROPERTY_MESSAGE_EXPIRY);
     m->expiry_s = m->expires ? p->properties.message_expiry : 0;
-    m->was_routed = w->was_routed;
     m->is_job_request = is_job_request;
     m->is_stored = p->retain || w->is_step || w->topic.kind == TOPIC_DELAYED;
     begin_qos2(w);
@@ -169,7 +168,6 @@ void queued_restore(struct publishing *w, struct session *s,
     struct packet_publish *p = &w->packet;
     publishing_init(w, s);
     w->has_waited = true;
-    w->was_routed = m->was_routed;
     w->slot = m->slot;
     w->hash = m->hash;
     w->topic.kind = TOPIC_PLAIN;

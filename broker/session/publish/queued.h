@@ -17,7 +17,6 @@ struct queued {
     uint16_t topic_len, id;
     uint8_t qos;
     bool retain, dup, expires;
-    bool was_routed;        /* see struct publishing */
     bool is_job_request;    /* it is for job_failure_handle(), and not routed */
     bool is_stored;         /* whoever its receivers are */
     bool follows_long_line; /* it does not carry the rest of that line */

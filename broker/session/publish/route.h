@@ -5,19 +5,8 @@
 #define BROKER_SESSION_PUBLISH_ROUTE_H
 
 #include "broker/mqtt/levels.h"
-#include "broker/route/ended_groups.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/publish/publishing.h"
-
-/* A cached route skips this, but the end of a group invalidates the cache. */
-static inline void check_ended_groups(const struct publishing *w)
-{
-    struct session_host *h = w->session->host;
-    struct ended_groups *ended = router_ended_groups(h->router);
-    if (ended->count > 0) {
-        ended_groups_note_message(ended, w->topic.topic, host_cluster_ms(h));
-    }
-}
 
 /* The result is valid until the next look-up. */
 INLINED const struct router_match *find_route(struct publishing *w)
@@ -29,9 +18,6 @@ INLINED const struct router_match *find_route(struct publishing *w)
     if (plain && w->same_topic && pub->routed &&
         pub->route_generation == generation) {
         return &pub->route;
-    }
-    if (w->packet.qos > 0 && plain && !w->is_step && !w->was_routed) {
-        check_ended_groups(w);
     }
     const struct router_match *match = router_match(r, w->topic.topic);
     backpressure_track(pub, match);

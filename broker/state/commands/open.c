@@ -12,7 +12,6 @@
 #include "broker/mqtt/levels.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
-#include "broker/state/ground/groups/departures.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/presence.h"
@@ -526,12 +525,6 @@ void machine_do_closed(struct machine *m, const struct command_closed *c,
     }
     if (c->expiry_set && s->durable != NULL && s->expiry_s != 0) {
         s->expiry_s = c->expiry_s;
-    }
-    if (!c->by_client) {
-        bool stops = c->reason == REASON_SERVER_SHUTTING_DOWN;
-        departures_note_session(
-            &s->memberships, stops ? DEPARTURE_NODE_STOPPED : DEPARTURE_ABRUPT,
-            departure_origin(s->node, s->incarnation));
     }
     s->excused = c->excused;
     s->gives_up_jobs = gives_up_jobs(c);

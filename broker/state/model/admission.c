@@ -12,7 +12,7 @@
 
 /* Percentages of the disk bound; see admission.h. */
 enum {
-    MARK_LEFTOVER = 40,
+    MARK_LEFTOVER = BACKLOG_LEFTOVER_PERCENT,
     MARK_LEFTOVER_SMALL = 50,
     MARK_DORMANT = BACKLOG_DORMANT_PERCENT,
     MARK_DORMANT_AWAITED = 57,

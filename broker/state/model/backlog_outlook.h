@@ -6,10 +6,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The marks of admission.h from which a dormant queue, and any other unused
- * receiver, can skip messages. */
-#define BACKLOG_DORMANT_PERCENT 55U
-#define BACKLOG_UNUSED_PERCENT  70U
+/* The marks of admission.h from which a leftover, a dormant queue, and any
+ * other unused receiver can skip messages. */
+#define BACKLOG_LEFTOVER_PERCENT 40U
+#define BACKLOG_DORMANT_PERCENT  55U
+#define BACKLOG_UNUSED_PERCENT   70U
 
 /* A bound is near if the backlogs would reach it by growing this much. */
 static inline uint64_t backlog_grown(uint64_t size)

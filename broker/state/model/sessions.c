@@ -6,7 +6,6 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/mqtt/levels.h"
-#include "broker/state/ground/groups/departures.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/held_topics.h"
@@ -240,10 +239,6 @@ void session_detach(struct machine *m, struct session *s)
     assert(s->node != 0);
     session_touch(m, s);
     session_unschedule(m, s);
-    if (!session_online(m, s)) {
-        departures_note_session(&s->memberships, DEPARTURE_NODE_FAILED,
-                                departure_origin(s->node, s->incarnation));
-    }
     groups_connection_ends(m->groups, &s->memberships,
                            s->excused || !session_online(m, s));
     bool may_claim = !s->gives_up_jobs;

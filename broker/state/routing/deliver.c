@@ -8,7 +8,6 @@
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_rate.h"
-#include "broker/state/ground/groups/departures.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
@@ -265,9 +264,6 @@ static void route_group(struct routing *r, struct group *g,
     bool queues = stores || (is_accepted(r) && g->member_count > g->leaving);
     struct message *msg = stores ? r->msg : routing_plain(r);
     if (!queues && group_is_vacant(g)) {
-        if (msg->qos > 0) {
-            departures_note_miss(g);
-        }
         return; /* for ordinary messages, the group has ended */
     }
     bool is_leftover = group_is_leftover(g);

@@ -21,9 +21,7 @@ static struct streams_run *run_of(const struct mq_node *n)
     if (*shared == NULL) {
         struct streams_run *run = mem_zalloc(1, sizeof *run);
         run->trims = sim_below(sim_current, 3) == 0;
-        /* Runs with an even seed draw the same numbers as without these. */
-        run->has_stops = sim_current->opt.seed % 2 == 1;
-        run->evicts = run->has_stops && run->trims;
+        run->evicts = run->trims && sim_current->opt.seed % 2 == 1;
         run->evicted_before = counter_sum(COUNTER_STREAMS_EVICTED);
         *shared = run;
     }
@@ -38,25 +36,9 @@ static bool find_stream(const struct mq_node *n, struct stream_info *out)
 
 /* ---- life */
 
-static void *node_load(struct sim_node *node, struct bytes saved)
-{
-    struct mq_node *n = default_node_load(node, saved);
-    struct streams_run *run = *sim_node_shared(node);
-    if (run != NULL) {
-        stops_load(&run->stops, n);
-    }
-    return n;
-}
-
-static void *node_create(struct sim_node *node)
-{
-    return node_load(node, (struct bytes){0});
-}
-
 static void node_destroy(void *m)
 {
     struct streams_run *run = run_of(m);
-    stops_save(&run->stops, m);
     default_node_close(m, run->conns, run->conn_count);
     mem_free(m);
 }
@@ -71,7 +53,6 @@ static void forget(void *shared)
     struct streams_run *run = shared;
     if (run != NULL) {
         sim_totals.stream_evictions += evicted_in(run);
-        stops_close(&run->stops);
         readers_close(run);
         size_t cursor = 0;
         uint64_t index = 0;
@@ -223,9 +204,6 @@ static void node_step(void *m, struct rand *random, bool calm)
     } else if (!calm && rand_below(random, 20) == 0) {
         publish_burst(run, n, random);
     }
-    if (run->has_stops && !calm) {
-        stops_step(&run->stops, n, random);
-    }
     /* In quiet times a command now and then shows that the log goes on. */
     if (calm && cluster_is_leader(replica_cluster(n->replica)) &&
         clock_boot_ms() - n->probe_ms >= PROBE_MS) {
@@ -251,14 +229,13 @@ static bool node_rests(const void *m)
     bool must_evict =
         find_stream(n, &stream) && stream.messages > 0 &&
         stream_lane_evicted_bytes(replica_machine(n->replica), stream.lane) > 0;
-    return lag == 0 && !must_evict && readers_rest(run_of(n)) && stops_rest(n);
+    return lag == 0 && !must_evict && readers_rest(run_of(n));
 }
 
 static void verdict(const void *m)
 {
     const struct streams_run *run = run_of(m);
     readers_verdict(run);
-    stops_verdict(&run->stops, m);
     /* Only a leader counts, so a change of leader may leave some out. */
     uint64_t evicted = evicted_in(run) - run->recounted;
     if (evicted > (run->evicts ? run->first : 0)) {
@@ -270,8 +247,8 @@ static void verdict(const void *m)
 const struct sim_machine sim_streams = {
     .name = "streams",
     .entry_bytes_max = 2 * (size_t)LANE_READ_BYTES,
-    .create = node_create,
-    .load = node_load,
+    .create = default_node_create,
+    .load = default_node_load,
     .destroy = node_destroy,
     .applied = after_entry,
     .install = default_node_install,

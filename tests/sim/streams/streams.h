@@ -3,7 +3,6 @@
  *
  *   node.c     a node as a struct sim_machine; it publishes, and keeps the log
  *   readers.c  MQTT 5.0 clients, and the checks of what they receive
- *   stops.c    the reports of nodes that stop in good order
  *
  * One thread. */
 #ifndef TESTS_SIM_STREAMS_STREAMS_H
@@ -15,7 +14,6 @@
 #define STREAMS_NAME   "s"
 #define STREAMS_SHARED "$share/g/$stream/" STREAMS_NAME
 enum { STREAMS_MESSAGES_MAX = 6000, STREAMS_READERS = 7 };
-enum { STREAMS_STOPS_MAX = 40 };
 
 /* A message of the stream, as the log implies it. Its index is its number. */
 struct logged_message {
@@ -36,14 +34,6 @@ struct sim_reader {
     bool has_started;
 };
 
-struct sim_stops {
-    struct {
-        uint64_t node, incarnation;
-    } made[STREAMS_STOPS_MAX]; /* report i has i + 1 discards */
-    size_t count;
-    struct buf files[SIM_NODES_MAX + 1]; /* what waits for the next start */
-};
-
 struct eviction_count {
     uint64_t node, count;
 };
@@ -54,8 +44,6 @@ struct streams_run {
     uint64_t evicted;        /* in this run, up to the last applied entry */
     struct u64map counts;    /* log index -> its first struct eviction_count */
     uint64_t recounted;      /* of `evicted`, by the next leader */
-    bool has_stops;
-    struct sim_stops stops;
     bool trims; /* the stream's limit is so low that readers are overtaken */
     uint64_t index;  /* of the last entry that any node has applied */
     int64_t skew_ms; /* of the calendar, at that entry */
@@ -74,15 +62,5 @@ void readers_step(struct streams_run *run, struct mq_node *n,
 bool readers_rest(const struct streams_run *run);
 void readers_verdict(const struct streams_run *run);
 void readers_close(struct streams_run *run);
-
-/* Now and then the node makes a report. It goes on until a fault ends it. */
-void stops_step(struct sim_stops *stops, struct mq_node *n,
-                struct rand *random);
-/* Call these after the node has started, and before it ends. */
-void stops_load(struct sim_stops *stops, struct mq_node *n);
-void stops_save(struct sim_stops *stops, struct mq_node *n);
-bool stops_rest(const struct mq_node *n);
-void stops_verdict(const struct sim_stops *stops, const struct mq_node *n);
-void stops_close(struct sim_stops *stops);
 
 #endif

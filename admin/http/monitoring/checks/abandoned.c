@@ -40,6 +40,9 @@ static struct finding *add(struct findings *out, const struct queue *q,
     if (q->group->policy.paused) {
         buf_add_str(&facts, ", is paused");
     }
+    if (q->group->life.lapsed && group_is_leftover(q->group)) {
+        buf_add_str(&facts, ", is a leftover that gives way to other queues");
+    }
     if (q->has_stopped) {
         buf_add_str(&facts, ", has stopped growing and misses new jobs");
     }
@@ -49,9 +52,8 @@ static struct finding *add(struct findings *out, const struct queue *q,
     }
     buf_add_u8(&facts, 0);
     struct finding *f = findings_add_for(
-        out, owners_of_group(q->group), ALARM_QUEUE_ABANDONED,
-        q->has_stopped ? SEVERITY_CRITICAL : severity, q->name,
-        "queue \"%s\" has jobs (%" PRIu64 ") but no consumer%s",
+        out, owners_of_group(q->group), ALARM_QUEUE_ABANDONED, severity,
+        q->name, "queue \"%s\" has jobs (%" PRIu64 ") but no consumer%s",
         BYTES_TEXT(q->name), group_depth(q->group), (const char *)facts.data);
     buf_close(&facts);
     if (q->group->policy.paused) {
@@ -99,16 +101,19 @@ static void advise_moving(struct finding *f, const struct queue *q,
 static void advise_keeping(struct finding *f, const struct queue *q,
                            bool may_be_copies)
 {
+    const char *benefit = q->ends_ms != 0
+                              ? "keep it for ever"
+                              : "let it miss no job when the disk fills";
     if (q->group->policy.declared) {
         finding_advise(f, "if it is meant to wait, linger_s=0 in its policy "
                           "ends this notice");
     } else if (may_be_copies) {
         finding_advise(f,
-                       "if its consumers will return, keep it for ever with "
+                       "if its consumers will return, %s with "
                        "avocetctl groups set %s declared=true",
-                       SHELL_WORD(q->name));
+                       benefit, SHELL_WORD(q->name));
     } else {
-        finding_advise(f, "keep the queue for ever with");
+        finding_advise(f, "%s with", benefit);
         finding_command(f, "avocetctl groups set %s declared=true",
                         SHELL_WORD(q->name));
     }
@@ -132,7 +137,8 @@ static void advise(struct finding *f, struct overlap_cache *overlaps,
     for (size_t i = 0; i < others.count; i++) {
         advise_moving(f, q, groups_get(g->groups, others.served[i]));
     }
-    advise_keeping(f, q, others.any);
+    bool may_be_a_look = group_is_leftover(g) && !g->policy.lasting;
+    advise_keeping(f, q, others.any || may_be_a_look);
     finding_advise(f,
                    "if it is no longer used, preview its deletion with "
                    "avocetctl groups delete %s%s --dry-run",
@@ -175,34 +181,80 @@ static bool expects_consumers(const struct group *g)
             share_is_default(p, SHARE_LINGER));
 }
 
-void abandoned_check(struct findings *out, struct overlap_cache *overlaps,
+static enum severity severity_of(const struct queue *q, uint64_t now_ms)
+{
+    if (q->has_stopped) {
+        return SEVERITY_CRITICAL;
+    }
+    bool ends_soon = q->ends_ms != 0 && q->ends_ms <= now_ms + WARNING_LEAD_MS;
+    return ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE;
+}
+
+/* Counts a leftover. One within its tenant's reserve takes no place. */
+static bool has_place(const struct findings *out, struct abandoned_sample *s,
+                      const struct group *g, enum severity severity)
+{
+    if (!group_is_leftover(g) ||
+        findings_have_reserve(out, owners_of_group(g), ALARM_QUEUE_ABANDONED,
+                              severity)) {
+        return true;
+    }
+    if (s->named[severity] < ALARM_LEFTOVERS_MAX) {
+        s->named[severity]++;
+        return true;
+    }
+    s->unnamed[severity]++;
+    return false;
+}
+
+void abandoned_check(struct findings *out, struct abandoned_sample *s,
                      const struct machine *m, const struct group *g,
-                     uint64_t now_ms, uint32_t silence_s)
+                     uint64_t now_ms)
 {
     if (g->life.handover.active) {
         check_move(out, g);
         return;
     }
     uint64_t patience_ms =
-        (silence_s != 0 ? silence_s : DEFAULT_SILENCE_S) * UINT64_C(1000);
+        (s->silence_s != 0 ? s->silence_s : DEFAULT_SILENCE_S) * UINT64_C(1000);
     if (g->online > 0 || group_waiting(g) == 0 || !expects_consumers(g) ||
         idle_since_ms(g) + patience_ms > now_ms) {
         return;
     }
-    struct buf name = {0};
-    groups_full(&name, g);
-    const struct queue q = {
-        .group = g,
-        .name = buf_bytes(&name),
-        .ends_ms = groups_linger_end_ms(g),
-        .has_stopped = !g->policy.declared &&
-                       g->policy.overflow == SHARE_REJECT &&
-                       g->life.missed_ms > g->left_ms &&
-                       g->life.missed_ms + MISSED_RECENTLY_MS > now_ms};
-    bool ends_soon = q.ends_ms != 0 && q.ends_ms <= now_ms + WARNING_LEAD_MS;
-    if (ends_soon || q.has_stopped || silence_s != 0) {
-        advise(add(out, &q, ends_soon ? SEVERITY_WARNING : SEVERITY_NOTICE),
-               overlaps, m, &q);
+    struct queue q = {.group = g,
+                      .ends_ms = groups_linger_end_ms(g),
+                      .has_stopped =
+                          !g->policy.declared &&
+                          g->policy.overflow == SHARE_REJECT &&
+                          g->life.missed_ms > g->left_ms &&
+                          g->life.missed_ms + MISSED_RECENTLY_MS > now_ms};
+    enum severity severity = severity_of(&q, now_ms);
+    if ((severity != SEVERITY_NOTICE || s->silence_s != 0) &&
+        has_place(out, s, g, severity)) {
+        struct buf name = {0};
+        groups_full(&name, g);
+        q.name = buf_bytes(&name);
+        advise(add(out, &q, severity), s->overlaps, m, &q);
+        buf_close(&name);
     }
-    buf_close(&name);
+}
+
+void abandoned_sum_up(struct findings *out, const struct abandoned_sample *s)
+{
+    uint64_t count = 0;
+    enum severity highest = SEVERITY_NOTICE;
+    for (enum severity each = SEVERITY_NOTICE; each < SEVERITIES; each++) {
+        count += s->unnamed[each];
+        highest = s->unnamed[each] > 0 ? each : highest;
+    }
+    if (count == 0) {
+        return;
+    }
+    struct finding *f = findings_add_as(
+        out, ALARM_QUEUE_ABANDONED, highest, NO_SUBJECT,
+        "further leftover groups (%" PRIu64 ") have jobs but no consumer",
+        count);
+    finding_advise(f, "if clients use random group names, let them reuse one; "
+                      "list the groups with");
+    finding_command(f, "avocetctl groups list");
 }

@@ -74,8 +74,10 @@ static void put_marks(struct buf *text, const struct backlog_checks *c,
 {
     buf_printf(text,
                "; from %u %% of it, offline sessions and undeclared queues "
-               "miss new messages, and a queue without consumers from %u %%",
-               BACKLOG_UNUSED_PERCENT, BACKLOG_DORMANT_PERCENT);
+               "miss new messages, a queue without consumers from %u %%, and a "
+               "leftover group from %u %%",
+               BACKLOG_UNUSED_PERCENT, BACKLOG_DORMANT_PERCENT,
+               BACKLOG_LEFTOVER_PERCENT);
     if (has_letters_at_risk(c, b)) {
         buf_printf(text,
                    "; from %u %%, the oldest dead letters are deleted "

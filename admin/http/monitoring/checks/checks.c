@@ -10,7 +10,6 @@
 #include "admin/http/monitoring/checks/discards.h"
 #include "admin/http/monitoring/checks/disk_limit.h"
 #include "admin/http/monitoring/checks/groups.h"
-#include "admin/http/monitoring/checks/in_memory.h"
 #include "admin/http/monitoring/checks/letters.h"
 #include "admin/http/monitoring/checks/mistakes.h"
 #include "admin/http/monitoring/checks/overlaps.h"
@@ -69,6 +68,7 @@ struct sample {
     char node[128];
     bool may_have_risks;
     struct overlap_cache overlaps;
+    struct abandoned_sample abandoned;
     struct letter_sample letters;
     bool letters_outdated; /* a read was in progress when the sample began */
     struct buf zones;
@@ -82,8 +82,7 @@ static void sample_group(struct group_walk *w, struct group *g)
     struct sample *s = (struct sample *)w;
     group_alarms_sample_group(&s->found, w->machine, g, w->now_ms,
                               s->silence_s);
-    abandoned_check(&s->found, &s->overlaps, w->machine, g, w->now_ms,
-                    s->silence_s);
+    abandoned_check(&s->found, &s->abandoned, w->machine, g, w->now_ms);
 }
 
 static void sample_letters(struct group_walk *w, const struct lane *lane)
@@ -101,7 +100,7 @@ static void sample_run(void *owner, struct job *j)
     s->may_have_risks = space_may_have_risks(m);
     disk_limit_sample(&s->found, m, s->node, &s->disk);
     group_alarms_sample(&s->found, m, now_ms);
-    in_memory_alarms_sample(&s->found, m, now_ms, replica_leads(owner));
+    abandoned_sum_up(&s->found, &s->abandoned);
     bridge_alarms_sample(&s->found, owner);
     sink_alarms_sample(&s->found, m, broker_sinks(j->http->broker));
     letter_alarms_sample(&s->found, &s->letters, m);
@@ -157,6 +156,8 @@ static void start_sample(struct checks *c, struct http *h,
     s->letters_outdated = c->letters.reading;
     s->zone_cursor = c->zone_cursor;
     s->silence_s = h->alarm_options.silence_s;
+    s->abandoned.overlaps = &s->overlaps;
+    s->abandoned.silence_s = s->silence_s;
     s->delayed_full = c->delayed_full;
     c->sampling = true;
     group_walk_start(h, NULL, &s->walk, &steps);

@@ -235,7 +235,12 @@ static void report_missed(struct findings *out, const struct groups *gs,
         out, ALARM_GROUP_FULL, SEVERITY_CRITICAL, group,
         "queue \"%s\" is full and has missed messages (%" PRIu64 ")",
         BYTES_TEXT(group), count);
-    finding_advise(f, "start a consumer, or declare the queue with");
+    const struct group *g = groups_named(gs, group);
+    finding_advise(f,
+                   "%s, or declare the queue, so that it may use the whole "
+                   "disk and then refuses publishers, with",
+                   g != NULL && g->online > 0 ? "add consumers"
+                                              : "start a consumer");
     finding_command(f, "avocetctl groups set %s declared=true",
                     SHELL_WORD(group));
     finding_caused_by(f, ALARM_QUEUE_ABANDONED, group);
@@ -247,7 +252,7 @@ static void report_evicted(struct findings *out, const struct groups *gs,
     struct finding *f = findings_add(
         out, ALARM_GROUP_LIMIT, NO_SUBJECT,
         "too many groups wait for a consumer (the limit is %u, or %u readers "
-        "of streams), so old ones such as \"%s\" ended early",
+        "of streams), so some, such as \"%s\", ended early",
         GROUP_VACANT_MAX, STREAM_READERS_MAX, BYTES_TEXT(group));
     finding_advise(
         f,

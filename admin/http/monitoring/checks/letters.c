@@ -254,6 +254,20 @@ static void check_limit(struct findings *out, struct letter_sample *s,
     finding_advise(f, "correct the cause, and replay or delete them");
 }
 
+/* Counts the list if its $share group has ended as a leftover. */
+static bool has_place(struct letter_sample *s, struct machine *m,
+                      const struct lane *lane)
+{
+    if (s->tallies.count == LETTER_LISTS_MAX) {
+        return false;
+    }
+    const struct group *g =
+        groups_named(machine_groups(m), buf_bytes(&lane->name));
+    bool has_ended = g == NULL || (g->member_count == 0 && g->left_ms == 0);
+    return !has_ended || !letters_ageing(m, lane).only_left_behind ||
+           s->leftover_lists++ < ALARM_LEFTOVERS_MAX;
+}
+
 void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
                                struct machine *m, const struct lane *lane)
 {
@@ -283,7 +297,7 @@ void letter_alarms_sample_list(struct findings *out, struct letter_sample *s,
             "$dedup, so "
             "publish those again if they are still needed, and delete them "
             "from the list; start a consumer for the others");
-    } else if (s->tallies.count < LETTER_LISTS_MAX) {
+    } else if (has_place(s, m, lane)) {
         report_group(out, s->overlaps, m, lane,
                      letter_tallies_add(&s->tallies, &s->known, lane));
     } else if (findings_have_reserve(out, owners_of_letters(m, name),

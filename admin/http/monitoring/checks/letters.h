@@ -15,7 +15,8 @@ struct letter_sample {
     struct letter_tallies known, tallies;
     uint64_t disk_bytes;
     uint64_t unnamed_lists;
-    uint64_t lists_at_risk; /* without those in a tenant's reserved places */
+    uint64_t leftover_lists; /* of $share groups that have ended */
+    uint64_t lists_at_risk;  /* without those in a tenant's reserved places */
 };
 
 /* Call the first for each list, and then the second. */

@@ -48,7 +48,6 @@ enum alarm_kind {
     ALARM_GROUP_LIMIT,
     ALARM_GROUP_NO_STREAM,
     ALARM_GROUP_QOS0,
-    ALARM_GROUP_IN_MEMORY,
     ALARM_QOS2_UNCONFIRMED,
     ALARM_BLOCKED_KEYS,
     ALARM_CONSUMER_SILENT,
@@ -77,9 +76,9 @@ enum alarm_kind {
     ALARM_KINDS
 };
 
-/* Groups in memory with an ALARM_DROPS of their own. That kind has four more
- * places: for the further groups, bridges, acl_url, and all other discards. */
-#define ALARM_DROPS_GROUPS_MAX 32U
+/* Leftover groups that an alarm names, for each severity. Thousands of them
+ * would otherwise take the places of the queues that are in use. */
+#define ALARM_LEFTOVERS_MAX 8U
 
 /* The type of object that decides which tenant an alarm concerns. */
 enum alarm_object {

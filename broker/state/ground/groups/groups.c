@@ -81,7 +81,6 @@ void groups_destroy(struct groups *gs)
     ordered_close(&gs->readers);
     ordered_close(&gs->vacant);
     groups_incidents_close(gs);
-    departures_close(gs);
     id_index_close(&gs->entries);
     wheel_destroy(gs->members_due);
     wheel_destroy(gs->groups_due);
@@ -332,7 +331,6 @@ void groups_group_review(struct groups *gs, struct group *g)
     hashmap_remove(&gs->by_name, &g->node);
     groups_sorted_remove(gs, g);
     (void)u64map_remove(&gs->by_id, g->row.key);
-    (void)u64map_remove(&gs->before_miss, g->row.key);
     groups_group_disarm(gs, g);
     rows_remove(gs->rows, &g->row);
     group_charge_close(g);
@@ -629,9 +627,6 @@ void groups_leave(struct groups *gs, struct group_member *m)
     g->online -= m->online;
     gs->held--;
     g->held--;
-    if (g->member_count == 0) {
-        departures_note(m, DEPARTURE_LAST);
-    }
     groups_linger_leave(gs, m);
     if (g->durable || g->member_count == 0) {
         groups_review_durability(g);

@@ -18,7 +18,6 @@
 #include "base/hashmap.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
-#include "broker/state/ground/groups/departures.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/handover.h"
 #include "broker/state/ground/groups/incidents.h"
@@ -65,8 +64,6 @@ struct groups {
     size_t vacant_bytes;
     uint64_t error_bytes; /* see failures.h */
     struct event_table incidents[GROUP_INCIDENT_KINDS];
-    struct event_table departures[DEPARTURE_KINDS];
-    struct u64map before_miss; /* id -> group; see departures_note_miss() */
     struct buf incident_name; /* scratch */
     bool disks_are_full;      /* see groups_set_disks_full() */
 };

@@ -140,9 +140,6 @@ static void change_policy(struct groups *gs, struct group *g)
         review_cause(g, &old);
     }
     groups_review_durability(g);
-    if (g->durable && !was_durable && g->member_count > 0) {
-        departures_note_switch(g);
-    }
     if (g->policy.durable && !old.lasting && g->left_ms != 0 &&
         g->policy.linger_s != 0) {
         groups_set_durable(g, true); /* its consumers may just be restarting */
