@@ -49,6 +49,9 @@ class ManyReaders(Base):
         self.assertLess(peak, 120)
 
     def test_one_large_message_for_many_is_no_backlog(self):
+        self.assertEqual(self.node.api("/api/v5/shared_groups/%24share", "PUT",
+                                       {"durable": False})[0], 200)
+        self.addCleanup(self.node.api, "/api/v5/shared_groups/%24share", "DELETE")
         member = self.client("member")
         member.subscribe(["$share/g%d/large" % i for i in range(600)], 1)
         # Some of them are on the member's worker.

@@ -91,6 +91,7 @@ class PolicyTest(ApiCase):
         self.assertFalse(self.get(path_of(other))["paused"])
 
     def test_only_a_durable_group_can_be_paused(self):
+        self.call(200, "PUT", path_of("$share/g/transient"), {"durable": False})
         self.member("$share/g/transient")
         self.assertIn("declare", self.post("$share/g/transient", "pause", 409)["message"])
         for verb in ("pause", "resume"):

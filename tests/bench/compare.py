@@ -38,8 +38,8 @@ OTHER_LOADS = [
     "point to point, QoS 0", "point to point, QoS 1, 500 outstanding",
     "point to point, QoS 2 (5.0), 500 outstanding", "point to point, QoS 1, 64 KiB",
     "request-response, QoS 1", "fan-in 100 to 1, QoS 1", "fan-out 1 to 100, QoS 0",
-    "shared group of 10, QoS 1", "TLS 1.3, point to point, QoS 1", "5,000 to one, QoS 1",
-    "5,000 to a group of 8, QoS 1", "one to 5,000, QoS 1",
+    "shared group of 10 in memory, QoS 1", "TLS 1.3, point to point, QoS 1", "5,000 to one, QoS 1",
+    "5,000 to a group of 8 in memory, QoS 1", "one to 5,000, QoS 1",
     "16 to 5,000 persistent sessions, QoS 1"]
 # In TLS 1.2, the list of groups must also have the curve of the certificate.
 TLS_VERSIONS = {"1.2": ["--tls", "--insecure", "--tls12", "--group", "X25519:P-256"],

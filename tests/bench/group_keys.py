@@ -165,7 +165,7 @@ def member_costs(size):
                 selector.register(client.sock, selectors.EVENT_READ, client)
         for kind in ("transient", "durable", "ordered"):
             for strategy in ("least_inflight", "hash_topic"):
-                declare(cluster, strategy=strategy, declared=kind != "transient",
+                declare(cluster, strategy=strategy, durable=kind != "transient",
                         ordered=kind == "ordered")
                 for keys in ("new", "known") if strategy == "hash_topic" else ("new",):
                     costs[f"{kind}, {strategy}, {keys} keys"] = keyed_job_us(leader, selector)

@@ -136,7 +136,7 @@ class Counted(brokers.Broker):
 def main():
     above = 0
     print("| work | instructions per delivered message | bound |\n|---|---|---|")
-    with Counted() as node:
+    with Counted(options=loads.in_memory) as node:
         for title, few, receivers, bound in loads.INSTRUCTIONS:
             load = loads.BY_TITLE[title]
             found = node.each(load.arguments + ["-n"], few, receivers)["all"]

@@ -30,6 +30,10 @@ def no_gathering(broker):
     return ["gather_interval 0"] if broker.name in ("avocet", "released", "base") else []
 
 
+def in_memory(broker):
+    return [] if broker.name == "mosquitto" else ["shared_group $share durable=false"]
+
+
 # `options`: returns the configuration lines that differ from the defaults.
 # `bursts`: the load benefits from the same-topic fast path.
 Load = namedtuple("Load", "title arguments figures options bursts",
@@ -48,8 +52,8 @@ DEVICES = [
     Load("5,000 to one, QoS 1, gather_interval 0",
          ["pub-sub", *TELEMETRY, "-q", "1"], [CPU, P50], no_gathering),
     Load("5,000 to one, QoS 0", ["pub-sub", *TELEMETRY], [CPU, P50]),
-    Load("5,000 to a group of 8, QoS 1",
-         ["share", *TELEMETRY, "-q", "1", "-S", "8"], [CPU, P50]),
+    Load("5,000 to a group of 8 in memory, QoS 1",
+         ["share", *TELEMETRY, "-q", "1", "-S", "8"], [CPU, P50], in_memory),
     Load("one to 5,000, QoS 1", ["pub-sub", *COMMANDS], [CPU, P50]),
     Load("5,000 to one, QoS 1, TLS 1.3 with X25519",
          ["pub-sub", *TELEMETRY, "-q", "1", *TLS], [CPU, P50]),
@@ -92,8 +96,8 @@ LOADS = [
          ["pub-sub", "-S", "1000", "-K", "1000", "-t", "1000000", "--filter",
           "mix", "--random-topics", "--credit", "4000"],
          [CPU, ("rss_per_subscription", "B each")]),
-    Load("shared group of 10, QoS 1",
-         ["share", "-S", "10", "-q", "1", "--credit", "640"]),
+    Load("shared group of 10 in memory, QoS 1",
+         ["share", "-S", "10", "-q", "1", "--credit", "640"], options=in_memory),
     Load("TLS 1.3, point to point, QoS 1",
          ["pub-sub", "-q", "1", "--credit", "64"] + TLS),
     Load("ACL of 1,000 lines, point to point, QoS 0",
@@ -135,7 +139,7 @@ INSTRUCTIONS = [
     ("point to point, QoS 2 (5.0), window 64", 5000, 1, 2300),
     ("fan-out 1 to 100, QoS 0", 20000, 100, 15),
     ("fan-in 100 to 1, QoS 1", 30000, 1, 1200),
-    ("shared group of 10, QoS 1", 30000, 1, 2300),
+    ("shared group of 10 in memory, QoS 1", 30000, 1, 2300),
 ]
 
 # `few`: messages in the smaller of two runs under callgrind, to which `lighter`
@@ -157,7 +161,7 @@ PROFILES = [
     Profile("1 million subscriptions (exact, +, #)", 20000, 1,
             ["deal", "share", "-S", "1000", "--credit", "4000"],
             ["-S", "10", "-K", "100", "-t", "1000"]),
-    Profile("shared group of 10, QoS 1", 10000, 1, ["deal"]),
+    Profile("shared group of 10 in memory, QoS 1", 10000, 1, ["deal"]),
     Profile("TLS 1.3, point to point, QoS 1", 10000, 1, ["pair"]),
     Profile("ACL of 1,000 lines, point to point, QoS 0", 40000, 1, ["pair"]),
     Profile("100,000 retained messages, one wildcard subscribes", 5000,

@@ -105,7 +105,7 @@ class Round:
             self.compare()
             self.leave()
             self.observed["elections"] = self.term() - term
-            end_round(self.cluster, workloads_jobs.GROUPS.values())
+            end_round(self.cluster, workloads_jobs.DECLARED.values())
             self.measure()
         except (AssertionError, BrokenPipeError) as e:
             named = re.match(r"([EIP]\d+|load|run): ", str(e))

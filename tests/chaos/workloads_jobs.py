@@ -10,8 +10,9 @@ from workloads import Producer, Restless
 
 POLICY = "ack_timeout_s=1 max_deliveries=3 history=true"
 # Name in the history -> subscription.
-GROUPS = {"w12g1": "$share/w12g1/w12/1", "w12g2": "$queue/w12/2"}
-CONFIGURATION = ["shared_group %s %s" % (group, POLICY) for group in GROUPS.values()]
+DECLARED = {"w12g1": "$share/w12g1/w12/1", "w12g2": "$queue/w12/2"}
+GROUPS = {**DECLARED, "w12g3": "$share/w12g3/w12/3"}  # the last one has no policy
+CONFIGURATION = ["shared_group %s %s" % (group, POLICY) for group in DECLARED.values()]
 POISON_EVERY = 25
 UNSPECIFIED_ERROR = 0x80
 
@@ -88,6 +89,10 @@ class CleanWorker(CleanSession, Worker):
     pass
 
 
+class HealthyCleanWorker(CleanWorker):
+    poison_every = 0
+
+
 class UnreliableCleanWorker(CleanSession, UnreliableWorker):
     pass
 
@@ -103,15 +108,20 @@ class TracedProducer(Producer):
 
 
 async def jobs(load, rate=50):
-    """W12: a group of persistent and clean members at QoS 1, and one of clean members at QoS 2."""
+    """W12: a group of persistent and clean members at QoS 1, and one of clean members at QoS 2.
+    A third group has the defaults, and one clean member, so it is often without any."""
     members = {1: (Worker, UnreliableWorker, CleanWorker),
                2: (CleanWorker, CleanWorker, UnreliableCleanWorker)}
-    for qos, (group, subscription) in enumerate(GROUPS.items(), 1):
+    for qos, (group, subscription) in enumerate(DECLARED.items(), 1):
         await load.start([kind(load, "%s/%d" % (group, i), subscription, qos)
                           for i, kind in enumerate(members[qos])])
         producer = TracedProducer(load, "w12-p%d" % qos, "w12/%d" % qos, qos, rate)
         load.expect(producer.name, group, qos, "perhaps")
         await load.start([producer])
+    await load.start([HealthyCleanWorker(load, "w12g3/0", GROUPS["w12g3"], 1)])
+    producer = Producer(load, "w12-p3", "w12/3", 1, rate)
+    load.expect(producer.name, "w12g3", 1, "perhaps")
+    await load.start([producer])
 
 
 # ---- the operator's view, over HTTP

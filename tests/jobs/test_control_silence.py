@@ -60,8 +60,8 @@ class SilenceTest(ControlCase):
                                             ("transient", False, True, self.nodes[2]),
                                             ("extending", True, True, self.nodes[0])):
             self.topic, self.group = name, "$queue/" + name
-            if declared:
-                self.call(200, "PUT", "/shared_groups/%24queue%2F" + name, {"declared": True})
+            self.call(200, "PUT", "/shared_groups/%24queue%2F" + name,
+                      {"declared": declared, "linger_s": 0})
             client = self.member(name, node, clean=clean)
             self.publish(1)
             holders[name] = client, client.message(ack=False)

@@ -65,8 +65,9 @@ class FailoverTest(QueueCase):
 class DefaultsTest(QueueCase):
     options = ("max_backlog_bytes 100000",)
 
-    def test_share_keeps_only_time_outs_and_results(self):
+    def test_a_group_in_memory_keeps_only_time_outs_and_results(self):
         self.use_share()
+        self.call(200, "PUT", self.path, {"durable": False})
         self.vacate()
         self.assertEqual(self.send("ordinary"), NO_SUBSCRIBER)
         self.assertEqual(step(self.publisher, self.topic, dedup_id="k").reason, NO_SUBSCRIBER)

@@ -110,7 +110,8 @@ class WorkerTest(unittest.TestCase):
         self.share_with_late_workers("$queue/late", "late")
 
     def test_idle_workers_relieve_a_busy_one_in_a_transient_group(self):
-        self.share_with_late_workers("$queue/transient", "transient")
+        self.api(group_path("$share/g/transient"), "PUT", {"durable": False})
+        self.share_with_late_workers("$share/g/transient", "transient")
 
     def test_a_job_behind_a_long_one_moves_to_a_free_worker(self):
         group = "$queue/recall"

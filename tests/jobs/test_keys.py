@@ -118,7 +118,7 @@ class KeyTest(KeyCase):
     def test_a_large_group_keeps_each_key_with_one_member(self):
         for prefix, name, size in (("$queue", "large", 40), ("$share/g", "larger", 260)):
             group = f"{prefix}/{name}/#"
-            self.set_policy(group, strategy="hash_topic", declared=prefix == "$queue")
+            self.set_policy(group, strategy="hash_topic", durable=prefix == "$queue")
             members = [self.crowd.join_group(self.nodes[0].mqtt, f"{name}{n}", group)
                        for n in range(size)]
             self.publish(name, numbered(b"job", 1000), 500)

@@ -36,15 +36,15 @@ class ShareTest(BacklogCase):
             self.assertGreaterEqual(min(counts), 50 * burst * 0.86, counts)
 
     def test_bursts_in_a_transient_group(self):
+        self.set_policy("$share/g/transient", durable=False)
         self.expect_even_bursts("transient")
 
     def test_bursts_in_a_durable_group(self):
-        self.set_policy("$share/g/durable", declared=True)
         self.expect_even_bursts("durable")
 
     def test_a_hash_strategy_waits_for_a_busy_member(self):
-        for topic, declared in (("hash-transient", False), ("hash-durable", True)):
-            self.set_policy("$share/g/" + topic, strategy="hash_topic", declared=declared)
+        for topic, durable in (("hash-transient", False), ("hash-durable", True)):
+            self.set_policy("$share/g/" + topic, strategy="hash_topic", durable=durable)
             members = [self.member(n, "$share/g/" + topic) for n in range(3)]
             publish_all(self.nodes[0].mqtt, "", topic, numbered(b"job", 300))
             busy = wait_until(lambda: next((m for m in members if m.message(0.01, False)), None),
@@ -56,7 +56,7 @@ class ShareTest(BacklogCase):
         """One of the two members of a transient hash group never acknowledges."""
         topic = f"hung-{node}-{len(jobs)}"
         subscription = f"$share/g/{topic}/#"
-        self.set_policy(subscription, strategy="hash_topic", declared=False)
+        self.set_policy(subscription, strategy="hash_topic", durable=False)
         hung = self.member(node, subscription)
         healthy = self.crowd.join_group(self.nodes[2].mqtt, topic, subscription)
         for start in range(0, len(jobs), 50):

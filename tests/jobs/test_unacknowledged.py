@@ -34,6 +34,7 @@ class SkippedTest(ControlCase):
 
     def test_a_member_of_a_group_in_memory_gets_all(self):
         self.group = "$share/g/" + self.topic
+        self.call(200, "PUT", "/shared_groups/$share%2Fg", {"durable": False})
         self.fail_every_third(self.member())
 
     def test_a_persistent_member_of_a_group_with_a_limit_gets_all(self):

@@ -163,7 +163,8 @@ class Group(Receiver):
             "max_queue_disk", "max_backlog_bytes", "max_shared_queue_messages"}
 
     def stores(self, message):
-        is_queue = self.name.startswith("$queue") or self.policy.get("durable")
+        is_queue = self.name.startswith("$queue") or self.policy.get(
+            "durable", not self.has_qos0_member)
         waits = (is_queue or self.stream or message.awaited) \
             and "linger_s" not in self.policy and not self.is_bounded() \
             and "durable_queues" not in self.model.limits

@@ -1,5 +1,5 @@
-"""Clean sessions and transient groups at default settings: they receive every
-acknowledged message, or they are disconnected."""
+"""Clean sessions and groups in memory: they receive every acknowledged message, or
+they are disconnected."""
 import itertools
 import json
 import signal
@@ -7,6 +7,7 @@ import struct
 import unittest
 
 import mqtt
+from ctl import ctl
 from harness import Cluster, wait_until
 
 QUOTA_EXCEEDED = 0x97
@@ -65,6 +66,7 @@ class Base(unittest.TestCase):
         cls.cluster.__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.node = cls.cluster.nodes[0]
+        ctl(cls.node, "groups", "set", "$share/g", "durable=false")
 
     def client(self, node=0, name="", **kwargs):
         client = mqtt.Client(self.cluster.nodes[node].mqtt, name, timeout=30,

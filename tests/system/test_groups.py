@@ -10,6 +10,7 @@ import urllib.parse
 import mqtt
 from audit import Publisher, Side, Subscriber
 from consumers import Crowd, publish_all
+from ctl import ctl
 from harness import AVOCETD, PASSWORD, Cluster, wait_until
 
 MEMBERS = 7
@@ -20,6 +21,8 @@ def numbers(n, prefix=""):
 
 
 class GroupsTest(unittest.TestCase):
+    durable = True  # is a $share group of clean sessions?
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(3, workers=2, options=[
@@ -28,6 +31,8 @@ class GroupsTest(unittest.TestCase):
             "shared_group $share/one strategy=sticky"])
         cls.cluster.__enter__()
         cls.nodes = cls.cluster.nodes
+        if not cls.durable:
+            ctl(cls.nodes[0], "groups", "set", "$share", "durable=false")
         cls.ports = [n.mqtt for n in cls.nodes]
 
     @classmethod
@@ -154,9 +159,9 @@ class GroupsTest(unittest.TestCase):
         publish_all(self.ports[0], "rushp", "rush", numbers(100))
         wait_until(lambda: len(last.got) == 100, 10, "it gets everything")
         last.leave()
-        empty = {"member_count": 0, "unfinished": 0, "durable": False}
+        empty = {"member_count": 0, "unfinished": 0, "durable": self.durable}
         wait_until(lambda: empty.items() <= self.group("$share/rush/rush").items(),
-                   10, "the group only waits for time-outs")
+                   10, "the group waits for its consumers")
 
     def test_a_slow_member_holds_nobody_back_and_drops_nothing(self):
         """It is alone on its node, and acknowledges once a second: its share
@@ -405,6 +410,10 @@ class GroupsTest(unittest.TestCase):
         self.assertEqual(one.got, numbers(12000))
 
 
+class GroupsInMemoryTest(GroupsTest):
+    durable = False
+
+
 class FaultTest(unittest.TestCase):
     def check(self, publishers, members):
         """Everything arrived somewhere, at QoS 2 once."""
@@ -452,7 +461,7 @@ class FaultTest(unittest.TestCase):
 
     def test_members_of_a_crashed_node_are_forgotten_until_they_return(self):
         """Of a group that keeps nothing, too."""
-        with Cluster(3) as c:
+        with Cluster(3, options=["shared_group $share durable=false"]) as c:
             crowd = Crowd()
             self.addCleanup(crowd.close)
             victim = c.followers()[0]

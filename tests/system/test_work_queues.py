@@ -80,7 +80,8 @@ class WorkQueueTest(unittest.TestCase):
         self.assertEqual(self.letters(group), [])
 
     def test_time_outs_survive_the_node_of_a_transient_member(self):
-        self.join_on_each_node("$queue/close", 1)
+        self.set_policy("$share/memory", durable=False)
+        self.join_on_each_node("$share/memory/close", 1)
         leader, follower = self.cluster.leader(), self.cluster.followers()[0]
         due = int(time.time()) + 3
         publish_all(leader.mqtt, "p", "$delayed/%d/close" % due, jobs(30))

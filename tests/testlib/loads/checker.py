@@ -38,16 +38,21 @@ def commit_times(record):
     return [b - a for a, b in zip(record.commits, record.commits[1:])] or [0]
 
 
-def is_stored(load, sent):
+def is_durable(record, subscriber):
+    return subscriber.kind == g.PERSISTENT or (
+        subscriber.kind == g.GROUP and record.groups_are_durable and not subscriber.in_memory)
+
+
+def is_stored(load, record, sent):
     if sent.item.kind != g.TRANSIENT:
         return True
     return sent.item.qos > 0 and (load.bridge == "out" or any(
-        s.kind == g.PERSISTENT and s.qos > 0 for s in load.subscribers))
+        is_durable(record, s) and s.qos > 0 for s in load.subscribers))
 
 
-def needs_commit(load, sent):
+def needs_commit(load, record, sent):
     """The packet ids of a persistent session's QoS 2 messages are stored too."""
-    return is_stored(load, sent) or load.persistent and sent.item.qos == 2
+    return is_stored(load, record, sent) or load.persistent and sent.item.qos == 2
 
 
 def describe(record, number):
@@ -85,7 +90,7 @@ def check_order(load, record, inbox):
             joins, follows = [], [("will-order", record.will_topic, record.will_qos)]
         else:
             sent = record.sent[number]
-            qos, stored = sent.item.qos, is_stored(load, sent)
+            qos, stored = sent.item.qos, is_stored(load, record, sent)
             joins = [("topic-order", sent.topic, qos), ("will-order", sent.topic, qos)]
             follows = joins[:1]
             if sent.item.kind != g.DELAYED and not load.bridge:
@@ -122,23 +127,30 @@ def check_answers(load, record):
                       + describe(record, alone[0]))
 
 
+def is_queued(record, inbox, sent):
+    """QoS 0 passes a durable group's queue."""
+    subscriber = inbox.subscriber
+    return inbox.name == "queue" or is_durable(record, subscriber) and (
+        subscriber.kind != g.GROUP or min(subscriber.qos, sent.item.qos) > 0)
+
+
 def waits(load, record):
     """(what is awaited, the commits that it needs on its own) -> [(start, end)]"""
     found = collections.defaultdict(list)
 
     def add(sent, what, further_commits, end):
-        own = STORED_COMMITS if needs_commit(load, sent) else TRANSIENT_COMMITS
+        own = STORED_COMMITS if needs_commit(load, record, sent) else TRANSIENT_COMMITS
         own += further_commits + bool(load.bridge)
         found[f"{sent.item}: {what}", own].append((sent.at, end))
 
     for sent in record.sent:
         if sent.answered_at is not None:  # acknowledgements keep their order
-            add(sent, "the acknowledgement", not needs_commit(load, sent), sent.answered_at)
+            add(sent, "the acknowledgement", not needs_commit(load, record, sent), sent.answered_at)
     for inbox in record.inboxes:
         for number, time in inbox.received:
             if number != WILL and record.sent[number].item.kind != g.DELAYED:
                 add(record.sent[number], f"the delivery to {inbox.name}",
-                    inbox.name == "queue" or inbox.subscriber.kind == g.PERSISTENT, time)
+                    is_queued(record, inbox, record.sent[number]), time)
     return found
 
 
@@ -156,7 +168,7 @@ def burst_allowance(load):
 
 def check_cost(load, record):
     if load.rate:
-        stores = any(sent.item.kind != g.SUBSCRIBE and needs_commit(load, sent)
+        stores = any(sent.item.kind != g.SUBSCRIBE and needs_commit(load, record, sent)
                      for sent in record.sent)
         order_commits, excess = ORDER_COMMITS if stores else 1, []
         for (what, own), spans in waits(load, record).items():

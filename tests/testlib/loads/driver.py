@@ -20,6 +20,7 @@ ALIASES = 10
 LINGER_COMMITS = 3  # for packets that must not come
 IDLE_CLOCK_S = 0.03  # the pause between the clock's commits, where they are not counted
 WILL = 0xFFFFFFFF  # in place of a message's number
+SHARED_QUEUES_LEVEL = 10
 RUNS = itertools.count()
 
 
@@ -56,6 +57,7 @@ class Record:
     errors: list = dataclasses.field(default_factory=list)
     will_topic: str = ""
     will_qos: int = 0
+    groups_are_durable: bool = False  # by default, at the cluster's feature level
     lead_bytes: int = 0  # the most that was acknowledged, and not yet read by a slow subscriber
     repetitions: int = 0
     began: float = 0
@@ -157,10 +159,25 @@ class Run:
         self.connections.append(Connection(name, node.mqtt, handle, version=version, **options))
         return self.connections[-1]
 
-    def declare(self, node, topic_filter, **policy):
-        path = "/api/v5/shared_groups/" + urllib.parse.quote("$queue/" + topic_filter, safe="")
-        status, answer = node.api(path, "PUT", dict(policy, declared=True), timeout=60)
+    def set_policy(self, node, scope, **policy):
+        path = "/api/v5/shared_groups/" + urllib.parse.quote(scope, safe="")
+        status, answer = node.api(path, "PUT", policy, timeout=60)
         assert status == 200, answer
+
+    def declare(self, node, topic_filter, **policy):
+        self.set_policy(node, "$queue/" + topic_filter, declared=True, **policy)
+
+    def share_of(self, subscriber):
+        """Prepares the subscriber's group, if it has one, and returns its prefix."""
+        if subscriber.kind != g.GROUP:
+            return ""
+        if subscriber.in_memory:
+            self.set_policy(self.node(0), "$share/memory", durable=False)
+            return "$share/memory/"
+        status, cluster = self.node(0).api("/api/v5/cluster", timeout=60)
+        assert status == 200, cluster
+        self.record.groups_are_durable = cluster["level"] >= SHARED_QUEUES_LEVEL
+        return "$share/g/"
 
     def add_inbox(self, name, subscriber, prefix, share=""):
         inbox = Inbox(name, subscriber, prefix)
@@ -180,7 +197,7 @@ class Run:
         for n, subscriber in enumerate(load.subscribers):
             self.add_inbox(f"{subscriber.kind} subscriber {n + 1}", subscriber,
                            data if subscriber.reads_all else data + "transient/",
-                           "$share/g/" if subscriber.kind == g.GROUP else "")
+                           self.share_of(subscriber))
         if load.has(g.QUEUED):
             self.declare(self.remote if load.bridge == "out" else self.node(0), data + "queued/#")
             self.add_inbox("queue", g.Subscriber(g.GROUP, load.subscribers[0].place),

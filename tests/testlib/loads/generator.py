@@ -71,6 +71,7 @@ class Subscriber:
     place: int = 0
     qos: int = 1
     reads_all: bool = True  # otherwise only the transient topics
+    in_memory: bool = False  # a group with durable=false
 
 
 @dataclasses.dataclass(frozen=True)
@@ -143,7 +144,8 @@ class Load:
         lines.append(f"{self.repetitions} repetitions, {pace}: "
                      + "; ".join(map(str, self.pattern)))
         lines += [f"{s.kind} subscriber{where(s.place)}: QoS {s.qos}, "
-                  + ("all topics" if s.reads_all else "transient topics") for s in self.subscribers]
+                  + ("all topics" if s.reads_all else "transient topics")
+                  + ", durable=false" * s.in_memory for s in self.subscribers]
         return "\n  ".join(lines)
 
 
@@ -284,4 +286,7 @@ SHAPES = {Draw.steady: 34, Draw.burst: 22, Draw.large: 6, Draw.jobs: 11, Draw.vi
 
 def generate(seed):
     draw = Draw(seed)
-    return dataclasses.replace(draw.weighted(SHAPES)(draw), name=str(seed))
+    load = draw.weighted(SHAPES)(draw)
+    subscribers = tuple(dataclasses.replace(s, in_memory=s.kind == GROUP and draw.chance(0.5))
+                        for s in load.subscribers)
+    return dataclasses.replace(load, subscribers=subscribers, name=str(seed))
