@@ -7,7 +7,7 @@
  *   sim_mqtt_receive.c what each of them must see, and must never see
  *   sim_mqtt_wire.c    their packets
  *   sim_mqtt_rights.c  who may publish late
- *   sim_mqtt_group.c   the durable group and its policies
+ *   sim_mqtt_group.c   the groups and their policies
  *   sim_mqtt_sink.c    a sink and its destination
  *   sim_mqtt_presence.c a sink for presence events
  *   sim_mqtt_log.c     what the log promised: the reference, by log position
@@ -28,7 +28,7 @@
 enum {
     MQ_CLIENTS = 19,
     MQ_TOPICS = 15,
-    MQ_TOPIC_S = 14, /* of the transient group */
+    MQ_TOPIC_S = 14, /* of the group of clean sessions */
     MQ_SUBS = 3,
     MQ_WINDOW = 4, /* publishes under way per client */
     MQ_NODES = 64,
@@ -192,8 +192,8 @@ struct mq_log {
     uint32_t last[MQ_CLIENTS][MQ_TOPICS][3]; /* number */
     uint64_t attached;
     uint64_t barred_until_ms; /* see REVOKE_GRACE_MS */
-    bool group; /* the durable group is there, for good */
-    bool sink;  /* the sink exists */
+    bool group;               /* the durable group is there, for good */
+    bool sink;                /* the sink exists */
     uint64_t group_dropped;
     struct u64map group_expected;
     /* What the machine did with the entry being looked at. */
@@ -243,7 +243,8 @@ struct mq_shared {
     struct mq_group group;
     struct mq_presence presence;
     uint64_t clock;     /* counts what clients see and do */
-    uint64_t left;      /* when a member of the transient group went last */
+    uint64_t left;      /* when a clean group's member went last */
+    uint64_t joined;    /* when its first one got a SUBACK; 0: not yet */
     struct u64map late; /* message by the id it is asked about with */
     bool checked;
 };
@@ -294,10 +295,10 @@ struct mq_packet {
     bool dup, retain, present;
     bool retained_sent; /* a SUBACK has retained-sent=true */
     uint16_t id;
-    uint32_t attempt; /* job-attempt; 0: none */
-    uint64_t job_id;  /* 0: none */
+    uint32_t attempt;     /* job-attempt; 0: none */
+    uint64_t job_id;      /* 0: none */
     uint64_t ts, skipped; /* of a stream's message; 0: none */
-    uint64_t message; /* number */
+    uint64_t message;     /* number */
 };
 bool mq_read(struct mq_conn *c, struct mq_packet *out);
 void mq_write_connect(struct mq_conn *c, uint32_t expiry_s, uint64_t will);
@@ -324,6 +325,8 @@ void mq_resume_group(struct mq_node *n);
 void mq_group_setting(struct mq_shared *s, const struct command_setting *c);
 void mq_group_routed(struct mq_shared *s, struct mq_message *m);
 bool mq_group_drops(int counter);
+/* Does this run keep the group of clean sessions in memory? */
+bool mq_clean_group_is_in_memory(void);
 /* A member's connection gets it, as new. */
 void mq_group_take(struct mq_shared *s, uint64_t token, uint64_t number);
 bool mq_group_rests(const struct mq_node *n);

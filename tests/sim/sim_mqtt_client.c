@@ -452,6 +452,10 @@ static void take_suback(struct mq_shared *s, struct mq_client *c,
     sub->flying = false;
     sub->known = true;
     sub->acked_at = p->type == PACKET_SUBACK ? ++s->clock : 0;
+    if (s->joined == 0 &&
+        mq_matches(mq_role_of(s, c)->subs[0].filter, MQ_TOPIC_S)) {
+        s->joined = sub->acked_at;
+    }
     if (p->reason >= REASON_UNSPECIFIED) {
         sim_fail("%s is refused a subscription with 0x%02x",
                  mq_role_of(s, c)->id, p->reason);

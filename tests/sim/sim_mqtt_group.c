@@ -1,5 +1,6 @@
 /* The durable group $share/g/g/#: an operator who gives it policies, and what
- * must hold under each of them. */
+ * must hold under each of them. The group $share/s/s/# has only clean sessions,
+ * and only the policy for all groups, unless it is kept in memory. */
 #include "tests/sim/sim_mqtt.h"
 
 #include "base/counter.h"
@@ -51,7 +52,14 @@ static const char *policy_text(uint64_t which)
                : policies[which];
 }
 
+bool mq_clean_group_is_in_memory(void)
+{
+    return sim_current->opt.seed % 2 == 1;
+}
+
 /* ---- the operator */
+
+#define CLEAN_SETTING SHARE_SETTING "/s"
 
 static const char *const names[] = {SHARE_SETTING, SHARE_SETTING "/g",
                                     SHARE_SETTING "/g/g/#"};
@@ -129,9 +137,8 @@ static void operate_jobs(struct mq_node *n, enum command_jobs_action action)
     c.jobs.id = e != NULL ? e->row.key : 0;
     const struct lane *lane = group_next_lane(g, NULL);
     if (lane != NULL) {
-        const struct lane_range range = {.lane = (uint32_t)lane->row.key,
-                                         .from = lane->back - 1,
-                                         .span = 1};
+        const struct lane_range range = {
+            .lane = (uint32_t)lane->row.key, .from = lane->back - 1, .span = 1};
         struct lane_read *read = lane_read_begin(machine_lanes(m));
         uint32_t covered = 0;
         (void)lane_read_walk(read, &range, note_message_id, &c.jobs.id,
@@ -153,6 +160,18 @@ static void operate_purge(struct mq_node *n, enum command_purge_kind kind)
                          .type = COMMAND_PURGE,
                          .purge = {kind, holder_login(false, bytes_str(user)),
                                    bytes_str(objects[kind])}});
+    }
+}
+
+/* It repeats the proposal until that is in the log. */
+static void keep_in_memory(struct mq_node *n)
+{
+    const struct command c = {
+        .type = COMMAND_SETTING,
+        .setting = {bytes_str(CLEAN_SETTING), bytes_str("durable=false")}};
+    if (mq_clean_group_is_in_memory() &&
+        machine_setting(replica_machine(n->replica), c.setting.name).len == 0) {
+        mq_submit(n, &c);
     }
 }
 
@@ -263,6 +282,7 @@ void mq_operate(struct mq_node *n, struct rand *random)
 {
     operate_delayed(n, random);
     operate_group(n, random);
+    keep_in_memory(n);
     operate_import(n, random);
     mq_sink_operate(n, random);
     mq_presence_operate(n, random);
@@ -281,6 +301,9 @@ void mq_group_setting(struct mq_shared *s, const struct command_setting *c)
         bytes_equal_str(c->name, ENDED_DISK_SETTING) ||
         bytes_equal_str(c->name, DEDUP_MEMORY_SETTING)) {
         return; /* the nodes set these themselves */
+    }
+    if (bytes_equal_str(c->name, CLEAN_SETTING)) {
+        return;
     }
     if (share_policy_apply(&p, c->value, error) != 0) {
         sim_fail("the operator's policy is not valid: %s", error);
@@ -411,9 +434,24 @@ void mq_read_dead_letters(struct mq_shared *s, const char *group,
     lane_read_end(read);
 }
 
+/* By default, a group of clean sessions loses no acknowledged message, whatever
+ * happens to its members and to the nodes. At QoS 2, a member owns a message
+ * from its PUBREC on, and a repeated PUBLISH may be older than the group. */
+static bool is_lost_by_clean_group(const struct mq_shared *s,
+                                   const struct mq_message *m)
+{
+    bool promised = m->topic == MQ_TOPIC_S && m->answered && m->qos > 0 &&
+                    s->joined != 0 && m->at > s->joined &&
+                    (m->qos == 1 || !m->resent) &&
+                    !mq_clean_group_is_in_memory();
+    bool handled = m->qos == 1 ? m->group_acked : m->group_seen;
+    return promised && !handled && !m->dead;
+}
+
 void mq_group_verdict(struct mq_shared *s)
 {
     mq_read_dead_letters(s, "$share/g/g/#", note_dead);
+    mq_read_dead_letters(s, "$share/s/s/#", note_dead);
     size_t cursor = 0;
     uint64_t number = 0;
     uint64_t unseen = s->group.unseen;
@@ -425,9 +463,15 @@ void mq_group_verdict(struct mq_shared *s)
             last = number;
         }
     }
+    for (number = 1; number <= s->message_n; number++) {
+        if (is_lost_by_clean_group(s, &s->messages[number])) {
+            unseen++;
+            last = number;
+        }
+    }
     if (unseen > s->log.group_dropped) {
         sim_fail(
-            "%llu messages of the group (as %llu) are neither acknowledged "
+            "%llu messages of the groups (as %llu) are neither acknowledged "
             "nor dead letters, and %llu were dropped",
             (ull)unseen, (ull)last, (ull)s->log.group_dropped);
     }

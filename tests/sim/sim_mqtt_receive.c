@@ -214,7 +214,7 @@ static void keeper_verdict(struct mq_shared *s, unsigned i)
 
 /* What was answered while all who want it were there came to them. In a group
  * one of QoS 2 may have begun with a member whose node died: nobody else gets
- * it. */
+ * it. mq_group_verdict() expects more of a group that is not in memory. */
 static void transient_verdict(struct mq_shared *s, unsigned i, uint64_t number)
 {
     const struct mq_role *role = &mq_roles[i];
@@ -227,6 +227,7 @@ static void transient_verdict(struct mq_shared *s, unsigned i, uint64_t number)
     }
     bool lost = role->stays ? u64map_get(&c->seen, number) == NULL
                             : m->qos == 1 && m->topic == MQ_TOPIC_S &&
+                                  mq_clean_group_is_in_memory() &&
                                   m->at > s->left && !m->group_seen;
     if (lost && !role->stays && m->routed > 0 && s->log.group_dropped > 0) {
         /* The operator has declared this group too, and given it limits. */

@@ -3,6 +3,7 @@
 #include "tests/sim/order/order.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/share.h"
 #include "tests/sim/default_node.h"
 
 #define SECOND_US UINT64_C(1000000)
@@ -29,6 +30,24 @@ static uint64_t draw_delay_us(struct sim *s, uint64_t slow_ms)
     return (sim_below(s, 2) == 0 ? slow_ms : 1) * SIM_MS;
 }
 
+/* Such a group delivers over the mesh, and a durable one through the log. */
+static void keep_groups_in_memory(struct sim *s)
+{
+    const struct command c = {
+        .type = COMMAND_SETTING,
+        .setting = {bytes_str(SHARE_SETTING), bytes_str("durable=false")}};
+    struct sim_node *n = sim_leader(s);
+    struct mq_node *leader = n->machine;
+    sim_turn_begin(n);
+    mq_submit(leader, &c);
+    sim_turn_end(n);
+    settle(s);
+    if (machine_setting(replica_machine(leader->replica), c.setting.name).len ==
+        0) {
+        sim_fail("the policy durable=false was not applied");
+    }
+}
+
 static void drive(struct sim *s)
 {
     struct order_run *run = mem_zalloc(1, sizeof *run);
@@ -41,6 +60,9 @@ static void drive(struct sim *s)
     /* A slow read of the log would stall commits, so a whole flood fits. */
     s->cache_bytes = 32 << 20;
     settle(s);
+    if (s->opt.seed % 2 == 1 && !s->failed) {
+        keep_groups_in_memory(s);
+    }
     s->calm = false;
     for (; run->scene < ORDER_SCENES && !s->failed; run->scene++) {
         s->delay_max = draw_delay_us(s, 40);
