@@ -1,5 +1,5 @@
-#include "broker/state/backlog/backlog_plan.h"
 #include "tests/fuzz/scene.h"
+#include "broker/state/backlog/backlog_plan.h"
 
 #include "broker/state/backlog/set_aside.h"
 #include "broker/state/backlog/sink_hold.h"
@@ -38,7 +38,9 @@ static const char *const values[] = {
     "2",
     "declared=true on_reject=retry retry_min_s=2 rate_messages=2",
     "declared=true max_age_s=2 on_max_age=dead_letter paused=true history=true",
-    "max_inflight=1 on_reject=retry ordered=true strategy=hash_topic"};
+    "max_inflight=1 on_reject=retry ordered=true strategy=hash_topic",
+    "max_deliveries=0 retry_min_s=0",
+    "durable=false"};
 
 /* What a step is about. */
 struct cue {

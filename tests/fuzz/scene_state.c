@@ -273,7 +273,7 @@ static void count_struck(void *ctx, const struct row *row)
 void scene_upgrade(struct machine *m, struct machine_at *at)
 {
     static const struct scene_step steps[] = {
-        {COMMAND_SETTING, 0, 0},   /* groups have no limit of attempts */
+        {COMMAND_SETTING, 0, 12},  /* groups have no limit of attempts */
         {COMMAND_CLOSED, 2, 0x00}, /* c leaves the jobs to a */
         {COMMAND_CLOSED, 0, 0x00}, {COMMAND_OPEN, 0, 0x04},
         {COMMAND_CLOSED, 0, 0x00}, {COMMAND_OPEN, 0, 0x04},

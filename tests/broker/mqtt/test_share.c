@@ -122,6 +122,12 @@ Test(share, equal_policies_have_equal_texts)
     } rows[] = {
         {"$share/a/b", "", "declared=true"},
         {"$share/a/b", "declared=false", "declared=false"},
+        {"$share/a/b", "durable=false", "durable=false"},
+        {"$share/a/b", "grace_s=1 durable=False", "durable=false grace_s=1"},
+        {"$share/a/b", "durable=false declared=true",
+         "declared=true durable=false"},
+        {"$share/a/b", "durable=true", "declared=true durable=true"},
+        {"$queue/b", "durable=false", "declared=true durable=false"},
         {"$queue/b", " strategy=sticky\t max_bytes=9 ",
          "declared=true max_bytes=9 strategy=sticky"},
         {"$share/a", "strategy=sticky", "strategy=sticky"},

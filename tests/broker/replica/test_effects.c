@@ -3,6 +3,7 @@
 
 #include "base/budget.h"
 #include "base/counter.h"
+#include "broker/config/switch.h"
 #include "broker/replica/internal.h"
 
 TestSuite(replica_effects, .init = fixture_open, .fini = fixture_close,
@@ -27,6 +28,7 @@ Test(replica_effects, a_worker_far_behind_gets_only_what_is_kept)
     static const char *const ids[] = {"kept", "transient", "member", "pub"};
     struct mqtt_client c[CLIENTS];
     struct mqtt_client other;
+    config.durable_queues = CONFIG_SWITCH_OFF; /* the group is in memory */
     broker_up();
     broker_await();
     for (int i = 0; i < CLIENTS; i++) {

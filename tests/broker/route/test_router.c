@@ -371,6 +371,47 @@ Test(router, a_durable_group_is_kept_without_members_until_told_otherwise)
     cr_assert_eq(router_filters(r), 0);
 }
 
+static void tell_leftover(uint64_t id, const char *filter, bool durable)
+{
+    apply(&(struct exchange_route){.kind = EXCHANGE_ROUTE_GROUP,
+                                   .filter = bytes_str(filter),
+                                   .group = id,
+                                   .durable = durable,
+                                   .leftover = true});
+}
+
+Test(router, a_leftover_concerns_only_messages_that_take_the_log)
+{
+    tell_member(EXCHANGE_ROUTE_JOIN, 1, 1, true, NULL, NULL);
+    tell_member(EXCHANGE_ROUTE_LEAVE, 1, 0, true, NULL, NULL);
+    tell_leftover(50, "jobs/+", true);
+    cr_assert(match("jobs/1")->durable);
+    cr_assert_not(match("jobs/1")->groups);
+    cr_assert_not_null(router_group(r, 50));
+    tell_member(EXCHANGE_ROUTE_JOIN, 2, 1, true, NULL, NULL);
+    cr_assert(match("jobs/1")->durable && match("jobs/1")->groups);
+    cr_assert(group()->id == 50 && group()->next == NULL);
+}
+
+Test(router, a_filter_stays_until_its_last_leftover_ends)
+{
+    tell_leftover(1, "jobs/+", true);
+    tell_leftover(2, "other", true); /* remains for router_destroy() */
+    tell_leftover(3, "jobs/+", true);
+    add(&one, "jobs/+");
+    tell_member(EXCHANGE_ROUTE_JOIN, 1, 1, false, NULL, NULL);
+    cr_assert(group()->id == 50 && group()->next == NULL);
+    tell_member(EXCHANGE_ROUTE_LEAVE, 1, 0, false, NULL, NULL);
+    drop(&one, "jobs/+");
+    tell_leftover(1, "jobs/+", false);
+    cr_assert_null(router_group(r, 1));
+    cr_assert(match("jobs/1")->durable);
+    tell_leftover(3, "jobs/+", false);
+    cr_assert_eq(match("jobs/1")->count, 0);
+    cr_assert_eq(router_filters(r), 1);
+    cr_assert(match("other")->durable);
+}
+
 Test(router, a_member_here_is_the_preferred_one_or_the_next_with_room)
 {
     struct share_room *room = share_room_create();

@@ -1,9 +1,11 @@
-/* Random policies, purges, and moves of jobs that no leader would choose. */
+/* Random policies, commands of operators, long waits, and moves of jobs that no
+ * leader would choose. */
 #ifndef TESTS_BROKER_STATE_RANDOM_GROUPS_H
 #define TESTS_BROKER_STATE_RANDOM_GROUPS_H
 
 #include "broker/mqtt/levels.h"
 #include "broker/state/backlog/set_aside.h"
+#include "broker/state/ground/groups/linger.h"
 #include "tests/broker/state/random_world.h"
 
 static inline struct bytes random_policy(void)
@@ -23,12 +25,27 @@ static inline struct bytes random_policy(void)
         "declared=true ordered=true ack_timeout_s=1 retry_min_s=3",
         "durable=true",
         "durable=true linger_s=4",
-        "declared=true allow_qos0=true"};
+        "declared=true allow_qos0=true",
+        "durable=false",
+        "durable=false max_deliveries=0 retry_min_s=0",
+        "linger_s=0",
+        "retry_min_s=0 dead_letter_max_age_s=30"};
     static const size_t counts[] = {7,  7,  7,  9,  11, 11,
-                                    13, 13, 13, 13, 14}; /* by level */
+                                    13, 13, 13, 13, 18}; /* by level */
     _Static_assert(sizeof counts / sizeof *counts == MACHINE_LEVEL_MAX + 1,
                    "each level has its count");
     return bytes_str(texts[below(counts[w->f->at.level])]);
+}
+
+static inline void random_setting(void)
+{
+    static const char *const names[] = {"shared_group", "shared_group/g",
+                                        "shared_group/h/s/a",
+                                        "shared_group/$queue/s/+"};
+    const struct command cmd = {.type = COMMAND_SETTING,
+                                .setting = {.name = bytes_str(names[below(4)]),
+                                            .value = random_policy()}};
+    put(1 + below(2), &cmd);
 }
 
 static inline void random_set_aside(struct bytes group)
@@ -73,6 +90,99 @@ static inline void random_end_group(const char *const groups[3])
     c.end_group.discards = below(2) == 0;
     c.end_group.undeclares = w->f->at.level >= UNDECLARE_LEVEL && below(2) == 0;
     put(1, &c);
+}
+
+static inline void random_operator(void)
+{
+    static const char *const names[] = {"$share/g/s/#", "$share/h/s/a",
+                                        "$queue/s/+"};
+    const struct command pass = {
+        .type = COMMAND_PASS,
+        .pass = {.group = bytes_str(names[below(3)]),
+                 .message = {.topic = bytes_str("s/a"),
+                             .payload = bytes_str("x"),
+                             .published_ms = w->f->at.stamp_ms - below(15000),
+                             .qos = (uint8_t)(1 + below(2))}}};
+    const struct command drain = {.type = COMMAND_DRAIN,
+                                  .drain = {.group = bytes_str(names[below(3)]),
+                                            .max = (uint32_t)below(3)}};
+    put(1 + below(2), below(2) == 0 ? &pass : &drain);
+    put_as_sent(pass);
+    if (w->f->at.level < 3) {
+        return;
+    }
+    const struct command jobs = {
+        .type = COMMAND_JOBS,
+        .jobs = {bytes_str(names[below(3)]),
+                 (enum command_jobs_action)below(COMMAND_JOBS_ACTIONS),
+                 ((w->f->at.index - below(8)) << 16) + below(4)}};
+    const struct command shelve = {.type = COMMAND_SHELVE_BLOCKED,
+                                   .shelve_blocked.group =
+                                       bytes_str(names[below(3)])};
+    put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
+    random_set_aside(bytes_str(names[below(3)]));
+    random_end_group(names);
+    random_purge(names[below(3)]);
+}
+
+/* A member subscribes again, which can change its group's durability. */
+static inline void random_member_qos(const char *name)
+{
+    flush();
+    const struct group *g =
+        groups_named(machine_groups(w->f->m[0]), bytes_str(name));
+    const struct conn *c = any_open();
+    if (g == NULL || c == NULL ||
+        groups_member_find(g->groups, g, c->session) == NULL) {
+        return;
+    }
+    struct buf list = {0};
+    command_filter_put(&list, &(struct command_filter){
+                                  .full = bytes_str(name),
+                                  .qos = (uint8_t)(below(2) * (1 + below(2)))});
+    put(c->node, &(struct command){.type = COMMAND_SUBSCRIBE,
+                                   .subscribe = {.session = c->session,
+                                                 .conn = number_of(c),
+                                                 .filters = buf_bytes(&list),
+                                                 .count = 1}});
+    buf_close(&list);
+}
+
+/* Passes the end of a group, the week of a queue, or the age of letters. */
+static inline void random_long_wait(void)
+{
+    static const uint64_t hours[] = {1, 1, 168, 336};
+    flush();
+    w->f->at.stamp_ms += hours[below(4)] * 3600000;
+    put(1, &(struct command){.type = COMMAND_EXPIRE,
+                             .expire.max = 1 + (uint32_t)below(30)});
+}
+
+static inline void random_group_life(void)
+{
+    if (w->f->at.level < SHARED_QUEUES_LEVEL) {
+        return;
+    }
+    if (below(8) == 0) {
+        random_member_qos(below(2) == 0 ? "$share/g/s/#" : "$share/h/s/a");
+    }
+    if (below(150) == 0) {
+        random_long_wait();
+    }
+}
+
+/* No session or policy is left, and a day has passed. */
+static inline void expect_only_awaited_groups(struct machine *m)
+{
+    size_t cursor = 0;
+    const struct group *g = NULL;
+    while ((g = groups_next(machine_groups(m), &cursor)) != NULL) {
+        bool has_jobs = group_unfinished(g) > 0;
+        bool waits =
+            g->policy.lasting && g->life.had_worker && group_is_vacant(g);
+        cr_assert(has_jobs || waits || g->policy.stream, "%.*s remains",
+                  (int)g->name.len, (const char *)g->name.p);
+    }
 }
 
 static struct job_options any_job_options(void)

@@ -171,7 +171,7 @@ Test(gate, a_slow_rate_is_no_stall_and_a_new_one_applies_at_once)
 
 Test(gate, retries_count_against_the_rate)
 {
-    set_policy("declared=true rate_messages=1 on_reject=retry");
+    set_policy("declared=true rate_messages=1 on_reject=retry retry_min_s=0");
     consumers[0].answer = reject_all;
     join(0, 1, false);
     publish_jobs(0, 0, 1);

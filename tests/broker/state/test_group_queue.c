@@ -65,6 +65,14 @@ static void time_out(void)
     }
 }
 
+/* Restores a default that SHARED_QUEUES_LEVEL has changed. */
+static void set_earlier_default(const char *words)
+{
+    if (is_current_run()) {
+        cr_assert_not(fixture_setting(f, "shared_group/g", words).ignored);
+    }
+}
+
 /* ---- policies */
 
 Test(group_queue, a_declared_group_is_there_without_members)
@@ -118,6 +126,7 @@ Test(group_queue, a_policy_that_is_not_valid_changes_nothing)
 
 Test(group_queue, declaring_makes_a_transient_group_durable)
 {
+    set_earlier_default("durable=false");
     (void)member("a", 1, 0, 1);
     cr_assert_not(group()->durable);
     (void)fixture_setting(f, "shared_group/g", "declared=true");
@@ -132,6 +141,7 @@ Test(group_queue, declaring_makes_a_transient_group_durable)
 /* b has what a did not acknowledge in time. */
 static uint64_t timed_out(uint32_t expiry_s, uint64_t *a)
 {
+    set_earlier_default("retry_min_s=0");
     (void)fixture_setting(f, "shared_group", "ack_timeout_s=2 declared=true");
     *a = member("a", 1, expiry_s, 1);
     publish("1");
@@ -425,6 +435,7 @@ Test(group_queue, each_message_finds_the_member_that_may_have_it)
 
 Test(group_queue, a_refusal_of_what_another_has_by_now_is_too_late)
 {
+    set_earlier_default("retry_min_s=0");
     (void)fixture_setting(f, "shared_group/g/t",
                           "declared=true ack_timeout_s=1");
     (void)member("slow", 1, 0, 1);
@@ -479,6 +490,7 @@ Test(group_queue, many_may_refuse_before_one_may_have_it)
 
 Test(group_queue, a_refusal_of_what_was_taken_back_ends_nothing)
 {
+    set_earlier_default("retry_min_s=0");
     (void)fixture_setting(f, "shared_group", "ack_timeout_s=1");
     (void)member("away", 1, 60, 1);
     close_client("away");

@@ -9,7 +9,7 @@ TestSuite(job_attempts, .init = world_open, .fini = world_close);
 
 Test(job_attempts, only_the_worker_times_a_numbered_job)
 {
-    set_policy("ack_timeout_s=1 max_deliveries=2");
+    set_policy("ack_timeout_s=1 max_deliveries=2 retry_min_s=0");
     struct member *a = join(0, 1, true);
     publish(1);
     pass_ms(3600000);
@@ -56,7 +56,8 @@ Test(job_attempts, a_time_out_recalls_the_reservations)
 
 Test(job_attempts, a_time_out_takes_its_key_along_without_charging_it)
 {
-    set_policy("strategy=hash_topic ordered=true ack_timeout_s=1");
+    set_policy(
+        "strategy=hash_topic ordered=true ack_timeout_s=1 retry_min_s=0");
     struct member *a = join(0, 1, true);
     publish(3);
     struct member *b = join(1, 1, true);
@@ -250,7 +251,7 @@ static unsigned run_crashing_consumer(bool durable)
 
 Test(job_attempts, crashes_bury_only_the_poison_job)
 {
-    set_policy("max_deliveries=3");
+    set_policy("max_deliveries=3 retry_min_s=0");
     publish(60);
     cr_assert_eq(run_crashing_consumer(false), 3);
     cr_assert_eq(dead_letters(), 1);
@@ -266,7 +267,8 @@ Test(job_attempts, two_attempts_are_enough_to_find_it)
 
 Test(job_attempts, it_is_found_in_an_ordered_group)
 {
-    set_policy("max_deliveries=3 strategy=hash_topic ordered=true");
+    set_policy(
+        "max_deliveries=3 strategy=hash_topic ordered=true retry_min_s=0");
     for (unsigned i = 0; i < 20; i++) {
         publish_to("t/a", 1, 1);
         publish_to("t/b", 1, 1);
@@ -278,7 +280,7 @@ Test(job_attempts, it_is_found_in_an_ordered_group)
 
 Test(job_attempts, a_job_on_its_last_attempt_is_spared_once)
 {
-    set_policy("max_deliveries=3 on_reject=retry");
+    set_policy("max_deliveries=3 on_reject=retry retry_min_s=0");
     struct member *a = join(0, 1, false);
     publish(1);
     answer(a, 0, COMMAND_ACK_REJECTED);
@@ -294,7 +296,7 @@ Test(job_attempts, a_job_on_its_last_attempt_is_spared_once)
 
 Test(job_attempts, the_only_job_in_flight_is_not_spared)
 {
-    set_policy("max_deliveries=2 on_reject=retry");
+    set_policy("max_deliveries=2 on_reject=retry retry_min_s=0");
     struct member *a = join(0, 1, false);
     publish(1);
     answer(a, 0, COMMAND_ACK_REJECTED);
@@ -340,7 +342,7 @@ Test(job_attempts, a_session_holds_one_suspect_in_all_its_groups)
 
 Test(job_attempts, without_max_deliveries_there_are_no_suspects)
 {
-    set_policy("");
+    set_policy("max_deliveries=0 retry_min_s=0");
     publish(3);
     for (unsigned i = 0; i < 4; i++) {
         struct member *a = join(0, 1, false);
@@ -403,7 +405,7 @@ Test(job_attempts, a_leaving_member_loses_its_route_at_once)
 
 Test(job_attempts, a_leaving_member_goes_after_five_minutes)
 {
-    set_policy("");
+    set_policy("retry_min_s=0");
     struct member *a = join(0, 1, true);
     publish(1);
     struct member *b = join(1, 1, true);
@@ -418,7 +420,7 @@ Test(job_attempts, a_leaving_member_goes_after_five_minutes)
 
 static void extend_after_unsubscribe(void)
 {
-    set_policy("");
+    set_policy("retry_min_s=0");
     struct member *a = join(0, 1, true);
     publish(1);
     (void)unsubscribe(a);
@@ -449,7 +451,7 @@ Test(job_attempts, an_extension_changes_nothing_at_level_3)
 
 Test(job_attempts, with_a_time_out_a_leaving_member_goes_with_its_last_job)
 {
-    set_policy("ack_timeout_s=2");
+    set_policy("ack_timeout_s=2 retry_min_s=0");
     struct member *a = join(0, 1, false);
     publish(1);
     struct member *b = join(1, 1, false);

@@ -354,7 +354,7 @@ Test(job_pace, strict_order_follows_the_level_and_the_policy)
 
 Test(job_pace, a_return_frees_the_number_of_a_job_that_another_has_finished)
 {
-    set_policy("ack_timeout_s=1");
+    set_policy("ack_timeout_s=1 retry_min_s=0");
     struct member *a = join(0, 1, false);
     publish(1);
     const struct effect late = a->held[0];

@@ -571,7 +571,7 @@ Test(key_lanes, blocked_keys_stay_on_disk_through_sweeps)
 
 Test(key_lanes, a_job_yields_for_less_than_a_minute)
 {
-    set_policy("declared=true on_reject=retry");
+    set_policy("declared=true on_reject=retry max_deliveries=0 retry_min_s=0");
     publish_keys(0, 100, 1);
     f->at.stamp_ms += 3600000;
     publish_keys(100, 1, 1);

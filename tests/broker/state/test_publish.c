@@ -236,8 +236,17 @@ static void member(const char *client, uint64_t node, uint32_t expiry_s,
                     .filter = "$share/g/t", .qos = qos, .id = 3);
 }
 
+static void keep_group_in_memory(void)
+{
+    if (is_current_run()) {
+        cr_assert_not(
+            fixture_setting(f, "shared_group/g", "durable=false").ignored);
+    }
+}
+
 Test(publish, a_transient_group_gets_each_message_once)
 {
+    keep_group_in_memory();
     member("a", 1, 0, 1);
     member("b", 2, 0, 1);
     for (int i = 0; i < 4; i++) {
@@ -404,6 +413,7 @@ Test(publish, a_full_group_says_so)
 /* Its PUBREC may be lost, and the client repeats it. */
 Test(publish, qos_2_that_is_refused_goes_to_nobody)
 {
+    keep_group_in_memory();
     (void)fixture_setting(f, "shared_group/full/t",
                           "declared=true max_messages=1");
     (void)PUBLISH(f, .topic = "t", .payload = "1", .qos = 1);

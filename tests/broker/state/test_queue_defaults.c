@@ -125,13 +125,17 @@ Test(queue_defaults, time_outs_at_qos_0_pass_through_the_disk)
     expect_acknowledged(1, 20);
 }
 
-Test(queue_defaults, share_stops_storing_with_its_persistent_member)
+Test(queue_defaults, an_empty_share_group_ends_after_its_persistent_member)
 {
     join(0, 1, true);
     leave(0);
     end_session("c0");
     cr_assert(group_is_vacant(the_group()));
-    cr_assert_eq(publish_job(1, "t/a", 1, 0).reason, 0x10);
+    bool stores = HAS_LEVEL(SHARED_QUEUES_LEVEL);
+    cr_assert_eq(group_is_leftover(the_group()), stores);
+    cr_assert_eq(publish_job(1, "t/a", 1, 0).reason, stores ? 0 : 0x10);
+    pass_seconds(SHARE_DEFAULT_LINGER_S + 1);
+    cr_assert_null(the_group());
 }
 
 Test(queue_defaults, the_backlog_of_a_persistent_member_outlasts_the_hour)
@@ -160,24 +164,43 @@ Test(queue_defaults, a_full_vacant_queue_refuses_no_publisher)
     cr_assert_eq(group_waiting(find(QUEUE)), 2);
 }
 
+static void visit_numbered(unsigned number)
+{
+    char name[32];
+    (void)snprintf(name, sizeof name, "$queue/%u", number);
+    visit(name);
+}
+
+/* Leftovers go before any other queue, even before an empty one. */
 Test(queue_defaults, unused_vacant_groups_give_way_at_the_bound)
 {
+    enum { EVICTED = 3 };
+    static const char *const order[][EVICTED] = {
+        {"$queue/0", "$share/unused/u", "$queue/1"},
+        {"$share/unused/u", GROUP, "$queue/0"}};
+    bool has_leftovers = HAS_LEVEL(SHARED_QUEUES_LEVEL);
+    const struct groups *groups = machine_groups(f->m[0]);
+    unsigned visited = 0;
     join(0, 1, false);
     (void)publish_job(2, "t/a", 1, 500);
     pass_seconds(1);
     leave(0);
     visit(QUEUE);
     publish_jobs(1, 1, 1);
-    for (unsigned i = 0; i < GROUP_VACANT_MAX; i++) {
-        char name[32];
-        (void)snprintf(name, sizeof name, "$queue/%u", i);
-        if (i == GROUP_VACANT_MAX - 1) {
-            fixture_reload(f, 1);
-        }
-        visit(name);
+    visit_numbered(visited++);
+    visit("$share/unused/u");
+    while (groups_count(groups) < GROUP_VACANT_MAX) {
+        visit_numbered(visited++);
     }
-    cr_assert_eq(groups_count(machine_groups(f->m[0])), GROUP_VACANT_MAX);
-    cr_assert_null(find("$queue/0"));
-    cr_assert_not_null(the_group());
+    fixture_reload(f, 1);
+    for (size_t i = 0; i < EVICTED; i++) {
+        const char *next = order[has_leftovers][i];
+        cr_assert_not_null(find(next), "%s", next);
+        visit_numbered(visited++);
+        cr_assert_null(find(next), "%s", next);
+        cr_assert_eq(groups_count(groups), GROUP_VACANT_MAX);
+    }
+    cr_assert_eq(the_group() == NULL, has_leftovers);
+    cr_assert_eq(read_letters(GROUP), has_leftovers);
     cr_assert_eq(group_waiting(find(QUEUE)), 1);
 }

@@ -108,8 +108,9 @@ static void do_close_some(void)
 }
 
 static const char *const filters[] = {
-    "p/#", "p/a", "p/+", "p/b", "$share/g/s/#", "$share/h/s/a", "$queue/s/+",
-    "$stream/r", "$share/g/$stream/r/s/a"};
+    "p/#",        "p/a",          "p/+",
+    "p/b",        "$share/g/s/#", "$share/h/s/a",
+    "$queue/s/+", "$stream/r",    "$share/g/$stream/r/s/a"};
 
 /* A stream's filters come last, and need level 3. */
 static struct bytes any_filter(void)
@@ -301,50 +302,6 @@ static void do_report(void)
     put(job->node, &(struct command){.type = COMMAND_ACK,
                                      .ack = {buf_bytes(&list), count}});
     buf_close(&list);
-}
-
-static void do_setting(void)
-{
-    static const char *const names[] = {"shared_group", "shared_group/g",
-                                        "shared_group/h/s/a",
-                                        "shared_group/$queue/s/+"};
-    const struct command cmd = {.type = COMMAND_SETTING,
-                                .setting = {.name = bytes_str(names[below(4)]),
-                                            .value = random_policy()}};
-    put(1 + below(2), &cmd);
-}
-
-static void do_group(void)
-{
-    static const char *const names[] = {"$share/g/s/#", "$share/h/s/a",
-                                        "$queue/s/+"};
-    const struct command pass = {
-        .type = COMMAND_PASS,
-        .pass = {.group = bytes_str(names[below(3)]),
-                 .message = {.topic = bytes_str("s/a"),
-                             .payload = bytes_str("x"),
-                             .published_ms = w->f->at.stamp_ms - below(15000),
-                             .qos = (uint8_t)(1 + below(2))}}};
-    const struct command drain = {.type = COMMAND_DRAIN,
-                                  .drain = {.group = bytes_str(names[below(3)]),
-                                            .max = (uint32_t)below(3)}};
-    put(1 + below(2), below(2) == 0 ? &pass : &drain);
-    put_as_sent(pass);
-    if (w->f->at.level < 3) {
-        return;
-    }
-    const struct command jobs = {
-        .type = COMMAND_JOBS,
-        .jobs = {bytes_str(names[below(3)]),
-                 (enum command_jobs_action)below(COMMAND_JOBS_ACTIONS),
-                 ((w->f->at.index - below(8)) << 16) + below(4)}};
-    const struct command shelve = {
-        .type = COMMAND_SHELVE_BLOCKED,
-        .shelve_blocked.group = bytes_str(names[below(3)])};
-    put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
-    random_set_aside(bytes_str(names[below(3)]));
-    random_end_group(names);
-    random_purge(names[below(3)]);
 }
 
 /* Mostly small steps of the calendar; seldom one that is held. */
@@ -561,6 +518,7 @@ static void step(void)
         random_progress();
     }
     random_bridge(filters);
+    random_group_life();
     uint64_t what = below(100);
     if (what < 8) {
         do_open();
@@ -571,7 +529,7 @@ static void step(void)
     } else if (what < 62) {
         do_publish();
     } else if (what < 64) {
-        do_group();
+        random_operator();
     } else if (what < 65) {
         do_kick();
     } else if (what < 80) {
@@ -585,7 +543,7 @@ static void step(void)
     } else if (what < 96) {
         do_leader();
     } else if (what < 97) {
-        do_setting();
+        random_setting();
     } else {
         do_node();
     }
@@ -677,7 +635,7 @@ static void wind_down(void)
     machine_counts(f->m[0], &counts);
     cr_assert_eq(counts.sessions, 0);
     cr_assert_eq(counts.queued, 0);
-    cr_assert_eq(counts.groups, counts.bodies == 0 ? 0 : counts.groups);
+    expect_only_awaited_groups(f->m[0]);
     cr_assert_eq(counts.subscriptions, 0);
     cr_assert_eq(counts.routes, 0);
     for (unsigned n = 0; fixture_backlog(f).dedup_keys > 0; n++) {
@@ -698,6 +656,10 @@ static void run(uint64_t seed, size_t steps, size_t again)
             w->f->at.level = seed >= LEVEL_9_SEED   ? STATE_FORMAT_10_LEVEL
                              : seed >= LEVEL_4_SEED ? 4
                                                     : 3;
+        }
+        if (seed >= LEVEL_10_SEED && i == 900) {
+            flush();
+            w->f->at.level = SHARED_QUEUES_LEVEL;
         }
         if (w->f->at.level >= 4 && i % 200 == 0) {
             flush();
@@ -785,6 +747,13 @@ Test(random, progress_is_published_only_while_its_job_is_unfinished)
     }
     cr_assert(progress.accepted > 0 && progress.too_late > 0 &&
               progress.not_delivered > 0);
+}
+
+Test(random, an_upgrade_to_level_10_leaves_replicas_and_loaded_states_equal)
+{
+    for (uint64_t seed = 0; seed < 3; seed++) {
+        run_again(LEVEL_10_SEED + seed);
+    }
 }
 
 /* The seed can be given, to search longer or to repeat. */

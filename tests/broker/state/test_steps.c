@@ -523,7 +523,8 @@ static void time_out(uint64_t job)
 
 Test(steps, the_first_step_wins_even_from_a_member_that_timed_out)
 {
-    uint64_t job = hold_job("declared=true ack_timeout_s=1", true);
+    uint64_t job =
+        hold_job("declared=true ack_timeout_s=1 retry_min_s=0", true);
     consumers[1].answer = hold_all;
     join(1, 1, true);
     time_out(job);

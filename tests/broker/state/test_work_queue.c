@@ -56,7 +56,9 @@ static void expect_poison_to_pass(const char *policy, bool durable)
     cr_assert_eq(jobs[0].consumer[0], 'c');
 }
 
-#define RECIPE "declared=true ack_timeout_s=1 max_deliveries=5 dead_letter=dead"
+#define RECIPE                                                                 \
+    "declared=true ack_timeout_s=1 max_deliveries=5 dead_letter=dead "         \
+    "retry_min_s=0"
 
 Test(work_queue, a_poison_message_stalls_no_clean_member)
 {
@@ -80,7 +82,7 @@ Test(work_queue, a_poison_message_stalls_no_other_key)
 
 Test(work_queue, a_hanging_member_delays_one_message_at_a_time)
 {
-    set_policy("declared=true ack_timeout_s=1");
+    set_policy("declared=true ack_timeout_s=1 retry_min_s=0");
     consumers[0].answer = hang;
     join(0, 1, false);
     join(1, 1, false);
@@ -421,6 +423,9 @@ Test(work_queue, a_group_lingers_after_its_last_member)
 
 Test(work_queue, a_transient_group_loses_no_delayed_message_with_a_dead_node)
 {
+    if (HAS_LEVEL(SHARED_QUEUES_LEVEL)) {
+        set_policy("durable=false");
+    }
     join(0, 1, false);
     join(1, 1, false);
     for (unsigned job = 1; job <= 30; job++) {
@@ -434,7 +439,7 @@ Test(work_queue, a_transient_group_loses_no_delayed_message_with_a_dead_node)
     expect_acknowledged(1, 30);
 }
 
-Test(work_queue, a_delayed_message_without_subscriber_is_kept_for_a_day)
+Test(work_queue, a_delayed_message_without_subscriber_is_kept)
 {
     (void)publish_job(1, "t/a", 1, 500);
     (void)publish_job(2, "t/a", 0, 500);
@@ -449,7 +454,8 @@ Test(work_queue, a_delayed_message_without_subscriber_is_kept_for_a_day)
     cr_assert_eq(read_letters(LETTERS_UNMATCHED), 1);
     f->at.stamp_ms += LETTERS_UNMATCHED_AGE_S * UINT64_C(1000);
     settle();
-    cr_assert_eq(read_letters(LETTERS_UNMATCHED), 0);
+    cr_assert_eq(read_letters(LETTERS_UNMATCHED),
+                 HAS_LEVEL(NO_AGE_LIMIT_LEVEL));
 }
 
 Test(work_queue, a_subscriber_that_only_the_proposer_knows_is_a_match)

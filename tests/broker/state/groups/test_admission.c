@@ -16,13 +16,16 @@ enum receiver {
     SERVED_QUEUE,
     OFFLINE_QUEUE,
     VACANT_QUEUE,
-    DORMANT_QUEUE, /* vacant for two hours */
+    DORMANT_QUEUE,  /* vacant for two hours */
+    CLEAN_SHARE,    /* its member is clean and hangs */
+    LEFTOVER,       /* the same group after its member has left */
+    SMALL_LEFTOVER, /* it is smaller than the room between 45 and 50 % */
     RECEIVERS
 };
 enum kind { ORDINARY, RESULT, PAYMENT, TIMEOUT, WILL, KINDS };
 
 /* Percent of the disk bound. At 0, the backlog is at its own bound instead. */
-static const unsigned fills[] = {50, 58, 75, 90, 102, 107, 115, 0};
+static const unsigned fills[] = {35, 45, 50, 58, 75, 90, 102, 107, 115, 0};
 #define FILLS (sizeof fills / sizeof fills[0])
 
 /* One word for each kind, and in it one letter for each fill: the message is
@@ -34,36 +37,39 @@ static const struct decisions {
     const char *outcomes;
 } table[] = {
     /* clang-format off */
-    /*                        ordinary result   payment  time-out will */
-    {ONLINE_SESSION,  2,  2, "....RRRs -------- -------- ....www. ........"},
-    {ONLINE_SESSION,  3,  3, "....RRRs ....RRRR ....RRRR ....www. ........"},
-    {ONLINE_SESSION,  4, 10, "....RRRs ....RRRR ......RR ....www. ........"},
-    {OFFLINE_SESSION, 2,  2, "..ssssss -------- -------- ..sswwws ..ssssss"},
-    {OFFLINE_SESSION, 3,  3, "..ssssss ..RRRRRR ..RRRRRR ..sswwws ..ssssss"},
-    {OFFLINE_SESSION, 4, 10, "..ssssss ..RRRRRR ......RR ..ssssss ..ssssss"},
-    {DECLARED,        2,  2, "....RRR. -------- -------- ....www. ........"},
-    {DECLARED,        3,  3, "....RRR. ....RRR. ....RRR. ....www. ........"},
-    {DECLARED,        4, 10, "....RRR. ....RRR. ......R. ....www. ........"},
-    {LETTER_TOPIC,    2,  2, "........ -------- -------- ....www. ........"},
-    {LETTER_TOPIC,    3,  3, "....RRR. ......R. ....RRR. ....www. ........"},
-    {LETTER_TOPIC,    4, 10, "....RRR. ......R. ......R. .....ww. ........"},
-    {SINK,            2,  2, "....RRR. -------- -------- ....www. ........"},
-    {SINK,            3,  3, "....RRR. ....RRR. ....RRR. ....www. ........"},
-    {SINK,            4, 10, "....RRR. ....RRR. ......R. ....www. ........"},
-    {SERVED_SHARE,    2,  2, "...sssss -------- -------- ....www. ........"},
-    {SERVED_SHARE,    3,  3, "...sssss ...RRRRR ...RRRRR ....www. ........"},
-    {SERVED_SHARE,    4, 10, "...sssss ...RRRRR ......RR ....www. ........"},
-    {SERVED_QUEUE,    2,  2, "...sssss -------- -------- ....www. ........"},
-    {SERVED_QUEUE,    3,  3, "...sssss ...RRRRR ...RRRRR ....www. ........"},
-    {SERVED_QUEUE,    4, 10, "....RRRR ....RRRR ......RR ....www. ........"},
-    {OFFLINE_QUEUE,   2,  2, "...sssss -------- -------- ...swwws ...sssss"},
-    {OFFLINE_QUEUE,   3,  3, "...sssss ...RRRRR ...RRRRR ...swwws ...sssss"},
-    {OFFLINE_QUEUE,   4,  4, "...sssss ...RRRRR ......RR ...sssss ...sssss"},
-    {OFFLINE_QUEUE,   5, 10, "...sssss ...RRRRR ......RR ...ssss. ...sssss"},
-    {VACANT_QUEUE,    4,  4, "...sssss ...RRRRR ......RR ...swwws ...sssss"},
-    {VACANT_QUEUE,    5, 10, "...sssss ...RRRRR ......RR ...swww. ...sssss"},
-    {DORMANT_QUEUE,   4,  4, "...sssss ...RRRRR ......RR ...swwws ...sssss"},
-    {DORMANT_QUEUE,   5, 10, ".sssssss .RRRRRRR .RRRRRRR .ssssss. .sssssss"},
+    /*                        ordinary   result     payment    time-out   will */
+    {ONLINE_SESSION,  2,  2, "......RRRs ---------- ---------- ......www. .........."},
+    {ONLINE_SESSION,  3,  3, "......RRRs ......RRRR ......RRRR ......www. .........."},
+    {ONLINE_SESSION,  4, 10, "......RRRs ......RRRR ........RR ......www. .........."},
+    {OFFLINE_SESSION, 2,  2, "....ssssss ---------- ---------- ....sswwws ....ssssss"},
+    {OFFLINE_SESSION, 3,  3, "....ssssss ....RRRRRR ....RRRRRR ....sswwws ....ssssss"},
+    {OFFLINE_SESSION, 4, 10, "....ssssss ....RRRRRR ........RR ....ssssss ....ssssss"},
+    {DECLARED,        2,  2, "......RRR. ---------- ---------- ......www. .........."},
+    {DECLARED,        3,  3, "......RRR. ......RRR. ......RRR. ......www. .........."},
+    {DECLARED,        4, 10, "......RRR. ......RRR. ........R. ......www. .........."},
+    {LETTER_TOPIC,    2,  2, ".......... ---------- ---------- ......www. .........."},
+    {LETTER_TOPIC,    3,  3, "......RRR. ........R. ......RRR. ......www. .........."},
+    {LETTER_TOPIC,    4, 10, "......RRR. ........R. ........R. .......ww. .........."},
+    {SINK,            2,  2, "......RRR. ---------- ---------- ......www. .........."},
+    {SINK,            3,  3, "......RRR. ......RRR. ......RRR. ......www. .........."},
+    {SINK,            4, 10, "......RRR. ......RRR. ........R. ......www. .........."},
+    {SERVED_SHARE,    2,  2, ".....sssss ---------- ---------- ......www. .........."},
+    {SERVED_SHARE,    3,  3, ".....sssss .....RRRRR .....RRRRR ......www. .........."},
+    {SERVED_SHARE,    4, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
+    {SERVED_QUEUE,    2,  2, ".....sssss ---------- ---------- ......www. .........."},
+    {SERVED_QUEUE,    3,  3, ".....sssss .....RRRRR .....RRRRR ......www. .........."},
+    {SERVED_QUEUE,    4, 10, "......RRRR ......RRRR ........RR ......www. .........."},
+    {OFFLINE_QUEUE,   2,  2, ".....sssss ---------- ---------- .....swwws .....sssss"},
+    {OFFLINE_QUEUE,   3,  3, ".....sssss .....RRRRR .....RRRRR .....swwws .....sssss"},
+    {OFFLINE_QUEUE,   4,  4, ".....sssss .....RRRRR ........RR .....sssss .....sssss"},
+    {OFFLINE_QUEUE,   5, 10, ".....sssss .....RRRRR ........RR .....ssss. .....sssss"},
+    {VACANT_QUEUE,    4,  4, ".....sssss .....RRRRR ........RR .....swwws .....sssss"},
+    {VACANT_QUEUE,    5, 10, ".....sssss .....RRRRR ........RR .....swww. .....sssss"},
+    {DORMANT_QUEUE,   4,  4, ".....sssss .....RRRRR ........RR .....swwws .....sssss"},
+    {DORMANT_QUEUE,   5, 10, "...sssssss ...RRRRRRR ...RRRRRRR ...ssssss. ...sssssss"},
+    {CLEAN_SHARE,    10, 10, ".....sssss .....RRRRR ........RR ......www. .........."},
+    {LEFTOVER,       10, 10, ".sssssssss .....ssss. ........s. .....swww. .sssssssss"},
+    {SMALL_LEFTOVER, 10, 10, "..ssssssss .....ssss. ........s. .....swww. ..ssssssss"},
     /* clang-format on */
 };
 
@@ -130,6 +136,13 @@ static void add_receiver(enum receiver receiver)
     case DORMANT_QUEUE:
         disconnect(subscribe("r", QUEUE, 0));
         f->at.stamp_ms += receiver == DORMANT_QUEUE ? 7200000 : 0;
+        break;
+    case CLEAN_SHARE:
+        (void)subscribe("r", GROUP, 0);
+        break;
+    case LEFTOVER:
+    case SMALL_LEFTOVER:
+        disconnect(subscribe("r", GROUP, 0));
         break;
     case RECEIVERS:
         cr_assert_fail();
@@ -237,18 +250,28 @@ static char outcome_of(enum kind kind, unsigned fill)
     return outcome;
 }
 
+static unsigned backlog_of(enum receiver receiver)
+{
+    if (receiver == SMALL_LEFTOVER) {
+        return 3;
+    }
+    return receiver == OFFLINE_SESSION ? 1001 : 270;
+}
+
 static void expect_decisions(const struct decisions *row, uint32_t level)
 {
     world_open();
     f->at.level = level;
     (void)fixture_setting(f, "durable_queues", "true");
+    (void)fixture_setting(f, "tenant_share", "100");
     (void)fixture_setting(f, "shared_group/other/fill", "declared=true");
     set_number("queue_head_max", 1);
-    for (unsigned i = 0; i < 200; i++) {
+    unsigned others = row->receiver == SMALL_LEFTOVER ? 500 : 200;
+    for (unsigned i = 0; i < others; i++) {
         (void)PUBLISH(f, .topic = "fill", .qos = 1);
     }
     add_receiver(row->receiver);
-    publish_jobs(1, row->receiver == OFFLINE_SESSION ? 1001 : 270, 1);
+    publish_jobs(1, backlog_of(row->receiver), 1);
     char outcomes[KINDS * (FILLS + 1)];
     char *next = outcomes;
     for (enum kind kind = ORDINARY; kind < KINDS; kind++) {

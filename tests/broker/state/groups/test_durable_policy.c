@@ -59,7 +59,13 @@ Test(durable_policy, jobs_wait_for_a_week)
     pass_seconds(10);
     set_for_all("durable=true prefetch=1"); /* does not revive them */
     (void)publish_job(4, "t/a", 1, 0);
-    expect_both(0, 3);
+    if (HAS_LEVEL(NO_AGE_LIMIT_LEVEL)) {
+        expect_both(4, 0);
+        cr_assert(group_is_leftover(find(QUEUE)) &&
+                  group_is_leftover(find(GROUP)));
+    } else {
+        expect_both(0, 3);
+    }
 }
 
 Test(durable_policy, a_declared_group_backs_off_and_gives_up)
@@ -125,7 +131,8 @@ Test(durable_policy, removing_it_loses_no_job)
     settle();
     expect_acknowledged(1, 3);
     leave(0);
-    cr_assert_not(find(GROUP)->durable);
+    cr_assert_eq(find(GROUP)->durable, HAS_LEVEL(SHARED_QUEUES_LEVEL));
+    cr_assert_not(find(GROUP)->policy.lasting);
 }
 
 Test(durable_policy, a_sink_keeps_its_own_retries)

@@ -13,6 +13,22 @@ TestSuite(queue_life, .init = setup, .fini = world_close);
 
 /* ---- waiting */
 
+static void expect_waiting(const char *queue, unsigned count)
+{
+    cr_assert_eq(group_waiting(find(queue)), count);
+    cr_assert_not(group_is_leftover(find(queue)));
+}
+
+/* The queue has become a leftover. Below that level, it has ended. */
+static void expect_wait_over(const char *queue, unsigned count)
+{
+    bool stays = HAS_LEVEL(NO_AGE_LIMIT_LEVEL);
+    const struct group *g = find(queue);
+    cr_assert_eq(read_letters(queue), stays ? 0 : count);
+    cr_assert_eq(g != NULL && g->durable, stays);
+    cr_assert(!stays || (group_is_leftover(g) && group_waiting(g) == count));
+}
+
 Test(queue_life, only_a_queue_with_a_worker_waits_a_week)
 {
     visit(OLD);
@@ -26,10 +42,10 @@ Test(queue_life, only_a_queue_with_a_worker_waits_a_week)
     cr_assert_eq(find(OLD)->policy.linger_s, WEEK);
     publish_jobs(1, 3, 1);
     skip_seconds(WEEK - 1);
-    cr_assert_eq(group_waiting(find(OLD)), 3);
+    expect_waiting(OLD, 3);
     skip_seconds(1);
-    cr_assert_not(find(OLD)->durable);
-    cr_assert_eq(read_letters(OLD), 3);
+    cr_assert_not_null(find(OLD));
+    expect_wait_over(OLD, 3);
 }
 
 Test(queue_life, an_empty_queue_waits_for_its_first_job)
@@ -41,8 +57,9 @@ Test(queue_life, an_empty_queue_waits_for_its_first_job)
     publish_jobs(1, 1, 1);
     skip_seconds(WEEK - 1);
     publish_jobs(2, 2, 1);
+    expect_waiting(OLD, 2);
     skip_seconds(1);
-    cr_assert_eq(read_letters(OLD), 2);
+    expect_wait_over(OLD, 2);
 }
 
 Test(queue_life, a_pause_stops_the_wait_and_a_resume_restarts_it)
@@ -53,9 +70,9 @@ Test(queue_life, a_pause_stops_the_wait_and_a_resume_restarts_it)
     skip_seconds(3 * WEEK);
     set(OLD_POLICY, "");
     skip_seconds(WEEK - 1);
-    cr_assert_eq(group_waiting(find(OLD)), 3);
+    expect_waiting(OLD, 3);
     skip_seconds(1);
-    cr_assert_eq(read_letters(OLD), 3);
+    expect_wait_over(OLD, 3);
 }
 
 Test(queue_life, only_a_queue_with_jobs_outlasts_its_declaration)
@@ -74,9 +91,11 @@ Test(queue_life, only_a_queue_with_jobs_outlasts_its_declaration)
     set(OLD_POLICY, "");
     set(NEW_POLICY, "");
     skip_seconds(WEEK - 1);
-    cr_assert_eq(read_letters(OLD) + read_letters(NEW), 0);
+    expect_waiting(OLD, 3);
+    expect_waiting(NEW, 3);
     skip_seconds(1);
-    cr_assert_eq(read_letters(OLD) + read_letters(NEW), 6);
+    expect_wait_over(OLD, 3);
+    expect_wait_over(NEW, 3);
 }
 
 Test(queue_life, an_explicit_linger_is_unchanged)
@@ -319,6 +338,7 @@ Test(queue_life, deleting_leaves_dead_letters_unless_they_are_discarded)
 
 Test(queue_life, an_ended_queue_stores_timeouts_until_it_is_deleted)
 {
+    ONLY_BELOW(NO_AGE_LIMIT_LEVEL);
     strand_jobs(3000);
     for (unsigned job = 3001; job <= 3002; job++) {
         (void)publish_job(job, "t/a", 1, 500);
@@ -336,6 +356,24 @@ Test(queue_life, an_ended_queue_stores_timeouts_until_it_is_deleted)
     cr_assert_null(find(OLD));
 }
 
+Test(queue_leftover, it_stores_all_jobs_until_it_is_deleted,
+     .fini = world_close)
+{
+    open_at(NO_AGE_LIMIT_LEVEL);
+    strand_jobs(3000);
+    skip_seconds(WEEK);
+    expect_wait_over(OLD, 3000);
+    (void)publish_job(3001, "t/a", 1, 500);
+    publish_jobs(3002, 3002, 1);
+    skip_seconds(3 * WEEK);
+    expect_wait_over(OLD, 3002);
+    cr_assert_eq(end_group(OLD, "", false), HANDOVER_ALLOWED);
+    skip_seconds(1);
+    cr_assert_null(find(OLD));
+    skip_seconds(3 * WEEK);
+    cr_assert_eq(read_letters(OLD), 3002);
+}
+
 Test(queue_life, a_queue_keeps_its_first_timeouts_during_and_after_its_end)
 {
     strand_jobs(3000);
@@ -345,7 +383,8 @@ Test(queue_life, a_queue_keeps_its_first_timeouts_during_and_after_its_end)
     f->at.stamp_ms += WEEK * UINT64_C(1000);
     (void)fixture_apply(
         f, 1, &(struct command){.type = COMMAND_EXPIRE, .expire.max = 10});
-    cr_assert(group_is_abandoned(find(OLD)));
+    cr_assert(HAS_LEVEL(NO_AGE_LIMIT_LEVEL) ? group_is_leftover(find(OLD))
+                                            : group_is_abandoned(find(OLD)));
     skip_seconds(1);
     skip_seconds(HOUR);
     cr_assert_not_null(find(OLD));
@@ -629,6 +668,9 @@ Test(queue_life, an_unsafe_end_is_refused)
     strand_jobs(1);
     cr_assert_eq(end_group(OLD, NEW, true), HANDOVER_NO_SUCCESSOR);
     cr_assert_eq(end_group(OLD, OLD, true), HANDOVER_SAME_GROUP);
+    if (HAS_LEVEL(SHARED_QUEUES_LEVEL)) {
+        set_policy("durable=false");
+    }
     visit(GROUP);
     cr_assert_eq(end_group(OLD, GROUP, true), HANDOVER_TRANSIENT_SUCCESSOR);
     set_policy("declared=true tenant=other");

@@ -5,11 +5,14 @@
 #include "broker/state/ground/groups/waiting.h"
 #include "tests/broker/state/job_world.h"
 
+/* Only a job with unlimited attempts can be lost again and again. */
 static void open_at_level(uint32_t level)
 {
     f = fixture_open();
     f->at.level = level;
-    fixture_expire(f);
+    cr_assert_not(
+        fixture_setting(f, "shared_group/g", "max_deliveries=0 retry_min_s=0")
+            .ignored);
 }
 
 /* As TEST_BOTH_SIDES, whose header has another world. */
@@ -94,6 +97,19 @@ TEST_AT_AND_BELOW(the_third_loss_delays_only_the_oldest_job, LOSS_YIELD_LEVEL)
     EXPECT_JOBS(m, has_level ? "2 3" : "1 2 3");
     pass_ms(100);
     EXPECT_JOBS(m, has_level ? "2 3 1" : "1 2 3");
+}
+
+Test(lost_job, with_default_attempts_the_others_pass_it_too)
+{
+    cr_assert_not(fixture_setting(f, "shared_group/g", "").ignored);
+    struct member *m = join(0, 1, true);
+    publish(10);
+    for (unsigned round = 0; group_unfinished(the_group()) > 0; round++) {
+        cr_assert_lt(round, 100);
+        work_until(m, 1, 1000);
+        pass_ms(20000);
+    }
+    cr_assert_eq(dead_letters(), 1);
 }
 
 Test(lost_job, with_clean_sessions_in_a_declared_group)

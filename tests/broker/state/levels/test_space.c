@@ -58,7 +58,9 @@ static void expect_end(bool is_kept, uint64_t in_ms)
 TEST_BOTH_SIDES(space_levels, jobs_outlast_the_policy_durable, KEPT_END_LEVEL)
 {
     change_policy("durable=true", "durable=false");
-    expect_end(has_level, WEEK_MS - 2 * HOUR_MS);
+    /* Without an end, it had the promise of a week from the change. */
+    expect_end(has_level,
+               WEEK_MS - (HAS_LEVEL(NO_AGE_LIMIT_LEVEL) ? 0 : 2 * HOUR_MS));
 }
 
 TEST_BOTH_SIDES(space_levels, jobs_outlast_a_shorter_linger, KEPT_END_LEVEL)
