@@ -94,6 +94,8 @@ bool refused_letter_may_retain(const struct machine *m,
                                const struct letter *letter,
                                const struct message *msg)
 {
+    const struct route_context context = {.login =
+                                              refused_letter_retainer(letter)};
     return !is_checked_retained(m, letter) || msg->payload_len == 0 ||
-           machine_may_retain(m, msg, refused_letter_retainer(letter));
+           machine_may_retain(m, msg, &context);
 }

@@ -59,8 +59,8 @@ uint64_t machine_retained_size(const struct machine *m, struct bytes topic,
     return is_own ? message_size(old->body->message) : 0;
 }
 
-static bool may_retain(const struct machine *m, const struct message *msg,
-                       const struct route_context *context)
+bool machine_may_retain(const struct machine *m, const struct message *msg,
+                        const struct route_context *context)
 {
     return !retained_full(m, msg) &&
            (!quota_applies(m->quotas) || context->settles ||
@@ -68,12 +68,6 @@ static bool may_retain(const struct machine *m, const struct message *msg,
                 m->quotas, context->login, QUOTA_RETAINED, message_size(msg),
                 machine_retained_size(m, message_topic(msg), context->login),
                 NULL));
-}
-
-bool machine_may_retain(const struct machine *m, const struct message *msg,
-                        struct holder_id login)
-{
-    return may_retain(m, msg, &(struct route_context){.login = login});
 }
 
 static void announce_replacement(const struct routing *r)
@@ -98,7 +92,7 @@ static bool route_retained(struct routing *r,
         (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
         return true;
     }
-    if (!may_retain(m, r->msg, context)) {
+    if (!machine_may_retain(m, r->msg, context)) {
         machine_discarded(m, bytes_str("retained messages"),
                           COUNTER_DROPPED_QUOTA, 1);
         return false;
@@ -630,7 +624,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         return true;
     }
     bool met = whole && msg->retain && msg->payload_len > 0 &&
-               !may_retain(m, msg, plan->context);
+               !machine_may_retain(m, msg, plan->context);
     size_t n = whole || queued ? plan->groups : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);

@@ -97,6 +97,6 @@ struct message *machine_restamp(const struct machine *m,
                                 const struct message *msg, uint32_t expiry_s);
 /* Do the retained limits, and the login's share of them, admit this message? */
 bool machine_may_retain(const struct machine *m, const struct message *msg,
-                        struct holder_id login);
+                        const struct route_context *context);
 
 #endif
