@@ -55,6 +55,14 @@ class Calls:
         self.assertAlmostEqual(late.total_seconds(), 0.5, delta=0.6)
         self.assertEqual(call("try_settle", "paid", topic, 1, dedup_id="voucher"), "accepted")
 
+    def test_the_time_out_of_another_login_is_not_doubled(self):
+        client = self.connect()
+        self.node.api("/api/v5/publish", "POST",
+                      {"topic": f"$delayed/1h;id=taken/{self.topic}", "payload": "close"})
+        self.assert_error(client.answer("schedule", "taken", self.topic, 1, delay="1h"),
+                          "RefusedError", "another login")
+        self.assertEqual(len(self.pending()), 1)
+
     def test_refusals_are_distinct_and_keep_the_connection(self):
         client, topic = self.connect(), self.topic
         self.assert_error(client.answer("enqueue", topic, 1, dedup_id="k"), "NoGroupError", topic)

@@ -5,7 +5,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 from ctl import ctl
-from harness import Cluster
+from harness import Cluster, wait_until
 from testlib.clock import DAY, Clock
 from testlib.control_case import PATIENCE_S
 from testlib.step_case import MALFORMED, StepCase, pairs, step
@@ -126,6 +126,27 @@ class GuardsTest(GuardsCase):
         self.assertEqual([step(client, self.timeout(), "").reason for _ in range(2)], [0, 0x10])
         self.assertEqual(self.pending(), 0)
 
+    def test_a_refusal_without_an_answer_is_kept(self):
+        till = self.connect(username="till")
+        step(till, self.timeout())
+        self.settle_over_mqtt(till)
+        cases = (("till", self.timeout(), "close", "already settled"),
+                 ("clerk", self.timeout(";once"), "close", "another login"),
+                 ("till", self.timeout("-new"), "", "empty payload"))
+        path = "/mqtt/misaddressed?topic=" + self.topic
+        count = 0
+        for version, qos in (4, 1), (4, 2), (4, 0), (5, 0):
+            for user, topic, payload, cause in cases:
+                client = self.connect(version=version, username=user)
+                client.publish(topic, payload, qos)
+                client.disconnect()
+                count += 1
+                wait_until(lambda: len(self.get(path)["data"]) == count, PATIENCE_S, "it is kept")
+                self.assertIn(cause, self.get(path)["data"][-1]["error"])
+        replay = self.call(200, "POST", "/mqtt/misaddressed/replay", {}).body
+        self.assertEqual(replay["replayed"], 0)
+        self.assertEqual(self.pending(), 0)
+
     def test_a_late_payment_is_in_the_history(self):
         self.pay(409)  # too early
         self.put(200, self.shop, delay_s=0)
@@ -157,6 +178,19 @@ class FailoverTest(GuardsCase):
             for self.order in "open", paid:
                 self.assert_refused(step(client, self.timeout(";once")), MALFORMED, "another login")
         self.assertEqual(self.put(409, self.shop)["conflict"], "settled")
+
+
+class LowerLevelTest(GuardsCase):
+    options = ("cluster_feature_level 9",)
+
+    def test_the_old_rules_hold_until_the_upgrade_is_finished(self):
+        self.put(200, self.shop)
+        self.pay()
+        self.put(200, self.shop)
+        self.put(200, self.support)
+        self.assertEqual(step(self.connect(), self.timeout(";once")).reason, 0)
+        self.assertEqual(self.pending(), 3)
+        self.assertEqual(len(self.get("/history?outcome=settled")["data"]), 1)
 
 
 class ForgottenTest(unittest.TestCase):

@@ -6,10 +6,10 @@
 #include "broker/mqtt/topic.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/delayed.h"
+#include "broker/state/ground/command_address.h"
 #include "broker/state/ground/letter_reason.h"
 
 #include <assert.h>
-#include <inttypes.h>
 
 /* A replay cannot ask a token, or another grant that came with the login. */
 static bool can_authorize_again(const struct session *s)
@@ -48,22 +48,6 @@ bool refusal_is_unreported(const struct session *s,
     return s->version != MQTT_5_0 && r->reason != REASON_QUOTA_EXCEEDED;
 }
 
-/* A command has only the parsed form of a $delayed topic. */
-static void put_address(struct buf *out, const struct command_publish *p)
-{
-    if (p->delayed) {
-        buf_printf(out, "$delayed/%" PRIu64 "%s",
-                   p->delay_absolute ? p->delay / 1000 : p->delay,
-                   p->delay_absolute ? "" : "ms");
-        if (p->delayed_id.len > 0) {
-            buf_add_str(out, ";id=");
-            buf_add(out, p->delayed_id.p, p->delayed_id.len);
-        }
-        buf_add_str(out, p->naming.once ? ";once/" : "/");
-    }
-    buf_add(out, p->message.topic.p, p->message.topic.len);
-}
-
 static const char *error_of(const struct exchange_result *r)
 {
     if (r->routed) {
@@ -94,7 +78,7 @@ struct command refusal_command(const struct session *s,
                     .message = refused->message}};
     delayed_describe(s, &(struct topic_publish){.kind = TOPIC_DELAYED},
                      &c.publish);
-    put_address(address, refused);
+    command_put_address(address, refused);
     refusal_describe(s, &c.publish,
                      r->routed ? LETTER_NOT_RETAINED : LETTER_BAD_REQUEST,
                      buf_bytes(address), error_of(r));

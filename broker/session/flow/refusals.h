@@ -8,10 +8,6 @@
 #include "broker/session/core/session_state.h"
 #include "broker/state/ground/command.h"
 
-#define REFUSAL_ADDRESS_MAX                                                    \
-    256U /* bytes that are kept of the topic as sent                           \
-          */
-
 /* Addresses a command to the list. It must be `delayed`, and name its
  * publisher. `reason` is as in struct command_refusal, and `error` is a static
  * text. */

@@ -1,6 +1,7 @@
 /* PUBLISH, STEP, PASS and RELEASE. */
 #include "base/counter.h"
 #include "base/planted.h"
+#include "base/utf8.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/timer_tag.h"
@@ -9,6 +10,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/step.h"
+#include "broker/state/ground/command_address.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/admission.h"
@@ -72,6 +74,26 @@ static uint8_t keep_misaddressed(struct machine *m,
     return REASON_SUCCESS;
 }
 
+/* An MQTT client gets no answer at QoS 0, and may have left by now. */
+static void keep_if_unanswered(struct machine *m,
+                               const struct command_publish *p,
+                               enum step_refusal refusal)
+{
+    if (!step_refusal_is_timeout_guard(refusal) || p->message.qos > 0 ||
+        p->client_id.len == 0) {
+        return;
+    }
+    struct buf address = {0};
+    command_put_address(&address, p);
+    struct command_publish kept = *p;
+    kept.address = utf8_truncate(buf_bytes(&address), REFUSAL_ADDRESS_MAX);
+    kept.address_error = bytes_str(step_refusal_text(refusal));
+    kept.refusal = (struct command_refusal){.reason = LETTER_BAD_REQUEST,
+                                            .is_final = true};
+    (void)keep_misaddressed(m, &kept);
+    buf_close(&address);
+}
+
 static bool is_kept_if_unmatched(const struct machine *m,
                                  const struct command_publish *p)
 {
@@ -105,6 +127,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         return result->reason;
     }
     if (p->delayed && machine_publish_later(m, p, result)) {
+        keep_if_unanswered(m, p, (enum step_refusal)result->refusal);
         return result->reason;
     }
     struct message_parts parts = p->message;

@@ -7,6 +7,7 @@
 #include "broker/state/ground/ended/ended.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/tenants.h"
+#include "broker/state/routing/letters.h"
 #include "tests/broker/state/levels/both_sides.h"
 
 #define DELAY_MS 60000U
@@ -192,6 +193,18 @@ GUARDED(a_payment_that_sets_a_settled_name_is_not_refunded)
     cr_assert_eq(result.refusal, has_level ? STEP_NAME_SETTLED : STEP_OK);
     cr_assert_eq(result.timeout_state, TIMEOUT_NONE);
     cr_assert_eq(pay("shop", "order", "card").routed, has_level);
+}
+
+GUARDED(a_refusal_at_qos_0_is_kept)
+{
+    open_and_pay("shop", "order");
+    struct command c = request_of("shop", "order");
+    expect_refused(c, STEP_NAME_SETTLED, has_level);
+    c.publish.message.qos = 0;
+    expect_refused(c, STEP_NAME_SETTLED, has_level);
+    const struct lane *kept =
+        lanes_find(machine_lanes(f->m[0]), bytes_str(LETTERS_MISADDRESSED));
+    cr_assert_eq(kept != NULL ? kept->count : 0, has_level ? 1 : 0);
 }
 
 /* ---- other logins */
