@@ -250,6 +250,29 @@ static void operate_delayed(struct mq_node *n, struct rand *random)
     mq_submit(n, &c);
 }
 
+#define JOB_POLICY SHARE_SETTING "/$queue/operator"
+
+/* With every seventh seed, an operator publishes without a QoS to a queue that
+ * has no consumer. The replicas must agree on its job, until that expires. */
+static void operate_job(struct mq_node *n)
+{
+    if (sim_current->opt.seed % 7 != 0 ||
+        machine_level(replica_machine(n->replica)) < BROKER_JOBS_LEVEL) {
+        return;
+    }
+    const struct command declare = {
+        .type = COMMAND_SETTING,
+        .setting = {bytes_str(JOB_POLICY),
+                    bytes_str("allow_qos0=true declared=true max_messages=1")}};
+    const struct command publish = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.is_job = true,
+                    .expiry_s = 2,
+                    .message.topic = bytes_str("operator")}};
+    mq_submit(n, &declare);
+    mq_submit(n, &publish);
+}
+
 /* An operator imports sessions and queues of clients that never connect. The
  * replicas must agree on them through crashes and snapshots. */
 static void operate_import(struct mq_node *n, struct rand *random)
@@ -258,24 +281,13 @@ static void operate_import(struct mq_node *n, struct rand *random)
         rand_below(random, 50) != 0) {
         return;
     }
-    /* With every seventh seed, it is a queue that gets jobs without a QoS. */
-    bool has_queue =
-        sim_current->opt.seed % 7 == 0 &&
-        machine_level(replica_machine(n->replica)) >= BROKER_JOBS_LEVEL;
-    if (has_queue) {
-        mq_submit(n, &(struct command){
-                         .type = COMMAND_PUBLISH,
-                         .publish = {.is_job = true,
-                                     .expiry_s = UINT32_MAX,
-                                     .message.topic = bytes_str("imported")}});
-    }
     struct buf record = {0};
     import_sample(&record, 1 + (unsigned)rand_below(random, 3),
-                  bytes_str("imported"),
-                  bytes_str(has_queue ? "$queue/imported" : "imported/#"));
+                  bytes_str("imported"), bytes_str("imported/#"));
     mq_submit(n, &(struct command){.type = COMMAND_IMPORT,
                                    .import = buf_bytes(&record)});
     buf_close(&record);
+    operate_job(n);
 }
 
 void mq_operate(struct mq_node *n, struct rand *random)
@@ -302,7 +314,8 @@ void mq_group_setting(struct mq_shared *s, const struct command_setting *c)
         bytes_equal_str(c->name, DEDUP_MEMORY_SETTING)) {
         return; /* the nodes set these themselves */
     }
-    if (bytes_equal_str(c->name, CLEAN_SETTING)) {
+    if (bytes_equal_str(c->name, CLEAN_SETTING) ||
+        bytes_equal_str(c->name, JOB_POLICY)) {
         return;
     }
     if (share_policy_apply(&p, c->value, error) != 0) {
