@@ -117,15 +117,18 @@ void message_filter_properties(struct buf *out, const struct properties *p)
 #define FLAT_RETAIN 0x04u
 #define FLAT_PUBLISHER 0x08u /* it follows the payload */
 #define FLAT_STEP_TAG  0x10u /* it comes last */
+#define FLAT_HEAD_SIZE (1 + 3 * sizeof(uint64_t))
 
 void message_parts_encode(struct buf *out, const struct message_parts *parts)
 {
-    buf_add_u8(out, (uint8_t)(parts->qos | (parts->retain ? FLAT_RETAIN : 0) |
-                              (parts->publisher.len > 0 ? FLAT_PUBLISHER : 0) |
-                              (parts->step_tag.len > 0 ? FLAT_STEP_TAG : 0)));
-    buf_add_u64(out, parts->origin);
-    buf_add_u64(out, parts->published_ms);
-    buf_add_u64(out, parts->expires_ms);
+    uint8_t *w = buf_reserve(out, FLAT_HEAD_SIZE);
+    *w++ = (uint8_t)(parts->qos | (parts->retain ? FLAT_RETAIN : 0) |
+                     (parts->publisher.len > 0 ? FLAT_PUBLISHER : 0) |
+                     (parts->step_tag.len > 0 ? FLAT_STEP_TAG : 0));
+    w = bytes_put_u64(w, parts->origin);
+    w = bytes_put_u64(w, parts->published_ms);
+    (void)bytes_put_u64(w, parts->expires_ms);
+    out->len += FLAT_HEAD_SIZE;
     buf_add_blob(out, parts->topic);
     buf_add_blob(out, parts->properties);
     buf_add_blob(out, parts->payload);
