@@ -8,10 +8,12 @@ import threading
 import time
 import unittest
 
+import system_modules  # noqa: F401
 import mqtt
 import tier
 from harness import Cluster, wait_until
 from test_clean_sessions import metric, publishes, receive
+from testlib import releases
 
 SIZE = 50_000
 RATE = 20_000_000  # bytes a second
@@ -20,11 +22,14 @@ RATE = 20_000_000  # bytes a second
 class Case(unittest.TestCase):
     options = ()
     delay_s = 0
+    release = None
 
     def setUp(self):
         self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(8))
-        self.cluster = self.enterContext(Cluster(3, workers=2, options=self.options,
-                                                 relayed=self.delay_s > 0))
+        cluster = Cluster(3, workers=2, options=self.options, relayed=self.delay_s > 0)
+        for node in cluster.nodes:
+            node.program = self.release and releases.released_daemon(self.release)
+        self.cluster = self.enterContext(cluster)
         self.here, self.there = self.cluster.followers()
         if self.delay_s:
             self.cluster.network.delay(self.there.number, self.delay_s)
@@ -160,6 +165,20 @@ class OlderLevelTest(Case):
         self.flood("bulk", 1, range(400))
         self.assertEqual(self.read_slowly(slow, 400), list(range(400)))
         self.assertEqual(self.pauses(), 0)
+
+
+@tier.deep_only
+class UpgradeTest(Case):
+    release = "0.9.0"
+
+    def test_links_to_older_nodes_stay_up_and_pacing_begins_with_the_last_restart(self):
+        leader = self.cluster.leader()
+        releases.upgrade(self.there)
+        self.assert_complete(self.there, 1, 400)
+        self.assertEqual(self.here.log_count("invalid frame"), 0)
+        releases.upgrade(self.here, leader)
+        releases.wait_for_level(self.cluster.nodes, releases.NEW_LEVEL)
+        self.assert_complete(self.there, 0, 1200)
 
 
 if __name__ == "__main__":
