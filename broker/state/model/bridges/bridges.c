@@ -64,7 +64,9 @@ void bridge_record_encode(struct buf *out, const struct bridge_record *record)
     buf_add_blob(out, record->deletions);
     buf_add_blob(out, record->destinations);
     buf_add_uvarint(out, record->session);
-    buf_add_blob(out, record->queued);
+    if (record->queued.len > 0) {
+        buf_add_blob(out, record->queued);
+    }
 }
 
 /* A later version may append fields. */
