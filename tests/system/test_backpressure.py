@@ -58,12 +58,12 @@ class Case(unittest.TestCase):
                 pass
         return self.pool.submit(run)
 
-    def read_slowly(self, client, count):
-        """The numbers of up to `count` messages, read at RATE."""
+    def read_slowly(self, client, count, rate=RATE):
+        """The numbers of up to `count` messages."""
         got, due = [], time.monotonic()
         while len(got) < count and not self.done.is_set() and (m := client.message(3)):
             got.append(struct.unpack_from(">I", m.payload)[0])
-            due = max(due + len(m.payload) / RATE, time.monotonic() - 0.05)
+            due = max(due + len(m.payload) / rate, time.monotonic() - 0.05)
             time.sleep(max(0, due - time.monotonic()))
         return got
 
@@ -96,6 +96,14 @@ class PaceTest(Case):
     @tier.deep_only
     def test_large_messages(self):
         self.assert_complete(self.there, 0, 100, size=1_000_000)
+
+    def test_a_short_stall_of_the_subscribers_node_loses_nothing(self):
+        subscriber = self.subscriber(self.there, "bulk", 0)
+        self.there.pause()
+        self.flood("bulk", 0, range(1200))
+        time.sleep(0.5)
+        self.there.resume()
+        self.assertEqual(len(self.read_slowly(subscriber, 1200)), 1200)
 
 
 class DistantTest(Case):
@@ -141,13 +149,14 @@ class BystanderTest(Case):
         self.assertLess(self.there.rss_kb() - before, 100_000)
 
     def test_a_slow_subscriber_does_not_pace_a_healthy_one(self):
-        self.pool.submit(self.read_slowly, self.subscriber(self.there, "bulk", 0), 4000)
+        count, rate = 2000, RATE / 5
+        self.pool.submit(self.read_slowly, self.subscriber(self.there, "bulk", 0), count, rate)
         healthy = self.subscriber(self.cluster.leader(), "bulk", 1)
         start = time.monotonic()
-        self.flood("bulk", 1, range(4000))
-        for _ in range(40):
+        self.flood("bulk", 1, range(count))
+        for _ in range(count // 100):
             receive(healthy, 100)
-        self.assertLess(time.monotonic() - start, 4000 * SIZE / RATE / 2)
+        self.assertLess(time.monotonic() - start, count * SIZE / rate / 2)
 
     def test_a_killed_node_ends_the_pause(self):
         self.pool.submit(self.read_slowly, self.subscriber(self.there, "bulk", 0), 4000)

@@ -337,7 +337,7 @@ int backpressure_pause_for_link(struct session *s, uint64_t nodes, size_t bytes)
     if (p->outruns_link) {
         return TAKEN;
     }
-    return begin_pause(s, &(struct pause){.until_ms = h->now_ms + PACE_MS,
+    return begin_pause(s, &(struct pause){.until_ms = h->now_ms + LINK_PAUSE_MS,
                                           .meshed = p->meshed,
                                           .exclusive = true,
                                           .link = node});

@@ -40,6 +40,8 @@
 #define NOTICE_MS          (UINT64_C(2) * PACE_MS)
 /* A publisher with at most so much on a link is never paused for its lag. */
 #define LINK_SHARE_BYTES (512U << 10)
+/* A pause for a link outlasts a short stall of the other node. */
+#define LINK_PAUSE_MS 1000U
 /* A subscriber that has lagged this long and does not keep pace loses QoS 0
  * beyond LAG_BYTES instead of beyond max_output_bytes. */
 #define LAG_PATIENCE_MS 5000u

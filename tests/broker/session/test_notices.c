@@ -270,7 +270,9 @@ Test(link, one_that_lags_pauses_the_publisher_that_fills_it)
 Test(link, one_that_is_cut_gets_one_pause)
 {
     fill_link(4);
-    pass_ms(PACE_MS);
+    pass_ms(LINK_PAUSE_MS - 1);
+    cr_assert(client->held);
+    pass_ms(1);
     fill_link(4);
     cr_assert_not(client->held);
 }
