@@ -36,6 +36,7 @@ struct user_connections {
     _Atomic uint32_t refused_bound;
     const char *refused_limit;
     struct buf refused_user;
+    _Atomic uint64_t clocks[USER_CONNECTIONS_CLOCKS];
 };
 
 struct user_connections *user_connections_create(void)
@@ -45,6 +46,11 @@ struct user_connections *user_connections_create(void)
     atomic_init(&all->share, 100);
     (void)pthread_mutex_init(&all->lock, NULL);
     return all;
+}
+
+_Atomic uint64_t *user_connections_clocks(struct user_connections *all)
+{
+    return all->clocks;
 }
 
 static void forget_user(struct pool *pool, size_t index)

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 
 #define USER_CONNECTIONS_LISTENERS 288U
+#define USER_CONNECTIONS_CLOCKS    8192U
 
 struct admission;
 struct user_connections;
@@ -16,6 +17,10 @@ struct user_connections *user_connections_create(void);
 void user_connections_destroy(struct user_connections *all);
 /* Those of the node; they live as long as `a`. */
 struct user_connections *admission_users(struct admission *a);
+
+/* USER_CONNECTIONS_CLOCKS times, at first 0, with which the workers limit a
+ * rate over all connections of a user; see session/publish/refusal_pace.h. */
+_Atomic uint64_t *user_connections_clocks(struct user_connections *all);
 
 /* At 100 percent, which is the initial value, connections are only counted. */
 void user_connections_set_share(struct user_connections *all, unsigned percent);

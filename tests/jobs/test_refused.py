@@ -154,26 +154,26 @@ class FloodTest(RefusedCase):
                     client.publish("secret", bytes(size), 1, wait=False)
                 for _ in range(20):
                     client.expect(mqtt.PUBACK)
-                sent[size] += 20
+                sent[size].append(20)
 
         victim = self.login("victim", "ok")
         for n in range(50):
             victim.publish("secret", str(n), 1)
-        sent = {10: 0, 100_000: 0}
-        clients = {size: self.login(f"flood{size}") for size in sent}
+        sent = {10: [], 100_000: []}
+        clients = [(self.login(f"flood{size}"), size) for size in sent for _ in range(2)]
         start = time.monotonic()
         end = start + 4
-        threads = [threading.Thread(target=flood, args=(clients[size], size)) for size in sent]
+        threads = [threading.Thread(target=flood, args=each) for each in clients]
         for thread in threads:
             thread.start()
         while time.monotonic() < end:
             victim.publish("ok", "x", 1, retain=True)
         for thread in threads:
             thread.join()
-        allowance = (time.monotonic() - start + 2.1) * (2 << 20)
-        for size, count in sent.items():
-            self.assertLess(count * (size + 512), allowance)
-        self.assertGreater(sent[100_000] * 100_000, 3 * self.LOGIN_BYTES)
+        allowance = (time.monotonic() - start + 2.2) * (2 << 20)
+        for size, counts in sent.items():
+            self.assertLess(sum(counts) * (size + 512), allowance)
+        self.assertGreater(sum(sent[100_000]) * 100_000, 3 * self.LOGIN_BYTES)
         wait_until(lambda: self.get("/dead_letters")["data"][0]["bytes"] < 2 * self.LOGIN_BYTES,
                    PATIENCE_S, "the list is within its limit")
         rows = self.get(MISADDRESSED + "?limit=50&payload=plain")["data"]

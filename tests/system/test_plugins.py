@@ -141,6 +141,11 @@ class HttpTest(PluginTest):
         self.assertEqual(len(self.web.seen), asked + 1, "the login alone")
         self.assertGreater(self.count("http_cached"), 0)
 
+    def test_a_replay_does_not_pass_what_the_server_has_denied(self):
+        self.client("u", "secret", version=4).publish("secret", "x", 1, retain=True)
+        answer = self.node.api("/api/v5/mqtt/misaddressed/replay", "POST", {})[1]
+        self.assertEqual((answer["replayed"], answer["remaining"]), (0, 1))
+
     def test_a_superuser_is_not_asked_about_also_after_a_reload(self):
         c = self.client("root", "secret")
         self.assertEqual(c.subscribe("no/#"), [0])
@@ -636,6 +641,11 @@ class TwoSources:
             self.assertLess(sender.publish(topic, qos=1).reason, 0x80)
         b = self.client("b", token(acl={"sub": ["b/#"]}), **how)
         self.assertEqual(b.message().topic, "b/kept")
+
+    def test_a_replay_does_not_pass_what_the_token_has_denied(self):
+        self.client("b", token(acl={"pub": ["b/#"]}), version=4).publish("a/1", "x", 1, retain=True)
+        answer = self.node.api("/api/v5/mqtt/misaddressed/replay", "POST", {})[1]
+        self.assertEqual((answer["replayed"], answer["unreplayable"]), (0, 1))
 
     def test_the_list_form_passes_on_what_it_does_not_list(self):
         b = self.client("b", token(acl=[{"permission": "deny", "action": "all", "topic": "a/#"}]))

@@ -118,7 +118,7 @@ struct host_state {
     struct rate connects;
     struct recent *takeovers; /* made at the first one that counts */
     uint64_t rate_look_ms;    /* HOLD_RATE: not looked at before */
-    uint64_t *refusal_clocks; /* see publish/refusal_pace.c; or NULL */
+    _Atomic uint64_t *refusal_clocks; /* without session_host.users */
 
     unsigned applied_waits;
     uint64_t applied_wanted; /* smallest index waited for */

@@ -81,7 +81,7 @@ void session_host_close(struct session_host *h)
     wheel_destroy(st->rechecks);
     mem_free(st->takeovers);
     mem_free(st->audit);
-    mem_free(st->refusal_clocks);
+    mem_free((void *)st->refusal_clocks);
     disconnect_log_destroy(st->disconnects);
     mem_free(st->targets);
     mem_free(st->ids);

@@ -1,4 +1,4 @@
-/* Limits how fast one login writes to $misaddressed on one worker, because that
+/* Limits how fast one login writes to $misaddressed on this node, because that
  * needs no permission. A connection waits only when its next message is for
  * that list too. Small and large messages each have the rate, so that a flood
  * of one kind does not hold up the login's other connections with the other
