@@ -37,7 +37,7 @@ class NamesUpgradeTest(unittest.TestCase):
         first.api(queue, "PUT", {"declared": True, "retry_max_s": 1})
 
         def pay(month):
-            self.post(first, "$delayed/900;id=plan/t")
+            self.post(first, "$delayed/900;id=plan;once=false/t")
             return self.post(first, "t", dedup_id=month, delayed_cancel="plan")[1]
 
         def await_defaults(attempts, names):
