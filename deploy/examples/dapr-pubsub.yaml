@@ -1,8 +1,8 @@
 # A Dapr pub/sub component. The type is pubsub.mqtt in older Dapr
 # releases. docs/guides/mqtt-libraries.md shows how to create the secret "mqtt".
 #
-# Make each group that the application subscribes to durable. Otherwise it loses
-# messages when a replica or a node stops. The time-out retries failed messages:
+# Subscribe to a $share group. A failed message is retried after 30 minutes, or
+# sooner with this policy:
 #
 #   avocetctl queues set '$share/billing/orders/new' ack_timeout_s=60
 #

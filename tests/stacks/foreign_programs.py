@@ -7,6 +7,7 @@ import shutil
 import unittest
 
 import system_modules  # noqa: F401
+import pypi
 from testlib import jvm
 
 HERE = jvm.ROOT / "tests/stacks"
@@ -23,6 +24,12 @@ def class_path():
 
 def java(main_class):
     return ["java", *jvm.SHORT_LIVED, "-cp", class_path(), main_class]
+
+
+def python_consumer(library):
+    folder = HERE / "asyncio_clients"
+    return [pypi.program("python", folder / "requirements.txt", "asyncio_clients"),
+            folder / "consumer.py", library]
 
 
 def nestjs_folder():

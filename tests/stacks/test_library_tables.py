@@ -5,8 +5,7 @@ import unittest
 import urllib.parse
 
 import system_modules  # noqa: F401
-import pypi
-from foreign_programs import HERE
+from foreign_programs import HERE, python_consumer
 from go_programs import go_program
 from harness import Cluster, wait_until
 from test_recipes import RecipeCase, numbers
@@ -14,12 +13,6 @@ from testlib.shop_case import call
 
 SHARE, QUEUE = "$share/g/jobs", "$queue/jobs"
 OUTAGE_S = 20
-
-
-def python_consumer(library):
-    folder = HERE / "asyncio_clients"
-    return [pypi.program("python", folder / "requirements.txt", "asyncio_clients"),
-            folder / "consumer.py", library]
 
 
 class TableCase(RecipeCase):

@@ -61,9 +61,9 @@ class RecipeCase(unittest.TestCase):
             raise
         self.assertCountEqual(self.printed("done"), payloads)
 
-    def expect_group(self, group, **expected):
+    def expect_group(self, group, seconds=30, **expected):
         path = "shared_groups/" + urllib.parse.quote(group, safe="")
-        wait_until(lambda: expected.items() <= call(self.node, "GET", path).items(), 30,
+        wait_until(lambda: expected.items() <= call(self.node, "GET", path).items(), seconds,
                    f"the group has {expected}")
 
 

@@ -9,6 +9,7 @@ LIBRARY, PORT, SUBSCRIPTION, SECONDS = sys.argv[1:]
 
 
 async def work(payload):
+    print("began", payload.decode(), flush=True)
     await asyncio.sleep(float(SECONDS))
     print("done", payload.decode(), flush=True)
 
