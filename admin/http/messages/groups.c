@@ -723,8 +723,12 @@ static void drain_found(struct request *q, struct job *j)
         return;
     }
     struct drain *d = request_state(q, sizeof *d, NULL);
+    uint64_t max = UINT64_MAX;
+    if (query_has(&q->query, "max_messages")) { /* validated */
+        (void)text_number(query_get(&q->query, "max_messages"), &max);
+    }
     d->found = g->left;
-    d->left = g->left;
+    d->left = g->left < max ? g->left : max;
     q->deletes = true;
     drain_on(q);
 }
