@@ -5,6 +5,7 @@
 #include "admin/http/clients/sessions.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
+#include "admin/http/walk/counting.h"
 #include "base/mem.h"
 #include "broker/mqtt/bridge_names.h"
 #include "broker/net/worker.h"
@@ -151,7 +152,8 @@ void api_clients_list(struct request *q)
     /* As in EMQX, a search for a substring ends with its page. */
     bool searches =
         c->filter.like_client_id.p != NULL || c->filter.like_username.p != NULL;
-    c->count_all = by_id || (client_filter_any(&c->filter) && !searches);
+    c->count_all = by_id || (client_filter_any(&c->filter) &&
+                             (!searches || counting_is_wanted(&q->query)));
     job_cluster(q->http, q, &c->job, by_id ? lookup_run : list_run, list_done);
 }
 

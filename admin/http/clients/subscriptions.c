@@ -10,6 +10,7 @@
 #include "admin/http/core/peers.h"
 #include "base/hash.h"
 #include "base/hashmap.h"
+#include "admin/http/walk/counting.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
 
@@ -391,7 +392,9 @@ static void walk_all(struct request *q, bool topics)
     w->window.skip = page.skip;
     w->window.limit = page.limit;
     w->window.count_all =
-        topics ? !sub_filter_any(&w->filter) : w->filter.match_topic.p == NULL;
+        topics
+            ? !sub_filter_any(&w->filter)
+            : w->filter.match_topic.p == NULL || counting_is_wanted(&q->query);
     struct sub_window window = scan_window(w);
     sub_scan_machine(q, &w->filter, &window, scanned_machine);
 }

@@ -8,6 +8,7 @@
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/listed_message.h"
 #include "admin/http/messages/message_row.h"
+#include "admin/http/walk/counting.h"
 #include "base/mem.h"
 #include "broker/calendar/cron.h"
 #include "broker/state/timeouts/settler.h"
@@ -134,6 +135,7 @@ struct delayed_job {
     struct delayed_walk walk;
     struct page page;
     uint64_t seen, total, now_ms;
+    uint64_t count_until_ms; /* see counting.h */
     bool hasnext;
     struct pair last; /* of the page */
     struct buf rows;
@@ -163,7 +165,7 @@ static bool look_at(void *ctx, const struct delayed_view *v)
     d->seen++;
     if (d->seen > d->page.skip + d->page.limit) {
         d->hasnext = true;
-        return false;
+        return d->count_until_ms != 0;
     }
     d->last = (struct pair){.high = v->due_ms, .low = v->id};
     if (d->seen > d->page.skip) {
@@ -206,13 +208,17 @@ static void list_done(struct request *q, struct job *j)
     if (!request_page_fits(q, d->rows.len)) {
         return;
     }
-    if (d->walk.more && !d->hasnext && !delayed_late(q)) {
+    if (d->walk.more && !delayed_late(q) &&
+        (!d->hasnext || clock_boot_ms() < d->count_until_ms)) {
         job_cluster_again(j);
         return;
     }
     uint64_t count =
         delayed_filter_any(&d->walk.filter) ? PAGE_COUNT_UNKNOWN : d->total;
-    json_t *meta = page_meta(&d->page, count, d->walk.more);
+    if (d->count_until_ms != 0 && !d->walk.more) {
+        count = d->seen;
+    }
+    json_t *meta = page_meta(&d->page, count, d->hasnext || d->walk.more);
     json_t *cursor = cursor_of(d);
     if (cursor != NULL) {
         set(meta, "cursor", cursor);
@@ -227,6 +233,9 @@ void api_delayed_list_messages(struct request *q)
     if (request_page(q, &page) && delayed_filter_parse(q, &filter)) {
         struct delayed_job *d = delayed_job_create();
         d->page = page;
+        if (delayed_filter_any(&filter)) {
+            d->count_until_ms = counting_deadline_ms(&q->query);
+        }
         if (filter.cursor.set) {
             d->page.skip = filter.cursor.skip;
         }

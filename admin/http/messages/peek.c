@@ -5,6 +5,7 @@
 #include "admin/http/core/list_reply.h"
 #include "admin/http/messages/letter_filter.h"
 #include "admin/http/messages/listed_message.h"
+#include "admin/http/walk/counting.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/identity.h"
@@ -34,6 +35,9 @@ struct peek {
     struct letter_filter filter;
     bool filtered;
     uint64_t search_until_ms; /* boot time */
+    uint64_t count_until_ms;  /* see counting.h */
+    uint64_t beyond;          /* matches after the page */
+    uint64_t next_id;         /* the first of those */
 
     struct replica *replica;
     bool started, found;
@@ -93,7 +97,11 @@ static bool add_record(void *ctx, const struct lane_item *item)
         return true;
     }
     if (p->count == p->page.limit) {
-        return false;
+        bool counts = p->filtered && p->count_until_ms != 0;
+        if (counts && p->beyond++ == 0) {
+            p->next_id = letter.id;
+        }
+        return counts;
     }
     if (p->skip > 0) {
         p->skip--;
@@ -143,7 +151,7 @@ static void seek(struct peek *p, const struct lane *lane)
     p->more = true;
     if (p->has_cursor && p->cursor >> 32 == p->lane) {
         p->position = (uint32_t)p->cursor;
-    } else if (p->skip >= lane->count) {
+    } else if (p->skip >= lane->count && p->count_until_ms == 0) {
         p->more = false;
     } else if (!p->filtered && lane->count == lane_span(lane)) { /* no holes */
         p->position += (uint32_t)p->skip;
@@ -211,7 +219,7 @@ static void peek_run(void *owner, struct job *j)
     if (!p->letters) {
         seek_next_lane(p, replica_machine(owner));
     }
-    if (!p->more || p->count == p->page.limit) {
+    if (!p->more || (p->count == p->page.limit && p->count_until_ms == 0)) {
         job_back(j);
         return;
     }
@@ -262,7 +270,8 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 /* The next id, and after a '-' the matches that are still to be skipped. */
 static json_t *cursor_json(const struct peek *p)
 {
-    uint64_t id = (uint64_t)p->lane << 32 | p->position;
+    uint64_t id =
+        p->beyond > 0 ? p->next_id : (uint64_t)p->lane << 32 | p->position;
     return p->skip == 0 ? json_id(id)
                         : json_sprintf("%016llx-%llx", (unsigned long long)id,
                                        (unsigned long long)p->skip);
@@ -281,9 +290,13 @@ static bool parse_cursor(struct peek *p, struct bytes text)
 static void reply(struct request *q, struct job *j)
 {
     const struct peek *p = (const struct peek *)j;
-    bool hasnext = p->letters ? p->more : p->page.skip + p->count < p->total;
-    json_t *meta = page_meta(
-        &p->page, p->filtered ? PAGE_COUNT_UNKNOWN : p->total, hasnext);
+    bool hasnext = p->letters ? p->more || p->beyond > 0
+                              : p->page.skip + p->count < p->total;
+    uint64_t count = p->filtered ? PAGE_COUNT_UNKNOWN : p->total;
+    if (p->count_until_ms != 0 && !p->more) {
+        count = p->page.skip - p->skip + p->count + p->beyond;
+    }
+    json_t *meta = page_meta(&p->page, count, hasnext);
     if (p->letters && hasnext) {
         set(meta, "cursor", cursor_json(p));
     }
@@ -306,7 +319,8 @@ static void peek_done(struct request *q, struct job *j)
     } else if (p->status != 0) {
         job_pause(j, BUSY_RETRY_MS, peek_again); /* until the deadline */
     } else if ((p->more || (!p->letters && !p->main_done)) &&
-               p->count < p->page.limit &&
+               (p->count < p->page.limit ||
+                clock_boot_ms() < p->count_until_ms) &&
                !(p->filtered && clock_boot_ms() >= p->search_until_ms)) {
         peek_again(q, j);
     } else {
@@ -329,6 +343,7 @@ static void peek(struct request *q, struct bytes name, bool letters)
     }
     p.filtered = letters && !letter_filter_is_empty(&p.filter);
     p.search_until_ms = clock_boot_ms() + SEARCH_MS;
+    p.count_until_ms = p.filtered ? counting_deadline_ms(&q->query) : 0;
     p.skip = p.page.skip;
     if (p.has_cursor && !parse_cursor(&p, cursor)) {
         request_bad_cursor(q, cursor);

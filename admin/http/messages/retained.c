@@ -5,6 +5,7 @@
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
+#include "admin/http/walk/counting.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
@@ -44,6 +45,7 @@ struct retained_job {
     struct retained_cursor cursor;
     struct page page;
     uint64_t seen, total;
+    uint64_t count_until_ms; /* see counting.h */
     bool hasnext;
     struct buf rows;
     uint64_t found; /* rows, without page */
@@ -103,12 +105,16 @@ static void list_done(struct request *q, struct job *j)
     if (!request_page_fits(q, r->rows.len)) {
         return;
     }
-    if (!r->cursor.done && !r->hasnext) {
+    if (!r->cursor.done &&
+        (!r->hasnext || clock_boot_ms() < r->count_until_ms)) {
         job_cluster_again(j);
         return;
     }
     bool filtered = query_has(&q->query, "topic") || q->scope != NULL;
     uint64_t count = filtered ? PAGE_COUNT_UNKNOWN : r->total;
+    if (r->count_until_ms != 0 && r->cursor.done) {
+        count = r->seen;
+    }
     list_reply(q, j, page_meta(&r->page, count, r->hasnext),
                buf_bytes(&r->rows), next_row);
 }
@@ -128,8 +134,10 @@ void api_retained_list_messages(struct request *q)
     if (!request_page(q, &page) || !query_filter(q, &filter)) {
         return;
     }
-    struct retained_job *r = retained_job_create(filter);
+    /* Unlike "#", no filter also lists the topics that begin with '$'. */
+    struct retained_job *r = retained_job_create(query_get(&q->query, "topic"));
     r->page = page;
+    r->count_until_ms = counting_deadline_ms(&q->query);
     job_cluster(q->http, q, &r->job, list_run, list_done);
 }
 
