@@ -307,6 +307,14 @@ static void warn_of_policy(struct request *q, const struct group_row *row,
     }
 }
 
+static bool is_exempt(struct bytes words)
+{
+    json_t *setting = group_words_json(words);
+    bool exempt = json_is_false(json_object_get(setting, "paused"));
+    json_decref(setting);
+    return exempt;
+}
+
 static void get_done(struct request *q, struct job *j)
 {
     const struct groups_job *g = (struct groups_job *)j;
@@ -332,6 +340,12 @@ static void get_done(struct request *q, struct job *j)
                      "the pause of $share includes the sinks (%zu); to let one "
                      "continue, resume its group",
                      g->sinks);
+    }
+    if (q->method == HTTP_POST && is_exempt(buf_bytes(&g->setting))) {
+        request_warn(q, "a wider policy is paused, so this stores "
+                        "paused=false, which also overrides later pauses of "
+                        "it; to remove that, resume again after the wider "
+                        "pause has ended");
     }
     if (g->mismatch[0] != '\0') {
         request_warn(q, "the group gets no messages: %s", g->mismatch);

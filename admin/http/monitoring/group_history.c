@@ -164,14 +164,20 @@ static void record(struct series *s, const struct reading *now, uint64_t slot,
         monitor_add(s->monitor, (s->slot - 1) * MONITOR_FINE_S,
                     (const uint64_t[MONITORED_COUNT]){0});
     }
-    if (s->slot == all->serving_slot && s->last.id == now->id) {
+    bool is_continuous = s->slot == all->serving_slot && s->last.id == now->id;
+    if (is_continuous) {
         v[RECEIVED] = saturating_sub(now->received, s->last.received);
         v[FINISHED] =
             saturating_sub(s->last.unfinished + v[RECEIVED], now->unfinished);
         v[DEAD_LETTERS] =
             saturating_sub(now->dead_letters, s->last.dead_letters);
+    } else {
+        monitor_interrupt(s->monitor, slot * MONITOR_FINE_S);
     }
-    monitor_add(s->monitor, (slot - 1) * MONITOR_FINE_S, v);
+    /* After a gap, this reading is only the base for the next rates. */
+    if (is_continuous || s->slot == 0) {
+        monitor_add(s->monitor, (slot - 1) * MONITOR_FINE_S, v);
+    }
     s->last = *now;
     s->slot = slot;
 }
@@ -316,5 +322,5 @@ void api_group_history_get(struct request *q)
     request_reply(q, 200,
                   s == NULL ? json_array()
                             : history_rows(q->http, s->monitor, latest_s,
-                                           value_names, VALUES));
+                                           value_names, VALUES, true));
 }

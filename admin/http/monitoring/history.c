@@ -2,7 +2,8 @@
  *
  * The nodes' own histories do not always add up to the cluster's: a node that
  * is down has no part in the sum, and a client that moved is in two nodes'
- * peaks. So each node also records the cluster's sum when a sample is new. */
+ * peaks. So each node also records the cluster's sum when a sample is new. A
+ * crash loses a node's latest records, so an answer uses those of all nodes. */
 #include "admin/http/monitoring/history.h"
 
 #include "admin/http/core/dates.h"
@@ -84,7 +85,8 @@ static void take_sample(const struct http *h, struct history *y)
 static json_t *points_of(const struct http *h, const struct monitor *m,
                          uint64_t latest_s)
 {
-    json_t *rows = history_rows(h, m, latest_s, node_names, MONITORED_COUNT);
+    json_t *rows =
+        history_rows(h, m, latest_s, node_names, MONITORED_COUNT, false);
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
         json_object_set(row, "live_connections",
@@ -209,7 +211,7 @@ bool history_parse_latest(struct request *q, uint64_t *latest_s)
 
 json_t *history_rows(const struct http *h, const struct monitor *m,
                      uint64_t latest_s, const char *const *names,
-                     unsigned count)
+                     unsigned count, bool only_sampled)
 {
     struct monitor_point *points =
         mem_alloc(MONITOR_POINTS_MAX * sizeof *points);
@@ -224,7 +226,9 @@ json_t *history_rows(const struct http *h, const struct monitor *m,
         }
         json_object_set_new(row, "time_stamp",
                             json_uint(date_of_event(points[i].unix_s * 1000)));
-        json_object_set_new(row, "interval", json_uint(width_s));
+        json_object_set_new(
+            row, "interval",
+            json_uint(only_sampled ? points[i].sampled_s : width_s));
         json_array_append_new(rows, row);
     }
     mem_free(points);
@@ -236,12 +240,23 @@ static json_t *own_points(struct http *h, uint64_t latest_s)
     return points_of(h, h->history->monitor, latest_s);
 }
 
+static json_t *recorded_points(struct http *h, uint64_t latest_s)
+{
+    return points_of(h, h->history->cluster, latest_s);
+}
+
 void api_history_internal(struct request *q)
 {
     uint64_t latest_s;
-    if (history_parse_latest(q, &latest_s)) {
-        request_reply(q, 200, own_points(q->http, latest_s));
+    if (!history_parse_latest(q, &latest_s)) {
+        return;
     }
+    json_t *answer = own_points(q->http, latest_s);
+    if (query_has(&q->query, "sums")) {
+        answer = json_pack("{s:o,s:o}", "own", answer, "sums",
+                           recorded_points(q->http, latest_s));
+    }
+    request_reply(q, 200, answer);
 }
 
 static void told(struct request *q, struct peers *p)
@@ -252,14 +267,19 @@ static void told(struct request *q, struct peers *p)
     }
     json_t *nodes = json_array();
     json_array_append_new(nodes, own_points(q->http, latest_s));
+    json_t *recorded = recorded_points(q->http, latest_s);
     for (size_t i = 0; i < p->count; i++) {
-        if (p->v[i].ok) {
-            json_array_append(nodes, p->v[i].body);
+        json_t *body = p->v[i].body;
+        if (p->v[i].ok) { /* version 0.9.0 sends only its own points */
+            json_array_append(nodes, json_is_array(body)
+                                         ? body
+                                         : json_object_get(body, "own"));
+            recorded =
+                history_sum_highest(recorded, json_object_get(body, "sums"));
         }
     }
     uint64_t now_ms = date_of_event(replica_now_ms(q->http->replica));
     json_t *sum = history_sum(nodes, now_ms, latest_s);
-    json_t *recorded = points_of(q->http, q->http->history->cluster, latest_s);
     history_sum_correct(sum, nodes, recorded, now_ms);
     request_reply(q, 200, sum);
     json_decref(recorded);
@@ -271,7 +291,8 @@ void api_history_get(struct request *q)
     uint64_t latest_s;
     if (history_parse_latest(q, &latest_s)) {
         char path[64];
-        (void)snprintf(path, sizeof path, "/internal/history?latest=%llu",
+        (void)snprintf(path, sizeof path,
+                       "/internal/history?latest=%llu&sums=true",
                        (unsigned long long)latest_s);
         peers_ask(q, peers_live(q->http), path, told);
     }

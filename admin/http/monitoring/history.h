@@ -17,9 +17,10 @@ struct monitor *history_cluster_monitor(struct history *y);
 /* Reads the query parameter `latest`. Returns false after answering 400. */
 bool history_parse_latest(struct request *q, uint64_t *latest_s);
 /* The last `latest_s` seconds of any history as an array of rows. `names` has
- * one field name for each of its `count` values. */
+ * one field name for each of its `count` values. With `only_sampled`, a row's
+ * interval leaves out the time without samples, in which the values went on. */
 json_t *history_rows(const struct http *h, const struct monitor *m,
                      uint64_t latest_s, const char *const *names,
-                     unsigned count);
+                     unsigned count, bool only_sampled);
 
 #endif

@@ -13,8 +13,14 @@ static json_int_t stamp_of(const json_t *row)
     return json_integer_value(json_object_get(row, "time_stamp"));
 }
 
+static void add_values(json_t *point, json_t *other)
+{
+    metrics_add(point, other, false);
+}
+
 /* Both are in the order of time; consumes `sum`, and returns the new one. */
-static json_t *add_points(json_t *sum, const json_t *part)
+static json_t *merge_points(json_t *sum, const json_t *part,
+                            void (*join)(json_t *point, json_t *other))
 {
     json_t *out = json_array();
     size_t i = 0;
@@ -26,7 +32,7 @@ static json_t *add_points(json_t *sum, const json_t *part)
         bool take_b = a == NULL || (b != NULL && stamp_of(b) <= stamp_of(a));
         json_t *row = json_copy(take_a ? a : b);
         if (take_a && take_b) {
-            metrics_add(row, b, false);
+            join(row, b);
             json_object_set(row, "time_stamp",
                             json_object_get(a, "time_stamp"));
             json_object_set(row, "interval", json_object_get(a, "interval"));
@@ -69,7 +75,7 @@ static json_t *add_nodes(const json_t *nodes)
 {
     json_t *sum = json_array();
     for (size_t i = 0; i < json_array_size(nodes); i++) {
-        sum = add_points(sum, json_array_get(nodes, i));
+        sum = merge_points(sum, json_array_get(nodes, i), add_values);
     }
     return sum;
 }
@@ -121,6 +127,11 @@ static void raise_values(json_t *point, json_t *other)
             json_object_set(point, name, value);
         }
     }
+}
+
+json_t *history_sum_highest(json_t *recorded, const json_t *other)
+{
+    return merge_points(recorded, other, raise_values);
 }
 
 static void apply_recorded(json_t *point, json_t *recorded)

@@ -17,6 +17,11 @@ json_t *history_sum(const json_t *nodes, uint64_t now_ms, uint64_t latest_s);
  * there is none. Returns a new object. */
 json_t *history_sum_at(const json_t *nodes, uint64_t stamp_ms);
 
+/* Combines the sums that two nodes have recorded: all points of both, each with
+ * the higher values. Consumes `recorded`, and returns a new array. `other` may
+ * be NULL. */
+json_t *history_sum_highest(json_t *recorded, const json_t *other);
+
 /* Corrects `sum`, the result of history_sum(), with the cluster's points that
  * were `recorded` at the time.
  *

@@ -21,6 +21,7 @@ struct ring {
 
 struct monitor {
     struct ring fine, coarse;
+    uint64_t cut_slot; /* a coarse sample that is not kept; 0: none */
 };
 
 static struct ring ring_create(const struct monitor_shape *shape,
@@ -92,7 +93,25 @@ void monitor_add(struct monitor *m, uint64_t unix_s,
                  const uint64_t v[MONITORED_COUNT])
 {
     ring_add(&m->fine, unix_s, v);
-    ring_add(&m->coarse, unix_s, v);
+    if (unix_s / m->coarse.seconds != m->cut_slot) {
+        ring_add(&m->coarse, unix_s, v);
+    }
+}
+
+/* The UNIX time at which the newest sample ends. */
+static uint64_t sampled_until_s(const struct monitor *m)
+{
+    return ((uint64_t)m->fine.last + 1) * m->fine.seconds;
+}
+
+void monitor_interrupt(struct monitor *m, uint64_t unix_s)
+{
+    uint64_t unfinished = sampled_until_s(m) / m->coarse.seconds;
+    struct sample *s = ring_at(&m->coarse, unfinished);
+    if (s->slot == unfinished) {
+        s->slot = 0;
+    }
+    m->cut_slot = (unix_s - 1) / m->coarse.seconds;
 }
 
 bool monitor_has_sample(const struct monitor *m, uint64_t unix_s)
@@ -114,8 +133,8 @@ size_t monitor_read(const struct monitor *m, uint64_t now_s, uint64_t latest_s,
     *width_s = width;
     size_t n = 0;
     /* Stored samples may be ahead of a clock that was set back. */
-    uint64_t last = r->last < now_s / r->seconds ? r->last : now_s / r->seconds;
-    uint64_t end = (last + 1) * r->seconds / width * width;
+    uint64_t end = (now_s / MONITOR_FINE_S + 1) * MONITOR_FINE_S;
+    end = (sampled_until_s(m) < end ? sampled_until_s(m) : end) / width * width;
     uint64_t from = (now_s > span ? now_s - span : 0) / width * width + width;
     for (uint64_t at = from; at < end; at += r->seconds) {
         const struct sample *s = ring_at(r, at / r->seconds);
@@ -127,6 +146,7 @@ size_t monitor_read(const struct monitor *m, uint64_t now_s, uint64_t latest_s,
             assert(n < MONITOR_POINTS_MAX);
             out[n++] = (struct monitor_point){.unix_s = unix_s};
         }
+        out[n - 1].sampled_s += r->seconds;
         for (unsigned i = 0; i < r->values; i++) {
             out[n - 1].v[i] = joined(r, i, out[n - 1].v[i], s->v[i]);
         }

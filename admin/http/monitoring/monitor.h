@@ -47,11 +47,15 @@ void monitor_destroy(struct monitor *m); /* accepts NULL */
 /* A sample of the MONITOR_FINE_S that begin at this time. */
 void monitor_add(struct monitor *m, uint64_t unix_s,
                  const uint64_t v[MONITORED_COUNT]);
+/* Samples are missing before this time. Drops the coarse samples that the gap
+ * cuts, because their counters would be too low. */
+void monitor_interrupt(struct monitor *m, uint64_t unix_s);
 /* Whether the sample that begins at this time is among the recent ones. */
 bool monitor_has_sample(const struct monitor *m, uint64_t unix_s);
 
 struct monitor_point {
-    uint64_t unix_s; /* a multiple of `width_s`, so that nodes' points meet */
+    uint64_t unix_s;    /* a multiple of `width_s`, so that nodes' points meet */
+    uint64_t sampled_s; /* of that width, for which it has samples */
     uint64_t v[MONITORED_COUNT];
 };
 /* Those of the last `latest_s` seconds into out[MONITOR_POINTS_MAX], oldest
