@@ -74,6 +74,9 @@ static json_t *key_json(struct bytes name, const json_t *key)
                                      : json_time((uint64_t)expires));
     json_object_set_new(o, "expired", json_boolean(is_expired(key)));
     json_object_set_new(o, "rotating", json_boolean(is_rotating(key)));
+    if (json_is_true(json_object_get(key, SCOPE_FIELD))) {
+        json_object_set_new(o, "needs_tenant", json_true());
+    }
     return o;
 }
 

@@ -46,6 +46,9 @@ static json_t *user_json(struct bytes name, const json_t *user)
     json_object_set_new(o, "role", json_bytes(role));
     json_object_set_new(o, "description", json_bytes(description));
     json_object_set_new(o, "backend", json_string("local"));
+    if (json_is_true(json_object_get(user, SCOPE_FIELD))) {
+        json_object_set_new(o, "needs_tenant", json_true());
+    }
     return o;
 }
 
