@@ -393,7 +393,12 @@ if(TARGET avocetd AND PYTHON3)
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_queues.py)
   add_test(NAME dashboard_tasks
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_tasks.py)
+  foreach(name actions lists facts)
+    add_test(NAME dashboard_${name}
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_${name}.py)
+  endforeach()
   set_tests_properties(dashboard dashboard_trouble dashboard_proxy dashboard_queues dashboard_tasks
+    dashboard_actions dashboard_lists dashboard_facts
     PROPERTIES TIMEOUT 800 LABELS system
     PROCESSORS 3 ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
 
@@ -486,6 +491,7 @@ if(TARGET avocetd AND PYTHON3)
   deep_only(system_proxy_suites)
   rotate(proxies system_proxy dashboard_proxy)
   rotate(pages dashboard_queues dashboard_trouble dashboard_tasks)
+  rotate(sweeps dashboard_actions dashboard_lists)
   rotate(artifacts dashboard deploy_chart deploy_files)
   rotate(operations system_admin_operate system_resources)
   rotate(disks system_storage system_disk_bounds system_disk_shortage system_damaged_disks)

@@ -10,12 +10,15 @@
 //   open(page)  fills page.root; see class Page
 //   count()     may be missing: how many things there want to be looked at,
 //               shown beside its name in the menu
+import {segments} from "./lib/address.js";
 import * as api from "./lib/api.js";
 import {h, setText, show} from "./lib/dom.js";
+import {when} from "./lib/format.js";
 import {icon} from "./lib/icons.js";
-import {loadPermissions, ownTenant} from "./lib/permissions.js";
+import {havePermissionsChanged, loadPermissions, ownTenant} from "./lib/permissions.js";
+import {SKIPPED} from "./lib/search.js";
 import {chooseLanguage, language, languages, t} from "./lib/text.js";
-import {button, say, select} from "./lib/ui.js";
+import {button, closeDialogs, say, select} from "./lib/ui.js";
 import {loginPage} from "./login.js";
 import * as allPages from "./pages.js";
 import {passwordDialog} from "./password.js";
@@ -40,8 +43,11 @@ class Page {
   #closing = new AbortController();
   #notice = h("p", {class: "notice", role: "alert", hidden: true});
   #problems = new Map();  // work → what went wrong
+  #succeeded = new Map();  // work → when it last went well
   #stale = h("p", {class: "notice stale", role: "status"}, t("stale"));
   #staleTimer;
+  #skipped = h("p", {class: "help", role: "status"});
+  #skippedWork;
   element = h("div", {}, h("header", {class: "top"}, this.#heading, this.#aside), this.#notice, this.root);
 
   constructor(title, args) {
@@ -67,16 +73,20 @@ class Page {
 
   /**
    * Calls `work` now and then every so many seconds, while the page is open
-   * and to be seen. What goes wrong is said above the page until it goes well.
+   * and to be seen. What goes wrong is said above the page until it goes well,
+   * and the page looks outdated. `failed` can withdraw what it claims.
    */
-  every(seconds, work) {
+  every(seconds, work, failed) {
     let timer;
     let busy = false;
     const turn = async () => {
       if (busy || document.hidden) return;
       busy = true;
       clearTimeout(timer);
-      await work().then(() => this.#settle(work), (error) => this.#settle(work, error));
+      await work().then((result) => result === SKIPPED ? this.#markSkipped(work) : this.#settle(work), (error) => {
+        failed?.();
+        this.#settle(work, error);
+      });
       busy = false;
       if (!this.signal.aborted) timer = setTimeout(turn, seconds * 1000);
     };
@@ -93,10 +103,24 @@ class Page {
       return this.close();
     }
     this.#problems.delete(work);
+    if (work === this.#skippedWork) this.#skipped.remove();
     if (error) this.#problems.set(work, error.status === 0 ? t("unreached") : error.message);
+    else this.#succeeded.set(work, Date.now());
+    // The check of the service shows no data.
+    const since = Math.min(...[...this.#problems.keys()].filter((one) => one !== api.checkService)
+                             .map((one) => this.#succeeded.get(one) ?? Infinity));
     const [text = ""] = this.#problems.values();
-    setText(this.#notice, text);
+    const sentence = text.replace(/[^.。]$/, "$&.");
+    setText(this.#notice, since < Infinity ? `${sentence} ${t("outdated", {time: when(since)})}` : text);
     this.#notice.hidden = text === "";
+    this.root.classList.toggle("outdated", since < Infinity);
+  }
+
+  /** The note is below the content, so that no row moves under the pointer. */
+  #markSkipped(work) {
+    this.#skippedWork = work;
+    setText(this.#skipped, t("skipped", {time: when(this.#succeeded.get(work))}));
+    this.root.after(this.#skipped);
   }
 
   /** Behind a load balancer, only some answers are stale, so the notice stays for a while. */
@@ -188,6 +212,11 @@ async function countAll() {
   }
 }
 
+/** An administrator may have changed the login's role or tenant. */
+async function checkPermissions() {
+  if (!document.hidden && stage.isConnected && await havePermissionsChanged() && stage.isConnected) enter();
+}
+
 function mark(name) {
   stage.dataset.page = name;
   for (const a of menu.frame.querySelectorAll("[data-page]")) {
@@ -199,9 +228,10 @@ function mark(name) {
 
 function route() {
   if (!api.loggedIn() || !stage.isConnected) return;
-  const [name, ...args] = location.hash.replace(/^#\/?/, "").split("/").map(decodeURIComponent);
+  const [name, ...args] = segments();
   const known = [name, FIRST, ...Object.keys(pages)].find((one) => Object.hasOwn(pages, one));
   open?.close();
+  closeDialogs();
   const first = open === undefined;
   open = new Page(t(`menu.${known}`), known === name ? args : []);
   mark(known);
@@ -213,11 +243,15 @@ function route() {
   scrollTo(0, 0);
   if (!first) open.focus();
   countAll();
+  if (!first) checkPermissions();
 }
 
 /** The node cannot be reached, or the login has left its tenant. */
 function refuse(error) {
   const text = error.status === 0 ? t("unreached") : error.message;
+  open?.close();
+  open = undefined;
+  clearTimeout(retry);
   retry = setTimeout(enter, RETRY_MS);
   if (document.querySelector(".refusal")?.textContent === text) return;
   show(
@@ -243,6 +277,7 @@ async function enter() {
       t("skip"));
   const warnings = document.querySelector(".toasts");  // of the login
   show(document.body, skip, menu.frame, h("div", {class: "stage"}, stage), warnings);
+  warnings?.togglePopover(true);
   route();
 }
 
@@ -260,5 +295,6 @@ api.whenWarned((text) => say(text, "warning"));
 api.whenStale(() => open?.markStale());
 addEventListener("hashchange", route);
 setInterval(countAll, COUNT_MS);
+setInterval(checkPermissions, COUNT_MS);
 if (api.loggedIn()) enter();
 else leave("");

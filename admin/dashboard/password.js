@@ -1,18 +1,17 @@
 import * as api from "./lib/api.js";
 import {h} from "./lib/dom.js";
 import {t} from "./lib/text.js";
-import {attempt, dialog, field, input} from "./lib/ui.js";
+import {attempt, dialog, field, input, passwordOwner} from "./lib/ui.js";
 
 /**
  * Asks for another password of one's own; `done` hears that it is set. `first`
  * is the one that was made for the first login only.
  */
 export function passwordDialog(done, first) {
-  // For the browser's own store of passwords.
-  const name = input({autocomplete: "username", value: api.userName(), hidden: true});
+  const name = passwordOwner(api.userName());
   const old = input({type: "password", autocomplete: "current-password", required: true, value: first ?? ""});
   const next =
-    input({type: "password", autocomplete: "new-password", required: true, autofocus: Boolean(first)});
+    input({type: "password", minlength: 8, autocomplete: "new-password", required: true, autofocus: Boolean(first)});
   return dialog({
     title: t("password.change"),
     body: [

@@ -4,8 +4,10 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
+import tier
 from api_case import ApiCase
-from harness import wait_until
+from harness import Cluster, wait_until
+from testlib.clock import DAY, HOUR, MINUTE, WEEK, Clock
 
 SECONDS = 90
 SAMPLE_S = 10
@@ -45,6 +47,68 @@ class SumsTest(ApiCase):
         self.node.start()
         self.node.wait_serving(SECONDS)
         self.assertEqual(self.get(FINE)[:len(before) - 1], before[:-1])
+
+
+class CrashTest(ApiCase):
+    node_count = 3
+
+    def past(self, nodes, until_ms):
+        return [[(p["time_stamp"], p["received"]) for p in node.api("/api/v5" + FINE)[1]
+                 if p["time_stamp"] <= until_ms] for node in nodes]
+
+    def test_all_nodes_give_the_same_past_after_a_kill_and_a_restart(self):
+        victim, other = (node for node in self.nodes if node is not self.node)
+        wait_until(lambda: self.get(FINE), SECONDS, "the first point")
+        victim.api("/api/v5/publish/bulk", "POST", 50 * [{"topic": "t", "payload": "x"}])
+        busy = wait_until(lambda: [p for p in self.get(FINE) if p["received"]], SECONDS, "traffic")
+        until_ms = busy[-1]["time_stamp"]
+        wait_until(lambda: self.get(FINE)[-1]["time_stamp"] > until_ms, SECONDS, "its record")
+        before, = self.past([victim], until_ms)
+        victim.kill()
+        victim.start()
+        victim.wait_serving(SECONDS)
+        wait_until(lambda: all(m["live"] for m in victim.api("/api/v5/cluster")[1]["members"]),
+                   SECONDS, "it sees the others")
+        self.assertEqual(self.past(self.nodes, until_ms), 3 * [before])
+        other.kill()
+        self.assertEqual(self.past([victim, self.node], until_ms), 2 * [before])
+
+
+@tier.deep_only
+class DaysTest(unittest.TestCase):
+    def test_charts_of_days_have_only_whole_intervals_with_their_true_counts(self):
+        """A queue gets 100 jobs on each of three days. Only those ten minutes are sampled."""
+        queue = "/api/v5/shared_groups/%24queue%2Fsteady"
+        cluster = Cluster(1)
+        clock, node = Clock(cluster), cluster.nodes[0]
+
+        def received(latest):
+            return [(p["received"], p["interval"])
+                    for p in node.api(f"{queue}/monitor?latest={latest}")[1] if p["received"]]
+
+        def work():
+            total = sum(n for n, _ in received(HOUR))
+            node.api("/api/v5/publish/bulk", "POST",
+                     100 * [{"topic": "steady", "payload": "x", "qos": 1}])
+            clock.advance(SAMPLE_S)
+            wait_until(lambda: received(HOUR)[-1:] == [(100, 10)] and
+                       sum(n for n, _ in received(HOUR)) > total, SECONDS, "the sample")
+
+        def go_to_next(period_s):
+            clock.advance(period_s - clock.now() % period_s + MINUTE)
+            clock.advance(2 * SAMPLE_S, step=SAMPLE_S)
+
+        with cluster:
+            node.api(queue, "PUT", {"declared": True})
+            wait_until(lambda: node.api(queue + "/monitor")[1], SECONDS, "the first sample")
+            for _ in range(3):
+                go_to_next(DAY)
+                work()
+            self.assertEqual(received(WEEK), 2 * [(100, 600)], "today's is unfinished")
+            self.assertEqual(received(6 * HOUR), [])
+            go_to_next(HOUR)
+            self.assertEqual(received(WEEK), 3 * [(100, 600)])
+            self.assertEqual(received(6 * HOUR), [(100, 600)])
 
 
 class RestartTest(ApiCase):

@@ -107,7 +107,7 @@ class BehindProxyTest(unittest.TestCase):
         self.wait("[role=alert]", "(no_quorum)")
         nodes[0].kill()
         self.wait("main input").send_keys("1", Keys.ENTER)
-        self.wait(".toast", "(HTTP 502 from the proxy). The outcome is unknown")
+        self.wait(".problem", "(HTTP 502 from the proxy). The outcome is unknown")
 
     def test_behind_a_plain_proxy_the_page_names_each_missing_option(self):
         node, = self.enterContext(Cluster()).nodes

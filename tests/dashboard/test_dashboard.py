@@ -289,7 +289,7 @@ class DashboardTest(unittest.TestCase):
         lines = self.browser.find("dialog textarea")
         lines.send_keys("allow all home/# adress=10.0.0.0/8")
         self.click("dialog button", "Save")
-        self.wait(".toast.bad", "Unknown or repeated condition")
+        self.wait(".field .problem", "Unknown or repeated condition")
         lines.clear()
         lines.send_keys("allow all home/# ipaddr=10.0.0.0/8 qos=0,1")
         self.click("dialog button", "Save")
@@ -310,7 +310,7 @@ class DashboardTest(unittest.TestCase):
         field.clear()
         field.send_keys("long")
         self.click("dialog button", "Save")
-        self.wait(".toast.bad", "long")
+        self.wait(".field .problem", "long")
         field.clear()
         field.send_keys("300")
         self.click("dialog button", "Save")
@@ -346,8 +346,8 @@ class DashboardTest(unittest.TestCase):
         self.addCleanup(node.kill)
         self.go("nodes")
         self.click(".top button", "Add node")
-        self.wait("dialog input[type=number]").send_keys("4")
-        self.browser.find("dialog input[type=text]").send_keys(
+        self.wait("dialog input[name=id]").send_keys("4")
+        self.browser.find("dialog input[name=address]").send_keys(
             "127.0.0.1:%d" % node.peer, Keys.ENTER)
         self.wait(".lead", "4 voting nodes", 30)
         card = ".panel[data-node^=avocet4] "
@@ -532,7 +532,7 @@ class DashboardTest(unittest.TestCase):
         self.browser.size(360, 900)
         self.check_page("en")
         self.wait("input[type=search]").send_keys("s", Keys.ENTER)
-        self.wait(".empty", "There are no records for <b>orders.")
+        self.wait(".empty", "Nothing is known about <b>orders.")
 
     def test_a_sink_is_created_tested_paused_and_deleted(self):
         service = WebServer(lambda request: (503, b""))
@@ -547,7 +547,7 @@ class DashboardTest(unittest.TestCase):
         more = self.browser.find("dialog textarea[name=more]")
         more.send_keys('{"retry_max": 200}')
         self.click("dialog button", "Create")
-        self.wait(".toast.bad", "unknown field 'retry_max'")
+        self.wait("dialog .problem", "unknown field 'retry_max'")
         more.clear()
         more.send_keys('{"retry_max_ms": 200}')
         self.browser.find("dialog select[name=batch_format]").send_keys("array")
@@ -555,15 +555,15 @@ class DashboardTest(unittest.TestCase):
         where = self.browser.find("dialog textarea[name=where]")
         where.send_keys("qos == 1\npayload !=")
         self.click("dialog button", "Create")
-        self.wait(".toast.bad", "where[1] is invalid at byte 11")
+        self.wait(".field .problem", "where[1] is invalid at byte 11")
         where.send_keys(" skip")
         token_file = self.browser.find("dialog input[name=bearer_token_file]")
         token_file.send_keys("shop-token")
         self.click("dialog button", "Test")
-        self.wait(".toast.bad", "secret file shop-token")
+        self.wait("dialog .problem", "secret file shop-token")
         token_file.clear()
         self.click("dialog button", "Test")
-        self.wait(".toast.bad", "status 503")
+        self.wait("dialog .problem", "status 503")
         self.click("dialog button", "Create")
         self.wait("td", "shop/<b>")
 
@@ -603,11 +603,12 @@ class DashboardTest(unittest.TestCase):
     def test_a_stream_is_created_listed_rewound_and_deleted(self):
         self.go("streams")
         self.click(".top button", "New stream")
-        for name, text in (("name", "tape"), ("filter", "tape/#"), ("size", "1MiB")):
+        for name, text in (("name", "tape"), ("topic_filter", "tape/#"),
+                           ("max_shard_message_bytes", "1MiB")):
             self.wait("dialog input[name=%s]" % name).send_keys(text)
         self.click("dialog button", "Create")
         self.click("td button", "Edit")
-        self.wait("dialog input[name=retention]").send_keys("3d")
+        self.wait("dialog input[name=data_retention_period]").send_keys("3d")
         self.click("dialog button", "Save")
         self.wait("td[data-label=Retention]", "3 d")
         self.node.api("/api/v5/publish/bulk", "POST",
@@ -618,7 +619,7 @@ class DashboardTest(unittest.TestCase):
 
         self.click("td a", "tape")
         self.wait("td", "tape/<b>19")
-        self.click(".pager button:last-child")
+        self.click(".pager button:last-child:enabled")
         self.wait("td", "tape/<b>24")
         self.click("td button", "Seek")
         self.wait("dialog input[name=offset]").send_keys("earliest")

@@ -4,6 +4,7 @@
 """
 import contextlib
 import os
+import re
 import sys
 import unittest
 from urllib.parse import quote
@@ -108,7 +109,7 @@ class BrowserCase(unittest.TestCase):
     def go(self, page):
         self.browser.run("history.replaceState(null, '', '#/' + arguments[0]);"
                          "dispatchEvent(new Event('hashchange'))", page)
-        self.wait(f"main[data-page={page.split('/')[0]}]")
+        self.wait(f"main[data-page={re.split('[/?]', page)[0]}]")
         wait_until(lambda: self.browser.run("return requests.open") == 0, SECONDS, "the answers")
 
     def menu(self):

@@ -226,7 +226,7 @@ class GuardsTest(TaskCase):
         due = self.schedule("typo")["due_at"]
         self.go("delayed")
         self.wait("input", "Search by name").send_keys("typo")
-        self.wait("h2", "1 with exactly this name")
+        self.wait("h2", "1 with this in the name")
         self.click("td button", "Reschedule")
         self.browser.run("arguments[0].value = arguments[1]", self.control("Due at"),
                          time.strftime("%FT%T", time.localtime(time.time() - 360 * DAY_S)))
@@ -261,7 +261,7 @@ class GuardsTest(TaskCase):
         self.click("button", "New time-out")
         for label, text in ("Topic", "paid/close"), ("Payload", "42"), ("Name", "paid-42"):
             self.enter(label, text)
-        for payload, question in ("42", "mqtt:shop already has"), ("", "settled or cancelled"):
+        for payload, question in ("42", "Another login has"), ("", "was cancelled at"):
             shop.publish("$delayed/900;id=paid-42/paid/close", payload, 1)
             self.click("dialog [type=submit]")
             self.wait("dialog p", question)
@@ -282,8 +282,11 @@ class GuardsTest(TaskCase):
         for label, text in ("Topic", "paid/close"), ("Payload", "43"), ("Name", "paid-43"):
             self.enter(label, text)
         self.click("dialog [type=submit]")
-        self.wait("dialog p", "paid-43 was settled")
+        self.wait("dialog p", "pending or paid time-out paid-43")
         self.assertEqual(self.pending("topic=paid/close"), [])
+        self.click("dialog:last-of-type [type=submit]", "Schedule anyway")
+        self.expect("dialog", [])
+        self.api(NAMES + "paid-43", "DELETE")
 
     def edit_policy(self, name):
         self.go("groups/" + quote(name, safe=""))
@@ -360,7 +363,7 @@ class GuardsTest(TaskCase):
         self.wait("dialog input").send_keys("watcher")
         self.enter("ACL rules", "allow subscribe mail")
         self.click("dialog button", "Save")
-        self.wait(".toast.bad", "already has rules")
+        self.wait(".field .problem", "already has rules")
         self.assertEqual([rule["topic"] for rule in self.api(RULES + "/users/watcher")["rules"]],
                          ["$queue/#"])
 

@@ -38,6 +38,11 @@ function keep(login) {
   else localStorage.removeItem(KEY);
 }
 
+/** The role can change after the login. */
+export function setRole(role) {
+  if (loggedIn() && role !== session.role) keep({...session, role});
+}
+
 let ended;
 /** `then` hears when the login has ended: "expired", or "" after logOut(). */
 export const whenEnded = (then) => ended = then;

@@ -28,8 +28,8 @@ export function timeMarks(from, to, most) {
  * Areas over time. Each of `series` {name, color, down} has one value in a
  * point; those with `down` hang from the middle, on the same scale.
  *
- * update(points, span): points {at (ms), values}; the line is broken where more
- * than `gap` ms lie between two.
+ * update(points, span): points {at (ms), values, gap}; the line is broken where more
+ * than `gap` ms lie before one. The span's `gap` is for points without their own.
  */
 export function timeChart({label, series, height = 180, format = compact}) {
   const picture = svg("svg", {role: "img", "aria-label": label, height});
@@ -54,9 +54,9 @@ export function timeChart({label, series, height = 180, format = compact}) {
     for (const point of drawn.points) {
       const px = x(point.at).toFixed(1);
       const py = y(point.values[i]).toFixed(1);
-      if (before === undefined || point.at - before.at > drawn.gap) {
+      if (before === undefined || point.at - before.at > (point.gap ?? drawn.gap)) {
         if (before) area += `L${x(before.at).toFixed(1)},${zero}Z`;
-        line += `M${px},${py}`;
+        line += `M${px},${py}h0`;
         area += `M${px},${zero}L${px},${py}`;
       } else {
         line += `L${px},${py}`;

@@ -22,7 +22,7 @@ const BOUND_SIGNS = {at_least: "≥ ", at_most: "≤ ", unknown: "? "};
 /** A count of the API, with a sign if it is not exact. */
 export const bounded = (row, name) => (BOUND_SIGNS[row[`${name}_bound`]] ?? "") + number(row[name]);
 /** 12,345 as it is, 1.2M from a hundred thousand on. */
-export const compact = (n) => (Math.abs(n) < 100000 ? number(n) : short.format(n));
+export const compact = (n) => (Math.abs(n) >= 100000 ? short.format(n) : number(n));
 /** Per second: small rates keep a digit. */
 export const rate = (n) => (n > 0 && n < 10 ? tenth.format(n) : compact(n));
 

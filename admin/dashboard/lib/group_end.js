@@ -41,6 +41,7 @@ export function endGroupDialog({subscription, policy: {declared}}, verb) {
   };
   dialog({
     title,
+    subject: subscription,
     body: [h("p", {}, t(`groupend.${verb}.about`)), verb === "move" ? field(t("groupend.to"), to) : null, discard],
     action: t("groupend.preview"),
     submit: () => attempt(preview),

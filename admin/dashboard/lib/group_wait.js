@@ -25,13 +25,17 @@ export function waitRemedy({wait_reason: reason, policy}) {
 const isUnused = (name, policy) =>
   (name === "linger_s" && policy.declared) || (name === "rate_period_s" && !policy.rate_messages);
 
+/** A group in memory stores no ordinary message, so it has no attempts, limits or dead letters for them. */
+const IN_MEMORY = ["strategy", "key", "tenant"];
+
 /**
- * The keywords that are set, by any policy or by default.
+ * The keywords that are set, by any policy or by default, and that apply.
  * @param {Record<string, string | number | boolean>} policy
+ * @param {boolean} isInMemory
  */
-export const effectivePolicy = (policy) => h(
+export const effectivePolicy = (policy, isInMemory) => h(
   "p", {class: "keywords"},
   Object.entries(policy)
     .filter(([name, value]) => value || name === "keep_dead_letters")  // the one that is on by default
-    .filter(([name]) => !isUnused(name, policy))
+    .filter(([name]) => !isUnused(name, policy) && (!isInMemory || IN_MEMORY.includes(name)))
     .map(([name, value]) => keyword("code", name, value)));

@@ -6,6 +6,8 @@ import {rate} from "./format.js";
 import {t} from "./text.js";
 import {choice} from "./ui.js";
 
+const SAMPLE_S = 10;
+const FINE_S = 3600;  // for which a queue has every sample
 const SHORTEST_S = 300;  // of a chart, when there is no more history
 
 export const spans = () => [
@@ -13,15 +15,25 @@ export const spans = () => [
   [86400, t("span.day", {n: 1})], [604800, t("span.day", {n: 7})],
 ];
 
+const endOf = (sample) => sample.time_stamp + sample.interval * 1000;
+
 export const pointsOf = (samples, values) =>
-  samples.map((s) => ({at: s.time_stamp + s.interval * 1000, values: values(s)}));
+  samples.map((s) => ({at: endOf(s), gap: 1000 * (s.interval + SAMPLE_S * 1.5), values: values(s)}));
 export const perSecond = (name) => (s) => s[name] / s.interval;
 
 /** The time range for samples of the last `seconds`, as timeChart() takes it. */
 export function windowOf(samples, seconds) {
   const to = Date.now();
   const from = Math.max(to - seconds * 1000, Math.min(samples[0]?.time_stamp ?? to, to - SHORTEST_S * 1000));
-  return {from, to, gap: 2.5e3 * (samples[0]?.interval ?? 10)};
+  return {from, to};
+}
+
+/** The API leaves out a long interval that is unfinished or has a gap. The last hour's samples fill those in. */
+async function readGroupSamples(subscription, seconds) {
+  const read = (latest) => api.get(api.path`/shared_groups/${subscription}/monitor?latest=${latest}`);
+  const [fine, wide] = await Promise.all([read(FINE_S), seconds > FINE_S ? read(seconds) : []]);
+  const isCovered = ({time_stamp: at}) => wide.some((s) => at >= s.time_stamp && at < endOf(s));
+  return [...wide, ...fine.filter((s) => !isCovered(s))].sort((a, b) => a.time_stamp - b.time_stamp);
 }
 
 /** A panel with the backlog and the rates of a durable group. */
@@ -42,7 +54,7 @@ export function groupCharts(subscription) {
 
   async function refresh() {
     const asked = seconds;
-    const samples = await api.get(api.path`/shared_groups/${subscription}/monitor?latest=${asked}`);
+    const samples = await readGroupSamples(subscription, asked);
     if (asked !== seconds) return;
     const window = windowOf(samples, seconds);
     charts.hidden = samples.length === 0;

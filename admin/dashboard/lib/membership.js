@@ -2,16 +2,17 @@
 // API only starts a change; the node cards show its progress.
 import * as api from "./api.js";
 import {h} from "./dom.js";
+import {quantity} from "./quantity.js";
 import {t} from "./text.js";
 import {attempt, button, confirm, dialog, field, input} from "./ui.js";
 
 const NODE_ID_MAX = 63;
 
 export function addNodeDialog(refresh) {
-  const id = input({type: "number", min: 1, max: NODE_ID_MAX, required: true});
-  const address = input({required: true, placeholder: "10.0.0.4:7880"});
+  const id = quantity("count", {name: "id", min: 1, max: NODE_ID_MAX, required: true});
+  const address = input({name: "address", required: true, placeholder: "10.0.0.4:7880"});
   const join = async () => {
-    await api.post("/cluster/members", {id: Number(id.value), address: address.value.trim()});
+    await api.post("/cluster/members", {id: id.amount, address: address.value});
     await refresh();
   };
   dialog({

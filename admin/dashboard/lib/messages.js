@@ -20,7 +20,8 @@ const openMessage = (message, actions) => dialog({
   wide: true,
   body: [
     facts([
-      [t("jobs.id"), message.job_id ?? undefined], [t("id"), message.id ?? message.msgid],
+      [t("jobs.id"), message.job_id ?? undefined], [t("id"), message.msgid ?? message.id],
+      [t("letters.id"), message.dead_at && message.msgid ? message.id : undefined],
       [t("published"), when(message.publish_at)], ["QoS", message.qos], [t("size"), bytes(message.payload_size)],
       [t("letters.deliveries"), message.deliveries], [t("letters.consumer"), message.last_consumer ?? undefined],
     ]),
@@ -31,10 +32,10 @@ const openMessage = (message, actions) => dialog({
   ...actions?.({...message}),
 });
 
-/** A job has the id that its consumers see, once it has been read from disk. */
+/** The history knows a message's id. A job also has the id that its consumers see, once it has been read from disk. */
 export function idLine({job_id: job, id, msgid}) {
-  const shown = id ?? msgid;
-  return job ? h("small", {}, t("jobs.id"), " ", job) : shown && h("small", {}, t("id"), " ", shown);
+  const shown = msgid ?? id;
+  return [job && h("small", {}, t("jobs.id"), " ", job), shown && h("small", {}, t("id"), " ", shown)];
 }
 
 /**

@@ -18,6 +18,13 @@ export const mayOpen = (page) => Object.hasOwn(openPages, page);
 export const ownTenant = () => caller.tenant;
 export const ownTopics = () => caller.topics;
 
+// Behind a load balancer, nodes of two versions list different routes.
+const essenceOf = ({role, tenant, topics}) => JSON.stringify([role, tenant, topics]);
+
+/** False also if the node does not answer. */
+export const havePermissionsChanged = () => api.get("/whoami").then(
+  (now) => essenceOf(now) !== essenceOf(caller), (error) => error.code === "UNAUTHORIZED_TENANT");
+
 /**
  * Reads the permissions, and returns those of the pages that the login may open.
  * @param {Record<string, {needs: string | string[]}>} pages
@@ -27,6 +34,7 @@ export async function loadPermissions(pages) {
     if (error.status !== 404) throw error;
     return {tenant: null, topics: []};  // a node before version 0.5.0, so the role decides
   });
+  if (caller.role) api.setRole(caller.role);
   openPages = Object.fromEntries(Object.entries(pages).filter(([, page]) => [page.needs].flat().some(may)));
   return openPages;
 }

@@ -2,18 +2,20 @@
 import * as api from "./api.js";
 import {h, setText} from "./dom.js";
 import {bytes, duration, number} from "./format.js";
+import {quantity} from "./quantity.js";
 import {t, textOr} from "./text.js";
 import {attempt, check, dialog, field, input, select, settled} from "./ui.js";
 
 /** @typedef {Record<string, string | number | boolean>} Policy */
 
 const FLAG = {type: "checkbox"};
-const NUMBER = {type: "number", min: 0};
+const NUMBER = {unit: "count"};
+const SECONDS = {unit: "seconds"};
+const SIZE = {unit: "size"};
 const WORD = {type: "text", pattern: "[^ ]*"};
-const SIZE = {type: "text", pattern: "[^ ]*", title: "500MB"};
 
 /** The attributes of each keyword's control, or its choices. */
-const COMMON = {durable: FLAG, ordered: FLAG, max_deliveries: NUMBER, ack_timeout_s: NUMBER, max_messages: NUMBER};
+const COMMON = {durable: FLAG, ordered: FLAG, max_deliveries: NUMBER, ack_timeout_s: SECONDS, max_messages: NUMBER};
 const OTHERS = {
   declared: FLAG,
   fair: FLAG,
@@ -25,23 +27,23 @@ const OTHERS = {
   strategy: ["round_robin", "random", "least_inflight", "local", "sticky", "hash_topic", "hash_clientid"],
   prefetch: {...NUMBER, max: 1024},
   priority: {...NUMBER, max: 2},
-  retry_min_s: NUMBER,
-  retry_max_s: NUMBER,
+  retry_min_s: SECONDS,
+  retry_max_s: SECONDS,
   on_reject: ["dead_letter", "retry"],
   max_bytes: SIZE,
   overflow: ["reject", "drop_oldest", "drop_newest"],
-  linger_s: NUMBER,
-  max_age_s: NUMBER,
+  linger_s: SECONDS,
+  max_age_s: SECONDS,
   on_max_age: ["drop", "dead_letter"],
-  grace_s: NUMBER,
+  grace_s: SECONDS,
   max_inflight: NUMBER,
   rate_messages: {...NUMBER, max: 1e9},
-  rate_period_s: {...NUMBER, min: 1, max: 86400},
+  rate_period_s: {...SECONDS, min: 1, max: 86400},
   key: WORD,
   max_inflight_per_key: NUMBER,
   tenant: {...WORD, maxlength: 64},
   dead_letter: {...WORD, pattern: "[^ +#]*"},
-  dead_letter_max_age_s: NUMBER,
+  dead_letter_max_age_s: SECONDS,
   dead_letter_max_bytes: SIZE,
 };
 const KEYWORDS = {...COMMON, ...OTHERS};
@@ -90,10 +92,15 @@ function controlOf(name) {
     const element = check(t(`policy.${name}`));
     return {element, control: element.control};
   }
-  const control =
-    Array.isArray(kind) ? select([["", t("policy.default")], ...kind.map((v) => [v, t(`${name}.${v}`)])]) : input(kind);
+  const {unit, ...attributes} = kind;
+  const control = Array.isArray(kind) ? select([["", t("policy.default")], ...kind.map((v) => [v, t(`${name}.${v}`)])]) :
+    unit ? quantity(unit, attributes) : input(attributes);
+  control.name = name;
   return {element: field(t(`policy.${name}`), control, textOr(`policy.hint.${name}`)), control};
 }
+
+/** The property of a keyword's control that has its value. */
+const propertyOf = (name) => KEYWORDS[name] === FLAG ? "checked" : KEYWORDS[name].unit ? "amount" : "value";
 
 /**
  * @param {boolean} declares a policy for one queue declares it, unless the user unticks that
@@ -113,6 +120,7 @@ function policyForm(declares, changed) {
 
   /** The value that a control shows until the user edits it. */
   function initial(name, {name: scope, stored, effective, queue}) {
+    if (KEYWORDS[name].unit) return stored[name];
     if (KEYWORDS[name] !== FLAG) return String(stored[name] ?? "");
     if (name === "declared" && declares && !isWideScope(scope)) return true;
     if (name === "durable" && queue && scope.startsWith("$queue/")) return true;
@@ -123,7 +131,7 @@ function policyForm(declares, changed) {
     body: [layout(COMMON), h("details", {}, summary, h("div", {class: "body"}, layout(OTHERS)))],
     fill(state) {
       for (const [name, {control}] of Object.entries(parts)) {
-        if (!edited.has(name)) control[KEYWORDS[name] === FLAG ? "checked" : "value"] = initial(name, state);
+        if (!edited.has(name)) control[propertyOf(name)] = initial(name, state);
       }
       parts.durable.control.disabled = state.name.startsWith("$queue/") && Boolean(state.queue);
       // For several queues, it would make each one store messages for ever. It is offered only for its removal.
@@ -146,10 +154,10 @@ function policyForm(declares, changed) {
       if (!isWideScope(state.name)) draft.declared = initial("declared", state);
       for (const name of edited) {
         const {control, element} = parts[name];
-        const value = KEYWORDS[name] === FLAG ? control.checked : control.value;
+        const value = control[propertyOf(name)];
         if (value === initial(name, state) || element.hidden || control.disabled) continue;
-        if (value === "" || (name === "declared" && state.name === "$share")) delete draft[name];
-        else draft[name] = control.type === "number" ? Number(value) : value;
+        if (value === "" || value === undefined || (name === "declared" && state.name === "$share")) delete draft[name];
+        else draft[name] = value;
       }
       return draft;
     },

@@ -5,7 +5,7 @@ import {keyword} from "./keywords.js";
 import {may} from "./permissions.js";
 import {isWideScope, policyDialog, scopeText} from "./policy.js";
 import {t} from "./text.js";
-import {attempt, button, confirm, section, table} from "./ui.js";
+import {attempt, button, confirm, localTable, section} from "./ui.js";
 
 /** $share is always listed, because its policy is the usual way to become durable. */
 async function readPolicies() {
@@ -30,7 +30,10 @@ export function policiesPanel() {
   const remove = ({subscription}) => confirm(
     t("policies.delete"), t("policies.delete.ask", {subscription}), t("delete"),
     () => attempt(() => api.remove(api.path`/shared_groups/${subscription}`), t("saved")).then(refresh));
-  const rows = table({
+  const rows = localTable({
+    name: "policies",
+    minor: true,
+    limit: 10,
     label: t("policies"),
     key: (row) => row.subscription,
     columns: [

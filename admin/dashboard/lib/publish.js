@@ -19,7 +19,7 @@ async function showReply(place, message) {
  * @param {HTMLElement} [replyPlace] with it, the form can wait for a reply, and shows it there
  */
 export function publishForm(filter, replyPlace) {
-  const topic = input({required: true, value: filter.replace(/[+#]/g, "test"), pattern: "[^+#]+"});
+  const topic = input({name: "topic", required: true, value: filter.replace(/[+#]/g, "test"), pattern: "[^+#]+"});
   const payload = h("textarea", {rows: 6, spellcheck: "false"});
   const qos = select([["", t("publish.qos.default")], ...["0", "1", "2"].map((n) => [n, n])], {value: ""});
   const responseTopic = input({name: "response_topic", pattern: "[^$+#][^+#]*"});
@@ -36,12 +36,13 @@ export function publishForm(filter, replyPlace) {
         return;
       }
       const answer = await api.post("/publish", {qos: 1, ...message});
-      if (answer.reason_code === NO_SUBSCRIBERS) say(t("publish.unmatched"), "warning");
+      if (answer.duplicate) say(t("publish.duplicate"), "warning");
+      else if (answer.reason_code === NO_SUBSCRIBERS) say(t("publish.unmatched"), "warning");
       else say(t("publish.done"), "good");
     }),
   };
 }
 
-/** @param {string} filter of the group */
-export const testJobDialog = (filter) =>
-  dialog({...publishForm(filter), title: t("publish.job"), action: t("try.publish"), wide: true});
+/** @param {{subscription: string, topic: string}} group */
+export const testJobDialog = ({subscription, topic}) =>
+  dialog({...publishForm(topic), title: t("publish.job"), subject: subscription, action: t("try.publish"), wide: true});

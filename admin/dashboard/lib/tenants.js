@@ -1,13 +1,15 @@
 // Declared tenants: their dialog, and the tenant of a login.
 import * as api from "./api.js";
 import {h} from "./dom.js";
+import {FieldError} from "./form.js";
+import {quantity} from "./quantity.js";
 import {t} from "./text.js";
-import {attempt, check, dialog, field, input, select} from "./ui.js";
+import {attempt, badge, check, dialog, field, input, select} from "./ui.js";
 
 /** @typedef {{name: string, topics: string[], users: string[], keys: string[], api_users: string[]}} Tenant */
 
 const LISTS = ["topics", "users", "keys", "api_users"];
-const LIMITS = {max_sessions: {type: "number", min: 0}, max_memory: {}, max_disk: {}};
+const LIMITS = {max_sessions: "count", max_memory: "size", max_disk: "size"};
 
 /** @returns {Promise<Tenant[]>} none from a node before version 0.4.0 */
 export const readTenants = () => api.get("/tenants").catch((error) => {
@@ -16,7 +18,7 @@ export const readTenants = () => api.get("/tenants").catch((error) => {
 });
 
 /**
- * A table cell with the tenant of a login. An exact name wins, and then the longest prefix.
+ * The tenant of a login, if it has one. An exact name wins, and then the longest prefix.
  * @param {Tenant[]} tenants
  * @param {"keys" | "api_users"} list
  * @param {string} login
@@ -26,19 +28,64 @@ export function tenantOf(tenants, list, login) {
   const matches = (member) => member === login || (member.endsWith("*") && login.startsWith(member.slice(0, -1)));
   const [best] = tenants.flatMap((tenant) => tenant[list].filter(matches).map((member) => ({tenant, member})))
     .sort((a, b) => rank(b.member) - rank(a.member));
-  return best ? [best.tenant.name, best.tenant.topics.length === 0 && h("small", {}, t("tenants.unlimited"))] : "–";
+  return best?.tenant;
 }
 
 /**
- * The choice of a tenant for a new login.
+ * @param {Tenant | undefined} tenant
+ * @param {{needs_tenant?: boolean}} login an API user or key
+ */
+export const isLockedOut = (tenant, login) => Boolean(login.needs_tenant) && !tenant?.topics.length;
+
+/** The parameters are those of isLockedOut(). */
+export function tenantCell(tenant, login) {
+  if (isLockedOut(tenant, login)) {
+    const cause = tenant ? t("tenants.locked.topics", tenant) : t("tenants.locked.gone");
+    return [badge(t("tenants.locked"), "bad"), h("small", {}, cause)];
+  }
+  return tenant ? [tenant.name, tenant.topics.length === 0 && h("small", {}, t("tenants.unlimited"))] : "–";
+}
+
+/**
+ * Moves an API user to another tenant. If this fails midway, the user is locked out, and never has more
+ * permissions than before.
+ * @param {string} user
+ * @param {string | undefined} wanted undefined gives the user its role in the whole cluster
+ * @param {HTMLElement} control for errors
+ */
+export async function moveUser(user, wanted, control) {
+  const tenants = await readTenants();
+  const without = tenants.map((one) => ({...one, api_users: one.api_users.filter((member) => member !== user)}));
+  const target = without.find(({name}) => name === wanted);
+  const byPrefix = tenantOf(without, "api_users", user);
+  if (wanted && !target) throw new FieldError(control, t("gone"));
+  if (!wanted && byPrefix) throw new FieldError(control, t("tenants.prefix", {user, name: byPrefix.name}));
+  const store = ({name}, members) => api.change(api.path`/tenants/${name}`, {api_users: members});
+  const present = tenants.findIndex((one) => one.api_users.includes(user));
+  if (present >= 0) await store(without[present], without[present].api_users);
+  if (target) await store(target, [...target.api_users, user]);
+  else await api.change(api.path`/users/${user}`, {scoped: false});
+}
+
+/** The choice that leaves a login locked out. No tenant has this name. */
+export const LOCKED_OUT = " ";
+
+/**
+ * The choice of a login's tenant.
  * @param {Tenant[]} tenants
- * @param {string} [chosen]
+ * @param {string} [chosen] a name, or LOCKED_OUT
  */
 export function tenantField(tenants, chosen = "") {
-  const control = select([["", t("tenants.none")], ...tenants.map(({name}) => [name, name])], {value: chosen});
+  const options = [
+    ...chosen === LOCKED_OUT ? [[LOCKED_OUT, t("tenants.locked")]] : [],
+    ["", t("tenants.none")], ...tenants.map(({name}) => [name, name]),
+  ];
+  const control = select(options, {name: "tenant", value: chosen});
   return {
-    element: tenants.length > 0 && field(t("keys.tenant"), control, t("tenants.login.hint")),
+    control,
+    element: options.length > 1 && field(t("keys.tenant"), control, t("tenants.login.hint")),
     value: () => control.value || undefined,
+    isChanged: () => control.value !== chosen,
   };
 }
 
@@ -56,17 +103,16 @@ const merge = (shown, edited, stored) => [...new Set([
  */
 export function tenantDialog(tenant, done) {
   const name = input({required: true, maxlength: 64, pattern: "[A-Za-z0-9_.@\\-]+", value: tenant?.name});
-  const lists = LISTS.map((key) => [key, h("textarea", {rows: 3, spellcheck: "false", value: tenant?.[key].join("\n")})]);
+  const lists = LISTS.map((key) => [key, h("textarea", {name: key, rows: 3, spellcheck: "false", value: tenant?.[key].join("\n")})]);
   const shown = lists.map(([, area]) => linesOf(area));
-  const limits = Object.entries(LIMITS).map(([key, more]) => [key, input({...more, value: tenant?.[key] || ""})]);
+  const limits = Object.entries(LIMITS).map(([key, kind]) => [key, quantity(kind, {name: key, value: tenant?.[key] || undefined})]);
   const sharedNames = check(t("tenants.field.shared_names"), {checked: tenant?.shared_names});
   const save = async () => {
     const stored = (await readTenants()).find((one) => one.name === name.value);
-    if (stored && !tenant) throw new Error(t("tenants.exists", stored));
+    if (stored && !tenant) throw new FieldError(name, t("tenants.exists", stored));
     await api.change(api.path`/tenants/${name.value}`, Object.fromEntries([
       ...lists.map(([key, area], i) => [key, merge(shown[i], linesOf(area), stored?.[key] ?? shown[i])]),
-      ...limits.filter(([key, {value}]) => value !== String(tenant?.[key] || ""))
-        .map(([key, {value}]) => [key, /^\d*$/.test(value) ? Number(value) : value]),
+      ...limits.map(([key, {amount = 0}]) => [key, amount]).filter(([key, amount]) => amount !== (tenant?.[key] || 0)),
       ...sharedNames.control.checked === Boolean(tenant?.shared_names) ? [] : [["shared_names", sharedNames.control.checked]],
     ]));
   };

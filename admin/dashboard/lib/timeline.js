@@ -25,8 +25,9 @@ const WIDTHS_MS = [
 /**
  * now() is the cluster's time in ms. `changed` hears when another span is to be
  * seen, `opened` that a message is wanted, `moved` that it was dragged to a time.
+ * `span` and `start` are its first view; without a start, it runs with time.
  */
-export function timeline({now, changed, opened, moved}) {
+export function timeline({now, changed, opened, moved, span = 3600e3, start}) {
   const picture = svg("svg", {height: HEIGHT, "aria-hidden": "true"});
   const pins = h("div", {class: "pins"});
   const tip = h("div", {class: "tip", "aria-hidden": "true"});
@@ -39,8 +40,7 @@ export function timeline({now, changed, opened, moved}) {
       "aria-describedby": "timeline-help",
     },
       picture, pins, tip);
-  let span = 3600e3;
-  let start;  // undefined: it runs with time
+  span = Math.min(LONGEST_MS, Math.max(SHORTEST_MS, span));
   let width = 0;
   let columns = {from: 0, width: 1, counts: []};
   let messages =
@@ -297,5 +297,6 @@ export function timeline({now, changed, opened, moved}) {
     show: (ms) => look(undefined, ms),
     home: () => look(undefined, span),
     span: () => span,
+    start: () => start,
   };
 }

@@ -1,10 +1,13 @@
 // The dialogs that show, schedule, move and delete time-outs. A change that fires one at once asks first.
 import * as api from "./api.js";
-import {h} from "./dom.js";
+import {h, setText} from "./dom.js";
+import {FieldError} from "./form.js";
 import {dayAndTime, duration, when} from "./format.js";
 import {messagePayload} from "./messages.js";
+import {quantity} from "./quantity.js";
 import {readPage} from "./search.js";
 import {t} from "./text.js";
+import {shortName, stateOfName} from "./timeout_state.js";
 import {attempt, button, confirm, dialog, facts, field, input, say, select} from "./ui.js";
 
 /** @typedef {{node: string, msgid: string, topic: string, expected_at: string, delayed_id: ?string}} Timeout */
@@ -16,8 +19,6 @@ const POSTPONEMENTS_MS = [600e3, 3600e3, 86400e3];
 const pathOf = (message) => api.path`/mqtt/delayed/messages/${message.node}/${message.msgid}`;
 /** @param {Timeout} message */
 export const dueOf = (message) => Date.parse(message.expected_at);
-/** @param {string} name that of an API login starts with that login and a slash */
-export const shortName = (name) => name.split("/").at(-1);
 const nameOf = (message) => message.delayed_id ? shortName(message.delayed_id) : message.topic;
 
 export const repeats = (m) => m.delayed_cron ?
@@ -28,28 +29,50 @@ export const repeats = (m) => m.delayed_cron ?
 const localTime = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60e3).toISOString().slice(0, 19);
 
 /**
+ * Sends a request about one time-out. If that has ended meanwhile, the error says how.
  * @param {Timeout} message
+ * @param {(path: string) => Promise<object>} request
+ */
+const whilePending = (message, request) => request(pathOf(message)).catch(async (error) => {
+  if (error.status !== 404 && error.code !== "UNAUTHORIZED_TENANT") throw error;
+  const name = nameOf(message);
+  const {state} = message.delayed_id ? await stateOfName(name, message.owner ?? "mqtt:") : {state: "unknown"};
+  throw new Error(t(`delayed.ended.${state}`, {name}));
+});
+
+/**
+ * @param {Timeout} row
  * @param {number} due the time that the dialog proposes, in UNIX ms
  * @param {() => unknown} done
  */
-export function moveDialog(message, due, done) {
-  const path = pathOf(message);
+export function moveDialog(row, due, done) {
+  const message = {...row};  // a refresh changes the row
   const at = input({type: "datetime-local", step: 1, value: localTime(due), required: true});
+  const dueField = field(t("delayed.due"), at, t("delayed.due.hint", {time: when(message.expected_at)}));
   const move = async (body, text) => {
-    await api.change(path, body);
+    await whilePending(message, (path) => api.change(path, body));
     say(text, "good");
     box.close();
     done();
   };
   const moveTo = (current, to, body = {expected_at: to}) =>
     move(body, t("delayed.moved", {name: nameOf(current), from: when(current.expected_at), to: when(to)}));
+
+  // It counts from the time that the dialog shows, so a repeat after a lost answer changes nothing.
+  const requested = new Set();
   const postpone = async (ms) => {
-    const current = await api.get(path);
-    if (current.delayed_remaining > 0) await moveTo(current, dueOf(current) + ms);
-    else await moveTo(current, Date.now() + ms, {delayed_remaining: ms / 1000});
+    const current = await whilePending(message, api.get);
+    if (dueOf(current) !== dueOf(message) && !requested.has(dueOf(current))) {
+      const time = when(Object.assign(message, current).expected_at);
+      setText(dueField.querySelector("small"), t("delayed.due.hint", {time}));
+      throw new Error(t("delayed.changed", {name: nameOf(message), time}));
+    }
+    if (current.delayed_remaining === 0) return moveTo(message, Date.now() + ms, {delayed_remaining: ms / 1000});
+    requested.add(dueOf(message) + ms);
+    return moveTo(message, dueOf(message) + ms);
   };
   const submit = async () => {
-    const [current, to] = [await api.get(path), Date.parse(at.value)];
+    const [current, to] = [await whilePending(message, api.get), Date.parse(at.value)];
     // The cluster's clock decides, and it may be ahead of the browser's.
     const now = Math.max(Date.now(), dueOf(current) - current.delayed_remaining * 1000);
     if (to > now) return moveTo(current, to);
@@ -58,16 +81,16 @@ export function moveDialog(message, due, done) {
       t("delayed.past"), t("delayed.past.ask", values), t("delayed.fire"),
       () => attempt(() => move({delayed_remaining: 0}, t("delayed.fired", values))));
   };
-  // A double click must not postpone twice.
   const presets = h("fieldset", {class: "filters", "aria-label": t("delayed.postpone")}, POSTPONEMENTS_MS.map(
     (ms) => button(t("delayed.postpone.by", {time: duration(ms)}), async () => {
       presets.disabled = true;
-      presets.disabled = await attempt(() => postpone(ms));
+      await attempt(() => postpone(ms));
+      presets.disabled = false;
     })));
   const box = dialog({
     title: t("delayed.move.title", {name: nameOf(message)}),
     wide: true,
-    body: [field(t("delayed.due"), at, t("delayed.due.hint", {time: when(message.expected_at)})), presets],
+    body: [dueField, presets],
     action: t("delayed.move"),
     submit: () => attempt(submit).then(() => false),
   });
@@ -76,11 +99,11 @@ export function moveDialog(message, due, done) {
 /** @param {Timeout} message */
 export const cancelDialog = (message, done) => confirm(
   t("delayed.cancel.title"), t("delayed.cancel.ask", {name: nameOf(message), time: when(message.expected_at)}),
-  t("delete"), () => attempt(() => api.remove(pathOf(message)), t("delayed.cancelled", {n: 1})).then(done));
+  t("delete"), () => attempt(() => whilePending(message, api.remove), t("delayed.cancelled", {n: 1})).then(done));
 
 /** @param {Timeout} message */
 export async function openTimeout(message, done) {
-  const one = await api.get(pathOf(message));
+  const one = await whilePending(message, api.get);
   dialog({
     title: one.topic,
     wide: true,
@@ -102,52 +125,55 @@ export async function openTimeout(message, done) {
   });
 }
 
-/** The node knows this also if the history is off or has a gap, but not for which topic. */
-const isSettled = (name) => api.get(api.path`/mqtt/delayed/names/${name}`).then(() => false, (error) => {
-  if (error.status !== 404) throw error;
-  return error.answer?.timeout_state === "settled" || error.answer?.settled_for !== undefined;
-});
-
-/** Why a new time-out with this name and topic may close a paid order; undefined if nothing is known. */
-async function conflictOf(name, topic, signal) {
-  const {data: pending} = await readPage(MESSAGES, {delayed_id: name, topic, limit: 10}, signal);
-  if (pending.some((m) => m.owner === `user:${api.userName()}`)) return undefined;
-  if (pending.length > 0) return t("delayed.new.pending", {name, owner: pending[0].owner});
+/** Why to ask before a new time-out that the cluster would accept; undefined if there is no reason. */
+async function questionFor(name, topic, signal) {
+  const {pending} = await stateOfName(name);
+  if (pending) return t("delayed.new.replaces", {name, topic: pending.topic, time: when(pending.expected_at)});
   const {data: records} = await readPage("/history", {delayed_id: name, topic, limit: 1000}, signal);
-  const last = records.findLast((record) => record.kind === "timer");
+  const last = records.findLast((record) => record.kind === "timer" && record.outcome !== "refused");
   const ended = last?.outcome === "fired" || (last?.outcome === "cancelled" && last.reason !== "operator");
-  if (ended) return t(`delayed.new.${last.outcome}`, {name, time: when(last.ended_at)});
-  return last?.outcome !== "cancelled" && await isSettled(name) ? t("delayed.new.settled", {name}) : undefined;
+  return ended ? t(`delayed.new.${last.outcome}`, {name, time: when(last.ended_at)}) : undefined;
 }
 
 /** @param {AbortSignal} signal */
 export function newDialog(done, signal) {
-  const topic = input({required: true, placeholder: "orders/42/close"});
+  const topic = input({name: "topic", required: true, placeholder: "orders/42/close"});
   const payload = h("textarea", {rows: 3});
-  const seconds = input({type: "number", min: 0, max: DELAY_MAX_S, value: 900, required: true});
-  const every = input({type: "number", min: 1});
+  const seconds = quantity("seconds", {max: DELAY_MAX_S, value: 900, required: true});
+  const every = quantity("seconds", {min: 1});
   const name = input({maxlength: 64, pattern: "[^\\/;+#]*"});
   const qos = select([["0", "0"], ["1", "1"], ["2", "2"]], {value: "1"});
-  const schedule = async () => {
-    const prefix = `$delayed/${seconds.value}${name.value && `;id=${name.value}`}${every.value && `;every=${every.value}`}`;
-    await api.post("/publish", {topic: `${prefix}/${topic.value}`, payload: payload.value, qos: Number(qos.value)});
-    say(t("delayed.new.done"), "good");
+  const ask = (question, overrides) =>
+    confirm(t("delayed.new"), question, t("delayed.new.anyway"), () => attempt(() => schedule(overrides)));
+  /** With `overrides`, the cluster accepts it also if it may close a paid order. */
+  const send = (overrides) => {
+    const body = {topic: topic.value, payload: payload.value, qos: Number(qos.value), delay_s: seconds.amount, every_s: every.amount};
+    if (!name.value) return api.post("/publish", body);
+    const path = api.path`/mqtt/delayed/names/${name.value}`;
+    return overrides ? api.change(`${path}?owner=self`, {...body, once: false}) : api.change(path, body);
+  };
+  const schedule = (overrides) => send(overrides).then((answer) => {
+    if (answer.duplicate) say(t("publish.duplicate"), "warning");
+    else say(t("delayed.new.done"), "good");
     box.close();
     done();
-  };
+  }, (error) => {
+    if (!["settled", "owner"].includes(error.answer?.conflict)) throw error;
+    ask(t(`delayed.new.${error.answer.conflict}`, {name: name.value}), true);
+  });
   const submit = async () => {
     // Over MQTT, that would cancel the time-out of this name.
-    if (name.value && !payload.value) throw new Error(t("delayed.new.empty"));
-    const conflict = name.value && await conflictOf(name.value, topic.value, signal);
-    if (conflict) confirm(t("delayed.new"), conflict, t("delayed.new.anyway"), () => attempt(schedule));
-    else await schedule();
+    if (name.value && !payload.value) throw new FieldError(payload, t("delayed.new.empty"));
+    const question = name.value && await questionFor(name.value, topic.value, signal);
+    if (question) ask(question, false);
+    else await schedule(false);
   };
   const box = dialog({
     title: t("delayed.new"),
     body: [
       field(t("topic"), topic),
       field(t("payload"), payload),
-      h("div", {class: "form"}, field(t("delayed.in"), seconds), field("QoS", qos),
+      h("div", {class: "form"}, field(t("delayed.in"), seconds, t("duration.hint")), field("QoS", qos),
         field(t("delayed.every.s"), every), field(t("delayed.name"), name)),
     ],
     action: t("delayed.new.send"),

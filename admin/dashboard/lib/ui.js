@@ -1,5 +1,9 @@
 // What pages are made of.
-import {h, put, setText, show} from "./dom.js";
+import {parameter, remembered, setParameter} from "./address.js";
+import {hasActedHere, leavePage, oneAtATime} from "./clicks.js";
+import {h, put, renew, setText, show} from "./dom.js";
+import {activeForm, clearProblems, form, hasProblem, showProblem} from "./form.js";
+import {number} from "./format.js";
 import {icon} from "./icons.js";
 import {indentJson} from "./json.js";
 import {mayOpen} from "./permissions.js";
@@ -7,9 +11,11 @@ import {t} from "./text.js";
 
 /* ---- small things */
 
-export function button(text, onclick, {kind = "", label, icon: name, disabled} = {}) {
+/** With `repeats`, every click counts, as for the next page. Otherwise see clicks.js. */
+export function button(text, onclick, {kind = "", label, icon: name, disabled, repeats} = {}) {
+  const attributes = {type: "button", class: kind, disabled, "aria-label": label, title: label};
   return h(
-    "button", {type: "button", class: kind, onclick, disabled, "aria-label": label, title: label},
+    "button", {...attributes, onclick: repeats ? onclick : oneAtATime(onclick), "data-repeats": repeats},
     name && icon(name), text && h("span", {}, text));
 }
 
@@ -33,7 +39,7 @@ export function facts(pairs) {
   return h(
     "dl", {class: "facts"},
     pairs.filter(([, value]) => value !== undefined)
-      .map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value ?? "–"))));
+      .map(([name, value]) => h("div", {"data-key": name}, h("dt", {}, name), h("dd", {}, value ?? "–"))));
 }
 
 export const section = (title, ...children) =>
@@ -52,8 +58,18 @@ export function field(text, control, hint) {
            }, text), control, says);
 }
 
-export const input = (attributes) =>
-  h("input", {type: "text", autocomplete: "off", spellcheck: "false", ...attributes});
+/** Text that the user has entered loses the spaces around it. Passwords and prefilled names stay as they are. */
+export function input({onchange, ...attributes} = {}) {
+  const trim = (event) => {
+    if (control.type === "text") control.value = control.value.trim();
+    onchange?.(event);
+  };
+  const control = h("input", {type: "text", autocomplete: "off", spellcheck: "false", ...attributes, onchange: trim});
+  return control;
+}
+
+/** Tells the browser's store of passwords whose password a dialog sets. */
+export const passwordOwner = (name) => input({autocomplete: "username", value: name, hidden: true});
 
 /** Calls `work` once when its own calls have paused. */
 export function settled(work, ms = 250) {
@@ -64,9 +80,18 @@ export function settled(work, ms = 250) {
   };
 }
 
-/** A field to search in: `changed` runs when typing pauses. */
-export const search = (text, changed) =>
-  input({type: "search", placeholder: text, "aria-label": text, oninput: settled(changed)});
+/** A field to search in: `changed` runs when typing pauses. The address keeps its text as `name`. */
+export const search = (text, changed, name = "search") =>
+  remembered(name, input({type: "search", placeholder: text, "aria-label": text, oninput: settled(changed)}));
+
+/** The choice of a node, which the address keeps. offer() takes the names of the nodes. */
+export function nodeFilter(changed) {
+  const known = [parameter("node")].filter(Boolean).map((name) => [name, name]);
+  const control = remembered("node", select([["", t("clients.everywhere")], ...known], {"aria-label": t("node"), onchange: changed}));
+  const offer = (names) => control.append(
+    ...names.filter((name) => ![...control.options].some(({value}) => value === name)).map((value) => h("option", {value}, value)));
+  return {control, offer};
+}
 
 /** options: [[value, text], …] */
 export const select = (options, attributes) =>
@@ -92,37 +117,55 @@ export function choice(label, options, chosen, choose) {
   return h("div", {class: "choice", role: "group", "aria-label": label}, buttons);
 }
 
+/** A choice() that the address keeps as `name`. */
+export const rememberedChoice = (name, label, options, chosen, choose) => choice(label, options, chosen, (value) => {
+  setParameter(name, value);
+  choose(value);
+});
+
 /* ---- messages that pass */
 
-const toasts = h("div", {class: "toasts", role: "status", "aria-live": "polite"});
+const toasts = h("div", {class: "toasts", popover: "manual", role: "status", "aria-live": "polite"});
 
 export function say(text, kind = "") {
   if (!toasts.isConnected) document.body.append(toasts);
   const toast = h("div", {class: `toast ${kind}`}, text);
+  // Of the things in the top layer, the latest is in front. That may be a dialog.
+  toasts.togglePopover(false);
+  toasts.togglePopover(true);
   toasts.append(toast);
   setTimeout(() => toast.remove(), {bad: 8000, warning: 15000}[kind] ?? 4000);
 }
 
-/** Does something and says how it went; true when it went well. */
+/** Does something and says how it went; true when it went well. A form shows its own errors. */
 export async function attempt(work, done) {
+  const origin = activeForm();
+  if (origin && !origin.hasAttribute("aria-busy")) clearProblems(origin);
   try {
     await work();
     if (done) say(done, "good");
     return true;
   } catch (error) {
-    say(t(error.uncertain ? "uncertain" : "failed", {reason: error.message}), "bad");
+    // The dashboard's own errors are whole sentences.
+    const text = error.status === undefined ? error.message : t(error.uncertain ? "uncertain" : "failed", {reason: error.message});
+    if (!origin || !showProblem(origin, error, text)) say(text, "bad");
     return false;
   }
+}
+
+function unlessApiError(error) {
+  if (error.status === undefined) throw error;
 }
 
 /* ---- dialogs */
 
 /**
  * Opens a dialog. `submit` runs when its form is sent: the dialog closes unless
- * that says false. Without an action there is only something to read.
+ * that says false or has shown an error. Without an action there is only something to read.
+ * `subject` names the object, unless the title or the text does.
  * `others` has pairs of a label and a function, for buttons that close it first.
  */
-export function dialog({title, body, action, kind = "primary", submit, wide, others}) {
+export function dialog({title, subject, body, action, kind = "primary", submit, wide, others}) {
   const id = `dialog-${++fields}`;
   const close = () => box.close();
   const more = (others || []).map(([label, run]) => button(label, () => {
@@ -130,30 +173,32 @@ export function dialog({title, body, action, kind = "primary", submit, wide, oth
     run();
   }));
   const send = action && h("button", {type: "submit", class: kind}, action);
-  const form =
-    h("form", {
-      method: "dialog",
-      onsubmit: async (event) => {
-        event.preventDefault();
-        if (!action) return close();
-        send.disabled = true;
-        const keep = (await submit()) === false;
-        send.disabled = false;
-        if (!keep) close();
-      },
-    },
-      h("h2", {id}, title), h("div", {class: "body"}, body),
-      h("footer", {}, button(t(action && !others ? "cancel" : "close"), close), more, send));
+  const sent = async () => {
+    // attempt() has caught the action's errors. If the refresh after it fails, the page says so.
+    const kept = action && await Promise.resolve(submit()).catch(unlessApiError) === false;
+    if (!kept && !hasProblem(content)) close();
+  };
+  const content = form(
+    {method: "dialog"}, sent,
+    h("header", {}, h("h2", {id}, title), subject && code(subject)), h("div", {class: "body"}, body),
+    h("footer", {}, button(t(action && !others ? "cancel" : "close"), close), more, send));
   const box = h(
-    "dialog", {class: wide && "wide", "aria-labelledby": id, onclose: () => box.remove()}, form);
+    "dialog", {class: wide && "wide", "aria-labelledby": id, onclose: () => box.remove()}, content);
+  if (action && !hasActedHere()) return box;
   document.body.append(box);
   box.showModal();
   return box;
 }
 
+/** A dialog belongs to its page, and must not act after the user has left that. */
+export function closeDialogs() {
+  leavePage();
+  for (const box of document.querySelectorAll("dialog")) box.close();
+}
+
 /** Asks first, then does it. */
-export const confirm = (title, text, action, work) =>
-  dialog({title, body: h("p", {}, text), action, kind: "danger", submit: work});
+export const confirm = (title, text, action, work, subject) =>
+  dialog({title, subject, body: h("p", {}, text), action, kind: "danger", submit: work});
 
 /* ---- tables */
 
@@ -162,18 +207,6 @@ function cellOf(column, row) {
   const cell = put(h("td", {class: column.kind, "data-label": column.title}), content);
   cell.classList.toggle("blank", cell.textContent === "–");
   return cell;
-}
-
-/**
- * Puts a cell in the place of another one, unless it is the same; what had the
- * focus there has it again.
- */
-function renew(before, cell) {
-  if (before.isEqualNode(cell)) return;
-  const controls = (one) => [...one.querySelectorAll("a, button, input")];
-  const held = controls(before).indexOf(document.activeElement);
-  before.replaceWith(cell);
-  controls(cell)[held]?.focus();
 }
 
 /**
@@ -223,46 +256,96 @@ export function table({label, columns, key, none = t("none")}) {
   return {element, update};
 }
 
-/**
- * A table that is read page by page. `read(page, limit)` answers as the API's
- * lists do: {data, meta: {count, hasnext}}. `updated(rows)` runs when they are shown.
- */
-export function pagedTable({limit = 50, read, updated, ...rest}) {
-  const rows = table(rest);
-  const where = h("span", {role: "status"});
-  const back = button("", () => go(-1), {label: t("page.back"), icon: "back", kind: "quiet"});
-  const next = button("", () => go(1), {label: t("page.next"), icon: "next", kind: "quiet"});
-  const pager = h("nav", {class: "pager", "aria-label": `${t("page.pages")}: ${rest.label}`}, where, back, next);
-  const element = h("div", {}, rows.element, pager);
-  let page = 1;
-  let asked = 0;
+const REFUSED = [400, 403];  // statuses for a search that is invalid or not permitted
 
-  async function refresh() {
-    const mine = ++asked;
-    const {data, meta} = await read(page, limit);
-    if (mine !== asked) return;  // a newer question is out
+/**
+ * A table that is read page by page. The address keeps the page as `name`.
+ *
+ * `read(page, limit, preview)` answers as the API's lists do: {data, meta: {count, hasnext}}.
+ * A slow one may pass its first rows to `preview`. `updated(rows, meta)` runs when they are shown.
+ * A table that is `minor` shows no count while it has one page.
+ */
+export function pagedTable({limit = 50, name = "page", read, updated, minor, ...rest}) {
+  const rows = table(rest);
+  const refusal = h("p", {class: "refused", role: "alert", hidden: true});
+  const where = h("span", {role: "status"});
+  const back = button("", () => go(page - 1), {label: t("page.back"), icon: "back", kind: "quiet", repeats: true});
+  const next = button("", () => go(page + 1), {label: t("page.next"), icon: "next", kind: "quiet", repeats: true});
+  const pager = h("nav", {class: "pager", hidden: true, "aria-label": `${t("page.pages")}: ${rest.label}`}, where, back, next);
+  const element = h("div", {}, rows.element, refusal, pager);
+  let page = Math.max(1, parseInt(parameter(name), 10) || 1);
+  let asked = 0;
+  let isNew = true;  // the rows on show are not of this search or page
+
+  function draw({data, meta, problem = ""}) {
+    const first = (page - 1) * limit;
+    const count = meta.hasnext ? meta.count : first + data.length;
     rows.update(data);
-    updated?.(data);
+    setText(refusal, problem);
+    refusal.hidden = problem === "";
+    rows.element.hidden = !refusal.hidden;
     back.disabled = page === 1;
     next.disabled = !meta.hasnext;
     back.hidden = next.hidden = back.disabled && next.disabled;
-    pager.hidden = back.hidden && data.length === 0;
-    const first = (page - 1) * limit;
-    setText(where, data.length === 0 ? "" : t(meta.count === undefined ? "page.some" : "page.of", {
-              from: first + 1,
-              to: first + data.length,
-              count: meta.count,
-            }));
+    pager.hidden = back.hidden && (minor || data.length === 0);
+    const values = {from: number(first + 1), to: number(first + data.length), count: number(count)};
+    setText(where, data.length === 0 ? "" : t(count === undefined ? "page.some" : "page.of", values));
+    updated?.(data, {...meta, count});
   }
-  function go(step) {
-    page += step;
-    return attempt(refresh);
+
+  function turnTo(wanted) {
+    page = Math.max(1, wanted);
+    if (element.isConnected) setParameter(name, page === 1 ? "" : page);
   }
-  const restart = () => {
-    page = 1;
-    return attempt(refresh);
+
+  async function load() {
+    const mine = ++asked;
+    const preview = (data) => {
+      if (mine !== asked || !isNew || data.length === 0) return;
+      draw({data, meta: {hasnext: true}});
+      setText(where, t("searching"));
+    };
+    const answer = await Promise.resolve(read(page, limit, preview)).catch((error) => {
+      if (mine === asked && !REFUSED.includes(error.status)) throw error;
+      return {data: [], meta: {}, problem: error.message};
+    });
+    if (mine !== asked) return;  // a newer question is out
+    if (answer.data.length === 0 && page > 1) {  // its rows have gone
+      turnTo(Math.min(page - 1, Math.ceil((answer.meta.count ?? 0) / limit)));
+      return load();
+    }
+    isNew = false;
+    draw(answer);
+  }
+
+  let going;  // the user's latest search or turn, until it ends; a refresh would restart it
+  const refresh = () => going?.then(refresh) ?? load();
+
+  function go(wanted) {
+    turnTo(wanted);
+    isNew = true;
+    const mine = going = load().catch((error) => {
+      unlessApiError(error);
+      say(t("failed", {reason: error.message}), "bad");
+    }).finally(() => going = going === mine ? undefined : going);
+    return mine;
+  }
+  return {element, refresh, restart: () => go(1)};
+}
+
+/** A pagedTable() for a list that the API returns whole. update() takes it; restart() first turns to page 1. */
+export function localTable(options) {
+  let all = [];
+  const rows = pagedTable({
+    ...options,
+    read: (page, limit) =>
+      ({data: all.slice((page - 1) * limit, page * limit), meta: {count: all.length, hasnext: all.length > page * limit}}),
+  });
+  const withRows = (then) => (wanted) => {
+    all = wanted;
+    return then();
   };
-  return {element, refresh, restart};
+  return {element: rows.element, update: withRows(rows.refresh), restart: withRows(rows.restart)};
 }
 
 /**
@@ -270,8 +353,10 @@ export function pagedTable({limit = 50, read, updated, ...rest}) {
  * `read(page, limit, sort)` gets the chosen field. Numbers descend.
  */
 export function sortedTable({columns, read, sort, ...rest}) {
+  if (columns.some((column) => column.sort === parameter("sort"))) sort = parameter("sort");
   const headOf = (column) => column.sort && button(column.title, () => {
     sort = column.sort;
+    setParameter("sort", sort);
     mark();
     rows.restart();
   }, {kind: "sort"});

@@ -1,10 +1,11 @@
+import {parameterAmong} from "../lib/address.js";
 import {remedyOf, severityOf, summaryOf, titleOf} from "../lib/alarm.js";
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {duration, when} from "../lib/format.js";
 import {may, ownTenant} from "../lib/permissions.js";
 import {t} from "../lib/text.js";
-import {attempt, button, choice, code, confirm, pagedTable} from "../lib/ui.js";
+import {attempt, button, code, confirm, pagedTable, rememberedChoice} from "../lib/ui.js";
 
 const nameOf = (alarm) =>
   h("div", {class: "alarm-name"}, titleOf(alarm), alarm.subject !== null && h("small", {}, code(alarm.subject)),
@@ -18,7 +19,7 @@ export default {
   count: async () =>
     (await api.get("/alarms?merged=true&limit=1000")).data.filter((a) => a.severity !== "notice").length,
   open(page) {
-    let active = true;
+    let active = parameterAmong("active", [true, false]);
     const rows = pagedTable({
       label: t("menu.alarms"),
       none: t("alarms.none"),
@@ -42,8 +43,8 @@ export default {
       return rows.restart();
     };
     page.aside(
-      choice(t("state"), [[true, t("alarms.now")], [false, t("alarms.before")]], active, show), forget);
-    forget.hidden = true;
+      rememberedChoice("active", t("state"), [[true, t("alarms.now")], [false, t("alarms.before")]], active, show), forget);
+    forget.hidden = active || !may("DELETE /alarms");
     if (ownTenant() !== null) page.root.append(h("p", {class: "lead"}, t("alarms.team")));
     page.root.append(h("section", {class: "panel"}, rows.element));
     page.every(5, rows.refresh);

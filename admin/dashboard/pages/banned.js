@@ -10,8 +10,8 @@ const LENGTHS_S = [600, 3600, 86400, 604800, 0];
 /** `who` {as, who} is what to begin with. */
 export function banDialog({as, who}, done) {
   const kind = select(KINDS.map((k) => [k, t(`ban.${k}`)]), {value: as});
-  const whom = input({value: who, required: true});
-  const reason = input({});
+  const whom = input({name: "who", value: who, required: true});
+  const reason = input({name: "reason"});
   const length = select(LENGTHS_S.map((s) => [String(s), t(`ban.for.${s}`)]), {value: "86400"});
   dialog({
     title: t("ban"),

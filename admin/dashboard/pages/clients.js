@@ -1,10 +1,12 @@
+import {parameter, remembered} from "../lib/address.js";
 import * as api from "../lib/api.js";
 import {disconnectsPanel, readDisconnects, reasonBadge} from "../lib/disconnects.js";
-import {h, put, show} from "../lib/dom.js";
+import {h, patch, put} from "../lib/dom.js";
 import {bytes, duration, number, when} from "../lib/format.js";
 import {may} from "../lib/permissions.js";
+import {exactFirst, readByCursor} from "../lib/search.js";
 import {t, textOr} from "../lib/text.js";
-import {attempt, badge, button, code, confirm, dialog, facts, field, fromBase64, input, link, pagedTable, payloadView, search, section, select, table} from "../lib/ui.js";
+import {attempt, badge, button, code, confirm, dialog, facts, field, fromBase64, input, link, localTable, nodeFilter, pagedTable, payloadView, search, section, select} from "../lib/ui.js";
 
 import {banDialog} from "./banned.js";
 import {traceDialog} from "./trace.js";
@@ -14,15 +16,14 @@ const PROTOCOLS = {
   4: "MQTT 3.1.1",
   5: "MQTT 5.0"
 };
-const QUEUE_SHOWN = 50;
 
 const kick = (id, done) => confirm(
   t("kick"), t("kick.ask", {client: id}), t("kick"),
-  () => attempt(() => api.remove(api.path`/clients/${id}`), t("kick.done")).then(done));
+  () => attempt(() => api.remove(api.path`/clients/${id}`), t("kick.done")).then((well) => well && done()));
 
 const endSession = ({clientid: id, mqueue_len: waiting = 0, inflight_cnt: sent = 0}, done) => confirm(
   t("session.end"), t("session.end.ask", {client: id, n: waiting + sent}), t("session.end"),
-  () => attempt(() => api.remove(api.path`/clients/${id}/session`), t("session.end.done")).then(done));
+  () => attempt(() => api.remove(api.path`/clients/${id}/session`), t("session.end.done")).then((well) => well && done()));
 
 const stateOf = (c) => c.connected ? badge(t("connected"), "good") : badge(t("disconnected"));
 
@@ -37,7 +38,7 @@ function formerClient() {
     const last = id && (await readDisconnects(id)).data[0];
     if (asked !== id) return;
     element.hidden = id === "";
-    show(element, last ?
+    patch(element, last ?
       [link(`clients/${encodeURIComponent(id)}`, id), " ", t("ends.last", {time: when(last.disconnected_at)}), " ", reasonBadge(last)] :
       t("ends.whole"));
   };
@@ -47,7 +48,9 @@ function formerClient() {
 /** A team may not list clients. */
 function lookupPage(page) {
   const former = formerClient();
-  const text = search(t("clientid.whole"), () => attempt(() => former.find(text.value)));
+  const find = () => attempt(() => former.find(text.value.trim()));
+  const text = search(t("clientid.whole"), find);
+  find();
   page.root.append(
     h("p", {class: "lead"}, t("ends.team")), section("", h("div", {class: "filters"}, text), former.element));
 }
@@ -55,28 +58,29 @@ function lookupPage(page) {
 function listPage(page) {
   const former = formerClient();
   const text = search(t("clients.search"), () => rows.restart());
-  const by = select(
+  const by = remembered("by", select(
     [["like_clientid", t("clientid")], ["like_username", t("user")], ["ip_address", t("address")]],
-    {"aria-label": t("clients.by"), onchange: () => rows.restart()});
-  const state = select(
+    {"aria-label": t("clients.by"), onchange: () => rows.restart()}));
+  const state = remembered("state", select(
     [["", t("clients.all")], ["connected", t("connected")], ["disconnected", t("disconnected")]],
-    {"aria-label": t("clients.state"), onchange: () => rows.restart()});
-  const node =
-    select([["", t("clients.everywhere")]], {"aria-label": t("node"), onchange: () => rows.restart()});
+    {"aria-label": t("clients.state"), onchange: () => rows.restart()}));
+  const {control: node, offer} = nodeFilter(() => rows.restart());
+  const wanted = () => text.value.trim();
+  const read = (query) => api.get(`/clients${api.query({...query, conn_state: state.value, node: node.value})}`);
+  const source = {
+    key: (c) => c.clientid,
+    all: (page, limit) => read({page, limit, [by.value]: wanted(), with_count: true}),
+    exact: async (limit) =>
+      wanted() && by.value.startsWith("like_") ? (await read({limit, [by.value.replace("like_", "")]: wanted()})).data : [],
+  };
   const rows = pagedTable({
     label: t("menu.clients"),
     none: t("clients.none"),
     key: (c) => c.clientid,
-    read: (number_, limit) => api.get(`/clients${api.query({
-      page: number_,
-      limit,
-      [by.value]: text.value,
-      conn_state: state.value,
-      node: node.value,
-    })}`),
+    read: (page, limit, preview) => exactFirst(source, page, limit, preview),
     updated: (found) => {
-      const unlisted = by.value === "like_clientid" && !found.some((c) => c.clientid === text.value);
-      former.find(unlisted ? text.value : "").catch(() => {});
+      const unlisted = by.value === "like_clientid" && !parameter("page") && !found.some((c) => c.clientid === wanted());
+      former.find(unlisted ? wanted() : "").catch(() => {});
     },
     columns: [
       {
@@ -102,18 +106,18 @@ function listPage(page) {
   page.root.append(
     h("section", {class: "panel"}, h("header", {}, h("div", {class: "filters"}, text, by, state, node)),
       former.element, rows.element));
-  api.get("/nodes").then(
-    (nodes) => node.append(...nodes.map((n) => h("option", {value: n.node}, n.node))), () => {});
+  api.get("/nodes").then((nodes) => offer(nodes.map((n) => n.node)), () => {});
   page.every(5, rows.refresh);
 }
 
 /* ---- one client */
 
 function subscribeDialog(id, done) {
-  const topic = input({required: true});
+  const topic = input({name: "topic", required: true});
   const qos = select([["0", "0"], ["1", "1"], ["2", "2"]], {value: "1"});
   dialog({
     title: t("subscribe"),
+    subject: id,
     body: [field(t("topic"), topic), field("QoS", qos)],
     action: t("subscribe"),
     submit: () =>
@@ -124,10 +128,16 @@ function subscribeDialog(id, done) {
   });
 }
 
-function messagesTable(label, none) {
-  return table({
+/** `list` is "mqueue" or "inflight", and count() returns its length. */
+function messagesTable(id, list, label, none, count) {
+  return pagedTable({
+    name: list,
     label,
     none,
+    read: async (page, limit) => {
+      const {data, meta} = await readByCursor(`${api.path`/clients/${id}`}/${list}_messages`, {limit}, page);
+      return {data, meta: {count: count(), hasnext: meta.hasnext && page * limit < count()}};
+    },
     key: (m) => m.msgid,
     columns: [
       {title: t("topic"), kind: "long", show: (m) => code(m.topic)},
@@ -182,24 +192,27 @@ const sessionFacts = (c) => facts([
   ],
 ]);
 
+/** Only a connection counts what it receives and sends. */
 const trafficFacts = (c) => facts([
   [t("inflight"), `${number(c.inflight_cnt)} / ${number(c.inflight_max)}`],
   [t("backlog.one"), `${number(c.mqueue_len)} / ${c.mqueue_max === 0 ? "∞" : number(c.mqueue_max)}`],
   [t("history.dropped"), number(c.mqueue_dropped)],
   [
     t("flow.in"),
-    c.recv_msg === undefined ? undefined : t("traffic", {n: number(c.recv_msg), bytes: bytes(c.recv_oct)})
+    !c.connected || c.recv_msg === undefined ? undefined : t("traffic", {n: number(c.recv_msg), bytes: bytes(c.recv_oct)})
   ],
   [
     t("flow.out"),
-    c.send_msg === undefined ? undefined : t("traffic", {n: number(c.send_msg), bytes: bytes(c.send_oct)})
+    !c.connected || c.send_msg === undefined ? undefined : t("traffic", {n: number(c.send_msg), bytes: bytes(c.send_oct)})
   ],
 ]);
 
 function clientPage(page, id) {
   const session = h("div");
   const traffic = h("div");
-  const subscriptions = table({
+  const subscriptions = localTable({
+    name: "subscriptions",
+    minor: true,
     label: t("subscriptions"),
     none: t("subscriptions.none"),
     key: (s) => s.topic,
@@ -219,8 +232,8 @@ function clientPage(page, id) {
   });
   const add = button(t("subscribe"), () => subscribeDialog(id, refresh));
   let client;
-  const queue = messagesTable(t("backlog.one"), t("queue.none"));
-  const inflight = messagesTable(t("inflight"), t("inflight.none"));
+  const queue = messagesTable(id, "mqueue", t("backlog.one"), t("queue.none"), () => client.mqueue_len);
+  const inflight = messagesTable(id, "inflight", t("inflight"), t("inflight.none"), () => client.inflight_cnt);
   const kept =
     h("div", {class: "content"}, section(t("inflight"), inflight.element),
       section(t("queue.waiting"), queue.element));
@@ -253,14 +266,11 @@ function clientPage(page, id) {
     for (const part of ofSession) part.hidden = part === kept && !client.is_persistent;
     gone.hidden = true;
     add.disabled = kicks.disabled = !client.connected;
-    show(session, [sessionFacts(client), ...(client.paused ?? []).map(pauseNotice)]);
-    show(traffic, trafficFacts(client));
+    patch(session, [sessionFacts(client), ...(client.paused ?? []).map(pauseNotice)]);
+    patch(traffic, trafficFacts(client));
     subscriptions.update(await api.get(api.path`/clients/${id}/subscriptions`));
     if (!client.is_persistent) return;
-    const [waiting, sent] = await Promise.all(["mqueue_messages", "inflight_messages"].map(
-      (list) => api.get(`${api.path`/clients/${id}`}/${list}?limit=${QUEUE_SHOWN}`)));
-    queue.update(waiting.data);
-    inflight.update(sent.data);
+    await Promise.all([queue.refresh(), inflight.refresh()]);
   }
   page.every(3, refresh);
   page.every(3, ends.refresh);

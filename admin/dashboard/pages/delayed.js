@@ -1,13 +1,15 @@
+import {parameter, setParameter} from "../lib/address.js";
 import * as api from "../lib/api.js";
-import {h, setText, show} from "../lib/dom.js";
-import {compact, dayAndTime, duration, number} from "../lib/format.js";
+import {h, patch, setText} from "../lib/dom.js";
+import {dayAndTime, duration, number} from "../lib/format.js";
 import {idLine, payloadColumn} from "../lib/messages.js";
 import {ownTenant} from "../lib/permissions.js";
-import {readPage, sparingly} from "../lib/search.js";
+import {exactFirst, readPage, sparingly, topicFilter} from "../lib/search.js";
 import {t} from "../lib/text.js";
 import {timeline} from "../lib/timeline.js";
-import {cancelAllDialog, cancelDialog, dueOf, MESSAGES, moveDialog, newDialog, openTimeout, repeats, shortName} from "../lib/timeouts.js";
-import {attempt, badge, button, choice, code, link, pagedTable, search, settled, table} from "../lib/ui.js";
+import {shortName} from "../lib/timeout_state.js";
+import {cancelAllDialog, cancelDialog, dueOf, MESSAGES, moveDialog, newDialog, openTimeout, repeats} from "../lib/timeouts.js";
+import {attempt, badge, button, choice, code, link, pagedTable, search, settled} from "../lib/ui.js";
 
 const SPANS = [
   [600e3, "10m"], [3600e3, "1h"], [21600e3, "6h"], [86400e3, "1d"], [604800e3, "7d"], [2592000e3, "30d"],
@@ -17,19 +19,22 @@ const ONE_BY_ONE = 60;  // messages that the time line shows as such
 const LISTED = 100;
 const LONG_MS = 6 * 86400e3;  // later ones do not make the first view longer
 
+const readDensity = (from, to, spans) => api.get(`/mqtt/delayed/density${api.query({due_from: from, due_to: to, spans})}`);
 const historyOf = (name, text) => link(`history/${encodeURIComponent(shortName(name))}`, text);
 
-/** Returns a function that searches by name, and ends its previous search. */
+/** Returns a function that reads a page of a search by name, and ends its previous search. */
 function nameSearch(page) {
   let running;
-  return async (name, query) => {
+  return (name, query, index, limit, preview) => {
     running?.abort();
     running = new AbortController();
     const signal = AbortSignal.any([page.signal, running.signal]);
-    // A whole name is found in an index, while the search for a part reads every message.
-    const exact = await readPage(MESSAGES, {...query, delayed_id: name}, signal);
-    if (name === "" || exact.data.length > 0) return {...exact, exact: true};
-    return readPage(MESSAGES, {...query, like_delayed_id: name}, signal);
+    const read = (more, counts) => readPage(MESSAGES, {...query, sort: "due", ...more}, signal, counts);
+    return exactFirst({
+      key: (m) => m.msgid,
+      exact: async (most) => name ? (await read({delayed_id: name, limit: most})).data : [],
+      all: (number, most) => read({like_delayed_id: name, page: number, limit: most}, Boolean(name || query.topic) || ownTenant() !== null),
+    }, index, limit, preview);
   };
 }
 
@@ -90,7 +95,7 @@ function messageList(refresh) {
 }
 
 /** A time-out that is not pending may have fired or been cancelled. */
-const showNone = (rows, name, otherwise) => show(
+const showNone = (rows, name, otherwise) => patch(
   rows.element.querySelector(".empty"),
   name === "" ? otherwise : [t("delayed.unnamed"), " ", historyOf(name, t("delayed.history"))]);
 
@@ -101,12 +106,12 @@ const newButton = (page, refresh) =>
 
 /** A team gets no timeline, because its columns count the messages of all tenants. */
 function teamPage(page) {
-  const topic = search(t("delayed.filter"), () => rows.restart());
+  const topic = search(t("delayed.filter"), () => rows.restart(), "topic");
   const name = search(t("delayed.search"), () => rows.restart());
   const find = nameSearch(page);
   const rows = pagedTable({
     ...messageList(() => rows.refresh()),
-    read: (index, limit) => find(name.value.trim(), {topic: topic.value, sort: "due", page: index, limit}),
+    read: (...where) => find(name.value.trim(), {topic: topicFilter(topic.value)}, ...where),
     updated: () => showNone(rows, name.value.trim(), t(topic.value ? "delayed.nomatch" : "delayed.no")),
   });
   page.aside(newButton(page, rows.refresh));
@@ -124,41 +129,48 @@ export default {
     if (ownTenant() !== null) return teamPage(page);
     const said = h("p", {class: "lead"});
     const horizon = h("p", {class: "help"});
-    const topic = search(t("delayed.filter"), () => attempt(refresh));
+    const topic = search(t("delayed.filter"), () => rows.restart(), "topic");
     const name = search(t("delayed.search"), () => {
-      overview.hidden = name.value.trim() !== "";
+      overview.hidden = named() !== "";
       sweep.disabled = true;
-      setText(counted, t("delayed.searching"));
-      attempt(refresh);
+      setText(counted, t("searching"));
+      rows.restart();
     });
+    const named = () => name.value.trim();  // is found at any time, not only in the view
     const find = nameSearch(page);
-    let asked = 0;
-    let searching = 0;  // a periodic refresh would restart a long search
-    const rows = table(messageList(() => refresh()));
+    const refresh = () => rows.refresh();
+    const rows = pagedTable({...messageList(refresh), limit: LISTED, read, updated});
     const counted = h("h2", {}, t("menu.delayed"));
     const sweep = button(t("delayed.cancel.all"), () => attempt(() => cancelAllDialog(wanted(), refresh)), {kind: "quiet"});
     let ahead = 0;  // ms that the cluster's clock is before ours
     let seen = [];  // rows
-    let first = true;
+    let hasSpan = parameter("span") !== "";
     const now = () => Date.now() + ahead;
 
     const line = timeline({
       now,
-      changed: settled(() => refresh().catch(() => {}), 150),
+      span: Number(parameter("span")) || undefined,
+      start: Number(parameter("start")) || undefined,
+      changed: settled(() => {
+        if (page.signal.aborted) return;
+        setParameter("span", Math.round(line.span()));
+        setParameter("start", Math.round(line.start()) || "");
+        rows.restart();
+      }, 150),
       opened: (id) => attempt(() => openTimeout(seen.find((m) => m.msgid === id), refresh)),
       moved: api.mayChange() ? (id, due) => moveDialog(seen.find((m) => m.msgid === id), due, refresh) :
                                undefined,
     });
     const spans =
-      choice(t("span"), SPANS.map(([ms, name]) => [ms, t(`span.${name}`)]), undefined, (ms) => line.show(ms));
+      choice(t("span"), SPANS.map(([ms, name]) => [ms, t(`span.${name}`)]), Number(parameter("span")), (ms) => line.show(ms));
 
     page.aside(name, newButton(page, refresh));
     const overview =
-      h("section", {class: "panel"},
+      h("section", {class: "panel", hidden: named() !== ""},
         h("header", {}, spans,
           h("div", {class: "filters"}, button(t("timeline.now"), line.home, {kind: "quiet"}),
-            button("", () => line.zoom(2), {label: t("timeline.out"), icon: "minus", kind: "quiet"}),
-            button("", () => line.zoom(0.5), {label: t("timeline.in"), icon: "plus", kind: "quiet"}))),
+            button("", () => line.zoom(2), {label: t("timeline.out"), icon: "minus", kind: "quiet", repeats: true}),
+            button("", () => line.zoom(0.5), {label: t("timeline.in"), icon: "plus", kind: "quiet", repeats: true}))),
         line.element, h("p", {class: "help", id: "timeline-help"}, t("timeline.help")));
     page.root.append(
       said, overview,
@@ -170,48 +182,41 @@ export default {
     /** What is asked for: the part of time that is to be seen, and the topic. */
     const wanted = () => {
       const {from, to} = line.view();
-      return {due_from: Math.floor(Math.max(0, from)), due_to: Math.ceil(to), topic: topic.value};
+      return {due_from: Math.floor(Math.max(0, from)), due_to: Math.ceil(to), topic: topic.value.trim()};
     };
 
-    async function refresh() {
-      const mine = ++asked;
+    async function read(...where) {
       const columns = line.columnsWanted();
-      const named = name.value.trim();  // is found at any time, not only in the view
-      searching++;
-      const [density, list] = await Promise.all([
-        api.get(`/mqtt/delayed/density${api.query({
-          due_from: columns.from,
-          due_to: columns.from + columns.width * columns.count,
-          spans: columns.count
-        })}`),
-        named ? find(named, {topic: topic.value, sort: "due", limit: LISTED}) :
-                find("", {...wanted(), sort: "due", limit: LISTED}),
-      ]).finally(() => searching--);
-      if (mine !== asked) return;
+      const selection = named() ? {topic: wanted().topic} : wanted();
+      const [density, list, inView] = await Promise.all([
+        readDensity(columns.from, columns.from + columns.width * columns.count, columns.count),
+        find(named(), selection, ...where),
+        // The columns reach beyond the view. Unlike a search, this counts millions at once.
+        !named() && !selection.topic && readDensity(selection.due_from, selection.due_to + 1, 1),
+      ]);
+      return {data: list.data, meta: {...list.meta, ...inView && {count: inView.counts[0]}, density}};
+    }
+
+    function fitView({last_expected_at: last, now: at}) {
+      hasSpan = true;
+      spans.children[SPANS.findIndex(([ms]) => ms * 0.95 > Math.min(Date.parse(last) - at, LONG_MS))].click();
+    }
+
+    function updated(data, {count, density}) {
+      seen = data;
+      sweep.disabled = seen.length === 0 || named() !== "";
+      if (density === undefined) return setText(counted, t("menu.delayed"));  // a preview, or a refusal
       ahead = density.now - Date.now();
-      if (first && density.total > 0 && !named) {
-        first = false;
-        const last = Date.parse(density.last_expected_at) - density.now;
-        const span = SPANS.find(([ms]) => ms * 0.95 > Math.min(last, LONG_MS))[0];
-        [...spans.children][SPANS.findIndex(([ms]) => ms === span)].click();
-        return;
-      }
-      seen = list.data;
-      const few = !list.meta.hasnext && seen.length <= ONE_BY_ONE;
-      const alike = topic.value !== "" || named !== "";  // the density knows no topics
+      if (!hasSpan && density.total > 0 && !named()) fitView(density);
+      const alike = topic.value !== "" || named() !== "";  // the density knows no topics
       line.update(
-        few || alike ? seen.map(pinOf) : undefined,
+        count <= ONE_BY_ONE || alike ? seen.map(pinOf) : undefined,
         {from: density.from, width: density.width, counts: density.counts});
-      rows.update(seen);
-      showNone(rows, named, [t("delayed.none"), " ", topic.value && t("filter.hint")]);
-      const inView = density.counts.reduce((a, b) => a + b, 0);
+      showNone(rows, named(), [t("delayed.none"), " ", topic.value && t("filter.hint")]);
       setText(
         counted,
-        list.meta.hasnext && !alike ?
-          t("delayed.first", {shown: seen.length, n: compact(inView)}) :
-          t(!named ? "delayed.seen" : list.exact ? "delayed.named" : "delayed.containing", {n: number(seen.length) + (list.meta.hasnext ? "+" : "")}));
-      sweep.disabled = seen.length === 0 || named !== "";
-      show(said, ...sentence(density));
+        count === undefined ? t("menu.delayed") : t(named() ? "delayed.containing" : "delayed.seen", {n: number(count)}));
+      patch(said, ...sentence(density));
     }
 
     const sentence = ({total, next_expected_at: next}) => total === 0 ? [t("delayed.no")] : [
@@ -227,7 +232,7 @@ export default {
                "");
     }
 
-    page.every(2, sparingly(async () => searching > 0 || refresh()));
+    page.every(2, sparingly(refresh));
     page.every(10, showHorizon);
     const clock = setInterval(line.draw, 250);
     page.signal.addEventListener("abort", () => clearInterval(clock));

@@ -1,6 +1,6 @@
 import * as api from "../lib/api.js";
 import {meter} from "../lib/chart.js";
-import {h, put, show} from "../lib/dom.js";
+import {h, patch, put} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {endGroupDialog} from "../lib/group_end.js";
 import {groupsPanel, kindBadges, members} from "../lib/group_table.js";
@@ -12,7 +12,7 @@ import {isWideScope, policyDialog, strategyName} from "../lib/policy.js";
 import {policiesPanel} from "../lib/policy_table.js";
 import {testJobDialog} from "../lib/publish.js";
 import {t} from "../lib/text.js";
-import {attempt, badge, button, code, confirm, facts, link, pagedTable, say, section, table} from "../lib/ui.js";
+import {attempt, badge, button, code, confirm, facts, link, localTable, pagedTable, say, section, table} from "../lib/ui.js";
 
 const mayConfigure = () => may("PUT /shared_groups/{subscription}");
 const pathOf = (subscription) => api.path`/shared_groups/${subscription}`;
@@ -31,9 +31,18 @@ function listPage(page) {
 
 /* ---- one group */
 
-const drain = (group, done) => confirm(
-  t("drain"), t("drain.ask", {n: group.depth_bound ? bounded(group, "depth") : group.depth}), t("drain"),
-  () => attempt(() => api.post(`${pathOf(group.subscription)}/drain`, {}), t("drain.done")).then(done));
+/** The jobs that have left the backlog since the group began. */
+const departures = (g) => g.delivered - g.redelivered + Object.values(g.dropped).reduce((a, b) => a + b, 0);
+
+/** Purges only the jobs that the question counts, also if it is confirmed twice. They are the oldest. */
+const drain = (subscription, done) => attempt(async () => {
+  const asked = await api.get(pathOf(subscription));
+  if (!asked.depth) return say(t("jobs.waiting.none"));
+  confirm(t("drain"), t("drain.ask", {n: asked.depth, subscription}), t("drain"), () => attempt(async () => {
+    const gone = Math.max(0, departures(await api.get(pathOf(subscription))) - departures(asked));
+    await api.post(`${pathOf(subscription)}/drain?max_messages=${Math.max(0, asked.depth - gone)}`, {});
+  }, t("drain.done", {subscription})).then(done));
+});
 
 /** Sends a retry or a deletion, and reports how many messages it has reached. */
 const changeJobs = (request, outcome, done) => attempt(async () => {
@@ -107,7 +116,7 @@ function keysPanel(subscription) {
   const refresh = async () => {
     const {data, keys, blocked} = await api.get(`${pathOf(subscription)}/keys`);
     element.hidden = keys === 0;
-    show(summary, t("groupkeys.summary", {keys: number(keys), blocked: number(blocked)}));
+    patch(summary, t("groupkeys.summary", {keys: number(keys), blocked: number(blocked)}));
     rows.update(data);
   };
   return {element, refresh};
@@ -116,6 +125,7 @@ function keysPanel(subscription) {
 const errorColumn = {title: t("jobs.error"), kind: "long", show: (job) => errorSummary(job) ?? "–"};
 
 const heldJobs = (subscription) => pagedTable({
+  name: "held",
   label: t("jobs.held"),
   none: t("jobs.held.none"),
   limit: 10,
@@ -143,7 +153,9 @@ function groupPage(page, subscription) {
   const policy = h("div");
   const omitted = h("p");
   let group;
-  const rows = table({
+  const rows = localTable({
+    name: "consumers",
+    minor: true,
     label: t("groups.members"),
     none: t("groups.nomembers"),
     key: (m) => m.clientid,
@@ -189,12 +201,15 @@ function groupPage(page, subscription) {
   });
   const post = (verb) => api.post(`${pathOf(subscription)}/${verb}`);
   const pause = button(t("groups.pause"), () => attempt(() => post("pause")).then(refresh));
-  const resume = button(t("groups.resume"), () => attempt(() => post("resume")).then(refresh));
+  const resumeNow = () => attempt(() => post("resume")).then(refresh);
+  const resume = button(t("groups.resume"), () => group.setting?.paused ? resumeNow() : confirm(
+    t("groups.resume"), t("groups.resume.ask", {subscription}), t("groups.resume"), resumeNow));
+  const unexempt = button(t("groups.exempt.end"), resumeNow);
   const retryAll = button(t("jobs.retry.all"), () => changeJobs(() => post("retry"), "retried", refresh));
   const move = button(t("groupend.move"), () => endGroupDialog(group, "move"));
   const remove = button(t("groupend.delete"), () => endGroupDialog(group, "delete"));
-  const testJob = button(t("publish.job"), () => testJobDialog(group.topic));
-  testJob.hidden = pause.hidden = resume.hidden = retryAll.hidden = move.hidden = remove.hidden = true;
+  const testJob = button(t("publish.job"), () => testJobDialog(group));
+  testJob.hidden = pause.hidden = resume.hidden = unexempt.hidden = retryAll.hidden = move.hidden = remove.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
   const held = heldJobs(subscription);
   const heldPanel = section(t("jobs.held"), held.element);
@@ -204,15 +219,20 @@ function groupPage(page, subscription) {
     group = await api.get(pathOf(subscription));
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
     const mayUse = !group.counts_only;
-    const notes = [waitRemedy(group), isUndeclared(group) && t("groups.undeclared.about"), !mayUse && t("groups.counts_only")];
-    show(about, [group.policy ? groupFacts(group) : absentFacts(group), notes.map((text) => text && h("p", {class: "remedy"}, text))]);
-    show(policy, effectivePolicy(group.policy ?? group.setting ?? {}));
+    const isExempt = group.setting?.paused === false;
+    const notes = [
+      waitRemedy(group), isExempt && t("groups.exempt"), isUndeclared(group) && t("groups.undeclared.about"),
+      !mayUse && t("groups.counts_only"),
+    ];
+    patch(about, [group.policy ? groupFacts(group) : absentFacts(group), notes.map((text) => text && h("p", {class: "remedy"}, text))]);
+    patch(policy, effectivePolicy(group.policy ?? group.setting ?? {}, group.durable === false));
     rows.update((group.members ?? []).map((m) => ({...m, most})));
     omitted.hidden = !group.members_omitted;
-    show(omitted, t("groups.omitted", {count: number(group.members_omitted ?? 0)}));
+    patch(omitted, t("groups.omitted", {count: number(group.members_omitted ?? 0)}));
     pause.hidden = !mayUse || !group.durable || group.paused;
     testJob.hidden = !mayUse || (group.topic?.startsWith("$") ?? true);  // streams and events take no publish
     resume.hidden = !mayUse || !group.paused;
+    unexempt.hidden = !mayUse || !isExempt;
     retryAll.hidden = !mayUse || !group.retrying;
     move.hidden = remove.hidden = group.member_count !== 0 || group.group.startsWith("$sink.");
     charts.element.hidden = !group.durable;
@@ -223,11 +243,12 @@ function groupPage(page, subscription) {
   page.aside(api.mayChange() && [
     pause,
     resume,
+    unexempt,
     retryAll,
     testJob,
   ], mayConfigure() && [
     button(t("policy"), () => policyDialog(subscription, refresh)),
-    button(t("drain"), () => drain(group, refresh)),
+    button(t("drain"), () => drain(subscription, refresh)),
     move,
     remove,
   ]);

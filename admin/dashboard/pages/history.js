@@ -1,17 +1,22 @@
-// What happened to a time-out or a job: a search box, and the records as a timeline.
+// What happened to a time-out or a job: a search box, the outcome, and the records as a timeline.
 import * as api from "../lib/api.js";
-import {h, put, show} from "../lib/dom.js";
+import {h, patch} from "../lib/dom.js";
 import {duration, number, when} from "../lib/format.js";
+import {LIMIT_MAX, readPage, sparingly} from "../lib/search.js";
+import {outcomeOf, ownerOf, readVerdicts} from "../lib/story.js";
 import {t, textOr} from "../lib/text.js";
+import {shortName} from "../lib/timeout_state.js";
 import {attempt, badge, button, code, empty, input, link} from "../lib/ui.js";
 
 const PAGE_SIZE = 100;
+const CLOCK_SLACK_MS = 3600e3;
 const MSGID = /^([0-9a-f]{16}){1,2}$/i;
 const COLOURS = {
   scheduled: "blue",
   replaced: "blue",
   moved: "blue",
-  fired: "blue",
+  fired: "rust",
+  refused: "rust",
   settled: "good",
   acknowledged: "good",
   timed_out: "rust",
@@ -23,21 +28,18 @@ const COLOURS = {
 
 const span = (ms) => (ms < 1000 ? t("history.ms", {n: ms}) : duration(ms));
 
-/** The API keeps the outcomes `cancelled` and `replaced` for these two. */
-function eventOf({kind, outcome, reason}) {
-  if (kind === "timer" && reason === "step") return "settled";
-  return outcome === "replaced" && reason === "operator" ? "moved" : outcome;
-}
+const eventOf = (record) => record.outcome === "replaced" && record.reason === "operator" ? "moved" : outcomeOf(record);
 
-/** As avocetctl's --owner takes it. */
-const ownerOf = ({owner}) => (/^(key|user):/.test(owner) ? owner : `mqtt:${owner}`);
+const isOfFiredJob = (record) => record.kind === "job" && !record.step && record.delayed_id !== undefined;
 
 function details(record) {
   const {reason, caller, started_at: started} = record;
   return [
-    record.step && (record.dedup_id ? t("history.step.id", {id: record.dedup_id}) : t("history.step")),
+    isOfFiredJob(record) && t("history.firedjob"),
+    (record.step || record.outcome === "refused") && (record.dedup_id ? t("history.step.id", {id: record.dedup_id}) : t("history.step")),
+    record.outcome === "refused" && textOr(`history.refused.${reason}`, reason),
     caller ? t("history.caller", {name: caller})
-      : reason && textOr(`history.reason.${reason}`, textOr(`letter.${reason}`, reason)),
+      : reason && record.outcome !== "refused" && textOr(`history.reason.${reason}`, textOr(`letter.${reason}`, reason)),
     record.error,
     record.due_at && t("history.due", {time: when(record.due_at)}),
     record.clientid && t("history.client", {name: record.clientid}),
@@ -48,60 +50,75 @@ function details(record) {
   ].filter(Boolean);
 }
 
-/** The list of dead letters, narrowed to the record's topic and time. */
-const letterPage = ({group, topic, ended_at: ended}) =>
-  ["letters", group, topic, ended].map(encodeURIComponent).join("/");
+const letterPage = ({group, msgid}) => `letters/${encodeURIComponent(group)}${api.query({id: msgid})}`;
 
 function event(record, previous) {
   const {group, ended_at: ended} = record;
   const outcome = eventOf(record);
-  const colour = COLOURS[outcome] ?? "";
+  // Green is for the good end, and the job of a fired time-out closes an order.
+  const colour = outcome === "acknowledged" && isOfFiredJob(record) ? "" : COLOURS[outcome] ?? "";
   const groupPage = `${outcome === "dead_letter" ? "letters" : "groups"}/${encodeURIComponent(group)}`;
   return h(
     "li", {class: colour},
     h("div", {}, h("time", {datetime: ended, title: ended}, when(ended)),
       previous && h("small", {}, `+${span(Date.parse(ended) - Date.parse(previous.ended_at))}`)),
-    h("div", {}, badge(textOr(`history.${outcome}`, outcome), colour), " ",
-      group ? link(groupPage, code(group)) : code(record.topic),
-      outcome === "dead_letter" && [" · ", link(letterPage(record), t("history.letter"))],
+    h("div", {}, badge(textOr(`history.${outcome}`, outcome), colour), " ", record.topic && code(record.topic),
+      group && [" → ", link(groupPage, code(group))],
+      outcome === "dead_letter" && record.msgid && [" · ", link(letterPage(record), t("history.letter"))],
       h("p", {}, details(record).join(" · ")), record.msgid && h("small", {}, code(record.msgid))));
 }
 
-/** The first filter for which the history has records, and its first page. */
-async function find(text) {
-  const filters = [{delayed_id: text}, MSGID.test(text) && {msgid: text}, {dedup_id: text}].filter(Boolean);
-  for (const filter of filters) {
-    const answer = await read(filter);
-    if (answer.data.length > 0) return {filter, answer};
+const read = (filter, limit, signal) => readPage("/history", {...filter, limit}, signal);
+
+/** Payments have no index by id, so their search comes last. A long id begins with its message's time. */
+function filtersOf(text) {
+  const isId = MSGID.test(text);
+  const since = isId && text.length === 32 && new Date(parseInt(text.slice(0, 16), 16) - CLOCK_SLACK_MS);
+  const from = since > 0 && since < Date.now() ? since.toISOString() : undefined;
+  return [
+    {delayed_id: text, with_steps: true}, isId && {msgid: text}, {dedup_id: text, with_steps: true},
+    isId && {msgid: text, with_steps: true, from},
+  ].filter(Boolean);
+}
+
+/** The filter for all records that belong to a name or an id. An id of an order leads to the whole order. */
+async function resolve(text, signal) {
+  for (const filter of filtersOf(text)) {
+    const {data: [first]} = await read(filter, 1, signal);
+    if (first) return filter.delayed_id || !first.delayed_id ? filter : {delayed_id: first.delayed_id, with_steps: true};
   }
   return undefined;
 }
 
-/** A search that takes long answers with a cursor and no records. */
-async function read(filter, cursor) {
-  const steps = filter.msgid ? {} : {with_steps: true};
-  const answer = await api.get(`/history${api.query({...filter, ...steps, limit: PAGE_SIZE, cursor})}`);
-  return answer.data.length === 0 && answer.meta.hasnext ? read(filter, answer.meta.cursor) : answer;
-}
+const verdictLine = (name, {owner, colour, text}, several) => h(
+  "p", {class: `verdict ${colour}`}, h("b", {}, text),
+  h("small", {}, name, several && [" · ", t("history.owner", {name: owner})]));
 
-function timeline(filter, first) {
-  const list = h("ol", {class: "events", "aria-label": t("menu.history")});
-  const more = button(t("history.more"), () => attempt(async () => {
-    more.disabled = true;
-    add(await read(filter, cursor).finally(() => more.disabled = false));
-  }));
-  let cursor;
-  let last;
-  function add({data, meta}) {
-    for (const record of data) {
-      put(list, event(record, last));
-      last = record;
-    }
-    cursor = meta.cursor;
-    more.hidden = !meta.hasnext;
+/** Keeps `results` up to date with the story of `text`. */
+function follow(page, text, results) {
+  let filter;
+  let limit = PAGE_SIZE;
+  async function refresh() {
+    const found = filter ?? await resolve(text, page.signal);
+    const records = found ? await read(found, limit, page.signal) : {data: [], meta: {}};
+    const name = shortName((found ? found.delayed_id : text) ?? "");
+    const verdicts = name ? await readVerdicts(name, records, page.signal) : [];
+    const more = () => attempt(() => {
+      limit = Math.min(limit * 4, LIMIT_MAX);
+      return refresh();
+    });
+    keep(found);
+    patch(
+      results,
+      verdicts.map((verdict) => verdictLine(name, verdict, verdicts.length > 1)),
+      found ? h("ol", {class: "events", "aria-label": t("menu.history")}, records.data.map((r, i, all) => event(r, all[i - 1]))) :
+              empty(t(verdicts.length > 0 ? "history.unrecorded" : "history.none", {name: text})),
+      records.meta.hasnext && (limit < LIMIT_MAX ? button(t("history.more"), more) : empty(t("history.cut", {n: number(limit)}))));
   }
-  add(first);
-  return [list, more];
+  const keep = (found) => filter = found;
+  const search = sparingly(refresh);  // it may read all payments
+  page.every(5, () => filter ? refresh() : search());
+  return refresh;
 }
 
 export default {
@@ -114,20 +131,16 @@ export default {
     const label = t("history.search");
     const box = input({type: "search", placeholder: label, "aria-label": label, value: wanted, required: true});
     const results = h("div", {});
-    const load = () => attempt(async () => {
-      const found = await find(wanted);
-      show(results, found ? timeline(found.filter, found.answer) : empty(t("history.none", {name: wanted})));
-    });
+    const refresh = wanted !== "" && follow(page, wanted, results);
     const submit = (submitted) => {
       submitted.preventDefault();
       const text = box.value.trim();
-      if (text === wanted && text !== "") load();
+      if (text === wanted && refresh) attempt(refresh);
       else location.hash = `#/history/${encodeURIComponent(text)}`;
     };
     const form = h("form", {class: "filters", role: "search", onsubmit: submit}, box,
                    h("button", {type: "submit", class: "primary"}, t("history.find")));
     page.root.append(
       h("p", {class: "lead"}, t("history.about")), h("section", {class: "panel"}, h("header", {}, form), results));
-    if (wanted !== "") load();
   },
 };

@@ -1,9 +1,9 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {when} from "../lib/format.js";
-import {readTenants, tenantField, tenantOf} from "../lib/tenants.js";
+import {readTenants, tenantCell, tenantField, tenantOf} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
-import {attempt, badge, button, code, confirm, dialog, facts, field, input, select, table} from "../lib/ui.js";
+import {attempt, badge, button, code, confirm, dialog, facts, field, input, localTable, select} from "../lib/ui.js";
 
 const ROLES = ["administrator", "viewer", "monitor", "publisher", "backup"];
 const LIFETIMES_D = [0, 7, 30, 90, 365];
@@ -71,14 +71,14 @@ export default {
   needs: "GET /api_key",
   open(page) {
     let tenants = [];
-    const rows = table({
+    const rows = localTable({
       label: t("menu.keys"),
       none: t("keys.none"),
       key: (k) => k.name,
       columns: [
         {title: t("name"), kind: "long", show: (k) => [code(k.name), k.desc && h("small", {}, k.desc)]},
         {title: t("role"), show: (k) => t(`role.${k.role}`)},
-        {title: t("keys.tenant"), kind: "long", show: (k) => tenantOf(tenants, "keys", k.name)},
+        {title: t("keys.tenant"), kind: "long", show: (k) => tenantCell(tenantOf(tenants, "keys", k.name), k)},
         {title: t("state"), show: stateOf},
         {title: t("keys.created"), show: (k) => when(k.created_at)},
         {

@@ -1,10 +1,11 @@
 // Dead letters of shared groups, and unmatched and misaddressed messages.
+import {remembered} from "../lib/address.js";
 import * as api from "../lib/api.js";
-import {h, setText, show} from "../lib/dom.js";
+import {h, patch, setText} from "../lib/dom.js";
 import {bytes, number, when} from "../lib/format.js";
 import {errorSummary, payloadColumn, topicColumn} from "../lib/messages.js";
 import {may, ownTenant} from "../lib/permissions.js";
-import {noMatch, readPage, sparingly} from "../lib/search.js";
+import {exactFirst, noMatch, readPage, sparingly, topicFilter} from "../lib/search.js";
 import {t, textOr} from "../lib/text.js";
 import {
   attempt, button, code, confirm, field, input, link, pagedTable, say, section, select, settled,
@@ -16,12 +17,16 @@ const GROUPLESS = new Map([
 ]);
 const PAGE_SIZE = 20;
 const BATCH = 100;  // ids in one request
+const PINNED_MAX = 1000;  // letters that "all" names by id, so that later ones are left alone
 const REASONS = [
   "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer", "no_subscriber", "max_age", "misaddressed",
   "not_authorized", "too_large", "invalid_topic", "plugin", "not_retained", "bad_request",
 ];
 // The fields of a replay's answer that count the letters that stay.
 const CAUSES = ["denied", "ambiguous", "too_large", "unreplayable"];
+
+/** The time-out that it was, or that it has paid. */
+const nameOf = (letter) => letter.delayed_id ?? letter.settles ?? undefined;
 
 const linkTo = (name, text) => link(`letters/${encodeURIComponent(name)}`, text);
 
@@ -45,27 +50,23 @@ function summaryPage(page) {
   page.every(5, rows.refresh);
 }
 
-/** The value of a datetime-local input for the minute of this time. */
-function localMinute(time) {
-  const date = new Date(time);
-  return new Date(date - date.getTimezoneOffset() * 60000).toISOString().slice(0, 16);
-}
-
-/** The search form, which may begin with a letter's topic and time. values() returns the API's query parameters. */
-function searchForm(changed, [wantedTopic, wantedTime]) {
+/** The search form. values() returns the API's query parameters. */
+function searchForm(changed) {
   const oninput = settled(changed);
   const topic = input({type: "search", placeholder: "orders/#", oninput});
   const name = input({type: "search", oninput});
+  const id = input({type: "search", oninput});
   const error = input({type: "search", oninput});
   const reason = select([["", t("letters.any")], ...REASONS.map((r) => [r, t(`letter.${r}`)])], {oninput});
   const [from, to] = [0, 1].map(() => input({type: "datetime-local", oninput}));
-  topic.value = wantedTopic ?? "";
-  if (Date.parse(wantedTime)) from.value = to.value = localMinute(wantedTime);
+  for (const [key, control] of Object.entries({id, topic, name, error, reason, from, to})) remembered(key, control);
   const time = (control, extraMs) => control.value && new Date(Date.parse(control.value) + extraMs).toISOString();
   const values = () => ({
-    topic: topic.value,
+    topic: topicFilter(topic.value),
     like_delayed_id: name.value.trim(),
-    like_error: error.value,
+    with_steps: name.value.trim() ? true : "",  // the buttons act on the letters that the list shows
+    msgid: id.value.trim(),
+    like_error: error.value.trim(),
     reason: reason.value,
     gte_dead_at: time(from, 0),
     lte_dead_at: time(to, 59999),  // the whole minute
@@ -73,16 +74,19 @@ function searchForm(changed, [wantedTopic, wantedTime]) {
   const element = h("div", {class: "search", role: "search"},
     field(t("sinks.filter"), topic), field(t("letters.error"), error),
     field(t("letters.name"), name), field(t("letters.reason"), reason),
-    field(t("letters.from"), from), field(t("letters.to"), to));
+    field(t("letters.from"), from), field(t("letters.to"), to), field(t("id"), id));
   return {element, values, isUsed: () => Object.values(values()).some(Boolean)};
 }
+
+/** The list of a queue that has ended goes with its last letter. A team then gets 403. */
+const isGone = (error) => error.status === 404 || error.code === "UNAUTHORIZED_TENANT";
 
 async function findIds(path, filters) {
   const ids = [];
   // Older nodes ignore these filters.
   const contains = (text, part) => text.toLowerCase().includes(part.toLowerCase());
   const matches = (letter) => contains([letter.error, letter.error_trace].join("\n"), filters.like_error) &&
-    contains(letter.delayed_id ?? "", filters.like_delayed_id);
+    contains(nameOf(letter) ?? "", filters.like_delayed_id);
   let cursor;
   do {
     const {data, meta} = await api.get(path + api.query({...filters, payload: "none", limit: 10000, cursor}));
@@ -102,7 +106,10 @@ async function inBatches(ids, outcome, send) {
     total = {...answer, [outcome]: total[outcome] + answer[outcome]};
     for (const cause of CAUSES) left[cause] += answer[cause] ?? 0;
     while (total.pending) {
-      const later = await send({ids: []});
+      const later = await send({ids: []}).catch((error) => {
+        if (!isGone(error)) throw error;
+        return {remaining: 0};
+      });
       total = {...later, [outcome]: total[outcome] + Math.max(0, total.remaining - later.remaining || 0)};
     }
   }
@@ -129,11 +136,12 @@ function lettersPage(page, name) {
   const path = GROUPLESS.get(name)?.path ?? api.path`/shared_groups/${name}/dead_letters`;
   const selected = new Set();  // ids on the page that is shown
   const ownsList = ownTenant() === null || !GROUPLESS.has(name);
+  const title = GROUPLESS.get(name)?.title() ?? name;
   let shown = [];
-  const form = searchForm(() => rows.restart(), page.args.slice(1));
+  const form = searchForm(() => rows.restart());
 
   // Without ids, these change all letters.
-  const run = (request) => attempt(request).then(rows.restart);
+  const run = (request) => attempt(request).then(rows.refresh);
   const replay = (ids) => run(async () => reportReplay(name, ids, await (
     ids ? inBatches(ids, "replayed", (body) => api.post(`${path}/replay`, body)) : api.post(`${path}/replay`, {}))));
   const remove = (ids) => run(async () => {
@@ -142,11 +150,11 @@ function lettersPage(page, name) {
     say(t("jobs.deleted", {n}), "good");
   });
   const askReplay = (ids, n) =>
-    confirm(t("letters.replay"), t(ids ? "letters.replay.ask" : "letters.replay.all.ask", {n}), t("letters.replay"), () => replay(ids));
+    confirm(t("letters.replay"), t(ids ? "letters.replay.ask" : "letters.replay.all.ask", {n}), t("letters.replay"), () => replay(ids), title);
   const askRemove = (ids, n) =>
-    confirm(t("letters.delete"), t(ids ? "letters.delete.some.ask" : "letters.delete.all.ask", {n}), t("delete"), () => remove(ids));
+    confirm(t("letters.delete"), t(ids ? "letters.delete.some.ask" : "letters.delete.all.ask", {n}), t("delete"), () => remove(ids), title);
   const askRemoveOne = (letter) =>
-    confirm(t("letters.delete"), t("letters.delete.ask", letter), t("delete"), () => remove([letter.id]));
+    confirm(t("letters.delete"), t("letters.delete.ask", {...letter, id: letter.msgid ?? letter.id}), t("delete"), () => remove([letter.id]), title);
   const inDialog = (letter) => api.mayChange() && {
     others: [[t("delete"), () => askRemoveOne(letter)]],
     action: t("letters.replay"),
@@ -156,7 +164,10 @@ function lettersPage(page, name) {
   /** The buttons act on the selected letters, else on the search's result, else on all. */
   const scope = () => selected.size > 0 ? "selected" : form.isUsed() ? "matching" : "all";
   const inScope = (ask) => () => attempt(async () => {
-    if (scope() === "all" && ownsList) return ask(undefined, (await api.get(`${path}?limit=1&payload=none`)).meta.count);
+    if (scope() === "all" && ownsList) {
+      const {count} = (await api.get(`${path}?limit=1&payload=none`)).meta;
+      if (count > PINNED_MAX) return ask(undefined, count);
+    }
     const ids = scope() === "selected" ? [...selected] : await findIds(path, form.values());
     ask(ids, ids.length);
   });
@@ -194,12 +205,20 @@ function lettersPage(page, name) {
     button(t("letters.replay"), () => replay([letter.id]), {kind: "quiet"}),
     button(t("delete"), () => askRemoveOne(letter), {kind: "quiet"}),
   ];
+  const source = ({like_delayed_id: part, ...filters}) => ({
+    key: (letter) => letter.id,
+    all: (index, limit) => readPage(path, {...filters, like_delayed_id: part, page: index, limit}, page.signal, true),
+    exact: async (limit) => part ? (await readPage(path, {...filters, delayed_id: part, limit}, page.signal)).data : [],
+  });
   const rows = pagedTable({
     label: t("menu.letters"),
     none: t("letters.none"),
     limit: PAGE_SIZE,
     key: (letter) => letter.id,
-    read: (index, limit) => readPage(path, {...form.values(), page: index, limit}, page.signal),
+    read: (index, limit, preview) => exactFirst(source(form.values()), index, limit, preview).catch((error) => {
+      if (GROUPLESS.has(name) || !isGone(error)) throw error;
+      return {data: [], meta: {count: 0, hasnext: false}};
+    }),
     updated: (letters) => {
       shown = letters.map((letter) => letter.id);
       for (const id of selected) if (!shown.includes(id)) selected.delete(id);
@@ -213,7 +232,10 @@ function lettersPage(page, name) {
       {
         title: t("name"),
         kind: "long",
-        show: ({delayed_id: id}) => id === null ? "–" : link(`history/${encodeURIComponent(id)}`, id),
+        show: (letter) => nameOf(letter) === undefined ? "–" : [
+          link(`history/${encodeURIComponent(nameOf(letter))}`, nameOf(letter)),
+          letter.settles && h("small", {}, t("history.step")),
+        ],
       },
       {
         title: t("letters.reason"),
@@ -230,13 +252,11 @@ function lettersPage(page, name) {
       {title: "", kind: "actions stacked", show: actions},
     ],
   });
-  page.title(link("letters", t("menu.letters")), " / ", GROUPLESS.get(name)?.title() ?? name);
+  page.title(link("letters", t("menu.letters")), " / ", title);
   page.aside(api.mayChange() && [replayMany, removeMany]);
   page.root.append(section("", form.element), section("", rows.element));
-  const refresh = ownsList ? rows.refresh : sparingly(rows.refresh);
-  if (form.isUsed()) rows.restart();
-  // A search may read every letter, so it is not repeated.
-  page.every(5, async () => form.isUsed() || refresh());
+  const searchAgain = sparingly(rows.refresh);  // a search may read every letter
+  page.every(5, () => ownsList && !form.isUsed() ? rows.refresh() : searchAgain());
 }
 
 /** A team may see only how many dead letters a group outside its topics has. */
@@ -250,7 +270,7 @@ function teamPage(page, name) {
     if (page.signal.aborted) return;
     if (group.counts_only) {
       const title = `${t("groups.dead")}: ${number(group.dead_letters_stored)}`;
-      show(note, section(title, h("div", {}, t("groups.counts_only"))));
+      patch(note, section(title, h("div", {}, t("groups.counts_only"))));
     } else {
       note.remove();
       lettersPage(page, name);

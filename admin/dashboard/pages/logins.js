@@ -1,9 +1,12 @@
 // MQTT users that the cluster keeps, and what clients may do.
+import {parameterAmong} from "../lib/address.js";
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
+import {FieldError} from "../lib/form.js";
 import {formatRule, grantsNothing, parseRules} from "../lib/rules.js";
+import {exactFirst} from "../lib/search.js";
 import {t} from "../lib/text.js";
-import {attempt, badge, button, check, choice, code, confirm, dialog, field, input, pagedTable, search, section} from "../lib/ui.js";
+import {attempt, badge, button, check, code, confirm, dialog, field, input, pagedTable, passwordOwner, rememberedChoice, search, section} from "../lib/ui.js";
 
 const DATABASE = "/authentication/password_based%3Abuilt_in_database";
 const USERS = `${DATABASE}/users`;
@@ -16,8 +19,8 @@ const userPath = (user) => USERS + api.path`/${user.user_id}`;
 
 /** For a new user, or to change one, whose password may stay. */
 function userDialog(user, refresh) {
-  const name = input({required: true});
-  const password = input({type: "password", autocomplete: "new-password", required: !user});
+  const name = input({name: "user_id", required: true});
+  const password = input({name: "password", type: "password", autocomplete: "new-password", required: !user});
   const superuser = check(t("logins.superuser.about"), {checked: user?.is_superuser});
   const said = () => ({
     is_superuser: superuser.querySelector("input").checked,
@@ -26,7 +29,7 @@ function userDialog(user, refresh) {
   dialog({
     title: user?.user_id ?? t("users.new"),
     body: [
-      !user && field(t("name"), name),
+      user ? passwordOwner(user.user_id) : field(t("name"), name),
       field(t("login.password"), password, user && t("logins.password.stays")),
       superuser,
     ],
@@ -43,13 +46,22 @@ const removeUser = (user, refresh) => confirm(
   t("users.delete"), t("logins.delete.ask", {name: user.user_id}), t("delete"),
   () => attempt(() => api.remove(userPath(user)), t("users.deleted")).then(refresh));
 
+const usersLike = (text) => ({
+  key: (user) => user.user_id,
+  all: (page, limit) => api.get(USERS + api.query({page, limit, like_user_id: text})),
+  exact: async () => /^\.{0,2}$/.test(text) ? [] : api.get(userPath({user_id: text})).then((user) => [user], (error) => {
+    if (error.status !== 404) throw error;
+    return [];
+  }),
+});
+
 function userTable() {
   const name = search(t("name"), () => rows.restart());
   const rows = pagedTable({
     label: t("menu.logins"),
     none: t("logins.none"),
     key: (u) => u.user_id,
-    read: (page, limit) => api.get(USERS + api.query({page, limit, like_user_id: name.value})),
+    read: (page, limit) => exactFirst(usersLike(name.value.trim()), page, limit),
     columns: [
       {
         title: t("name"),
@@ -72,6 +84,8 @@ function userTable() {
 
 /* ---- rules: written as lines, "allow publish home/#" */
 
+const KINDS = ["all", "users", "clients"];
+
 const nameOf = (row) => row.username ?? row.clientid;
 
 function save(kind, name, rules) {
@@ -80,7 +94,7 @@ function save(kind, name, rules) {
 }
 
 /** Saving replaces all rules of a name, so "New rules" must not reach existing ones. */
-async function saveNew(kind, name, rules) {
+async function saveNew(kind, name, rules, control) {
   let existing = [];
   try {
     existing = (await api.get(`${RULES}/${kind}` + (kind === "all" ? "" : api.path`/${name}`))).rules;
@@ -88,24 +102,32 @@ async function saveNew(kind, name, rules) {
     if (error.status !== 404) throw error;
   }
   if (existing.length > 0) {
-    throw new Error(t("logins.rules.exist", {name: kind === "all" ? t("logins.all") : name}));
+    throw new FieldError(control, t("logins.rules.exist", {name: kind === "all" ? t("logins.all") : name}));
   }
   return save(kind, name, rules);
 }
 
 function rulesDialog(kind, row, refresh, store = save) {
   const name = input({required: true, value: nameOf(row) ?? "", disabled: nameOf(row) !== undefined});
-  const lines = h("textarea", {rows: 8, placeholder: "allow all home/${username}/#"});
+  const lines = h("textarea", {name: "rules", rows: 8, placeholder: "allow all home/${username}/#"});
   lines.value = row.rules.map(formatRule).join("\n");
+  const parsed = () => {
+    try {
+      return parseRules(lines.value, row.rules);
+    } catch (error) {
+      throw new FieldError(lines, error.message);
+    }
+  };
   dialog({
     title: t("logins.rules"),
+    subject: kind === "all" && t("logins.all"),
     body: [
       kind !== "all" && field(t(`logins.${kind}`), name),
       field(t("logins.rules"), lines, t("logins.rules.about"))
     ],
     action: t("save"),
     submit: () =>
-      attempt(() => store(kind, name.value, parseRules(lines.value, row.rules)), t("saved"))
+      attempt(() => store(kind, name.value, parsed(), name), t("saved"))
         .then((well) => well && refresh()),
   });
 }
@@ -119,15 +141,16 @@ const removeRules = (kind, row, refresh) => confirm(
 
 async function readRules(kind, page, limit) {
   const answer = await api.get(`${RULES}/${kind}` + api.query({page, limit}));
-  return kind === "all" ? {data: [answer], meta: {count: 1}} : answer;
+  return kind === "all" ? {data: page === 1 ? [answer] : [], meta: {count: 1}} : answer;
 }
 
 function ruleTable() {
-  let kind = "all";
+  let kind = parameterAmong("kind", KINDS);
   const
     rows =
       pagedTable(
         {
+          name: "rules",
           label: t("logins.rules"),
           none: t("logins.rules.none"),
           key: (row) => nameOf(row) ?? "",
@@ -154,9 +177,9 @@ function ruleTable() {
         });
   const add =
     button(t("logins.rules.new"), () => rulesDialog(kind, {rules: []}, rows.refresh, saveNew), {icon: "plus"});
-  add.hidden = true;
-  const kinds = choice(
-    t("logins.rules"), ["all", "users", "clients"].map((k) => [k, t(`logins.${k}`)]), kind, (chosen) => {
+  add.hidden = kind === "all" || !api.mayChange();
+  const kinds = rememberedChoice(
+    "kind", t("logins.rules"), KINDS.map((k) => [k, t(`logins.${k}`)]), kind, (chosen) => {
       kind = chosen;
       add.hidden = kind === "all" || !api.mayChange();
       rows.restart();

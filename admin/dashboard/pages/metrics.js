@@ -1,8 +1,10 @@
+import {remembered} from "../lib/address.js";
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {number, rate} from "../lib/format.js";
+import {matching} from "../lib/search.js";
 import {t} from "../lib/text.js";
-import {check, code, search, section, select, table} from "../lib/ui.js";
+import {check, code, nodeFilter, search, section, table} from "../lib/ui.js";
 
 // Groups of counters by the first part of their names; the last one has the rest.
 const GROUPS = [
@@ -49,8 +51,9 @@ export default {
   open(page) {
     const draw = () => update();
     const filter = search(t("metrics.filter"), draw);
-    const node = select([["", t("clients.everywhere")]], {"aria-label": t("node"), onchange: draw});
+    const {control: node, offer} = nodeFilter(draw);
     const all = check(t("metrics.all"), {onchange: draw});
+    remembered("zeros", all.control);
     const tables = GROUPS.map(([name]) => [name, counterTable(t(`metrics.${name}`))]);
     page.aside(filter, node, all);
     page.root.append(
@@ -61,15 +64,16 @@ export default {
 
     function update() {
       const mine = (nodes) => nodes.filter((n) => node.value === "" || n.node === node.value);
-      const old = sums(mine(before));
+      // A node that has just appeared or restarted has no rate yet.
+      const earlier = (node) => before.find((n) => n.node === node.node && n["bytes.received"] <= node["bytes.received"]);
+      const steady = mine(now).filter(earlier);
+      const [old, fresh] = [sums(steady.map(earlier)), sums(steady)];
       const rows =
         [...sums(mine(now))]
-          .filter(
-            ([name, total]) =>
-              name.includes(filter.value) && (total > 0 || all.querySelector("input").checked))
+          .filter(([, total]) => total > 0 || all.control.checked)
           .map(
-            ([name, total]) => ({name, total, speed: old.has(name) ? (total - old.get(name)) / seconds : 0}));
-      for (const [group, one] of tables) one.update(rows.filter((row) => groupOf(row.name) === group));
+            ([name, total]) => ({name, total, speed: old.has(name) ? (fresh.get(name) - old.get(name)) / seconds : 0}));
+      for (const [group, one] of tables) one.update(matching(rows, filter.value.trim()).filter((row) => groupOf(row.name) === group));
     }
 
     let at;
@@ -77,9 +81,7 @@ export default {
       const answer = await api.get("/metrics");
       [before, now] = [now, answer];
       [seconds, at] = [(Date.now() - at) / 1000, Date.now()];
-      for (const {node: name} of now) {
-        if (![...node.options].some((o) => o.value === name)) node.append(h("option", {value: name}, name));
-      }
+      offer(now.map((one) => one.node));
       update();
     });
   },

@@ -1,9 +1,10 @@
 import * as api from "../lib/api.js";
 import {backlogFacts, diskUsage, memoryUsage, refusalNotice} from "../lib/capacity.js";
 import {meter} from "../lib/chart.js";
-import {h, show} from "../lib/dom.js";
+import {h, patch, show} from "../lib/dom.js";
 import {duration, number, when} from "../lib/format.js";
 import {addNodeDialog, backupDialog, memberButtons} from "../lib/membership.js";
+import {quantity} from "../lib/quantity.js";
 import {t} from "../lib/text.js";
 import {attempt, badge, button, code, confirm, dialog, dot, facts, field, input, section, select, table,} from "../lib/ui.js";
 
@@ -18,10 +19,11 @@ function handOver(node, refresh) {
 const evacuationOf = (node, what) => api.path`/load_rebalance/${node.node}/evacuation/` + what;
 
 function evacuate(node, refresh) {
-  const rate = input({type: "number", min: 1, max: 1000000, value: 500, required: true});
-  const to = input({});
+  const rate = quantity("count", {min: 1, max: 1000000, value: 500, required: true});
+  const to = input({name: "redirect_to"});
   dialog({
     title: t("evacuate"),
+    subject: node.node,
     body: [
       h("p", {}, t("evacuate.about")),
       field(t("evacuate.rate"), rate),
@@ -31,7 +33,7 @@ function evacuate(node, refresh) {
     kind: "danger",
     submit: () => attempt(
                     () => api.post(evacuationOf(node, "start"), {
-                      conn_evict_rate: Number(rate.value),
+                      conn_evict_rate: rate.amount,
                       redirect_to: to.value,
                     }),
                     t("evacuate.done"))
@@ -68,7 +70,7 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
   const mayEmpty = runs && !leaving && member && api.mayChange();
   const mayResize = member && !alone && api.mayChange();
   return h(
-    "section", {class: "panel", "data-node": node.node, "aria-label": node.node},
+    "section", {class: "panel", "data-node": node.node, "data-key": node.node, "aria-label": node.node},
     h("header", {}, h("h2", {}, runs ? dot("good", t("running")) : dot("bad", absent), node.node),
       fault || role),
     runs ? facts([
@@ -86,7 +88,7 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
            h("p", {class: "quiet"}, member?.linked ? t("notserving.about") : t("stopped.about")),
     leaving && evacuation(node, leaving, refresh),
     (mayLead || mayEmpty || mayResize) &&
-      h("p", {class: "after filters"}, mayLead && button(t("handover"), () => handOver(node, refresh)),
+      h("p", {class: "after filters", "data-key": "actions"}, mayLead && button(t("handover"), () => handOver(node, refresh)),
         mayEmpty && button(t("evacuate"), () => evacuate(node, refresh)),
         mayResize && memberButtons(member, refresh)));
 }
@@ -99,7 +101,7 @@ const act = (listener, action, refresh) =>
 
 function addListener(node, refresh) {
   const name = input({required: true, maxlength: 24, pattern: "[A-Za-z0-9_.@\\-]+"});
-  const bind = input({required: true});
+  const bind = input({name: "bind", required: true});
   const type = select(TYPES.map((one) => [one, one]), {value: "tcp"});
   dialog({
     title: t("listener.add"),
@@ -177,7 +179,7 @@ export default {
   icon: "nodes",
   needs: "GET /listeners",
   open(page) {
-    const reload = () => attempt(refreshListeners);
+    const reload = () => refreshListeners().catch(() => {});  // the next refresh reports it
     const cards = h("div", {class: "halves"});
     const listeners = listenersTable(reload);
     const about = h("p", {class: "lead"});
@@ -194,12 +196,6 @@ export default {
       button(t("member.add"), () => addNodeDialog(() => refresh()), {icon: "plus"}),
       button(t("listener.add"), () => addListener(chosen.value, reload), {icon: "plus"}),
     ]);
-    let drawn;
-    /** Cards stay as they are while something in them has the focus. */
-    const acted = () => {
-      page.focus();
-      return refresh();
-    };
 
     /** Offers the running nodes, and keeps the choice while it is among them. */
     function offer(nodes, self) {
@@ -226,22 +222,19 @@ export default {
       offer(nodes, cluster.self);
       refusal.update(cluster);
       const self = nodes.find((n) => n.node_id === cluster.self_id) ?? {};
-      show(backlog, [facts(backlogFacts(self)), h("p", {class: "quiet after"}, t("backlog.about"))]);
-      show(about, tolerance(cluster) + (cluster.frozen ? ` ${t("cluster.frozen")}` : ""));
-      const now = JSON.stringify([nodes, cluster.members, evacuations]);
-      if (now === drawn || cards.contains(document.activeElement)) return;
-      drawn = now;
-      show(
+      patch(backlog, [facts(backlogFacts(self)), h("p", {class: "quiet after"}, t("backlog.about"))]);
+      patch(about, tolerance(cluster) + (cluster.frozen ? ` ${t("cluster.frozen")}` : ""));
+      patch(
         cards,
         nodes.map(
           (n) => nodeCard(
             n, cluster.members.find((m) => m.id === n.node_id), newest - n.applied_index,
-            evacuations.find((e) => e.node === n.node), cluster.members.length === 1, acted)));
+            evacuations.find((e) => e.node === n.node), cluster.members.length === 1, refresh)));
     }
     page.every(2, () => refresh().then(refreshListeners));
     page.every(10, async () => {
       const {verified_at: at} = await api.get("/data/export/verified");
-      show(backup, at ? t("backup.last", {time: when(at)}) : t("backup.none"));
+      patch(backup, at ? t("backup.last", {time: when(at)}) : t("backup.none"));
     });
   },
 };

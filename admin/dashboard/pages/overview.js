@@ -2,7 +2,7 @@ import * as api from "../lib/api.js";
 import {attentionPanel} from "../lib/attention.js";
 import {refusalNotice} from "../lib/capacity.js";
 import {meter, sparkline, timeChart} from "../lib/chart.js";
-import {h, setText, show} from "../lib/dom.js";
+import {h, patch, setText} from "../lib/dom.js";
 import {bytes, compact, number, rate} from "../lib/format.js";
 import {groupsPanel} from "../lib/group_table.js";
 import {perSecond, pointsOf, spans, windowOf} from "../lib/history.js";
@@ -107,14 +107,13 @@ function nodesPanel() {
   });
   const update = (nodes, speedOf) => rows.update(nodes.map((n) => {
     const known = speedOf.get(n.node);
-    const speed = known ?? {received: 0, sent: 0};
-    if (known) sparkOf(n.node).add(speed.received + speed.sent);
+    if (known) sparkOf(n.node).add(known.received + known.sent);
     return {
       node: n.node,
       runs: n.node_status === "running",
       leads: n.raft_role === "leader",
-      received: speed.received,
-      sent: speed.sent,
+      received: known?.received,
+      sent: known?.sent,
       connections: n.live_connections,
       memory: n.memory_budget_used ?? n.memory_used,
     };
@@ -137,7 +136,7 @@ function dropsPanel() {
     }
     const rows = [...totals].sort(([, a], [, b]) => b - a);
     const most = rows[0]?.[1];
-    show(
+    patch(
       list,
       rows.length === 0 ?
         empty(t("drops.none")) :
@@ -278,6 +277,10 @@ export default {
     }
 
     page.every(10, drawHistory);
-    page.every(EVERY_S, refresh);
+    page.every(EVERY_S, refresh, () => {
+      showWorst({nodes: "rust", sentence: t("summary.unknown")});
+      for (const figure of flow.element.querySelectorAll(".flow-now b")) setText(figure, "–");
+      before = undefined;
+    });
   },
 };

@@ -1,4 +1,5 @@
 import {h} from "../lib/dom.js";
+import {form} from "../lib/form.js";
 import {ownTopics} from "../lib/permissions.js";
 import {publishForm} from "../lib/publish.js";
 import {t} from "../lib/text.js";
@@ -13,12 +14,6 @@ export default {
     const reply = h("div", {"aria-live": "polite"});
     const {body, submit} = publishForm(ownTopics()[0] ?? "", reply);
     const send = h("button", {type: "submit", class: "primary"}, t("try.publish"));
-    const onsubmit = async (event) => {
-      event.preventDefault();
-      send.disabled = true;
-      await submit();
-      send.disabled = false;
-    };
-    page.root.append(section("", h("form", {class: "content", onsubmit}, body, h("div", {}, send), reply)));
+    page.root.append(section("", form({class: "content"}, submit, body, h("footer", {}, send), reply)));
   },
 };

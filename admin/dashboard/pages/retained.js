@@ -1,7 +1,7 @@
 import * as api from "../lib/api.js";
 import {h, setText} from "../lib/dom.js";
 import {when} from "../lib/format.js";
-import {noMatch, readPage, sparingly} from "../lib/search.js";
+import {noMatch, readPage, sparingly, topicFilter} from "../lib/search.js";
 import {t} from "../lib/text.js";
 import {attempt, button, code, confirm, dialog, facts, fromBase64, pagedTable, payloadView, search} from "../lib/ui.js";
 
@@ -36,7 +36,7 @@ export default {
       none: t("retained.none"),
       key: (m) => m.topic,
       read: (number, limit) =>
-        readPage("/mqtt/retainer/messages", {page: number, limit, topic: filter.value}, page.signal),
+        readPage("/mqtt/retainer/messages", {page: number, limit, topic: topicFilter(filter.value)}, page.signal, true),
       updated: () => setText(rows.element.querySelector(".empty"), noMatch(filter.value, t("retained.none"))),
       columns: [
         {

@@ -1,17 +1,30 @@
+import {parameterAmong} from "../lib/address.js";
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
+import {matching} from "../lib/search.js";
 import {t} from "../lib/text.js";
-import {attempt, badge, button, choice, code, dialog, field, input, search, select, table} from "../lib/ui.js";
+import {attempt, badge, button, code, dialog, field, input, localTable, rememberedChoice, search, select} from "../lib/ui.js";
+import {sizeText} from "../lib/units.js";
+
+const KINDS = ["cluster", "set", "all"];
 
 const pathOf = (option) => api.path`/configs_reset/${option.name}`;
 const isSwitch = (option) => typeof option.value === "boolean";
-const shown = (value) => value === null ? "–" : String(value);
-const valueOf = ({value, effective = value}) => effective === value ? shown(value) : `${value} (${effective})`;
+const SIZE_NAME = /(_bytes|_size|_disk|_memory|(size|memory)_limit)$/;
+
+/** As the guides write it: 20GB, and not 20000000000. */
+function textOf({name, value}) {
+  if (!Number.isInteger(value) || value < 1000 || !SIZE_NAME.test(name)) return String(value ?? "");
+  return sizeText(value);
+}
+
+const valueOf = ({name, value, effective = value}) =>
+  effective === value ? textOf({name, value}) || "–" : `${value} (${effective})`;
 
 function changeDialog(option, refresh) {
   const value = isSwitch(option) ?
     select([["true", t("settings.on")], ["false", t("settings.off")]], {value: String(option.value)}) :
-    input({value: option.value ?? "", required: true});
+    input({name: option.name, value: textOf(option), required: true});
   dialog({
     title: option.name,
     body: [
@@ -42,9 +55,9 @@ export default {
   needs: "GET /configs",
   open(page) {
     let all = [];
-    let which = "cluster";
-    const name = search(t("settings.search"), () => draw());
-    const rows = table({
+    let which = parameterAmong("show", KINDS);
+    const name = search(t("settings.search"), () => rows.restart(found()));
+    const rows = localTable({
       label: t("menu.settings"),
       key: (o) => o.name,
       columns: [
@@ -63,17 +76,16 @@ export default {
         },
       ],
     });
-    const draw = () => rows.update(all.filter(
-      (o) => o.name.includes(name.value.trim()) &&
-        (which === "all" || (which === "set" ? o.source !== "default" : o.change === "cluster"))));
+    const found = () => matching(all, name.value.trim())
+      .filter((o) => which === "all" || (which === "set" ? o.source !== "default" : o.change === "cluster"));
     const refresh = async () => {
       all = await api.get("/configs");
-      draw();
+      await rows.update(found());
     };
-    const kinds = choice(
-      t("settings.show"), ["cluster", "set", "all"].map((w) => [w, t(`settings.show.${w}`)]), which, (w) => {
+    const kinds = rememberedChoice(
+      "show", t("settings.show"), KINDS.map((w) => [w, t(`settings.show.${w}`)]), which, (w) => {
         which = w;
-        draw();
+        rows.restart(found());
       });
     page.root.append(
       h("p", {class: "lead"}, t("settings.lead")),

@@ -1,6 +1,7 @@
 // Sinks: their state, and the controls to create, pause, test and delete them.
 import * as api from "../lib/api.js";
 import {h, show} from "../lib/dom.js";
+import {FieldError, validate} from "../lib/form.js";
 import {bounded, duration, number, rate, when} from "../lib/format.js";
 import {parseExactly} from "../lib/json.js";
 import {t, textOr} from "../lib/text.js";
@@ -74,14 +75,14 @@ async function test(name, definition) {
   }, t("sinks.tested", {name}));
 }
 
-function parseObject(text, complaint) {
+function parseObject(control, complaint) {
   try {
-    const value = parseExactly(text.trim() || "{}");
+    const value = parseExactly(control.value.trim() || "{}");
     if (value?.constructor === Object) return value;
   } catch {
     // The parser's message would quote the text, which may contain a secret.
   }
-  throw new Error(t(complaint));
+  throw new FieldError(control, t(complaint));
 }
 
 function choiceField(key, values) {
@@ -95,9 +96,9 @@ function whereOf(text) {
   return where.length > 0 ? {where} : {};
 }
 
-function bodyOf(text, escaping) {
-  if (text.trim() === "") return {};
-  return {body: escaping ? text : parseObject(text, "sinks.body.invalid")};
+function bodyOf(control, escaping) {
+  if (control.value.trim() === "") return {};
+  return {body: escaping ? control.value : parseObject(control, "sinks.body.invalid")};
 }
 
 // The input SETTING_file names the secret file of SETTING.
@@ -113,10 +114,11 @@ function addInputs(settings, controls) {
 }
 
 // PUT replaces a sink, which this dialog must not do by accident.
-async function requireUnused(name) {
+async function requireUnused(control) {
+  const name = control.value;
   const exists = await api.get(`/sinks${api.query({limit: 100})}`)
     .then(({data}) => data.some((sink) => sink.name === name));
-  if (exists) throw new Error(t("sinks.exists", {name}));
+  if (exists) throw new FieldError(control, t("sinks.exists", {name}));
 }
 
 function newDialog(refresh) {
@@ -148,12 +150,12 @@ function newDialog(refresh) {
   const definition = () => {
     const settings = {
       ordered: ordered.querySelector("input").checked || undefined, // the default depends on the filter
-      ...addInputs(parseObject(more.value, "sinks.more.invalid"), [...typeFields.querySelectorAll("input, select")]),
+      ...addInputs(parseObject(more, "sinks.more.invalid"), [...typeFields.querySelectorAll("input, select")]),
     };
     return {
       ...settings,
       ...whereOf(where.value),
-      ...bodyOf(hasBody() ? template.value : "", settings.escaping),
+      ...hasBody() && bodyOf(template, settings.escaping),
       type: type.value,
       filter: filter.value,
     };
@@ -171,12 +173,12 @@ function newDialog(refresh) {
       ordered,
       field(t("sinks.more"), more, t("sinks.more.hint")),
       h("div", {}, button(
-        t("sinks.test"), () => name.form.reportValidity() && attempt(() => test(name.value, definition())))),
+        t("sinks.test"), () => validate(name.form) && attempt(() => test(name.value, definition())))),
     ],
     action: t("sinks.create"),
     submit: () => attempt(async () => {
       const body = definition();
-      await requireUnused(name.value);
+      await requireUnused(name);
       await api.change(pathOf(name.value), body);
       refresh();
     }, t("saved")),
@@ -242,9 +244,9 @@ export default {
       none: t("sinks.none"),
       key: (sink) => sink.name,
       read: (index, limit) => api.get(`/sinks${api.query({page: index, limit})}`),
-      columns: [...columns, {title: "", kind: "actions", show: (sink) => actions(sink, rows.restart)}],
+      columns: [...columns, {title: "", kind: "actions", show: (sink) => actions(sink, rows.refresh)}],
     });
-    page.aside(button(t("sinks.new"), () => newDialog(rows.restart), {kind: "primary", icon: "plus"}));
+    page.aside(button(t("sinks.new"), () => newDialog(rows.refresh), {kind: "primary", icon: "plus"}));
     page.root.append(h("p", {class: "lead"}, t("sinks.about")), section("", rows.element));
     page.every(2, rows.refresh);
   },

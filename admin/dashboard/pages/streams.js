@@ -1,13 +1,13 @@
 // Streams: their size and retention, the lag of each reader, and their messages.
+import {remembered} from "../lib/address.js";
 import * as api from "../lib/api.js";
-import {h, show} from "../lib/dom.js";
+import {h, patch} from "../lib/dom.js";
 import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {payloadColumn, sizeColumn, topicColumn} from "../lib/messages.js";
 import {may} from "../lib/permissions.js";
+import {readByCursor, sparingly} from "../lib/search.js";
 import {t} from "../lib/text.js";
-import {
-  attempt, badge, button, code, confirm, dialog, facts, field, input, link, pagedTable, section, table,
-} from "../lib/ui.js";
+import {attempt, badge, button, code, confirm, dialog, facts, field, input, link, localTable, pagedTable, section} from "../lib/ui.js";
 
 const PAGE_SIZE = 20;
 
@@ -19,9 +19,9 @@ const skippedOf = (row) => (row.skipped > 0 ? badge(bounded(row, "skipped"), "ba
 // Creates a stream, or changes `stream`. A field that is left empty is not sent.
 function editDialog(stream, refresh) {
   const name = input({name: "name", required: true, maxlength: 64, pattern: "[A-Za-z0-9_.\\-]+"});
-  const filter = input({name: "filter", required: true, placeholder: "orders/#"});
-  const retention = input({name: "retention", placeholder: stream ? duration(stream.data_retention_period) : "7d"});
-  const size = input({name: "size", placeholder: stream ? bytes(stream.limits.max_shard_message_bytes) : "1GiB"});
+  const filter = input({name: "topic_filter", required: true, placeholder: "orders/#"});
+  const retention = input({name: "data_retention_period", placeholder: stream ? duration(stream.data_retention_period) : "7d"});
+  const size = input({name: "max_shard_message_bytes", placeholder: stream ? bytes(stream.limits.max_shard_message_bytes) : "1GiB"});
   const submit = () => attempt(async () => {
     const body = {
       data_retention_period: retention.value || undefined,
@@ -71,11 +71,11 @@ function listPage(page) {
       {title: t("streams.readers"), kind: "number", show: ({status}) => number(status.readers)},
       {title: t("streams.lag.max"), kind: "number", show: ({status}) => bounded(status, "max_lag")},
       {title: t("streams.skipped"), kind: "number", show: ({status}) => skippedOf(status)},
-      {title: "", kind: "actions", show: (stream) => actions(stream, rows.restart)},
+      {title: "", kind: "actions", show: (stream) => actions(stream, rows.refresh)},
     ],
   });
   page.aside(may("POST /streams") &&
-    button(t("streams.new"), () => editDialog(undefined, rows.restart), {kind: "primary", icon: "plus"}));
+    button(t("streams.new"), () => editDialog(undefined, rows.refresh), {kind: "primary", icon: "plus"}));
   page.root.append(h("p", {class: "lead"}, t("streams.about")), section("", rows.element));
   page.every(2, rows.refresh);
 }
@@ -94,7 +94,9 @@ function seekDialog(reader) {
   });
 }
 
-const readersTable = () => table({
+const readersTable = () => localTable({
+  name: "readers",
+  minor: true,
   label: t("streams.readers"),
   none: t("streams.readers.none"),
   key: (reader) => reader.subscription,
@@ -120,19 +122,15 @@ const readersTable = () => table({
 });
 
 function messagesSection(name) {
-  const offset = input({name: "from", placeholder: "earliest", onchange: () => rows.restart()});
-  const cursors = new Map();  // by page number and offset; the first page has none
+  const offset = remembered("from", input({name: "from", placeholder: "earliest", onchange: () => rows.restart()}));
   const rows = pagedTable({
     label: t("streams.messages"),
     none: t("streams.messages.none"),
     limit: PAGE_SIZE,
     key: (message) => message.ts,
     async read(index, limit) {
-      const from = offset.value;
-      const query = api.query({offset: from, cursor: cursors.get(`${index} ${from}`), limit});
-      const {data, meta} = await api.get(`${pathOf(name)}/messages${query}`);
-      cursors.set(`${index + 1} ${from}`, meta.cursor);
-      return {data, meta: {hasnext: meta.hasnext}};
+      const {data, meta} = await readByCursor(`${pathOf(name)}/messages`, {offset: offset.value, limit}, index);
+      return {data, meta: offset.value ? {hasnext: meta.hasnext} : meta};  // its count is that of the whole stream
     },
     columns: [
       topicColumn(),
@@ -142,18 +140,20 @@ function messagesSection(name) {
       sizeColumn,
     ],
   });
-  rows.restart();
-  return section(t("streams.messages"), field(t("streams.offset"), offset, t("streams.offset.hint")), rows.element);
+  const element = section(t("streams.messages"), field(t("streams.offset"), offset, t("streams.offset.hint")), rows.element);
+  return {element, refresh: rows.refresh};
 }
 
 function streamPage(page, name) {
   const summary = h("div", {});
   const readers = readersTable();
+  const messages = messagesSection(name);
   page.title(link("streams", t("menu.streams")), " / ", name);
-  page.root.append(section("", summary), section(t("streams.readers"), readers.element), messagesSection(name));
+  page.root.append(section("", summary), section(t("streams.readers"), readers.element), messages.element);
+  page.every(10, sparingly(messages.refresh));
   page.every(2, async () => {
     const stream = await api.get(pathOf(name));
-    show(summary, facts([
+    patch(summary, facts([
       [t("streams.filter"), code(stream.topic_filter)],
       [t("streams.messages"), number(stream.status.messages)],
       [t("size"), sizeOf(stream)],

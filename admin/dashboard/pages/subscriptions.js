@@ -13,8 +13,8 @@ export default {
   open(page) {
     const restart = () => rows.restart();
     const topic = search(t("subscriptions.matching"), restart);
-    const client = search(t("clientid.whole"), restart);
-    const group = search(t("subscriptions.group"), restart);
+    const client = search(t("clientid.whole"), restart, "client");
+    const group = search(t("subscriptions.group"), restart, "group");
     const rows = pagedTable({
       label: t("menu.subscriptions"),
       none: t("subscriptions.nobody"),
@@ -22,9 +22,10 @@ export default {
       read: (number, limit) => api.get(`/subscriptions${api.query({
         page: number,
         limit,
-        match_topic: topic.value,
-        clientid: client.value,
-        share_group: group.value,
+        match_topic: topic.value.trim(),
+        clientid: client.value.trim(),
+        share_group: group.value.trim(),
+        with_count: true,
       })}`),
       columns: [
         {

@@ -4,7 +4,7 @@ import {bytes, number} from "../lib/format.js";
 import {may, ownTenant} from "../lib/permissions.js";
 import {readTenants, tenantDialog, tenantField} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
-import {attempt, button, code, confirm, section, table} from "../lib/ui.js";
+import {attempt, button, code, confirm, localTable, section} from "../lib/ui.js";
 import {keyDialog} from "./keys.js";
 import {userDialog} from "./users.js";
 
@@ -36,7 +36,8 @@ function declaredPanel(page) {
     kind: "long",
     show: (tenant) => tenant[key].length === 0 ? "–" : tenant[key].map((item) => h("div", {}, code(item))),
   });
-  const rows = table({
+  const rows = localTable({
+    name: "declared",
     label: t("tenants.declared"),
     none: t("tenants.declared.none"),
     key: (tenant) => tenant.name,
@@ -58,7 +59,7 @@ export default {
   icon: "users",
   needs: "GET /tenant_usage",
   open(page) {
-    const rows = table({
+    const rows = localTable({
       label: t("menu.tenants"),
       key: (row) => `${row.kind}/${row.name}`,
       columns: [

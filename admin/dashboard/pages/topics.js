@@ -1,5 +1,5 @@
 import * as api from "../lib/api.js";
-import {h, put, setText, show} from "../lib/dom.js";
+import {h, patch, setText} from "../lib/dom.js";
 import {number} from "../lib/format.js";
 import {t} from "../lib/text.js";
 import {badge, code, empty, search} from "../lib/ui.js";
@@ -30,25 +30,26 @@ function treeOf(rows) {
   return root;
 }
 
-/** Deeper levels are made when somebody opens them. */
-function branch(one, opened) {
+/**
+ * Deeper levels are made when somebody opens them.
+ * @param {{isOpen: (path: string) => boolean, toggled: (path: string, open: boolean) => void}} view
+ */
+function branch(one, path, view) {
   const name = [
     code(one.name === "" ? "“”" : one.name),
     one.places.size > 0 && [" ", [...one.places].sort().map((p) => badge(p))]
   ];
-  if (one.under.size === 0) return h("li", {class: "leaf"}, name);
-  const inside = h("ul");
-  const fill = () => inside.childElementCount === 0 && put(inside, branches(one, opened));
-  const details =
-    h("details", {open: opened, ontoggle: fill},
-      h("summary", {}, name, " ", h("small", {}, number(one.count))), inside);
-  if (opened) fill();
-  return h("li", {}, details);
+  if (one.under.size === 0) return h("li", {class: "leaf", "data-key": path}, name);
+  const open = view.isOpen(path);
+  return h(
+    "li", {"data-key": path},
+    h("details", {open, ontoggle: ({target}) => target.open === open || view.toggled(path, target.open)},
+      h("summary", {}, name, " ", h("small", {}, number(one.count))), h("ul", {}, open && branches(one, path, view))));
 }
 
-const branches = (one, opened) => [...one.under.values()]
-                                    .sort((a, b) => a.name.localeCompare(b.name, undefined, {numeric: true}))
-                                    .map((l) => branch(l, opened));
+const branches = (one, path, view) => [...one.under.values()]
+                                        .sort((a, b) => a.name.localeCompare(b.name, undefined, {numeric: true}))
+                                        .map((l) => branch(l, `${path}/${l.name}`, view));
 
 export default {
   group: "messages",
@@ -60,24 +61,25 @@ export default {
     const said = h("p", {class: "lead", role: "status"});
     const filter = search(t("topics.filter"), () => draw());
     let rows = [];
-    let drawn;
+    const chosen = new Map();  // path → whether the user has opened or closed it
     page.root.append(
       said, h("section", {class: "panel"}, h("header", {}, h("div", {class: "filters"}, filter)), tree));
 
     function draw() {
-      const wanted = rows.filter((row) => row.topic.includes(filter.value));
+      const wanted = rows.filter((row) => row.topic.includes(filter.value.trim()));
       const root = treeOf(wanted);
-      show(tree, wanted.length === 0 ? h("li", {}, empty(t("topics.none"))) : branches(root, root.count <= 40));
+      const view = {
+        isOpen: (path) => chosen.get(path) ?? root.count <= 40,
+        toggled: (path, open) => chosen.set(path, open) && draw(),
+      };
+      patch(tree, wanted.length === 0 ? h("li", {}, empty(t("topics.none"))) : branches(root, "", view));
     }
 
     page.every(10, async () => {
       const {data, meta} = await api.get(`/topics?limit=${MOST}`);
-      const same = JSON.stringify(data);
       setText(
         said,
         t(meta.hasnext ? "topics.first" : "topics.about", {n: new Set(data.map((row) => row.topic)).size}));
-      if (same === drawn) return;  // what was opened stays open
-      drawn = same;
       rows = data;
       draw();
     });

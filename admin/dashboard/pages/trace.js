@@ -1,8 +1,9 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
 import {bytes, when} from "../lib/format.js";
+import {quantity} from "../lib/quantity.js";
 import {t} from "../lib/text.js";
-import {attempt, badge, button, code, confirm, dialog, field, input, select, table} from "../lib/ui.js";
+import {attempt, badge, button, code, confirm, dialog, field, input, localTable, select} from "../lib/ui.js";
 
 const TYPES = ["clientid", "topic", "ip_address"];
 const SHOWN = 65536;  // bytes of a log, from its end
@@ -15,15 +16,15 @@ const nameFor = (clientid) =>
 /** With `clientid`, the fields are filled in for that client. */
 export function traceDialog(refresh, clientid) {
   const name = input({value: clientid && nameFor(clientid), required: true, maxlength: 64, pattern: "[A-Za-z0-9_.@\\-]+"});
-  const type = select(TYPES.map((one) => [one, t(`trace.${one}`)]));
-  const subject = input({required: true, value: clientid});
-  const minutes = input({type: "number", min: 1, max: 1440, value: 10, required: true});
+  const type = select(TYPES.map((one) => [one, t(`trace.${one}`)]), {onchange: () => subject.name = type.value});
+  const subject = input({name: "clientid", required: true, value: clientid});
+  const length = quantity("seconds", {min: 60, max: 86400, value: 600, required: true});
   const payload = select(["hidden", "text", "hex"].map((one) => [one, t(`trace.${one}`)]));
   const send = () => attempt(() => api.post("/trace", {
                        name: name.value,
                        type: type.value,
                        [type.value]: subject.value,
-                       end_at: Math.round(Date.now() / 1000) + minutes.value * 60,
+                       end_at: Math.round(Date.now() / 1000) + length.amount,
                        payload_encode: payload.value,
                      }))
                        .then((done) => done && refresh());
@@ -31,7 +32,8 @@ export function traceDialog(refresh, clientid) {
     title: t("trace.new"),
     body: [
       field(t("name"), name, t("keys.name.hint")), field(t("trace.what"), type),
-      field(t("trace.subject"), subject), field(t("trace.minutes"), minutes), field(t("payload"), payload)
+      field(t("trace.subject"), subject), field(t("trace.duration"), length, t("duration.hint")),
+      field(t("payload"), payload)
     ],
     action: t("trace.begin"),
     submit: send,
@@ -71,7 +73,7 @@ export default {
     const remove = (trace) => confirm(
       t("trace.delete"), t("trace.delete.ask", {name: trace.name}), t("delete"),
       () => change(() => api.remove(api.path`/trace/${trace.name}`)));
-    const rows = table({
+    const rows = localTable({
       label: t("menu.trace"),
       none: t("trace.none"),
       key: (trace) => trace.name,

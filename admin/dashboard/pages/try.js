@@ -1,7 +1,9 @@
 import * as api from "../lib/api.js";
 import {h, put, show} from "../lib/dom.js";
+import {form} from "../lib/form.js";
 import {timeOfDay} from "../lib/format.js";
 import {Client, TYPE} from "../lib/mqtt.js";
+import {quantity} from "../lib/quantity.js";
 import {t, textOr} from "../lib/text.js";
 import {badge, button, check, code, empty, field, input, payloadView, say, section, select} from "../lib/ui.js";
 
@@ -90,7 +92,7 @@ export default {
     const payload = h("textarea", {rows: 4});
     payload.value = JSON.stringify({hello: "world"});
     const type = input({placeholder: "application/json"});
-    const expiry = input({type: "number", min: 0});
+    const expiry = quantity("seconds", {max: 2 ** 32 - 1});
     const response = input({});
     const user = input({placeholder: "name=value; …"});
     const works = [h("fieldset", {}), h("fieldset", {})];
@@ -123,8 +125,7 @@ export default {
       waiting.delete(p.id);
     }
 
-    function subscribe(event) {
-      event.preventDefault();
+    function subscribe() {
       const wanted = filter.value;
       waiting.set(client.subscribe(wanted, Number(filterQos.value)), (p) => {
         if (p.reason >= 128) return log.note(`${wanted}: ${reasonOf(p)}`, "bad");
@@ -136,8 +137,7 @@ export default {
       });
     }
 
-    function publish(event) {
-      event.preventDefault();
+    function publish() {
       const pairs =
         user.value.split(";").map((pair) => pair.split("=").map((s) => s.trim())).filter(([name]) => name);
       const message = {
@@ -148,7 +148,7 @@ export default {
         properties: {
           contentType: type.value || undefined,
           responseTopic: response.value || undefined,
-          messageExpiry: expiry.value === "" ? undefined : Number(expiry.value),
+          messageExpiry: expiry.amount,
           userProperties: pairs.length > 0 ? pairs.map(([name, value = ""]) => [name, value]) : undefined,
         },
       };
@@ -161,8 +161,7 @@ export default {
             p.reason !== 0 && log.note(`${message.topic}: ${reasonOf(p)}`, p.reason >= 128 ? "bad" : ""));
     }
 
-    function start(event) {
-      event.preventDefault();
+    function start() {
       const kept = !clean.querySelector("input").checked;
       try {
         client = new Client(
@@ -181,12 +180,12 @@ export default {
 
     put(
       works[0],
-      h("form", {class: "form", onsubmit: subscribe}, field(t("topic"), filter), field("QoS", filterQos),
+      form({class: "form"}, subscribe, field(t("topic"), filter), field("QoS", filterQos),
         h("button", {type: "submit"}, t("try.subscribe"))),
       subscribed);
     put(
       works[1],
-      h("form", {class: "form", onsubmit: publish}, h("div", {class: "wide"}, field(t("topic"), topic)),
+      form({class: "form"}, publish, h("div", {class: "wide"}, field(t("topic"), topic)),
         h("div", {class: "wide"}, field(t("payload"), payload)), field("QoS", qos), retain,
         h("details", {class: "wide"}, h("summary", {}, t("try.properties")),
           h("div", {class: "form"}, field(t("try.type"), type), field(t("try.expiry"), expiry),
@@ -199,7 +198,7 @@ export default {
         h("div", {class: "content"},
           section(
             t("try.connection"),
-            h("form", {class: "form", onsubmit: start}, h("div", {class: "wide"}, field(t("address"), url)),
+            form({class: "form"}, start, h("div", {class: "wide"}, field(t("address"), url)),
               field(t("clientid"), clientId), field(t("user"), username),
               field(t("login.password"), password), clean, connect, disconnect)),
           section(t("try.subscribe"), works[0]), section(t("try.publish"), works[1])),

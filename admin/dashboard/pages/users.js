@@ -1,25 +1,39 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
-import {readTenants, tenantField, tenantOf} from "../lib/tenants.js";
+import {isLockedOut, LOCKED_OUT, moveUser, readTenants, tenantCell, tenantField, tenantOf} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
-import {attempt, button, confirm, dialog, field, input, select, table} from "../lib/ui.js";
+import {attempt, button, confirm, dialog, field, input, localTable, passwordOwner, select} from "../lib/ui.js";
 
 const ROLES = ["administrator", "viewer", "monitor", "publisher"];
 
 const pathOf = (user) => api.path`/users/${user.username}`;
 
-/** For a new user, or to change one. A new one needs a tenantField(). */
+/** Only a tenant with topics limits a user. */
+function tenantChoice(tenants, user) {
+  const present = user && tenantOf(tenants, "api_users", user.username);
+  const chosen = user && isLockedOut(present, user) ? LOCKED_OUT : present?.name;
+  return tenantField(tenants.filter(({name, topics}) => topics.length > 0 || name === chosen), chosen);
+}
+
+/** For a new user, or to change one. `tenant` is a tenantField(). */
 export function userDialog(user, refresh, tenant) {
-  const name = input({required: true, maxlength: 64, autocomplete: "off"});
-  const password = input({type: "password", autocomplete: "new-password", required: true});
-  const about = input({value: user?.description ?? ""});
+  const name = input({name: "username", required: true, maxlength: 64, autocomplete: "off"});
+  const password = input({name: "password", type: "password", autocomplete: "new-password", required: true});
+  const about = input({name: "description", value: user?.description ?? ""});
   const role = select(ROLES.map((r) => [r, t(`role.${r}`)]), {value: user?.role ?? "viewer"});
   const change = () => ({description: about.value, role: role.value});
+  // A limit comes before a new role, and goes after it, so that a failure leaves the user with less.
+  const update = async () => {
+    const move = () => tenant.isChanged() && moveUser(user.username, tenant.value(), tenant.control);
+    if (tenant.value()) await move();
+    await api.change(pathOf(user), change());
+    if (!tenant.value()) await move();
+  };
   dialog({
     title: user?.username ?? t("users.new"),
     body: [
       user ? null : [field(t("name"), name), field(t("login.password"), password, t("password.hint"))],
-      tenant?.element,
+      tenant.element,
       field(t("role"), role, t("users.roles")),
       field(t("users.about"), about),
     ],
@@ -27,10 +41,23 @@ export function userDialog(user, refresh, tenant) {
     submit: () =>
       attempt(
         () => user ?
-          api.change(pathOf(user), change()) :
+          update() :
           api.post("/users", {username: name.value, password: password.value, tenant: tenant.value(), ...change()}),
         t("saved"))
         .then((well) => well && refresh()),
+  });
+}
+
+function resetDialog(user) {
+  const password = input({name: "password", type: "password", autocomplete: "new-password", required: true, minlength: 8});
+  dialog({
+    title: t("users.reset"),
+    subject: user.username,
+    body: [
+      h("p", {}, t("users.reset.about")), passwordOwner(user.username), field(t("password.new"), password, t("password.hint")),
+    ],
+    action: t("users.reset"),
+    submit: () => attempt(() => api.change(pathOf(user), {password: password.value}), t("password.changed")),
   });
 }
 
@@ -45,7 +72,7 @@ export default {
   needs: "GET /users",
   open(page) {
     let tenants = [];
-    const rows = table({
+    const rows = localTable({
       label: t("menu.users"),
       key: (u) => u.username,
       columns: [
@@ -55,13 +82,14 @@ export default {
           show: (u) => [u.username, u.description && h("small", {}, u.description)]
         },
         {title: t("role"), show: (u) => t(`role.${u.role}`)},
-        {title: t("keys.tenant"), kind: "long", show: (u) => tenantOf(tenants, "api_users", u.username)},
+        {title: t("keys.tenant"), kind: "long", show: (u) => tenantCell(tenantOf(tenants, "api_users", u.username), u)},
         {
           title: "",
           kind: "actions",
           show: (u) => u.username !== "admin" &&
             [
-              button(t("change"), () => userDialog(u, refresh), {kind: "quiet"}),
+              button(t("change"), () => edit(u), {kind: "quiet"}),
+              u.username !== api.userName() && button(t("users.reset"), () => resetDialog(u), {kind: "quiet"}),
               button(t("delete"), () => remove(u, refresh), {kind: "quiet"})
             ]
         },
@@ -71,8 +99,8 @@ export default {
       tenants = await readTenants();
       rows.update(await api.get("/users"));
     };
-    const create = () => attempt(async () => userDialog(undefined, refresh, tenantField(await readTenants())));
-    page.aside(button(t("users.new"), create, {kind: "primary", icon: "plus"}));
+    const edit = (user) => attempt(async () => userDialog(user, refresh, tenantChoice(await readTenants(), user)));
+    page.aside(button(t("users.new"), () => edit(undefined), {kind: "primary", icon: "plus"}));
     page.root.append(h("p", {class: "lead"}, t("users.lead")), h("section", {class: "panel"}, rows.element));
     page.every(10, refresh);
   },

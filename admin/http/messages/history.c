@@ -4,6 +4,7 @@
 #include "admin/http/core/list_reply.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/handlers.h"
+#include "admin/http/messages/msgid.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/time/calendar.h"
@@ -312,23 +313,6 @@ static void query_done(struct request *q, struct job *j)
 
 /* ---- the request; these functions return false after answering 400 */
 
-/* The second half of a sink's message id is unique in the cluster. */
-static bool parse_msgid(struct request *q, struct bytes text, uint64_t *id)
-{
-    bool valid = text.len == HISTORY_ID_DIGITS ||
-                 text.len == (size_t)2 * HISTORY_ID_DIGITS;
-    for (size_t at = 0; valid && at < text.len; at += HISTORY_ID_DIGITS) {
-        valid = text_hex(bytes_of(text.p + at, HISTORY_ID_DIGITS), id);
-    }
-    if (!valid) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "invalid msgid \"%s\"; use the 16 or 32 hexadecimal "
-                      "digits that the API or a sink shows",
-                      BYTES_TEXT(text));
-    }
-    return valid;
-}
-
 static bool parse_condition(struct request *q, enum condition condition,
                             struct query_job *s)
 {
@@ -348,7 +332,7 @@ static bool parse_condition(struct request *q, enum condition condition,
     }
     buf_add(&s->wanted[condition], text.p, text.len);
     if (condition == MSGID) {
-        return parse_msgid(q, text, &s->id);
+        return msgid_parse(q, text, &s->id);
     }
     return condition != TOPIC || request_wants_filter(q, text, "BAD_REQUEST");
 }

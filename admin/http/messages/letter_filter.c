@@ -2,7 +2,9 @@
 
 #include "admin/http/core/dates.h"
 #include "admin/http/dispatch/visible.h"
+#include "admin/http/messages/msgid.h"
 #include "admin/http/walk/search.h"
+#include "broker/mqtt/identity.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/mqtt/step_tag.h"
 #include "broker/mqtt/timer_tag.h"
@@ -34,6 +36,11 @@ bool letter_filter_parse(struct letter_filter *out, struct request *q)
         .from_ms = event_of_date(request_time(q, "gte_dead_at", 0)),
         .to_ms = event_of_date(request_time(q, "lte_dead_at", UINT64_MAX)),
     };
+    out->has_msgid = query_get(&q->query, "msgid").len > 0;
+    if (out->has_msgid &&
+        !msgid_parse(q, query_get(&q->query, "msgid"), &out->number)) {
+        return false;
+    }
     if (out->from_ms > out->to_ms) {
         request_error(q, 400, "BAD_REQUEST",
                       "the time range ends before it begins; lte_dead_at must "
@@ -48,7 +55,7 @@ bool letter_filter_is_empty(const struct letter_filter *f)
 {
     return f->topic.len == 0 && f->reason.len == 0 && f->delayed_id.len == 0 &&
            f->error.len == 0 && f->scope == NULL && f->from_ms == 0 &&
-           f->to_ms == UINT64_MAX && f->name_part.len == 0;
+           f->to_ms == UINT64_MAX && f->name_part.len == 0 && !f->has_msgid;
 }
 
 _Static_assert(JOB_TRACE_MAX <= SEARCH_TEXT_MAX, "a whole trace is searched");
@@ -86,5 +93,8 @@ bool letter_filter_matches(const struct letter_filter *f,
            (f->reason.len == 0 ||
             bytes_equal_str(f->reason, letter_reason_name(letter->reason))) &&
            (f->topic.len == 0 ||
-            topic_matches(f->topic, letter->message.topic));
+            topic_matches(f->topic, letter->message.topic)) &&
+           (!f->has_msgid ||
+            (f->number != 0 &&
+             f->number == identity_number(letter->message.publisher, 0)));
 }

@@ -14,11 +14,13 @@ struct letter_filter {
     struct bytes error;         /* a part of it */
     const struct tenant *scope; /* only for a list that tenants share */
     uint64_t from_ms, to_ms;    /* when it became a dead letter, inclusive */
+    bool has_msgid;
+    uint64_t number; /* the second half of that */
 };
 
 /* Reads topic, reason, delayed_id, like_delayed_id, with_steps, like_error,
- * gte_dead_at and lte_dead_at from a validated query. Returns false after
- * answering 400. Owner: the admin thread. */
+ * msgid, gte_dead_at and lte_dead_at from a validated query. Returns false
+ * after answering 400. Owner: the admin thread. */
 bool letter_filter_parse(struct letter_filter *out, struct request *q);
 bool letter_filter_is_empty(const struct letter_filter *f);
 /* Any thread. */

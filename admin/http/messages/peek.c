@@ -110,6 +110,9 @@ static bool add_record(void *ctx, const struct lane_item *item)
         add_stored_attempts(p, item);
     } else if (letter_decode(&letter, p->lane, item)) {
         add_message(p, letter.id, &letter.message);
+        const struct message_id id = identity_of(&letter.message, 0).id;
+        buf_add_u64(&p->rows, id.time_ms);
+        buf_add_u64(&p->rows, id.number);
         buf_add_u8(&p->rows, (uint8_t)letter.reason);
         buf_add_u8(&p->rows, refused_letter_obstacle(&letter) == TICKET_CAUSES);
         buf_add_u32(&p->rows, letter.deliveries);
@@ -238,6 +241,16 @@ static void set(json_t *o, const char *name, json_t *value)
     json_object_set_new(o, name, value);
 }
 
+/* As the history shows it. A message that was never stored has none. */
+static json_t *read_message_id(struct reader *in)
+{
+    uint64_t time_ms = reader_u64(in);
+    uint64_t number = reader_u64(in);
+    return number == 0
+               ? json_null()
+               : json_sprintf("%016" PRIx64 "%016" PRIx64, time_ms, number);
+}
+
 static json_t *next_row(struct request *q, struct job *j, struct reader *in)
 {
     const struct peek *p = (const struct peek *)j;
@@ -245,6 +258,7 @@ static json_t *next_row(struct request *q, struct job *j, struct reader *in)
     set(o, p->letters ? "id" : "msgid", json_id(reader_u64(in)));
     listed_message_read(o, in, &p->payload);
     if (p->letters) {
+        set(o, "msgid", read_message_id(in));
         set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
         set(o, "replayable", json_boolean(reader_u8(in)));
         set(o, "deliveries", json_uint(reader_u32(in)));

@@ -83,6 +83,19 @@ Test(history_sum, the_side_with_more_nodes_wins)
     expect_corrected("[]", "[]", "[[0,10,9,3]]", 52, "[]");
 }
 
+Test(history_sum, the_records_of_two_nodes_complete_each_other)
+{
+    json_t *other = points("[[10,10,9,3], [20,10,9,2]]");
+    json_t *expected = points("[[0,10,9,3], [10,10,9,3], [20,10,9,3]]");
+    json_t *both =
+        history_sum_highest(points("[[0,10,9,3], [20,10,6,3]]"), other);
+    both = history_sum_highest(both, NULL);
+    cr_expect(json_equal(both, expected));
+    json_decref(both);
+    json_decref(expected);
+    json_decref(other);
+}
+
 Test(history_sum, a_wide_point_has_the_recorded_peak)
 {
     expect_corrected("[[0,60,90,50], [60,60,30,10], [120,60,90,30]]", "[]",

@@ -87,6 +87,28 @@ Test(monitor, a_time_without_the_node_is_a_gap)
     cr_assert_eq(points[10].v[MONITORED_SENT], 5);
 }
 
+Test(monitor, an_unfinished_coarse_sample_is_left_out)
+{
+    live(2 * DAY_S + 1800 - 200); /* into the last 5 minutes of a half hour */
+    size_t n = read_latest(2 * DAY_S + 1800 - 200, 7 * DAY_S);
+    cr_assert_eq(n, 96);
+    cr_assert_eq(points[n - 1].v[MONITORED_RECEIVED], width);
+}
+
+Test(monitor, an_interruption_leaves_true_rates)
+{
+    const uint64_t v[MONITORED_COUNT] = {[MONITORED_RECEIVED] = MONITOR_FINE_S};
+    live(400);
+    monitor_interrupt(m, BEGIN + 700);
+    for (uint64_t at = 700; at < 3600; at += MONITOR_FINE_S) {
+        monitor_add(m, BEGIN + at, v);
+    }
+    cr_assert_eq(read_latest(3600, 7 * DAY_S), 2);
+    cr_assert_eq(points[0].sampled_s, 1800 - 2 * MONITOR_COARSE_S);
+    cr_assert_eq(points[0].v[MONITORED_RECEIVED], points[0].sampled_s);
+    cr_assert_eq(points[1].sampled_s, 1800);
+}
+
 Test(monitor, full_rings_are_restored_within_their_size)
 {
     static struct monitor_point before[MONITOR_POINTS_MAX];

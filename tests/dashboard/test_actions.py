@@ -1,0 +1,258 @@
+"""One gesture causes one action, on the object that was announced. Forms explain their errors.
+
+    tests/dashboard/test_actions.py [--screenshots DIR] [unittest's options]
+"""
+from urllib.parse import unquote
+
+import system_modules  # noqa: F401
+import test_queues
+from busy_case import PHONE, BusyCase, group
+from factory import PASSWORD, wait_until
+from test_queues import SECONDS
+
+NAMES_OF_ROW = """
+const place = arguments[0].closest("tr, [data-node]");
+return place && [...place.querySelectorAll("code, samp, a, td, h2")]
+  .flatMap((e) => [e.textContent, e.firstChild?.textContent, e.lastChild?.textContent])
+  .filter((text) => text?.length > 2);
+"""
+EMPTY_FIELDS = """
+return [...document.querySelectorAll("dialog input[required]")]
+  .filter((e) => !e.disabled && e.value === "");
+"""
+IS_IN_FRONT = """
+const box = arguments[0].getBoundingClientRect();
+return [box.top + 2, box.bottom - 2].every((y) =>
+  document.elementFromPoint(box.left + box.width / 2, y) === arguments[0]);
+"""
+LOSE_ANSWERS = """
+window.answer = async (url, {method}, send) => {
+  if (method === "GET") return undefined;
+  await send();
+  throw new TypeError("lost");
+};
+"""
+
+
+class ActionsTest(BusyCase):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.fill_all_pages()
+
+    def pending(self, name):
+        return self.api("/mqtt/delayed/names/" + name)
+
+    # ---- actions
+
+    def test_every_button_acts_once_and_its_dialog_names_the_object_and_closes(self):
+        dialogs = requests = 0
+        for page, button in self.all_buttons():
+            with self.subTest(page=page, button=button.text):
+                names = self.browser.run(NAMES_OF_ROW, button) or unquote(page).split("/", 1)[1:]
+                self.double_click(button)
+                self.settle()
+                writes, opened = self.writes(), self.browser.run(
+                    "return [...document.querySelectorAll('dialog')].map((d) => d.textContent +"
+                    " [...d.querySelectorAll('input')].map((e) => e.value))")
+                self.assertLessEqual(len(writes) + len(opened), 1)
+                dialogs, requests = dialogs + len(opened), requests + len(writes)
+                if opened:
+                    self.go(page)
+                    self.expect("dialog", [])
+                    self.assertTrue(not names or any(n in opened[0] for n in names), opened)
+        self.assertGreater(dialogs, 40)
+        self.assertGreater(requests, 5)
+
+    def test_a_double_click_replays_pauses_and_publishes_once(self):
+        self.make_letters("twice", 3)
+        self.go("letters/%24queue%2Ftwice")
+        self.double_click(self.wait("td button", "Replay"))
+        self.wait(".pager", "of 2")
+        self.go("groups/%24queue%2Ftwice")
+        self.double_click(self.wait(".top button", "Pause"))
+        self.wait(".badge", "Paused")
+        self.go("publish")
+        self.enter("Topic", "twice")
+        self.double_click(self.wait("[type=submit]"))
+        self.wait(".toast", "Message published")
+        self.settle()
+        queue = self.api(group("$queue/twice"))
+        self.assertEqual([queue[key] for key in ("depth", "paused", "dead_letters_stored")],
+                         [2, True, 2])
+
+    def test_a_late_dialog_does_not_open_on_another_page(self):
+        self.go("groups/%24queue%2Fidle")
+        self.browser.run("const gate = new Promise((open) => window.openGate = open);"
+                         "window.answer = (url) => url.endsWith('idle') ? gate : undefined")
+        self.click(".top button", "Purge queue")
+        self.go("banned")
+        self.browser.run("openGate()")
+        self.refresh()
+        self.assertIsNone(self.browser.find("dialog"))
+
+    def test_a_purge_deletes_only_what_it_announced_also_when_it_is_repeated(self):
+        self.api(group("$queue/purged"), "PUT", {"declared": True})
+        self.publish("purged", 10)
+        self.go("groups/%24queue%2Fpurged")
+        self.click(".top button", "Purge queue")
+        self.wait("dialog", "10 waiting jobs of $queue/purged")
+        self.publish("purged", 500, payload="later")
+        self.browser.run(LOSE_ANSWERS)
+        self.click("dialog [type=submit]")
+        self.wait("dialog .problem", "The outcome is unknown")
+        self.inspect("purge", whole=False)
+        self.browser.run("window.answer = () => undefined")
+        self.submit()
+        jobs = self.api(group("$queue/purged") + "/messages?payload=plain&limit=1")
+        self.assertEqual((jobs["meta"]["count"], jobs["data"][0]["payload"]), (500, "later"))
+
+    def test_delete_all_spares_a_letter_that_came_after_the_question(self):
+        self.make_letters("spared", 2)
+        self.go("letters/%24queue%2Fspared")
+        self.click(".top button", "Delete all")
+        self.wait("dialog", "2 messages will be deleted")
+        self.make_letters("spared", 1)
+        self.submit()
+        self.assertEqual(self.letters("spared"), 1)
+
+    def test_the_last_letters_of_an_ended_queue_are_deleted_without_an_error(self):
+        self.make_letters("ended", 2)
+        self.api(group("$queue/ended") + "/delete?undeclare=true", "POST")
+        self.go("letters/%24queue%2Fended")
+        self.browser.run("document.querySelectorAll('.toast').forEach((e) => e.remove())")
+        self.click(".top button", "Delete all")
+        self.submit()
+        self.wait(".empty", "There are no dead letters")
+        self.assertEqual(self.browser.texts(".toast"), ["2 messages deleted"])
+
+    def reschedule(self, name):
+        due = self.schedule(name)["delayed_interval"]
+        self.go("delayed?search=" + name)
+        self.click("td button", "Reschedule")
+        return due
+
+    def test_a_repeated_postponement_counts_once(self):
+        before = self.reschedule("lost")
+        self.browser.run(LOSE_ANSWERS)
+        self.click("dialog button", "Postpone by 1 h")
+        self.wait("dialog .problem", "The outcome is unknown")
+        self.refresh()
+        self.browser.run("window.answer = () => undefined")
+        self.click("dialog button", "Postpone by 1 h")
+        self.wait(".toast.good", "lost was moved")
+        self.assertEqual(self.pending("lost")["delayed_interval"] - before, 3600)
+
+    def test_postponing_a_paid_order_says_so(self):
+        self.reschedule("paid")
+        self.publish("mail", dedup_id="pay-1", delayed_cancel="paid")
+        self.click("dialog button", "Postpone by 1 h")
+        self.wait("dialog .problem", "paid has been paid")
+
+    def test_a_new_time_out_asks_before_it_replaces_one(self):
+        self.schedule("taken")
+        self.go("delayed")
+        self.click("button", "New time-out")
+        for label, text in ("Topic", "other"), ("Payload", "y"), ("Name", "taken"), ("Delay", "2h"):
+            self.enter(label, text)
+        self.click("dialog [type=submit]")
+        self.wait("dialog p", "taken is pending for orders/close")
+        self.assertEqual(self.pending("taken")["topic"], "orders/close")
+        self.click("dialog:last-of-type [type=submit]", "Schedule anyway")
+        self.expect("dialog", [])
+        self.assertEqual([self.pending("taken")[key] for key in ("topic", "delayed_interval")],
+                         ["other", 7200])
+
+    def test_a_duplicate_is_not_reported_as_published(self):
+        self.publish("$dedup/7/mail")
+        self.go("publish")
+        self.enter("Topic", "$dedup/7/mail")
+        self.click("[type=submit]")
+        self.wait(".toast.warning", "is a duplicate")
+
+    # ---- forms
+
+    def test_every_dialog_trims_its_text_and_shows_its_error_on_a_phone(self):
+        self.browser.size(*PHONE)
+        forms = 0
+        for page, button in self.all_buttons():
+            label = button.text
+            self.browser.run("arguments[0].click()", button)
+            self.settle()
+            if self.browser.find("dialog [type=submit]"):
+                forms += 1
+                with self.subTest(page=page, button=label):
+                    self.check_form(f"form-{forms}")
+            self.browser.run("document.querySelectorAll('dialog').forEach((d) => d.close())")
+        self.assertGreater(forms, 40)
+
+    def check_form(self, name):
+        self.assertIsNone(self.browser.find("input[type=number]"), "it would drop a unit")
+        for field in self.browser.run(EMPTY_FIELDS):
+            field.send_keys(PASSWORD if field.get_attribute("type") == "password" else
+                            "$queue/7 " if "$" in field.get_attribute("placeholder") else "7 ")
+        self.click("dialog [type=submit]")
+        if not wait_until(lambda: self.browser.run(
+                "const d = document.querySelector('dialog[open]');"
+                "return d ? d.querySelector('.problem') && [1] : [0]"), SECONDS, "the end")[0]:
+            self.assertEqual(self.writes(), [], "only a form without changes may close")
+            return
+        self.assertTrue(self.browser.run(IS_IN_FRONT, self.wait("dialog .problem")))
+        self.assertNotRegex("".join(self.writes()), '7 ["/ ]')
+        if test_queues.pictures is not None:
+            self.browser.picture(f"{test_queues.pictures}/{name}.png", whole=False)
+
+    def test_a_policy_takes_units_and_refuses_other_text_beside_its_field(self):
+        self.browser.size(*PHONE)
+        self.go("groups")
+        self.click("button", "Declare queue")
+        self.enter("Subscription", "$queue/units ")
+        self.enter("Max messages", "10k")
+        self.enter("Ack time-out", "1 fortnight")
+        self.click("dialog summary")
+        self.enter("Max size", "20GB")
+        self.enter("Rate period", "2d")
+        self.click("dialog [type=submit]")
+        self.assertIn("not a whole number", self.problem("Max messages"))
+        self.assertIn("not a duration", self.problem("Ack time-out"))
+        self.assertIn("maximum is 1d", self.problem("Rate period"))
+        self.inspect("field-errors", whole=False)
+        for label, text in ("Max messages", "10"), ("Ack time-out", "1m"), ("Rate period", "1h 30m"):
+            self.enter(label, text)
+        self.submit()
+        self.assertEqual(self.api(group("$queue/units"))["setting"], {
+            "declared": True, "max_messages": 10, "ack_timeout_s": 60, "rate_period_s": 5400,
+            "max_bytes": 20 * 10**9})
+        self.click(".top button", "Edit policy")
+        self.assertEqual(self.control("Ack time-out").get_attribute("value"), "1m")
+        self.go("tenants")
+        self.click("td button", "Edit")
+        self.assertEqual(self.control("Max disk").get_attribute("value"), "20GB")
+
+    def test_the_units_are_those_of_the_api(self):
+        for keyword, parser, texts in (
+                ("max_age_s", "parseSeconds", "90 1m 1M 1.5h 1h30m 2d 1w 1y 3min 2000ms 30m1h 1x m -1"),
+                ("max_bytes", "parseSize", "4096 1kB 1K 1Ki 1KiB 1mb 1m 1.5GiB 20GB 2T 5B 1XB GB")):
+            for text in texts.split():
+                status, answer = self.node.api(
+                    f"/api/v5/shared_policies/%24share?setting={keyword}%3D{text}")
+                self.assertEqual(
+                    self.browser.run("const n = (await import('./lib/units.js'))[arguments[0]]"
+                                     "(arguments[1]); return Number.isInteger(n) ? n : null",
+                                     parser, text),
+                    answer["policy"][keyword] if status == 200 else None, text)
+
+    def test_an_error_of_the_api_is_beside_the_field_that_it_names(self):
+        self.go("publish")
+        self.enter("Topic", "$delayed/soon/x")
+        self.click("[type=submit]")
+        self.assertIn("$delayed/soon/x", self.problem("Topic"))
+        self.go("streams")
+        self.click("td button", "Edit")
+        self.enter("Retention", "30")
+        self.click("dialog [type=submit]")
+        self.assertIn("'30'", self.problem("Retention"))
+
+
+if __name__ == "__main__":
+    test_queues.main()

@@ -1,0 +1,188 @@
+"""What a page states is true or left out: numbers, an order's story, and the state of a login.
+
+    tests/dashboard/test_facts.py [--screenshots DIR] [unittest's options]
+"""
+from selenium.webdriver.support.select import Select
+
+import system_modules  # noqa: F401
+import test_queues
+from busy_case import LAPTOP, PHONE, BusyCase, group
+from factory import PASSWORD, wait_until
+from test_queues import SECONDS
+
+# A queue with 20 jobs a second. Its last long interval ended five minutes ago.
+STEADY_QUEUE = """
+window.answer = (url) => {
+  if (!url.includes("/monitor?")) return undefined;
+  const [interval, ends] = url.endsWith("=3600") ? [10, [30, 20, 10]] : [600, [900, 300]];
+  return Response.json(ends.map((ago) => ({
+    time_stamp: Date.now() - (ago + interval) * 1000, interval, received: 20 * interval,
+    finished: 20 * interval, dead_letters: 0, unfinished: ago,
+  })));
+};
+"""
+
+
+class FactsTest(BusyCase):
+    def look(self, name):
+        self.inspect(name)
+        self.browser.size(*PHONE)
+        self.inspect(name + "-phone")
+        self.browser.size(*LAPTOP)
+
+    # ---- numbers
+
+    def test_a_disconnected_client_has_no_traffic_figures(self):
+        client = self.connect("away", clean=False)
+        client.publish("t", "x", 1)
+        self.go("clients/away")
+        self.wait("dt", "Received")
+        client.disconnect()
+        self.wait(".facts .badge", "Disconnected")
+        self.assertIsNone(self.browser.find("dt", "Received"))
+
+    def test_a_group_in_memory_lists_only_the_keywords_that_apply(self):
+        self.connect("plain").subscribe("$share/plain/t", 0)
+        self.go("groups/%24share%2Fplain%2Ft")
+        self.expect(".keywords code", ["strategy=round_robin"])
+
+    def test_a_long_chart_ends_with_the_latest_samples(self):
+        self.api(group("$queue/steady"), "PUT", {"declared": True})
+        self.browser.run(STEADY_QUEUE)
+        self.go("groups/%24queue%2Fsteady")
+        self.click(".choice button", "6 h")
+        self.settle()
+        self.wait(".chart svg", "Backlog: Unfinished jobs 10")
+        self.wait(".chart svg", "Messages per second: Received 20/s, Finished 20/s, Dead letters 0/s")
+
+    def test_an_exemption_from_a_wide_pause_is_announced_shown_and_ended(self):
+        queue = group("$share/wide/t")
+        self.api(queue, "PUT", {"declared": True})
+        self.api(group("$share/wide") + "/pause", "POST")
+        self.go("groups/%24share%2Fwide%2Ft")
+        self.click(".top button", "Resume")
+        self.wait("dialog", "exempts it from this pause and from later ones")
+        self.submit()
+        self.wait(".toast.warning", "stores paused=false")
+        self.wait(".remedy", "This queue has paused=false")
+        self.look("exempt")
+        self.api(group("$share/wide") + "/resume", "POST")
+        self.click(".top button", "End exemption")
+        wait_until(lambda: self.api(queue)["setting"] == {"declared": True}, SECONDS, "its end")
+
+    # ---- an order's story
+
+    def worker(self, topic):
+        self.api(group("$queue/" + topic), "PUT", {"declared": True})
+        worker = self.connect(topic + "-worker", version=5)
+        worker.subscribe("$queue/" + topic, 1)
+        return worker
+
+    def pay(self, order, topic):
+        return self.node.api("/api/v5/publish", "POST", {
+            "topic": topic, "payload": order, "dedup_id": "pay-" + order, "delayed_cancel": order})[0]
+
+    def story(self, text, verdict):
+        self.go("history/" + text)
+        self.wait(".verdict", verdict)
+
+    def test_a_paid_order_is_told_from_a_closed_one_and_its_ids_are_found(self):
+        shipper, closer = self.worker("paid"), self.worker("close")
+        self.schedule("order-1", topic="close")
+        self.story("order-1", "Not paid yet. The time-out fires at")
+        self.assertEqual(self.pay("order-1", "paid"), 200)
+        shipper.message()
+        self.wait(".verdict.good", "Paid at")
+        self.wait(".events li.good", "Acknowledged paid")
+        self.look("paid")
+
+        self.schedule("order-2", "50ms", "close")
+        closer.message()
+        self.story("order-2", "Closed at")
+        self.wait(".events li", "Acknowledged")
+        self.assertEqual(self.pay("order-2", "paid"), 409)
+        self.wait(".verdict", "A late payment was refused")
+        self.assertIsNone(self.browser.find(".events .good"))
+        self.look("closed")
+
+        for order, verdict in ("order-1", "Paid at"), ("order-2", "Closed at"):
+            self.story(order, verdict)
+            for shown in {*self.browser.texts(".events small code"), "pay-" + order}:
+                with self.subTest(order=order, id=shown):
+                    self.story(shown, verdict)
+                    self.wait(".verdict small", order)
+
+    def test_the_link_opens_only_that_order_s_letter(self):
+        worker = self.worker("failing")
+        for order in "failed-1", "failed-2", "failed-3":
+            self.schedule(order)
+            self.pay(order, "failing")
+            worker.message(ack=False)
+            job, = self.api(group("$queue/failing") + "/inflight")["data"]
+            worker.publish("$job/fail/" + job["job_id"], "no such address", 1)
+        self.story("failed-2", "The payment's job became a dead letter")
+        self.click(".events a", "Show the dead letter")
+        self.expect("td .preview", ["failed-2"])
+        self.wait("td a", "failed-2")
+        self.look("letter")
+        self.story(self.wait("td small", "ID").text.split()[-1], "Paid at")
+        self.go("letters/%24queue%2Ffailing?name=failed-3")
+        self.click(".top button", "Delete all matches")
+        self.wait("dialog", "1 message will be deleted")
+
+    def test_the_state_of_a_name_is_shown_without_records(self):
+        self.api("/configs", "PUT", {"delayed_history": False})
+        self.addCleanup(self.api, "/configs", "PUT", {"delayed_history": True})
+        self.schedule("quiet")
+        self.story("quiet", "Not paid yet")
+        self.pay("quiet", "nowhere")
+        self.story("quiet", "Paid.")
+        self.wait(".empty", "The history has no records of it")
+        self.go("history/never")
+        self.wait(".empty", "Nothing is known about never")
+
+    # ---- API users
+
+    def whoami(self, user, password=PASSWORD):
+        status, answer = self.node.api("/api/v5/whoami", user=(user, password))
+        return answer["tenant"] if status == 200 else status
+
+    def act_on(self, user, label):
+        self.browser.run("[...arguments[0].querySelectorAll('button')]"
+                         ".find((b) => b.textContent === arguments[1]).click()",
+                         self.wait("tr", user), label)
+
+    def test_an_administrator_resets_a_password(self):
+        self.api("/users", "POST", {"username": "forgetful", "password": PASSWORD})
+        self.go("users")
+        self.act_on("forgetful", "Reset password")
+        self.enter("New password", "Another-secret-1")
+        self.submit()
+        self.assertEqual(self.whoami("forgetful"), 401)
+        self.assertIsNone(self.whoami("forgetful", "Another-secret-1"))
+
+    def test_a_user_changes_its_tenant_and_is_marked_when_that_is_deleted(self):
+        for name in "north", "south":
+            self.api("/tenants/" + name, "PUT", {"topics": [name + "/#"]})
+        self.api("/users", "POST", {"username": "mover", "password": PASSWORD})
+        self.go("users")
+
+        def move(choice):
+            self.act_on("mover", "Edit")
+            if choice:
+                Select(self.control("Tenant")).select_by_visible_text(choice)
+            self.submit()
+            return self.whoami("mover")
+
+        self.assertEqual([move("north"), move("south")], ["north", "south"])
+        self.api("/tenants/south", "DELETE")
+        self.refresh()
+        self.wait("td .badge", "Locked out")
+        self.look("locked-out")
+        self.assertEqual([move(None), move("north"), move("None: the whole cluster")],
+                         [403, "north", None])
+        self.assertIsNone(self.browser.find("td .badge"))
+
+
+if __name__ == "__main__":
+    test_queues.main()
