@@ -214,10 +214,11 @@ static struct transfer *translate(struct pair *p, enum side from,
     if (topics_carry(&p->settings->topics, from, parts.topic, &r->topic) ==
         NULL) {
         error = NO_RULE;
-    } else if (!step_put_relayed(&r->properties, parts.properties)) {
-        error = "job-ack and delayed-cancel cannot cross a bridge";
     } else {
         parts.topic = buf_bytes(&r->topic);
+        if (!step_put_relayed(&r->properties, parts.properties)) {
+            error = "job-ack and delayed-cancel cannot cross a bridge";
+        }
     }
     parts.properties = buf_bytes(&r->properties);
     parts.retain &= from == SIDE_REMOTE || p->settings->outgoing_retain;
@@ -306,7 +307,7 @@ void relay_on_message(struct pair *p, enum side from,
         m->retain && ((out && m->qos == 0) || p->settings->local_clean);
     struct transfer *t = receive(p, from, m);
     const struct message *newer = NULL;
-    if (t->error != NULL && out) {
+    if (t->error != NULL && (out || m->qos > 0)) {
         list_push_back(&p->relay.given_up, &t->link);
     } else if (t->error != NULL) {
         discard(p, t, t->error);

@@ -325,20 +325,20 @@ bool step_put_relayed(struct buf *out, struct bytes list)
 {
     struct reader r = reader_of(list);
     struct property p;
+    bool has_condition = false;
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
         if (is_named(&p, STEP_GUARD_PROPERTY)) {
             continue; /* a node that ignores it has forwarded it */
         }
         if (is_condition(&p)) {
-            return false;
-        }
-        if (is_named(&p, STEP_KEY_PROPERTY)) {
+            has_condition = true;
+        } else if (is_named(&p, STEP_KEY_PROPERTY)) {
             property_put_pair(out, bytes_str(STEP_RELAYED_PROPERTY), p.pair);
         } else {
             buf_add(out, p.raw.p, p.raw.len);
         }
     }
-    return true;
+    return !has_condition;
 }
 
 uint64_t step_payload_digest(struct bytes key, struct bytes payload)

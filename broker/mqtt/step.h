@@ -116,8 +116,8 @@ void step_put_forwarded(struct buf *out, const struct step *step,
 struct bytes step_key_of(struct bytes list);
 /* Appends the properties for a bridge or a plugin that publishes a message
  * again. A key is scoped by its first publisher's user, so it is renamed to
- * STEP_RELAYED_PROPERTY. False if there is a condition, which cannot be
- * relayed. Only if-job-unfinished is left out instead. */
+ * STEP_RELAYED_PROPERTY. Conditions cannot be relayed, and are left out. False
+ * if there was one other than if-job-unfinished. */
 bool step_put_relayed(struct buf *out, struct bytes list);
 
 /* Part of a stored settlement, so it must never change. */

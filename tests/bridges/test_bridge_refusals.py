@@ -10,6 +10,7 @@ from harness import MOSQUITTO, wait_until
 from test_slow_nodes import faulty_cluster, set_disk
 from testlib.bridge_case import (LETTERS, LETTERS_ROUTE, V5, BridgeCase, bridge, numbers,
                                  publish_all, status, unique)
+from testlib.step_case import pairs, user_properties
 from testlib.twins import mosquitto
 from testlib.uplink import CLOSE, IGNORE, ScriptedBroker
 
@@ -207,14 +208,31 @@ class RefusalTest(BridgeCase):
 
     def test_an_incoming_message_above_the_size_limit_does_not_block_its_topic(self):
         hub = self.start()
-        node = self.start_bridge(hub.mqtt, V5, "topic t in 1", "message_size_limit 1000")
+        node = self.start_bridge(hub.mqtt, V5, "topic t in 1")
+        node.api("/api/v5/configs", "PUT", {"message_size_limit": 1000})
         here, there = self.client(node.mqtt), self.client(hub.mqtt)
         here.subscribe("t", 1)
         there.publish("t", bytes(1001), 1)
-        self.await_alarm(node, "messages_dropped/bridge")
-        self.assertIn("message_size_limit", status(node)["last_error"])
         there.publish("t", bytes(1000), 1)
         self.assertEqual(here.message().payload, bytes(1000))
+        self.await_alarm(node, "dead_letters/$misaddressed")
+        node.api("/api/v5/configs", "PUT", {"message_size_limit": 2000})
+        ctl(node, "dead-letters", "replay", "$misaddressed", "--reason", "too_large")
+        self.assertEqual(here.message().payload, bytes(1001))
+
+    def test_an_incoming_message_with_a_condition_is_kept_without_it(self):
+        hub = self.own(mosquitto())
+        node = self.start_bridge(hub.port, V5, "topic t in 1 site/ hub/")
+        here, there = self.client(node.mqtt, version=5), self.client(hub.port, version=5)
+        here.subscribe("site/t", 1)
+        there.publish("hub/t", "paid", 1, properties=pairs(delayed_cancel="order", shop="a"))
+        there.publish("hub/t", "next", 1)
+        self.assertEqual(here.message().payload, b"next")
+        self.await_alarm(node, "dead_letters/$misaddressed")
+        ctl(node, "dead-letters", "replay", "$misaddressed", "--all")
+        message = here.message()
+        self.assertEqual((message.payload, user_properties(message).get("shop")), (b"paid", "a"))
+        self.assertNotIn("delayed-cancel", user_properties(message))
 
     def check_incoming_flood(self, topic, bystanders, sync_ms=0):
         """It exceeds both the disk and the bridge's memory."""

@@ -102,7 +102,8 @@ static int refuse(struct publishing *w, enum step_refusal refusal)
     struct session *s = w->session;
     bool may_repeat =
         refusal == STEP_JOB_NOT_HELD || refusal == STEP_JOB_AMBIGUOUS;
-    bool is_kept = may_repeat && !w->packet.dup && refused_is_kept(w);
+    bool is_kept =
+        may_repeat && !w->packet.dup && refused_is_kept(w, LETTER_BAD_REQUEST);
     int taken = TAKEN;
     if (is_kept) {
         taken = refused_keep(w, LETTER_BAD_REQUEST, step_refusal_text(refusal));

@@ -29,7 +29,7 @@ static const char *error_of(const struct publishing *w,
 int refused_keep(struct publishing *w, enum letter_reason reason,
                  const char *error)
 {
-    assert(refused_is_kept(w));
+    assert(refused_is_kept(w, reason));
     if (!w->is_step && w->address_error == NULL) {
         w->address = w->packet.topic;
     }

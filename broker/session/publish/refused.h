@@ -1,5 +1,6 @@
 /* A QoS 1 or 2 message that the session refuses, and whose MQTT 3 client gets a
  * plain acknowledgement. That is sent only when $misaddressed has the message.
+ * A bridge cannot report an excessive size to the publisher either.
  * The functions return an enum session_taken, or a negated reason code.
  * Private to broker/session. Owner: the worker. */
 #ifndef BROKER_SESSION_PUBLISH_REFUSED_H
@@ -9,10 +10,13 @@
 #include "broker/session/publish/publishing.h"
 #include "broker/state/ground/letter_reason.h"
 
-static inline bool refused_is_kept(const struct publishing *w)
+static inline bool refused_is_kept(const struct publishing *w,
+                                   enum letter_reason reason)
 {
-    return w->session->version != MQTT_5_0 && w->packet.qos > 0 &&
-           w->session->host->level >= REFUSED_MESSAGES_LEVEL;
+    const struct session *s = w->session;
+    return (s->version != MQTT_5_0 ||
+            (s->own_bridge && reason == LETTER_TOO_LARGE)) &&
+           w->packet.qos > 0 && s->host->level >= REFUSED_MESSAGES_LEVEL;
 }
 
 /* Call if refused_is_kept(). LETTER_NOT_AUTHORIZED and LETTER_TOO_LARGE need a

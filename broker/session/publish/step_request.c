@@ -38,7 +38,8 @@ int step_request_refuse(struct publishing *w, enum step_refusal refusal)
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
     /* A consumer would go on to complete the job that it has reported. */
-    bool is_kept = refused_is_kept(w) && !job_request_is_topic(p->topic);
+    bool is_kept = refused_is_kept(w, LETTER_BAD_REQUEST) &&
+                   !job_request_is_topic(p->topic);
     int taken = TAKEN;
     if (is_kept) {
         taken =
