@@ -140,8 +140,8 @@ class SharedTest(Case):
                     self.assertEqual(answer.reasons,
                                      [NO_SUBSCRIPTION_EXISTED] * len(wrong))
                 p.publish(self.topic(), "still there", 1)
-                # A $queue has kept the last message of the previous round.
-                kept = full.startswith("$queue") and version != VERSIONS[0]
+                # The queue has kept the last message of the previous round.
+                kept = version != VERSIONS[0]
                 self.assertEqual(self.shares(p, [c]),
                                  [[b"gone"] * kept + [b"still there"]])
                 answer = c.unsubscribe(full)

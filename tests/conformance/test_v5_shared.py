@@ -145,11 +145,19 @@ class Sharing(SharedCase):
         self.assert_serving(a)
 
     def test_a_member_without_a_subscription_left_ends_the_group(self):
-        (a,), p = self.members(1), self.connect("p")
+        (a,), p = self.members(0), self.connect("p")
         a.unsubscribe(self.shared())
         self.assertEqual(p.publish(self.topic(), "lost", 1).reason, 0x10)
         a.subscribe([self.shared(), self.topic("end")], 1)
         self.assert_nothing_but(a, p, self.topic("end"), 1)
+
+    def test_a_queue_waits_for_a_member_that_has_unsubscribed(self):
+        """Frameworks unsubscribe when they stop for a deploy."""
+        (a,), p = self.members(1), self.connect("p")
+        a.unsubscribe(self.shared())
+        self.assertEqual(p.publish(self.topic(), "kept", 1).reason, 0)
+        a.subscribe(self.shared(), 1)
+        self.assert_next(a, "kept")
 
     def test_members_of_kept_sessions_find_what_waited(self):
         (a,), p = self.members(1, props=HOUR), self.connect("p")
