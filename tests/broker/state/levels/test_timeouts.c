@@ -53,6 +53,13 @@ static struct machine_result cancel(const char *user)
     return apply(c);
 }
 
+/* The answer to cancel(), whose delay is not 0, for an unknown name. */
+static uint8_t unknown_name_reason(void)
+{
+    return HAS_LEVEL(TIMEOUT_GUARDS_LEVEL) ? REASON_TOPIC_NAME_INVALID
+                                           : REASON_NO_MATCHING_SUBSCRIBERS;
+}
+
 static struct machine_result pay(const char *key)
 {
     struct command c = timeout_of("shop");
@@ -90,7 +97,7 @@ TEST_BOTH_SIDES(timeout_levels, a_late_repeat_revives_no_timeout,
 TEST_BOTH_SIDES(timeout_levels, an_empty_timeout_is_counted,
                 TIMEOUT_STATE_LEVEL)
 {
-    cr_assert_eq(cancel("shop").reason, REASON_NO_MATCHING_SUBSCRIBERS);
+    cr_assert_eq(cancel("shop").reason, unknown_name_reason());
     cr_assert_eq(dropped_of(f, COUNTER_MESSAGES_DELAYED_EMPTY), has_level);
 }
 
@@ -99,7 +106,7 @@ TEST_BOTH_SIDES(timeout_levels, a_cancel_by_another_login_is_reported,
 {
     struct tenant_mismatch pair;
     (void)apply(timeout_of("shop"));
-    cr_assert_eq(cancel("billing").reason, REASON_NO_MATCHING_SUBSCRIBERS);
+    cr_assert_eq(cancel("billing").reason, unknown_name_reason());
     cr_assert_eq(tenants_mismatch(f->m[0], f->at.stamp_ms, &pair), has_level);
 }
 
