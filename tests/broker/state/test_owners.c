@@ -197,7 +197,7 @@ static unsigned external_logins_when_due(void)
     fixture_reload(f, 0);
 
     unsigned count = 0;
-    struct machine_judge judge = {count_external, &count, 2};
+    struct machine_judge judge = {count_external, &count, 2, false};
     struct buf out = {0};
     uint64_t due_ms = f->at.stamp_ms + 2000;
     cr_assert(machine_propose_fire(f->m[0], due_ms, 8, &judge, &out));
