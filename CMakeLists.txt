@@ -135,7 +135,7 @@ function(room name dirs)
 endfunction()
 
 room(tls base/tls base OpenSSL::SSL)
-room(base base PkgConfig::EVENT)
+room(base base PkgConfig::EVENT OpenSSL::Crypto)
 room(storage storage base ${LMDB_LIBRARY})
 room(cluster cluster
   storage tls base PkgConfig::RAFT PkgConfig::EVENT OpenSSL::Crypto)

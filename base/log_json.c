@@ -71,17 +71,6 @@ static size_t read_character(struct bytes text, size_t at,
     return *len > 0 ? *len : 1;
 }
 
-/* Of a character with at most three bytes. */
-static unsigned code_point_of(const uint8_t *p, size_t len)
-{
-    assert(len >= 1 && len <= 3);
-    unsigned point = len == 1 ? p[0] : p[0] & (0x7FU >> len);
-    for (size_t i = 1; i < len; i++) {
-        point = point << 6 | (p[i] & 0x3FU);
-    }
-    return point;
-}
-
 /* Writes the inside of a JSON string, in whole characters, up to offset `end`.
  */
 static void put_escaped(struct writer *w, struct bytes text, size_t end)
@@ -96,7 +85,7 @@ static void put_escaped(struct writer *w, struct bytes text, size_t end)
             json = bytes_str("\\ufffd");
         } else if (len < CHARACTER_MAX && text_printable(character, len) == 0) {
             (void)snprintf(escaped, sizeof escaped, "\\u%04hx",
-                           (unsigned short)code_point_of(character, len));
+                           (unsigned short)utf8_code_point(character, len));
             json = bytes_str(escaped);
         } else if (character[0] == '"' || character[0] == '\\') {
             json = bytes_str(character[0] == '"' ? "\\\"" : "\\\\");

@@ -28,10 +28,7 @@ size_t text_printable(const uint8_t *p, size_t left)
     if (len <= 1) {
         return 0;
     }
-    uint32_t code = p[0] & (0x7Fu >> len);
-    for (size_t i = 1; i < len; i++) {
-        code = code << 6 | (p[i] & 0x3Fu);
-    }
+    uint32_t code = utf8_code_point(p, len);
     for (size_t i = 0; i < sizeof unsafe / sizeof unsafe[0]; i++) {
         if (code >= unsafe[i].first && code <= unsafe[i].last) {
             return 0;
@@ -123,8 +120,8 @@ int text_decode_file(struct buf *out, struct bytes content)
     if (big_endian || skip_mark(&r, "\xFF\xFE")) {
         rc = add_utf16(out, &r, big_endian);
     } else {
-        (void)skip_mark(&r, "\xEF\xBB\xBF");
-        buf_add(out, r.p, reader_left(&r));
+        content = utf8_without_bom(content);
+        buf_add(out, content.p, content.len);
     }
     normalize_line_ends(out, from);
     return rc;
@@ -154,7 +151,7 @@ void text_escape_json(struct buf *out, struct bytes text,
     size_t start = 0;
     for (size_t at = 0; at < text.len;) {
         uint8_t c = text.p[at];
-        size_t size = c < 0x80 ? 1 : utf8_character(text.p + at, text.len - at);
+        size_t size = utf8_character(text.p + at, text.len - at);
         if (size > 0 && c >= ' ' && c != '"' && c != '\\') {
             at += size;
             continue;

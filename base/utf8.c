@@ -1,26 +1,31 @@
 #include "base/utf8.h"
 
-#include <stdbool.h>
+#include <assert.h>
 
-size_t utf8_character(const uint8_t *p, size_t left)
+uint32_t utf8_code_point(const uint8_t *p, size_t len)
 {
-    size_t n = p[0] < 0x80                    ? 1
-               : p[0] >= 0xC2 && p[0] <= 0xDF ? 2
-               : p[0] >= 0xE0 && p[0] <= 0xEF ? 3
-               : p[0] >= 0xF0 && p[0] <= 0xF4 ? 4
-                                              : 0;
-    if (n > left) {
-        return 0;
+    assert(len >= 1 && len <= 4);
+    uint32_t point = len == 1 ? p[0] : p[0] & (0x7FU >> len);
+    for (size_t i = 1; i < len; i++) {
+        point = point << 6 | (p[i] & 0x3FU);
     }
-    for (size_t i = 1; i < n; i++) {
-        if ((p[i] & 0xC0) != 0x80) {
-            return 0;
-        }
+    return point;
+}
+
+bool utf8_well_formed(struct bytes text)
+{
+    size_t len = 1;
+    for (size_t at = 0; at < text.len && len > 0; at += len) {
+        len = utf8_character(text.p + at, text.len - at);
     }
-    bool wrong = (p[0] == 0xE0 && p[1] < 0xA0) ||
-                 (p[0] == 0xED && p[1] > 0x9F) ||
-                 (p[0] == 0xF0 && p[1] < 0x90) || (p[0] == 0xF4 && p[1] > 0x8F);
-    return wrong ? 0 : n;
+    return len > 0;
+}
+
+struct bytes utf8_without_bom(struct bytes text)
+{
+    return text.len >= 3 && memcmp(text.p, "\xEF\xBB\xBF", 3) == 0
+               ? bytes_of(text.p + 3, text.len - 3)
+               : text;
 }
 
 struct bytes utf8_truncate(struct bytes text, size_t max)

@@ -11,7 +11,7 @@ file(GLOB base_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/base/*.c
   ${PROJECT_SOURCE_DIR}/base/io/*.c
   ${PROJECT_SOURCE_DIR}/base/net/*.c ${PROJECT_SOURCE_DIR}/base/os/*.c)
 add_library(base_shared STATIC ${base_sources})
-target_link_libraries(base_shared PUBLIC flags PkgConfig::EVENT)
+target_link_libraries(base_shared PUBLIC flags PkgConfig::EVENT OpenSSL::Crypto)
 set_target_properties(base_shared PROPERTIES POSITION_INDEPENDENT_CODE ON
   C_VISIBILITY_PRESET hidden)
 
@@ -57,7 +57,7 @@ shared_plugin(webhook "endpoint;filter;options;sockets;template" PkgConfig::CURL
   PkgConfig::JANSSON OpenSSL::Crypto)
 shared_plugin(postgresql "filter;options;pattern;rights;rights_json;selector" libpq_shared
   PkgConfig::JANSSON PkgConfig::PCRE2 PkgConfig::CRYPT ${ARGON2_LIBRARY} OpenSSL::Crypto)
-target_sources(postgresql_objects PRIVATE passwd/b64.c passwd/bcrypt.c passwd/check.c
+target_sources(postgresql_objects PRIVATE passwd/bcrypt.c passwd/check.c
   passwd/digest.c passwd/import.c passwd/record.c ../base/sched/background.c)
 # A thread of libcurl's that looks up a name may outlive the plugin, and so
 # do the threads that cache patterns (kit/pattern.h).

@@ -1,6 +1,7 @@
 #include "admin/avocetctl/format.h"
 
 #include "admin/json/reply.h"
+#include "base/base64.h"
 #include "base/text.h"
 #include "base/units.h"
 #include "base/utf8.h"
@@ -31,7 +32,7 @@ static bool is_text(struct bytes data)
 {
     for (size_t at = 0; at < data.len;) {
         uint8_t c = data.p[at];
-        size_t len = c < 0x80 ? 1 : utf8_character(data.p + at, data.len - at);
+        size_t len = utf8_character(data.p + at, data.len - at);
         if (len == 0 || (c < 0x20 && c != '\n' && c != '\r' && c != '\t')) {
             return false;
         }

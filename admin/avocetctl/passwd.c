@@ -1,9 +1,10 @@
 #include "admin/avocetctl/passwd.h"
 
 #include "base/bytes.h"
-#include "base/mem.h"
 #include "base/io/file.h"
+#include "base/mem.h"
 #include "base/text.h"
+#include "base/utf8.h"
 #include "plugins/passwd/record.h"
 
 #include <errno.h>
@@ -164,8 +165,7 @@ static bool skip_prefix(struct bytes *text, const char *prefix)
 /* Matches every spelling of the user's line that a node accepts. */
 static bool is_users(struct bytes line, const char *user)
 {
-    (void)skip_prefix(&line, "\xEF\xBB\xBF"); /* byte order mark */
-    line = skip_spaces(line);
+    line = skip_spaces(utf8_without_bom(line));
     if (!skip_prefix(&line, user)) {
         return false;
     }

@@ -3,6 +3,7 @@
 #include "admin/avocetctl/deletion.h"
 #include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
+#include "base/base64.h"
 #include "base/io/file.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"

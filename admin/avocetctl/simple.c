@@ -4,6 +4,7 @@
 #include "admin/json/text.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/percent.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -130,14 +131,7 @@ int keys_retire(const struct control *c)
 static char *encode_path(const char *typed)
 {
     struct buf path = {0};
-    for (const char *p = typed; *p != '\0'; p++) {
-        uint8_t c = (uint8_t)*p;
-        if (c <= ' ' || c >= 0x7F || c == '#') {
-            text_encode(&path, bytes_of(p, 1));
-        } else {
-            buf_add_u8(&path, c);
-        }
-    }
+    percent_encode(&path, bytes_str(typed), PERCENT_KEEP_TARGET);
     buf_add_u8(&path, 0);
     return (char *)path.data;
 }

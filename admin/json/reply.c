@@ -1,10 +1,10 @@
 #include "admin/json/reply.h"
 
+#include "base/base64.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/utf8.h"
 
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -49,49 +49,11 @@ json_t *json_id(uint64_t id)
 
 json_t *json_base64(struct bytes b)
 {
-    size_t size = (b.len + 2) / 3 * 4;
-    uint8_t *text = mem_alloc(size + 1);
-    (void)EVP_EncodeBlock(text, b.p, (int)b.len);
-    json_t *s = json_stringn_nocheck((const char *)text, size);
-    mem_free(text);
+    struct buf text = {0};
+    base64_encode(&text, b, true);
+    json_t *s = json_stringn_nocheck((const char *)text.data, text.len);
+    buf_close(&text);
     return s;
-}
-
-static bool is_base64(struct bytes text, size_t *padding)
-{
-    *padding = 0;
-    if (text.len % 4 != 0) {
-        return false;
-    }
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.p[i];
-        bool letter = (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z');
-        bool other = (c >= '0' && c <= '9') || c == '+' || c == '/';
-        if (c == '=' && i + 2 >= text.len) {
-            ++*padding;
-        } else if ((!letter && !other) || *padding > 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-bool base64_decode(struct buf *out, struct bytes text)
-{
-    size_t padding;
-    if (!is_base64(text, &padding) || text.len > INT32_MAX) {
-        return false;
-    }
-    if (text.len == 0) {
-        return true;
-    }
-    uint8_t *to = buf_reserve(out, text.len / 4 * 3);
-    int n = EVP_DecodeBlock(to, text.p, (int)text.len);
-    if (n < (int)padding) {
-        return false;
-    }
-    out->len += (size_t)n - padding;
-    return true;
 }
 
 void hex_encode(struct buf *out, struct bytes b)

@@ -20,8 +20,6 @@ json_t *json_time(uint64_t unix_ms);
 json_t *json_id(uint64_t id);
 /* Base64. */
 json_t *json_base64(struct bytes b);
-/* Appends the decoded bytes; false when `text` is not Base64. */
-bool base64_decode(struct buf *out, struct bytes text);
 /* Appends lower-case hexadecimal digits. */
 void hex_encode(struct buf *out, struct bytes b);
 /* The member's string, empty with p NULL when it is none. */

@@ -1,6 +1,7 @@
 #include "admin/json/text.h"
 
 #include "base/mem.h"
+#include "base/percent.h"
 
 static int hex_digit(uint8_t c)
 {
@@ -33,22 +34,9 @@ bool text_decode(struct buf *out, struct bytes in, bool plus)
     return true;
 }
 
-static bool is_unreserved(uint8_t c)
-{
-    return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
-           (c >= '0' && c <= '9') || c == '-' || c == '.' || c == '_' ||
-           c == '~';
-}
-
 void text_encode(struct buf *out, struct bytes in)
 {
-    for (size_t i = 0; i < in.len; i++) {
-        if (is_unreserved(in.p[i])) {
-            buf_add_u8(out, in.p[i]);
-        } else {
-            buf_printf(out, "%%%02X", in.p[i]);
-        }
-    }
+    percent_encode(out, in, PERCENT_KEEP_UNRESERVED);
 }
 
 bool text_number(struct bytes in, uint64_t *out)

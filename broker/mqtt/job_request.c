@@ -125,12 +125,8 @@ _Static_assert(TRACE_HEAD_BYTES + sizeof TRACE_GAP_MARKED + TRACE_SLACK_BYTES +
 /* A client may treat one in a user property as a malformed packet. */
 static bool is_noncharacter(const uint8_t *p, size_t len)
 {
-    if (len < 3) {
-        return false;
-    }
-    unsigned low = (p[len - 3] & 0x0FU) << 12 | (p[len - 2] & 0x3FU) << 6 |
-                   (p[len - 1] & 0x3FU);
-    return low >= 0xFFFE || (len == 3 && low >= 0xFDD0 && low <= 0xFDEF);
+    const uint32_t point = utf8_code_point(p, len);
+    return (point & 0xFFFFU) >= 0xFFFE || (point >= 0xFDD0 && point <= 0xFDEF);
 }
 
 static bool is_space(uint8_t c)

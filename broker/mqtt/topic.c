@@ -1,5 +1,6 @@
 #include "broker/mqtt/topic.h"
 
+#include "base/utf8.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/schedule.h"
@@ -25,41 +26,6 @@ static inline uint64_t has_zero(uint64_t w)
     return (w - ONES) & ~w & HIGHS;
 }
 
-/* Length of the sequence that a byte begins, 0 when it begins none. */
-static size_t utf8_size(uint8_t lead)
-{
-    if (lead < 0x80) {
-        return lead != 0 ? 1 : 0;
-    }
-    if (lead < 0xC2 || lead > 0xF4) {
-        return 0;
-    }
-    return lead < 0xE0 ? 2 : lead < 0xF0 ? 3 : 4;
-}
-
-/* Length of the sequence at `p`, or 0 when it is none (table 3-7 of Unicode,
- * without U+0000). */
-static size_t utf8_sequence(const uint8_t *p, size_t left)
-{
-    size_t size = utf8_size(p[0]);
-    if (size <= 1 || left < size) {
-        return size == 1 ? 1 : 0;
-    }
-    /* The second byte excludes overlong forms, surrogates and what lies above
-     * U+10FFFF. */
-    uint8_t low = p[0] == 0xE0 ? 0xA0 : p[0] == 0xF0 ? 0x90 : 0x80;
-    uint8_t high = p[0] == 0xED ? 0x9F : p[0] == 0xF4 ? 0x8F : 0xBF;
-    if (p[1] < low || p[1] > high) {
-        return 0;
-    }
-    for (size_t i = 2; i < size; i++) {
-        if ((p[i] & 0xC0u) != 0x80) {
-            return 0;
-        }
-    }
-    return size;
-}
-
 bool utf8_valid(struct bytes s)
 {
     size_t i = 0;
@@ -74,7 +40,7 @@ bool utf8_valid(struct bytes s)
         if (i == s.len) {
             return true;
         }
-        size_t size = utf8_sequence(s.p + i, s.len - i);
+        size_t size = s.p[i] == 0 ? 0 : utf8_character(s.p + i, s.len - i);
         if (size == 0) {
             return false;
         }

@@ -1,5 +1,7 @@
 #include "broker/transport/ws_request.h"
 
+#include "base/base64.h"
+
 #include <assert.h>
 #include <openssl/evp.h>
 #include <strings.h>
@@ -227,25 +229,10 @@ ssize_t ws_request_parse(struct ws_request *out, const uint8_t *p, size_t len)
 
 /* ---- judging it */
 
-static bool is_base64_char(uint8_t c)
-{
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') ||
-           (c >= 'A' && c <= 'Z') || c == '+' || c == '/';
-}
-
-/* 16 bytes: 22 characters, the last of which has two bits, and two pads. */
 static bool is_key(struct bytes key)
 {
-    if (key.len != WS_KEY_SIZE || key.p[22] != '=' || key.p[23] != '=' ||
-        strchr("AQgw", key.p[21]) == NULL) {
-        return false;
-    }
-    for (size_t i = 0; i < 22; i++) {
-        if (!is_base64_char(key.p[i])) {
-            return false;
-        }
-    }
-    return true;
+    uint8_t nonce[16];
+    return base64_decode_exact(nonce, sizeof nonce, key, true) == sizeof nonce;
 }
 
 static bool take_prefix(struct bytes *text, const char *prefix)
@@ -323,10 +310,8 @@ int ws_request_check(const struct ws_request *r, const char *path,
 
 /* ---- answering */
 
-#define ACCEPT_SIZE 28u /* SHA-1 in base64 */
-
 /* RFC 6455 4.2.2: proves that this is WebSocket, secures nothing. */
-static void make_accept(struct bytes key, char *out)
+static void add_accept(struct buf *out, struct bytes key)
 {
     static const char guid[] = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
     uint8_t text[WS_KEY_SIZE + sizeof guid - 1];
@@ -337,8 +322,7 @@ static void make_accept(struct bytes key, char *out)
     memcpy(text + key.len, guid, sizeof guid - 1);
     int rc = EVP_Digest(text, sizeof text, digest, &len, EVP_sha1(), NULL);
     assert(rc == 1 && len == 20);
-    int n = EVP_EncodeBlock((unsigned char *)out, digest, (int)len);
-    assert(n == (int)ACCEPT_SIZE);
+    base64_encode(out, bytes_of(digest, len), true);
 }
 
 static const char *status_text(int status)
@@ -370,12 +354,10 @@ void ws_request_answer(struct buf *out, int status, const struct ws_request *r)
                    status_text(status));
         return;
     }
-    char accept[ACCEPT_SIZE + 1];
-    make_accept(r->key, accept);
-    buf_printf(out,
-               "HTTP/1.1 101 Switching Protocols\r\n"
-               "Upgrade: websocket\r\nConnection: Upgrade\r\n"
-               "Sec-WebSocket-Accept: %s\r\n"
-               "Sec-WebSocket-Protocol: %s\r\n\r\n",
-               accept, r->protocol == WS_PROTOCOL_MQTT ? "mqtt" : "mqttv3.1");
+    buf_add_str(out, "HTTP/1.1 101 Switching Protocols\r\n"
+                     "Upgrade: websocket\r\nConnection: Upgrade\r\n"
+                     "Sec-WebSocket-Accept: ");
+    add_accept(out, r->key);
+    buf_printf(out, "\r\nSec-WebSocket-Protocol: %s\r\n\r\n",
+               r->protocol == WS_PROTOCOL_MQTT ? "mqtt" : "mqttv3.1");
 }

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/text.h"
+#include "base/utf8.h"
 #include "plugins/api/avocet_plugin.h"
 
 #include <errno.h>
@@ -135,9 +136,7 @@ bool lines_next(struct lines *l, struct bytes *out)
         l->at = (size_t)(next - l->text);
         l->number++;
         /* Concatenated files have byte order marks further down. */
-        if (end - p >= 3 && memcmp(p, "\xEF\xBB\xBF", 3) == 0) {
-            p += 3;
-        }
+        p = (const char *)utf8_without_bom(bytes_of(p, (size_t)(end - p))).p;
         while (p < end && is_blank(*p)) {
             p++;
         }

@@ -1,9 +1,9 @@
 #include "plugins/kit/template.h"
 
 #include "base/mem.h"
+#include "base/percent.h"
 
 #include <assert.h>
-#include <ctype.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,11 +45,6 @@ int template_check_url(const char *url, const char *what, char *error,
 }
 
 /* ---- encodings */
-static void add_percent(struct buf *out, uint8_t c)
-{
-    buf_printf(out, "%%%02X", c);
-}
-
 static bool add_url(struct buf *out, struct bytes v, enum template_form form)
 {
     /* Servers and libraries take such levels out of a path. */
@@ -57,27 +52,8 @@ static bool add_url(struct buf *out, struct bytes v, enum template_form form)
         (bytes_equal_str(v, ".") || bytes_equal_str(v, ".."))) {
         return false;
     }
-    for (size_t i = 0; i < v.len; i++) {
-        uint8_t c = v.p[i];
-        if (c < 0x80 && (isalnum(c) || strchr("-._~", c) != NULL) && c != 0) {
-            buf_add_u8(out, c);
-        } else {
-            add_percent(out, c);
-        }
-    }
+    percent_encode(out, v, PERCENT_KEEP_UNRESERVED);
     return true;
-}
-
-static void add_header(struct buf *out, struct bytes v)
-{
-    for (size_t i = 0; i < v.len; i++) {
-        uint8_t c = v.p[i];
-        if (c > ' ' && c < 0x7F && c != '%') {
-            buf_add_u8(out, c);
-        } else {
-            add_percent(out, c);
-        }
-    }
 }
 
 static bool add_json(struct buf *out, struct bytes v)
@@ -105,7 +81,7 @@ static bool add_value(struct buf *out, struct bytes v, enum template_form form)
     case TEMPLATE_JSON:
         return add_json(out, v);
     case TEMPLATE_HEADER:
-        add_header(out, v);
+        percent_encode(out, v, PERCENT_KEEP_HEADER);
         return true;
     case TEMPLATE_PLAIN:
         buf_add(out, v.p, v.len);

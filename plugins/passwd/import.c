@@ -1,6 +1,6 @@
 #include "plugins/passwd/import.h"
 
-#include "plugins/passwd/b64.h"
+#include "base/base64.h"
 #include "plugins/passwd/bcrypt.h"
 #include "plugins/passwd/digest.h"
 
@@ -96,9 +96,9 @@ static const char *add_digest(struct buf *out, const struct record_emqx *how,
         return "password hash has the wrong length for the hash algorithm (md5 "
                "has 32 digits, sha 40, sha256 64, sha512 128)";
     }
-    b64_encode(out, salt, true);
+    base64_encode(out, salt, true);
     buf_add_u8(out, '$');
-    b64_encode(out, bytes_of(hash, size), true);
+    base64_encode(out, bytes_of(hash, size), true);
     return NULL;
 }
 
@@ -172,7 +172,7 @@ static bool add_emqx4_secret(struct buf *out, struct bytes secret)
 const char *record_add_emqx4(struct buf *out, struct bytes password)
 {
     uint8_t secret[EMQX4_SALT_SIZE + EMQX4_DIGITS_MAX];
-    ssize_t size = b64_decode(secret, sizeof secret, password, true);
+    ssize_t size = base64_decode_exact(secret, sizeof secret, password, true);
     /* Early versions export the secret without Base64. */
     bool added =
         (size > 0 && add_emqx4_secret(out, bytes_of(secret, (size_t)size))) ||
@@ -189,10 +189,11 @@ const char *record_add_dynsec(struct buf *out, struct bytes hash,
     if (iterations == 0 || iterations > RECORD_ITERATIONS_MAX) {
         return "iterations must be 1 to 10000000";
     }
-    if (b64_decode(decoded, RECORD_SALT_MAX, salt, true) <= 0) {
+    if (base64_decode_exact(decoded, RECORD_SALT_MAX, salt, true) <= 0) {
         return "salt is not 1 to 64 bytes in Base64";
     }
-    if (b64_decode(decoded, sizeof decoded, hash, true) != DYNSEC_HASH_SIZE) {
+    if (base64_decode_exact(decoded, sizeof decoded, hash, true) !=
+        DYNSEC_HASH_SIZE) {
         return "password hash is not 64 bytes in Base64";
     }
     buf_printf(out, "$7$%u$%.*s$%.*s", iterations, (int)salt.len,

@@ -1,8 +1,8 @@
 #include "plugins/passwd/record.h"
 
+#include "base/base64.h"
 #include "base/error.h"
 #include "base/rand.h"
-#include "plugins/passwd/b64.h"
 #include "plugins/passwd/bcrypt.h"
 #include "plugins/passwd/digest.h"
 
@@ -68,14 +68,14 @@ static bool read_number(struct bytes text, uint32_t max, uint32_t *out)
 
 static bool read_salt(struct record *r, struct bytes text, bool padded)
 {
-    ssize_t n = b64_decode(r->salt, sizeof r->salt, text, padded);
+    ssize_t n = base64_decode_exact(r->salt, sizeof r->salt, text, padded);
     r->salt_size = n > 0 ? (uint8_t)n : 0;
     return n > 0;
 }
 
 static bool read_hash(struct record *r, struct bytes text, bool padded)
 {
-    ssize_t n = b64_decode(r->hash, sizeof r->hash, text, padded);
+    ssize_t n = base64_decode_exact(r->hash, sizeof r->hash, text, padded);
     r->hash_size = n > 0 ? (uint8_t)n : 0;
     return n > 0;
 }
@@ -190,7 +190,7 @@ static const char *parse_scram(struct record *r, struct bytes rest)
         return "has a $scram-sha-256$ record whose StoredKey is not 32 bytes "
                "in Base64";
     }
-    if (b64_decode(r->server_key, SCRAM_KEY_SIZE, rest, true) !=
+    if (base64_decode_exact(r->server_key, SCRAM_KEY_SIZE, rest, true) !=
         (ssize_t)SCRAM_KEY_SIZE) {
         return "has a $scram-sha-256$ record whose ServerKey is not 32 bytes "
                "in Base64";
@@ -458,9 +458,9 @@ int record_add_argon2id(struct buf *out, struct bytes password)
     if (rc == 0) {
         buf_printf(out, "$argon2id$v=19$m=%u,t=%u,p=%u$", r.memory_kib,
                    r.iterations, r.lanes);
-        b64_encode(out, bytes_of(r.salt, r.salt_size), false);
+        base64_encode(out, bytes_of(r.salt, r.salt_size), false);
         buf_add_u8(out, '$');
-        b64_encode(out, bytes_of(r.hash, r.hash_size), false);
+        base64_encode(out, bytes_of(r.hash, r.hash_size), false);
     }
     return rc;
 }
@@ -475,11 +475,11 @@ int record_add_scram(struct buf *out, struct bytes password)
                         stored, server);
     if (rc == 0) {
         buf_printf(out, "$scram-sha-256$%u$", NEW_ITERATIONS);
-        b64_encode(out, bytes_of(salt, sizeof salt), true);
+        base64_encode(out, bytes_of(salt, sizeof salt), true);
         buf_add_u8(out, '$');
-        b64_encode(out, bytes_of(stored, sizeof stored), true);
+        base64_encode(out, bytes_of(stored, sizeof stored), true);
         buf_add_u8(out, '$');
-        b64_encode(out, bytes_of(server, sizeof server), true);
+        base64_encode(out, bytes_of(server, sizeof server), true);
     }
     return rc;
 }

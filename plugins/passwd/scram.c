@@ -1,7 +1,7 @@
 #include "plugins/passwd/scram.h"
 
+#include "base/base64.h"
 #include "base/error.h"
-#include "plugins/passwd/b64.h"
 
 #include <assert.h>
 #include <openssl/evp.h>
@@ -137,12 +137,12 @@ void scram_challenge(struct scram *s, const struct record *r,
                      const uint8_t *random)
 {
     assert(s->nonce.len > 0 && r->kind == RECORD_SCRAM);
-    b64_encode(&s->nonce, bytes_of(random, SCRAM_NONCE_SIZE), true);
+    base64_encode(&s->nonce, bytes_of(random, SCRAM_NONCE_SIZE), true);
     buf_clear(&s->challenge);
     buf_add_str(&s->challenge, "r=");
     buf_add(&s->challenge, s->nonce.data, s->nonce.len);
     buf_add_str(&s->challenge, ",s=");
-    b64_encode(&s->challenge, bytes_of(r->salt, r->salt_size), true);
+    base64_encode(&s->challenge, bytes_of(r->salt, r->salt_size), true);
     buf_printf(&s->challenge, ",i=%u", r->iterations);
 }
 
@@ -164,7 +164,7 @@ static int read_final(const struct scram *s, struct bytes message,
         !attribute_is(attribute, 'c', &value)) {
         return ERR_SYNTAX;
     }
-    b64_encode(&binding, buf_bytes(&s->header), true);
+    base64_encode(&binding, buf_bytes(&s->header), true);
     bool bound = bytes_equal(value, buf_bytes(&binding));
     buf_close(&binding);
     if (!cut_attribute(&rest, &attribute) ||
@@ -181,8 +181,8 @@ static int read_final(const struct scram *s, struct bytes message,
         out->without_proof =
             bytes_of(message.p, (size_t)(attribute.p - message.p) - 1);
         return attribute_is(attribute, 'p', &value) &&
-                       b64_decode(out->proof, SCRAM_KEY_SIZE, value, true) ==
-                           (ssize_t)SCRAM_KEY_SIZE
+                       base64_decode_exact(out->proof, SCRAM_KEY_SIZE, value,
+                                           true) == (ssize_t)SCRAM_KEY_SIZE
                    ? 0
                    : ERR_SYNTAX;
     }
@@ -232,7 +232,7 @@ int scram_finish(struct scram *s, const struct record *r, struct bytes message)
     if (rc == 0) {
         buf_clear(&s->proof);
         buf_add_str(&s->proof, "v=");
-        b64_encode(&s->proof, bytes_of(signature, sizeof signature), true);
+        base64_encode(&s->proof, bytes_of(signature, sizeof signature), true);
     }
     buf_close(&auth);
     return rc;

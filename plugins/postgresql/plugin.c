@@ -1,9 +1,9 @@
 /* The plugin "postgresql": logins and authorization rules from SQL queries.
  * Its options and life cycle; see operations/auth-postgresql.md. */
+#include "base/base64.h"
 #include "base/mem.h"
 #include "plugins/kit/options.h"
 #include "plugins/libpq/conninfo.h"
-#include "plugins/passwd/b64.h"
 #include "plugins/postgresql/instance.h"
 
 #include <openssl/evp.h>
@@ -128,7 +128,7 @@ static int make_grant(struct sql_instance *instance,
         EVP_Digest(source.data, source.len, digest, NULL, EVP_sha256(), NULL);
     explicit_bzero(source.data, source.len);
     buf_clear(&source);
-    b64_encode(&source, bytes_of(digest, sizeof digest), false);
+    base64_encode(&source, bytes_of(digest, sizeof digest), false);
     instance->superuser_grant =
         mem_strndup((const char *)source.data, source.len);
     buf_close(&source);

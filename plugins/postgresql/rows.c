@@ -1,8 +1,8 @@
 #include "plugins/postgresql/rows.h"
 
+#include "base/base64.h"
 #include "plugins/kit/error_line.h"
 #include "plugins/kit/rights_json.h"
-#include "plugins/passwd/b64.h"
 #include "plugins/passwd/digest.h"
 
 #include <assert.h>
@@ -107,7 +107,7 @@ static void add_with_encoded_salt(struct buf *out, struct bytes hash)
         }
         struct bytes text = bytes_of(hash.p + start, i - start);
         if (field++ == 3) {
-            b64_encode(out, text, true);
+            base64_encode(out, text, true);
         } else {
             buf_add(out, text.p, text.len);
         }

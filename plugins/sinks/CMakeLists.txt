@@ -19,10 +19,13 @@ endfunction()
 function(sink_destination type)
   sink_library(sink_${type} ${type} sink_common ${ARGN})
   add_library(sink_${type}_plugin MODULE ${type}/destination.c)
-  target_link_libraries(sink_${type}_plugin PRIVATE sink_${type} base_shared)
+  target_link_libraries(sink_${type}_plugin PRIVATE sink_${type})
   # A client library's threads may outlive the sink.
   target_link_options(sink_${type}_plugin PRIVATE
     -Wl,--exclude-libs,ALL,--as-needed,-z,nodelete)
+  if(NOT SANITIZE AND NOT FUZZ) # their runtime comes from the program
+    target_link_options(sink_${type}_plugin PRIVATE -Wl,--no-undefined)
+  endif()
   set_target_properties(sink_${type}_plugin PROPERTIES PREFIX ""
     OUTPUT_NAME sink_${type} C_VISIBILITY_PRESET hidden
     LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/avocet)
@@ -31,6 +34,9 @@ endfunction()
 
 sink_library(sink_common common PkgConfig::JANSSON OpenSSL::Crypto)
 target_sources(sink_common PRIVATE ../kit/error_line.c ../kit/template.c)
+# Programs and shared objects each have their own build of base, which the linker must read last.
+target_link_libraries(sink_common INTERFACE
+  $<LINK_ONLY:$<IF:$<STREQUAL:$<TARGET_PROPERTY:TYPE>,MODULE_LIBRARY>,base_shared,base>>)
 sink_destination(http PkgConfig::CURL)
 target_sources(sink_http PRIVATE ../kit/endpoint.c ../kit/sockets.c)
 sink_destination(otlp sink_http)

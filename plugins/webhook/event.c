@@ -1,9 +1,9 @@
 #include "plugins/webhook/event.h"
 
+#include "base/base64.h"
 #include "base/mem.h"
 
 #include <jansson.h>
-#include <openssl/evp.h>
 #include <stdlib.h>
 
 static struct bytes keep(char **to, struct avocet_text text)
@@ -53,11 +53,10 @@ static void set_payload(json_t *o, struct bytes payload)
                                 payload.len);
     bool plain = text != NULL;
     if (!plain) {
-        char *encoded = mem_alloc(payload.len / 3 * 4 + 5);
-        (void)EVP_EncodeBlock((unsigned char *)encoded, payload.p,
-                              (int)payload.len);
-        text = json_string(encoded);
-        mem_free(encoded);
+        struct buf encoded = {0};
+        base64_encode(&encoded, payload, true);
+        text = json_stringn((const char *)encoded.data, encoded.len);
+        buf_close(&encoded);
     }
     (void)json_object_set_new(o, "payload", text);
     (void)json_object_set_new(o, "payload_encoding",

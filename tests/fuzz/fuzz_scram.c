@@ -1,7 +1,7 @@
 /* SCRAM's messages: nobody comes in by chance, and who knows the keys does,
  * whatever form of first message was taken. The input is the client's first
  * message, and behind a line feed its final one. */
-#include "plugins/passwd/b64.h"
+#include "base/base64.h"
 #include "plugins/passwd/scram.h"
 
 #include <assert.h>
@@ -34,7 +34,7 @@ static void prove(const struct scram *s, const struct record *r,
     struct buf auth = {0};
     buf_clear(out);
     buf_add_str(out, "c=");
-    b64_encode(out, buf_bytes(&s->header), true);
+    base64_encode(out, buf_bytes(&s->header), true);
     buf_add_str(out, ",r=");
     buf_add(out, s->nonce.data, s->nonce.len);
     buf_add(&auth, s->first_bare.data, s->first_bare.len);
@@ -49,7 +49,7 @@ static void prove(const struct scram *s, const struct record *r,
         proof[i] ^= client_key[i];
     }
     buf_add_str(out, ",p=");
-    b64_encode(out, bytes_of(proof, sizeof proof), true);
+    base64_encode(out, bytes_of(proof, sizeof proof), true);
     buf_close(&auth);
 }
 

@@ -1,8 +1,8 @@
 /* The plugins that ship, through the host. */
 #include "tests/plugins/host/host_fixture.h"
 
+#include "base/base64.h"
 #include "base/error.h"
-#include "plugins/passwd/b64.h"
 #include "plugins/passwd/record.h"
 
 #include <openssl/evp.h>
@@ -155,9 +155,9 @@ static void client_final(struct buf *out, const char *password,
     struct buf auth = {0};
     const char *end = strstr(salt_at + 3, ",i=");
     size_t nonce = (size_t)(salt_at - (const char *)challenge.p);
-    ssize_t n =
-        b64_decode(salt, sizeof salt,
-                   bytes_of(salt_at + 3, (size_t)(end - salt_at) - 3), true);
+    ssize_t n = base64_decode_exact(
+        salt, sizeof salt, bytes_of(salt_at + 3, (size_t)(end - salt_at) - 3),
+        true);
     cr_assert_gt(n, 0);
     buf_clear(out);
     buf_printf(out, "c=biws,%.*s", (int)nonce, (const char *)challenge.p);
@@ -175,7 +175,7 @@ static void client_final(struct buf *out, const char *password,
         key[i] ^= signature[i];
     }
     buf_add_str(out, ",p=");
-    b64_encode(out, bytes_of(key, 32), true);
+    base64_encode(out, bytes_of(key, 32), true);
     buf_close(&auth);
 }
 

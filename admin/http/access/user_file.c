@@ -157,15 +157,6 @@ static bool read_header(const struct source *s, const struct csv *csv,
     return true;
 }
 
-static bool is_utf8(struct bytes text)
-{
-    size_t len = 1;
-    for (size_t at = 0; at < text.len && len > 0; at += len) {
-        len = utf8_character(text.p + at, text.len - at);
-    }
-    return len > 0;
-}
-
 static bool read_cells(const struct source *s, const struct csv *csv,
                        const struct header *header)
 {
@@ -180,7 +171,7 @@ static bool read_cells(const struct source *s, const struct csv *csv,
     }
     /* Clients send UTF-8, so no login would match. Other columns do no harm. */
     for (size_t i = 0; i < FIELD_COUNT; i++) {
-        if (!is_utf8(fields[i])) {
+        if (!utf8_well_formed(fields[i])) {
             return fail(s, "the text is not UTF-8, but another encoding such "
                            "as Windows-1252; save the file as \"CSV UTF-8\"");
         }

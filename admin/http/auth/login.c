@@ -14,6 +14,7 @@
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/dispatch.h"
+#include "base/base64.h"
 #include "base/clock.h"
 #include "base/mem.h"
 

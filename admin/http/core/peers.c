@@ -3,6 +3,7 @@
 
 #include "admin/http/core/node_names.h"
 #include "base/mem.h"
+#include "base/percent.h"
 
 static void peers_close(void *state)
 {
@@ -104,13 +105,7 @@ static void forwarded(struct request *q, struct job *j)
  * UTF-8, and another name must not become of it. */
 static void add_part(struct buf *out, struct bytes part)
 {
-    for (size_t i = 0; i < part.len; i++) {
-        if (part.p[i] < 0x80) {
-            buf_add_u8(out, part.p[i]);
-        } else {
-            buf_printf(out, "%%%02X", part.p[i]);
-        }
-    }
+    percent_encode(out, part, PERCENT_KEEP_TARGET);
 }
 
 /* Version 0.4.0 refuses the parameter that has selected it. */

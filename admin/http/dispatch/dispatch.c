@@ -9,6 +9,7 @@
 #include "admin/http/validate/payloads.h"
 #include "admin/http/validate/validate.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 #include "broker/mqtt/reason.h"
 #include "plugins/database/database.h"
 
@@ -35,13 +36,6 @@ static size_t body_max(const struct request *q)
     return (q->route->flags & (ROUTE_LARGE | ROUTE_UPLOAD)) != 0
                ? LARGE_BODY_MAX
                : REQUEST_BODY_MAX;
-}
-
-static struct bytes without_byte_order_mark(struct bytes text)
-{
-    return text.len >= 3 && memcmp(text.p, "\xEF\xBB\xBF", 3) == 0
-               ? bytes_of(text.p + 3, text.len - 3)
-               : text;
 }
 
 static bool parse_json(struct request *q, struct bytes text)
@@ -92,7 +86,7 @@ static bool take_body(struct request *q, const json_t *operation)
                       "Content-Type: application/json");
         return false;
     }
-    return parse_json(q, without_byte_order_mark(text));
+    return parse_json(q, utf8_without_bom(text));
 }
 
 /* The route's entry in the API description; NULL for internal routes. */

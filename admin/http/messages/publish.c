@@ -7,6 +7,7 @@
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish_timing.h"
+#include "base/base64.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/levels.h"

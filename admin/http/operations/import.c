@@ -5,6 +5,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/core/routes_barrier.h"
+#include "base/base64.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/levels.h"

@@ -1,18 +1,16 @@
 #include "plugins/sinks/common/envelope.h"
 
+#include "base/base64.h"
 #include "base/clock.h"
+#include "base/utf8.h"
 #include "plugins/sinks/common/quote.h"
 
 #include <assert.h>
-#include <limits.h>
-#include <openssl/evp.h>
 
 static void add_base64(struct buf *out, struct bytes data)
 {
-    assert(data.len <= INT_MAX / 2);
     buf_add_u8(out, '"');
-    uint8_t *encoded = buf_reserve(out, data.len / 3 * 4 + 5);
-    out->len += (size_t)EVP_EncodeBlock(encoded, data.p, (int)data.len);
+    base64_encode(out, data, true);
     buf_add_u8(out, '"');
 }
 
@@ -33,7 +31,7 @@ void sink_envelope_write(struct buf *out, const struct sink_message *message,
         add_text(out, ",\"original_id\":", bytes_str(original_id));
     }
     add_text(out, ",\"topic\":", message->topic);
-    if (sink_is_utf8(message->payload)) {
+    if (utf8_well_formed(message->payload)) {
         add_text(out, ",\"payload_encoding\":\"plain\",\"payload\":",
                  message->payload);
     } else {

@@ -1,5 +1,6 @@
 #include "plugins/sinks/common/escaping.h"
 
+#include "base/utf8.h"
 #include "plugins/kit/template.h"
 #include "plugins/sinks/common/number.h"
 #include "plugins/sinks/common/quote.h"
@@ -345,7 +346,7 @@ static const char *add_value(struct buf *out, struct sink_value value,
     if (place->escaping >= SINK_ESCAPE_NONE) {
         return add_plain(out, value.text, place->escaping == SINK_ESCAPE_LINE);
     }
-    if (!sink_is_utf8(value.text)) {
+    if (!utf8_well_formed(value.text)) {
         return "is not UTF-8";
     }
     if (place->escaping == SINK_ESCAPE_INFLUXDB) {

@@ -1,5 +1,6 @@
 #include "plugins/sinks/common/payload.h"
 
+#include "base/utf8.h"
 #include "plugins/sinks/common/decimals.h"
 #include "plugins/sinks/common/number.h"
 #include "plugins/sinks/common/quote.h"
@@ -63,11 +64,7 @@ static void locate_error(struct bytes text, json_error_t *failure)
  * programs start theirs with a byte order mark. */
 static struct bytes without_framing(struct bytes text)
 {
-    static const char mark[] = "\xEF\xBB\xBF";
-    const size_t size = sizeof mark - 1;
-    if (text.len >= size && memcmp(text.p, mark, size) == 0) {
-        text = bytes_of(text.p + size, text.len - size);
-    }
+    text = utf8_without_bom(text);
     while (text.len > 0 && text.p[text.len - 1] == '\0') {
         text.len--;
     }

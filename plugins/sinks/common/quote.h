@@ -4,9 +4,6 @@
 
 #include "base/bytes.h"
 
-/* Accepts NUL, which JSON can escape. */
-bool sink_is_utf8(struct bytes text);
-
 /* Both append UTF-8 text: the first without the quotes, the second with them.
  */
 void sink_json_escape(struct buf *out, struct bytes text);

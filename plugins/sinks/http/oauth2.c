@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/percent.h"
 #include "plugins/sinks/common/result.h"
 
 #define REQUEST_INTERVAL_MS 1000U
@@ -53,8 +54,10 @@ static void set_request(CURL *curl, const struct oauth2_settings *settings)
     if (!settings->credentials_in_body) {
         struct buf user = {0};
         struct buf password = {0};
-        oauth2_form_encode(&user, settings->client_id);
-        oauth2_form_encode(&password, settings->client_secret);
+        percent_encode(&user, bytes_str(settings->client_id),
+                       PERCENT_KEEP_UNRESERVED);
+        percent_encode(&password, bytes_str(settings->client_secret),
+                       PERCENT_KEEP_UNRESERVED);
         set_text(curl, CURLOPT_USERNAME, &user);
         set_text(curl, CURLOPT_PASSWORD, &password);
     }

@@ -1,5 +1,6 @@
 #include "plugins/sinks/http/oauth2_protocol.h"
 
+#include "base/percent.h"
 #include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/common/result.h"
 
@@ -72,24 +73,11 @@ bool oauth2_token_is_valid(struct bytes token)
 
 /* ---- the request */
 
-void oauth2_form_encode(struct buf *out, const char *text)
-{
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyz0123456789-._~"
-                                "ABCDEFGHIJKLMNOPQRSTUVWXYZ";
-    for (; *text != '\0'; text++) {
-        if (strchr(plain, *text) != NULL) {
-            buf_add_u8(out, (uint8_t)*text);
-        } else {
-            buf_printf(out, "%%%02X", (uint8_t)*text);
-        }
-    }
-}
-
 static void add_parameter(struct buf *out, const char *name, const char *value)
 {
     if (value != NULL) {
         buf_printf(out, "&%s=", name);
-        oauth2_form_encode(out, value);
+        percent_encode(out, bytes_str(value), PERCENT_KEEP_UNRESERVED);
     }
 }
 

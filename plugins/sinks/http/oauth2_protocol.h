@@ -31,8 +31,6 @@ int oauth2_settings_read(struct oauth2_settings *out, const json_t *object,
 /* Can this follow "Bearer " in a header? It must be visible ASCII. */
 bool oauth2_token_is_valid(struct bytes token);
 
-/* Appends the text as application/x-www-form-urlencoded has it. */
-void oauth2_form_encode(struct buf *out, const char *text);
 /* Appends the body of a token request. */
 void oauth2_request_body(struct buf *out, const struct oauth2_settings *s);
 /* Returns 0, or -1 with an error; `out` is then unchanged. */

@@ -1,11 +1,11 @@
 #include "plugins/sinks/http/response.h"
 
+#include "base/base64.h"
 #include "base/mem.h"
 #include "plugins/sinks/common/result.h"
 
 #include <ctype.h>
 #include <curl/curl.h>
-#include <openssl/evp.h>
 #include <strings.h>
 
 #define FRAGMENT 8U /* bytes of a secret that are recognized on their own */
@@ -110,11 +110,10 @@ static void hide_basic(struct quote *q, const char *user, const char *password)
 {
     char *plain = mem_printf("%s:%s", user != NULL ? user : "",
                              password != NULL ? password : "");
-    size_t size = strlen(plain);
-    unsigned char *encoded = mem_alloc(2 * size + 4);
-    int length = EVP_EncodeBlock(encoded, (unsigned char *)plain, (int)size);
-    hide(q, (const char *)encoded, (size_t)length);
-    mem_free(encoded);
+    struct buf encoded = {0};
+    base64_encode(&encoded, bytes_str(plain), true);
+    hide(q, (const char *)encoded.data, encoded.len);
+    buf_close(&encoded);
     mem_free(plain);
 }
 

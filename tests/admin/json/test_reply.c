@@ -1,5 +1,7 @@
 #include "admin/json/reply.h"
 
+#include "base/base64.h"
+
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
@@ -152,16 +154,5 @@ Test(reply, base64_round_trips)
         cr_assert(bytes_equal(buf_bytes(&back), bytes_of(data, len)));
         json_decref(text);
         buf_close(&back);
-    }
-}
-
-Test(reply, what_is_no_base64_is_refused)
-{
-    static const char *const bad[] = {"a",    "ab",    "abc",  "a===",  "ab=c",
-                                      "ab c", "abc\n", "====", "abcd=", "_-ab"};
-    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
-        struct buf b = {0};
-        cr_assert_not(base64_decode(&b, bytes_str(bad[i])), "%s", bad[i]);
-        buf_close(&b);
     }
 }

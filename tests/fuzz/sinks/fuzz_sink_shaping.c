@@ -1,5 +1,6 @@
 /* Conditions, bodies and JSON payloads of sinks. The input's first line is a
  * condition or a template, and the rest is a payload. */
+#include "base/utf8.h"
 #include "plugins/sinks/common/body.h"
 #include "plugins/sinks/common/number.h"
 #include "plugins/sinks/common/quote.h"
@@ -41,7 +42,7 @@ static void check_payload(struct bytes text)
                memchr(payload.text.p, 0, payload.text.len) != NULL);
     }
     json_t *string = json_stringn((const char *)text.p, text.len);
-    assert(sink_is_utf8(text) == (string != NULL));
+    assert(utf8_well_formed(text) == (string != NULL));
     json_decref(string);
     json_decref(expected);
     sink_payload_close(&payload);

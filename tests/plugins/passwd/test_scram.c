@@ -1,7 +1,7 @@
 #include "plugins/passwd/scram.h"
 
+#include "base/base64.h"
 #include "base/error.h"
-#include "plugins/passwd/b64.h"
 
 #include <criterion/criterion.h>
 #include <openssl/evp.h>
@@ -110,7 +110,7 @@ static void answer(struct buf *out, const char *password, const char *binding,
     buf_clear(out);
     buf_add(out, without.data, without.len);
     buf_add_str(out, ",p=");
-    b64_encode(out, bytes_of(key, sizeof key), true);
+    base64_encode(out, bytes_of(key, sizeof key), true);
     buf_close(&without);
     buf_close(&auth);
 }
