@@ -21,6 +21,7 @@ metadata:
   labels: {app: avocet}
 data:
   avocet.conf: |
+    user_database true
     password_file /run/secrets/avocet/passwd
     persistence_location /var/lib/avocet
     admin_listener 0.0.0.0:18083
@@ -96,10 +97,12 @@ data:
     done
     find "$target" -maxdepth 1 -xtype l -delete
   # These tell the next upgrade's hooks whether pods will restart, and whether that is safe.
-  revision: "5f9b288e81a9835356809dbf8d8874160816e02939caeb1c78200f99c5382449"
+  revision: "8b03b3bfdfd84ac964ae3ea2e16a9824620534437b87b38100291f705558c41c"
   guarded: "true"
+  # Tells the next upgrade which defaults cannot lock a client out.
+  restrictions: "enforceRules\nservice.listeners\n"
   # Tells a pod whether avocet.conf is the one for which it was created.
-  settings: "f30efc30b18474244bba35d0a7caf549b71a051e08489d00b76b2ce6d48af9b6"
+  settings: "f7eeb81d96bc453553388637c443d2d7179661806a73c2f00a080749a0f15cb2"
   # The pods whose broker is stopped, one on each line.
   maintenance: ""
   offline.sh: |
@@ -257,7 +260,7 @@ spec:
       labels: {"app":"avocet"}
       annotations:
         # A changed configuration restarts the pods, one at a time.
-        checksum/config: f30efc30b18474244bba35d0a7caf549b71a051e08489d00b76b2ce6d48af9b6
+        checksum/config: f7eeb81d96bc453553388637c443d2d7179661806a73c2f00a080749a0f15cb2
         kubectl.kubernetes.io/default-container: avocet
     spec:
       terminationGracePeriodSeconds: 120
@@ -311,7 +314,7 @@ spec:
             - {name: AVOCET_URL, value: "https://avocet:18083"}
             - {name: AVOCET_CAFILE, value: /run/secrets/avocet/ca.crt}
             - {name: AVOCET_PEER_DOMAIN, value: avocet-nodes}
-            - {name: AVOCET_SETTINGS, value: "f30efc30b18474244bba35d0a7caf549b71a051e08489d00b76b2ce6d48af9b6"}
+            - {name: AVOCET_SETTINGS, value: "f7eeb81d96bc453553388637c443d2d7179661806a73c2f00a080749a0f15cb2"}
           ports:
             - {name: mqtt, containerPort: 1883}
             - {name: http, containerPort: 18083}

@@ -40,7 +40,7 @@ kind load docker-image avocet:kind --name "$cluster"
 deploy/kubernetes/make-secret.sh "$scratch/secrets" default avocet 3 |
     kubectl apply --server-side -f -
 helm install avocet deploy/kubernetes/chart --set image=avocet:kind \
-    --set 'config=allow_anonymous true'
+    --set enforceRules=false --set 'config=allow_anonymous true'
 all_are_ready
 
 # The client publishes at least so many messages, and goes on until the file /tmp/stop exists.

@@ -11,7 +11,7 @@ from engine import PATIENCE_S, EngineCase, inspect, no_message_lost, podman, she
 from pods import Release, render
 
 PODS = ["avocet-0", "avocet-1", "avocet-2"]
-VALUES = {"config": "allow_anonymous true", "backup": {"enabled": True}}
+VALUES = {"config": "allow_anonymous true", "enforceRules": False, "backup": {"enabled": True}}
 # The operator's program, from the image.
 AVOCETCTL = """#!/bin/sh
 exec podman run --rm -i --network=none --user=0 -v {0}:{0} --entrypoint=avocetctl avocet "$@"

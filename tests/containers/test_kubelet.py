@@ -108,8 +108,9 @@ class KubeletTest(unittest.TestCase):
         self.host = get("service/avocet")["spec"]["clusterIP"]
 
     def control(self, *words):
-        return json.loads(run("kubectl", "exec", "avocet-0", "--", "avocetctl", "--json",
-                              "--password-file=/run/secrets/avocet/admin-password", *words))
+        output = run("kubectl", "exec", "avocet-0", "--", "avocetctl", "--json",
+                     "--password-file=/run/secrets/avocet/admin-password", *words)
+        return json.loads(output or "null")
 
     def await_voters(self, count):
         def is_reached():
@@ -128,6 +129,7 @@ class KubeletTest(unittest.TestCase):
     @contextlib.contextmanager
     def losing_nothing(self):
         """Publishes all the while, and has a time-out pending that must fire afterwards."""
+        self.control("rules", "set", "all", "allow all #")
         client = self.connect()
         client.subscribe("$queue/unpaid", 1)
         client.publish("$delayed/3600/unpaid", "order", 1)
@@ -182,7 +184,11 @@ class KubeletTest(unittest.TestCase):
         self.helm(chart=f"{HOME}/previous-chart.tgz", image="avocet:previous")
         self.await_voters(3)
         with self.losing_nothing():
-            self.helm("--reuse-values", image="avocet:tested")
+            with self.assertRaisesRegex(RuntimeError, "set enforceRules"):
+                self.helm("--reuse-values", image="avocet:tested")
+            self.helm("--reuse-values", image="avocet:tested", enforceRules=True)
+        self.control("rules", "remove", "all")
+        self.assertEqual(self.connect().subscribe("#"), [0x80])
         self.assertEqual(len({node["version"] for node in self.control("nodes")}), 1)
         # Nodes of the previous release declare a restarted node down until DNS has its new
         # address. The rollout waits for that. Each line begins with its time.
@@ -196,7 +202,7 @@ class KubeletTest(unittest.TestCase):
         self.await_voters(3)
         before = {node["version"] for node in self.control("nodes")}
         with self.losing_nothing():
-            self.helm(image="avocet:tested")
+            self.helm(image="avocet:tested", enforceRules=False)
             self.assertFalse(before & {node["version"] for node in self.control("nodes")})
             run("helm", "rollback", "avocet", f"--timeout={PATIENCE_S}s")
             run("kubectl", "rollout", "status", "statefulset/avocet", f"--timeout={PATIENCE_S}s")
@@ -215,11 +221,14 @@ class KubeletTest(unittest.TestCase):
         with self.assertRaisesRegex(RuntimeError, "pre-upgrade hooks failed"):
             self.helm(config=CONFIG + "max_conections 1000", nodes=1)
         self.assertIn("did you mean max_connections", run("kubectl", "logs", "job/avocet-check"))
+        with self.assertRaisesRegex(RuntimeError, "avocet-check-rollback"):
+            run("helm", "rollback", "avocet", "2", f"--timeout={PATIENCE_S}s")
         self.assertEqual(get("configmap/avocet")["metadata"], before[0])
         self.assertEqual(get("pod/avocet-2")["metadata"]["uid"], before[1]["uid"])
 
         await_that(lambda: restarts() == 1, "the hung broker is restarted")
         self.await_voters(3)
+        run("helm", "rollback", "avocet", "1", f"--timeout={PATIENCE_S}s")
 
     def is_own_pod(self, pid, name):
         uid = get(f"pod/{name}")["metadata"]["uid"]

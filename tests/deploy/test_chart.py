@@ -123,6 +123,27 @@ class RenderTest(unittest.TestCase):
         self.assertEqual(port_names(self.objects["Service", "avocet"]),
                          ["http", "mqtt", "mqtts", "ws", "wss"])
 
+    def test_beside_tls_a_plain_port_is_public_only_if_it_is_named(self):
+        for enabled, named, public in (
+                ([], [], ["mqtt"]), (["ws"], [], ["mqtt", "ws"]), (["mqtts"], [], ["mqtts"]),
+                (["ws", "wss"], [], ["wss"]), (["mqtts"], ["mqtt", "mqtts"], ["mqtt", "mqtts"])):
+            objects = chart.objects(chart.render(
+                listeners={name: {"enabled": True} for name in enabled},
+                service={"type": "LoadBalancer", "listeners": named}))
+            self.assertEqual(port_names(objects["Service", "avocet-external"]), public)
+
+    def test_an_upgrade_that_could_lock_clients_out_fails_until_the_values_choose(self):
+        def upgrade(*named, **values):
+            return chart.render("--is-upgrade", listeners={"mqtts": {"enabled": True}},
+                                service={"type": "NodePort", "listeners": list(named)}, **values)
+        with self.assertRaisesRegex(RuntimeError, r"(?s)set enforceRules.*\[mqtts, mqtt\] to keep"):
+            upgrade()
+        with self.assertRaisesRegex(RuntimeError, r"\[mqtts\] to close"):
+            upgrade(enforceRules=True)
+        self.assertIn("user_database true", upgrade("mqtts", enforceRules=True))
+        self.assertNotIn("user_database", upgrade("mqtt", enforceRules=False))
+        chart.render("--is-upgrade", enforceRules=True, service={"type": "NodePort"})
+
     def test_the_broker_and_the_hook_do_not_mount_all_keys(self):
         mounts = self.pod["containers"][0]["volumeMounts"]
         self.assertCountEqual([mount["name"] for mount in mounts],
@@ -160,6 +181,7 @@ class ProcessTest(unittest.TestCase):
 
     @contextlib.contextmanager
     def losing_nothing(self, ports):
+        self.release.control("rules", "set", "all", "allow all #")
         audit = Audit(ports, 2, 2, 2, rate=200)
         audit.start()
         self.addCleanup(setattr, audit, "deadline", 0)
@@ -369,9 +391,29 @@ class ProcessTest(unittest.TestCase):
             mode = (release.volume("own-secret", pod) / keys.pop()).stat().st_mode
             self.assertEqual(mode & 0o077, 0, "libpq would refuse such a key")
 
+    def test_rules_are_enforced_by_default(self):
+        release = self.release
+        release.control("passwd", release.files / "passwd", "alice", stdin="secret\n")
+        release.apply_secret()
+
+        def readable(user):
+            client = mqtt.Client(release.ports[1883][0], version=5, username=user,
+                                 password="secret")
+            self.addCleanup(client.close)
+            return [each for each in ("home/#", "#", "$SYS/#", "$stream/avocet.history")
+                    if client.subscribe(each) != [0x87]]
+        release.upgrade(nodes=1)
+        release.control("logins", "add", "bob", stdin="secret\n")
+        for user in "alice", "bob":
+            self.assertEqual(readable(user), [])
+            release.control("rules", "set", f"username={user}", "allow all home/#")
+            self.assertEqual(readable(user), ["home/#"])
+        release.upgrade(nodes=1, enforceRules=False)
+        self.assertIn("#", readable("alice"))
+
     def test_the_user_database_can_replace_the_password_file(self):
         release = self.release
-        release.upgrade(nodes=1, config="user_database true", passwordFile=False)
+        release.upgrade(nodes=1, passwordFile=False)
         release.control("logins", "add", "bob", stdin="secret\n")
 
         def reason(**login):
@@ -517,6 +559,7 @@ class ProcessTest(unittest.TestCase):
             self.assertEqual(client.message(60).payload, payload)
 
         release.upgrade(config=CONFIG)
+        release.control("rules", "set", "all", "allow all state")
         retain(b"saved")
         release.control("backup", release.dir / "backup")
         retain(b"mistake")

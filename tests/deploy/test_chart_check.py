@@ -13,6 +13,7 @@ import chart
 from chart_release import PATH
 
 TYPO = "max_conections 1000"
+ROLLBACK = "avocet-check-rollback"
 SECRET = "/run/secrets/avocet"
 
 
@@ -26,11 +27,11 @@ class CheckTest(unittest.TestCase):
             env={"PATH": PATH}, stderr=subprocess.DEVNULL, timeout=60))
         cls.secret = {key: base64.b64decode(data).decode() for key, data in secret["data"].items()}
 
-    def check(self, previous=None, secret=None, **values):
+    def check(self, previous=None, secret=None, job="avocet-check", **values):
         """Returns whether the hook passes, and its output. `previous` are the installed values."""
         root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         objects = chart.objects(chart.render(**values))
-        pod = objects["Job", "avocet-check"]["spec"]["template"]["spec"]
+        pod = objects["Job", job]["spec"]["template"]["spec"]
         files, = (each["configMap"]["name"] for each in pod["volumes"] if each["name"] == "config")
         contents = {"config": objects["ConfigMap", files]["data"],
                     "secret": self.secret if secret is None else secret}
@@ -114,14 +115,30 @@ class CheckTest(unittest.TestCase):
         self.refuses("max_conections", config=TYPO, secret={})
         self.refuses("max_conections", config="max_packet_size ${SIZE}\n" + TYPO)
 
-    def test_maintenance_and_rollbacks_are_not_blocked(self):
+    def test_maintenance_is_not_blocked(self):
         self.passes("^$", config=TYPO, maintenance=["avocet-1"], previous={"config": TYPO})
-        objects = chart.objects(chart.render())
-        check, resize = (objects["Job", name]["metadata"]["annotations"]
-                         for name in ("avocet-check", "avocet-resize"))
-        self.assertEqual(check["helm.sh/hook"], "pre-upgrade")
-        self.assertLess(int(check["helm.sh/hook-weight"]),
-                        int(resize.get("helm.sh/hook-weight", 0)))
+
+    def test_it_runs_before_the_membership_changes(self):
+        hooks = {name: each["metadata"]["annotations"]
+                 for (_, name), each in chart.objects(chart.render()).items()
+                 if "helm.sh/hook" in each["metadata"].get("annotations", {})}
+        for event, job in ("pre-upgrade", "avocet-check"), ("pre-rollback", ROLLBACK):
+            order = sorted((int(hook.get("helm.sh/hook-weight", 0)), name)
+                           for name, hook in hooks.items() if event in hook["helm.sh/hook"])
+            self.assertEqual(order, [(-2, "avocet.check"), (-1, job), (0, "avocet-resize")])
+
+    def test_only_a_rollback_to_an_invalid_revision_is_refused(self):
+        self.refuses("did you mean max_connections", job=ROLLBACK, config=TYPO, previous={})
+        self.passes("is valid", job=ROLLBACK, previous={"config": TYPO, "enforceRules": False})
+
+    def test_it_asks_for_the_choices_that_a_template_without_a_cluster_cannot(self):
+        public = {"service": {"type": "LoadBalancer"}}
+        tls = {"listeners": {"mqtts": {"enabled": True}}}
+        self.refuses("set enforceRules", previous={"enforceRules": False})
+        self.passes("is valid", enforceRules=True, previous={"enforceRules": False})
+        self.refuses("set service.listeners", **public, **tls, previous=public)
+        self.passes("is valid", **public, **tls, previous={})
+        self.passes("is valid", **public, **tls)
 
     def test_a_value_turns_it_off(self):
         self.assertNotIn("avocet-check", chart.render(checkConfig=False))

@@ -14,6 +14,7 @@ from kubernetes_server import MISSING, ControlPlane
 
 PREVIOUS_RELEASE = "2c24de0fcd39654bc57d95bd38dbc1fd48f90bcb"  # 0.2.0
 LAST_WITHOUT_GUARD = "880723740168e535fc3e87648286ef8314d0a9b2"  # 0.3.0
+LAST_WITHOUT_RULES = "530b9dd32102b421a5a9a5d3ece508783f3a793e"  # 0.9.0
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {
     "name": "mqtt", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}
 QUOTA = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "quota"}, "spec": {
@@ -54,10 +55,11 @@ class KubernetesTest(unittest.TestCase):
         wanted = [f"{release}-{n}" for n in range(count)]
         wait_until(lambda: self.pods(release) == wanted, f"{count} pods are admitted")
 
-    def helm_with_hook(self, verb, release, *words, phase="Succeeded"):
-        """Runs helm, and ends each hook's pod once it has been admitted; the last with `phase`."""
-        hooks = {f"{release}.check": "Succeeded"} if verb == "upgrade" else {}
-        hooks[f"{release}-resize"] = phase
+    def helm_with_hook(self, verb, release, *words, check="Succeeded", phase="Succeeded"):
+        """Runs helm, and ends each hook's pod once it has been admitted: with `check` and `phase`."""
+        hooks = {f"{release}.check": check}
+        if check == "Succeeded":
+            hooks[f"{release}-resize"] = phase
         earlier = {pod for app in hooks for pod in self.pods(app)}
         with concurrent.futures.ThreadPoolExecutor() as pool:
             helm = pool.submit(self.server.run, "helm", verb, release, *words, "--timeout=120s")
@@ -89,6 +91,12 @@ class KubernetesTest(unittest.TestCase):
             self.helm_with_hook("upgrade", "avocet", chart.CHART, everything, "--set=replicas=0",
                                 phase="Failed")
         self.assertEqual(server.get("statefulset", "avocet")["spec"]["replicas"], 5)
+
+        with self.assertRaisesRegex(RuntimeError, "avocet-check-rollback"):
+            self.helm_with_hook("rollback", "avocet", "3", check="Failed")
+        self.assertEqual(server.get("statefulset", "avocet")["spec"]["replicas"], 5)
+        with self.assertRaisesRegex(RuntimeError, "another operation"):
+            server.run("helm", "upgrade", "avocet", chart.CHART, everything)
 
         self.helm_with_hook("rollback", "avocet", "1")
         self.expect_pods("avocet", 3)
@@ -185,12 +193,33 @@ class KubernetesTest(unittest.TestCase):
         server.run("helm", "install", "team", "team.tgz", "--kube-as-user=team", "--set=nodes=1",
                    "--set=resources.limits.memory=1Gi")
         for values in ("--reuse-values", "--reset-then-reuse-values"):
-            self.helm_with_hook("upgrade", "team", chart.CHART, values, "--kube-as-user=team")
+            self.helm_with_hook("upgrade", "team", chart.CHART, values, "--kube-as-user=team",
+                                "--set=enforceRules=false")
         for guard in ("true", "auto"):
             self.helm_with_hook("upgrade", "team", chart.CHART, "--reuse-values",
                                 f"--set=quorumGuard={guard}")
             self.assertIn("kind: ValidatingAdmission",
                           server.run("helm", "get", "manifest", "team"))
+
+    def test_an_upgrade_locks_no_client_out(self):
+        server = self.server
+        subprocess.run(["git", "archive", f"--output={server.dir}/open.tgz", "--prefix=avocet/",
+                        f"{LAST_WITHOUT_RULES}:deploy/kubernetes/chart"],
+                       cwd=chart.ROOT, check=True)
+        values = "--set=nodes=1,service.type=NodePort,listeners.mqtts.enabled=true"
+
+        def public_ports():
+            return [port["port"] for port in server.get("service/open-external")["spec"]["ports"]]
+        server.run("helm", "install", "open", "open.tgz", values)
+        self.addCleanup(server.run, "helm", "uninstall", "open")
+        for reuse in values, "--reuse-values", "--reset-then-reuse-values":
+            with self.assertRaisesRegex(RuntimeError, "(?s)enforceRules.*service.listeners"):
+                server.run("helm", "upgrade", "open", chart.CHART, reuse)
+        self.assertEqual(public_ports(), [8883, 1883])
+        self.helm_with_hook("upgrade", "open", chart.CHART, values,
+                            "--set=enforceRules=true,service.listeners={mqtts}")
+        self.helm_with_hook("upgrade", "open", chart.CHART, values)  # the defaults change nothing
+        self.assertEqual(public_ports(), [8883])
 
     def test_upgrade_from_the_previous_chart(self):
         server = self.server
@@ -200,7 +229,8 @@ class KubernetesTest(unittest.TestCase):
         self.expect_pods("old", 1)
         with self.assertRaisesRegex(RuntimeError, "use --reset-then-reuse-values"):
             server.run("helm", "upgrade", "old", chart.CHART, "--reuse-values")
-        self.helm_with_hook("upgrade", "old", chart.CHART, "--reset-then-reuse-values")
+        self.helm_with_hook("upgrade", "old", chart.CHART, "--reset-then-reuse-values",
+                            "--set=enforceRules=false")
         spec = server.get("statefulset", "old")["spec"]
         self.assertEqual(spec["replicas"], 1)
         self.assertEqual(len(spec["template"]["spec"]["initContainers"]), 1)

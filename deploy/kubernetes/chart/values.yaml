@@ -44,10 +44,14 @@ auxiliaryResources:
 # Additional lines for avocet.conf, for example limits. A change restarts the pods. An option of a
 # listener, such as max_connections, applies only to the last one; use listeners.NAME.config.
 config: ""
-# Before an upgrade that restarts the pods, a hook checks the options with the new image.
+# Before an upgrade or rollback that restarts the pods, a hook checks the options with its image.
 checkConfig: true
-# The Secret's file "passwd" has the MQTT users, and refuses all others. Set this to false if
-# "config" turns on the user database, or logins from HTTP, PostgreSQL or JWT.
+# true: the user database is asked first, and a client may use only the topics that its rules, or a
+# source in "config", allow. false: unless "config" has such a source, every user may read and write
+# every topic. Unset: true, but the upgrade of a release without it fails until you choose.
+enforceRules:
+# The Secret's file "passwd" has further MQTT users, and refuses all others. Set this to false if
+# "config" turns on logins from HTTP, PostgreSQL or JWT.
 passwordFile: true
 
 # Applied by a hook after each installation, upgrade and rollback; see docs/operations/definitions.md.
@@ -82,7 +86,8 @@ tlsSecret: ""
 # NodePort or LoadBalancer adds the Service RELEASE-external, to which the other keys apply.
 service:
   type: ClusterIP
-  # The listeners that it exposes. Empty: all that are enabled.
+  # The listeners that it exposes. Empty: those with TLS, or all if none with TLS is enabled. An
+  # upgrade that would thereby close a plain port fails until you name them.
   listeners: []
   annotations: {}
   # Local preserves the clients' addresses, which bans and per-address limits need.

@@ -1,8 +1,17 @@
 #!/bin/sh
-# Runs before an upgrade, with the new image and the new avocet.conf. It fails for unknown options
-# and invalid values. Files, variables and Secrets only cause warnings, because the same upgrade
-# may create or repair them.
+# Runs before an upgrade or a rollback (AVOCET_ACTION), with the image and the avocet.conf that it
+# deploys. It fails for unknown options and invalid values. Files, variables and Secrets only cause
+# warnings, because the same upgrade may create or repair them.
 set -u
+
+# The last check of validate.yaml, for tools whose templates cannot see the installed release.
+if [ "$AVOCET_ACTION" = upgrade ] && [ -e /mnt/previous/avocet.conf ]; then
+    unanswered=0
+    while read -r value question; do
+        grep -qsxF "$value" /mnt/previous/restrictions || { echo "$question" && unanswered=1; }
+    done </etc/avocet/questions
+    [ $unanswered -eq 0 ] || exit 1
+fi
 
 # Only a restart makes a node read the file. There is no previous ConfigMap in Argo CD's first sync.
 [ "$(cat /mnt/previous/revision 2>/dev/null)" != "$AVOCET_REVISION" ] || exit 0
@@ -62,9 +71,13 @@ classify() {
 }
 
 if ! printf '%s\n' "$report" | classify; then
-    echo "the new configuration is invalid, so nothing was changed. Correct the value 'config'," \
-        "or set checkConfig to false."
-    echo "Helm keeps this revision in its history, so always name a revision in 'helm rollback'."
+    if [ "$AVOCET_ACTION" = rollback ]; then
+        echo "that revision's configuration is invalid, so nothing was changed. Helm accepts no" \
+            "upgrade until you roll back to a revision that 'helm history' shows as deployed."
+    else
+        echo "the new configuration is invalid, so nothing was changed. Correct the value" \
+            "'config', or set checkConfig to false."
+    fi
     exit 1
 fi
 echo "warning: a pod cannot start until this upgrade has removed the causes above"

@@ -16,10 +16,53 @@
 {{- toJson $enabled }}
 {{- end }}
 
+{{/* The names of the listeners that the external Service exposes, as JSON. */}}
+{{- define "avocet.publicListeners" -}}
+{{- $enabled := list }}
+{{- if ne .Values.service.type "ClusterIP" }}
+{{- range include "avocet.listeners" . | fromJsonArray }}
+{{- $enabled = append $enabled .name }}
+{{- end }}
+{{- end }}
+{{- .Values.service.listeners | default (without $enabled "mqtt" "ws") | default $enabled | toJson }}
+{{- end }}
+
+{{/* The restrictions that the release has, each named after its value and followed by a newline. */}}
+{{- define "avocet.restrictions" -}}
+{{- $public := include "avocet.publicListeners" . | fromJsonArray }}
+{{- if ne (toString .Values.enforceRules) "false" }}
+{{- print "enforceRules\n" }}
+{{- end }}
+{{- if not (or (has "mqtt" $public) (has "ws" $public)) }}
+{{- print "service.listeners\n" }}
+{{- end }}
+{{- end }}
+
+{{/* The restrictions that the values leave to a default, as JSON. Each has the error for an upgrade
+of a release that lacks it, whose clients it could lock out. */}}
+{{- define "avocet.questions" -}}
+{{- $questions := dict }}
+{{- if not (kindIs "bool" .Values.enforceRules) }}
+{{- $_ := set $questions "enforceRules" "the installed release may not enforce access rules, so its clients could lose their topics; store their rules with 'avocetctl rules set' and then set enforceRules to true, or set it to false to keep the permissions as they are" }}
+{{- end }}
+{{- $public := include "avocet.publicListeners" . | fromJsonArray }}
+{{- $all := $public }}
+{{- range include "avocet.listeners" . | fromJsonArray }}
+{{- $all = append $all .name | uniq }}
+{{- end }}
+{{- if and $public (not .Values.service.listeners) (ne (len $all) (len $public)) }}
+{{- $_ := set $questions "service.listeners" (printf "the installed release may expose a port without TLS, so its clients could be locked out; set service.listeners to [%s] to close that port, or to [%s] to keep it" (join ", " $public) (join ", " $all)) }}
+{{- end }}
+{{- toJson $questions }}
+{{- end }}
+
 {{/* avocet.conf without the member list: running nodes need no restart when that changes. */}}
 {{- define "avocet.settings" -}}
 {{- $node := "/run/secrets/avocet/node${AVOCET_NODE}" }}
 {{- $server := empty .Values.tlsSecret | ternary $node "/run/secrets/tls/tls" -}}
+{{ if ne (toString .Values.enforceRules) "false" -}}
+user_database true
+{{ end -}}
 {{/* With --reuse-values, an older release lacks this value. */ -}}
 {{ if ne (toString .Values.passwordFile) "false" -}}
 password_file /run/secrets/avocet/passwd

@@ -6,21 +6,27 @@ kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}.check
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-weight: "-2"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data:
   {{- include "avocet.nodeFiles" . | nindent 2 }}
   check.sh: |
     {{- .Files.Get "files/check.sh" | trim | nindent 4 }}
+  questions: |
+    {{- range $value, $error := include "avocet.questions" . | fromJson }}
+    {{ $value }} {{ $error }}
+    {{- end }}
+{{- range $name, $action := dict "check" "upgrade" "check-rollback" "rollback" }}
+{{- with $ }}
 ---
 # It runs before the hook that changes the membership, and stays for an hour with its warnings.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-check
+  name: {{ .Release.Name }}-{{ $name }}
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: pre-{{ $action }}
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation
     helm.sh/hook-output-log-policy: hook-failed
@@ -48,6 +54,7 @@ spec:
           {{- include "avocet.container" . | nindent 10 }}
           env:
             {{- include "avocet.controlEnvironment" . | nindent 12 }}
+            - {name: AVOCET_ACTION, value: {{ $action }}}
             - {name: AVOCET_PEER_DOMAIN, value: {{ .Release.Name }}-nodes}
             - {name: AVOCET_REVISION, value: {{ include "avocet.revision" . | quote }}}
           resources: {{ toJson .Values.auxiliaryResources }}
@@ -77,4 +84,6 @@ spec:
           secret: {secretName: {{ quote $secret }}, defaultMode: 0440, optional: true}
         {{- end }}
         {{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -45,7 +45,7 @@ spec:
   selector: {app: {{ .Release.Name }}}
   ports:
     {{- range $listeners }}
-    {{- if or (not $service.listeners) (has .name $service.listeners) }}
+    {{- if has .name (include "avocet.publicListeners" $ | fromJsonArray) }}
     - {name: {{ .name }}, port: {{ .port }}, targetPort: {{ .name }}}
     {{- end }}
     {{- end }}

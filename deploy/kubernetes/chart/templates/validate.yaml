@@ -86,3 +86,18 @@
 {{- fail "the NetworkPolicy would block Prometheus; add it to networkPolicy.adminFrom" }}
 {{- end }}
 {{- end }}
+
+{{- /* A tool that only renders the chart, such as Argo CD, gets these errors from check.sh. */}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
+{{- if or $installed .Release.IsUpgrade }}
+{{- $restrictions := dig "data" "restrictions" "" $installed | splitList "\n" }}
+{{- $errors := list }}
+{{- range $value, $error := include "avocet.questions" . | fromJson }}
+{{- if not (has $value $restrictions) }}
+{{- $errors = append $errors $error }}
+{{- end }}
+{{- end }}
+{{- with $errors }}
+{{- fail (join "\n" .) }}
+{{- end }}
+{{- end }}
