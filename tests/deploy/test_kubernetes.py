@@ -56,7 +56,7 @@ class KubernetesTest(unittest.TestCase):
         wait_until(lambda: self.pods(release) == wanted, f"{count} pods are admitted")
 
     def helm_with_hook(self, verb, release, *words, check="Succeeded", phase="Succeeded"):
-        """Runs helm, and ends each hook's pod once it has been admitted: with `check` and `phase`."""
+        """Runs helm, and ends the hooks' pods once they are admitted, with `check` and `phase`."""
         hooks = {f"{release}.check": check}
         if check == "Succeeded":
             hooks[f"{release}-resize"] = phase
