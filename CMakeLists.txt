@@ -135,10 +135,11 @@ function(room name dirs)
 endfunction()
 
 room(tls base/tls base OpenSSL::SSL)
+room(dial base/dial tls)
 room(base base PkgConfig::EVENT OpenSSL::Crypto)
 room(storage storage base ${LMDB_LIBRARY})
 room(cluster cluster
-  storage tls base PkgConfig::RAFT PkgConfig::EVENT OpenSSL::Crypto)
+  storage dial tls base PkgConfig::RAFT PkgConfig::EVENT OpenSSL::Crypto)
 room(plugins "plugins/host;plugins/passwd;plugins/acl;plugins/database;plugins/psk;plugins/subscribe"
   base ${ARGON2_LIBRARY} OpenSSL::Crypto ${CMAKE_DL_LIBS})
 target_sources(plugins PRIVATE plugins/kit/filter.c plugins/kit/lines.c
@@ -149,7 +150,7 @@ room(filter broker/filter mqtt base)
 room(limits broker/limits mqtt base)
 room(state broker/state calendar filter mqtt storage base OpenSSL::Crypto)
 room(route broker/route filter mqtt tls base PkgConfig::EVENT)
-room(mesh broker/mesh route)
+room(mesh broker/mesh route dial)
 room(session broker/session mesh route state limits mqtt base)
 room(trace broker/trace session)
 room(transport broker/transport limits mqtt tls PkgConfig::EVENT OpenSSL::SSL

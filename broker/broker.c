@@ -128,22 +128,6 @@ static struct ticket_keys *shared_ticket_keys(const struct broker *b)
     return b->ticket_keys;
 }
 
-/* ---- the mesh dials with the cluster's hello */
-static void *hello_begin(void *ctx, uint64_t to_node, uint32_t worker)
-{
-    return cluster_hello_begin(replica_cluster(ctx), to_node, worker);
-}
-
-static int hello_step(void *hello, struct buf *in, struct buf *out)
-{
-    return cluster_hello_step(hello, in, out);
-}
-
-static void hello_end(void *hello)
-{
-    cluster_hello_end(hello);
-}
-
 /* ---- opening */
 /* No other process touches anything in it. */
 static int take_directory(struct broker *b, const char *path, char *error)
@@ -279,10 +263,7 @@ static void create_worker(struct broker *b, unsigned n)
         .retained_count = replica_retained(b->replica),
         .alone = cluster_alone(replica_cluster(b->replica)),
         .starting = true,
-        .dialer = {.begin = hello_begin,
-                   .step = hello_step,
-                   .end = hello_end,
-                   .ctx = b->replica},
+        .dialer = cluster_mesh_hello(replica_cluster(b->replica)),
         .mesh_tls = settings->peers,
         .unreachable_ms = cfg->lease_ms,
         .mesh_bytes_max = BROKER_MESH_BYTES_MAX,

@@ -500,15 +500,7 @@ const _Atomic int64_t *cluster_time_offset(const struct cluster *c)
 
 /* ---- any thread */
 
-struct cluster_hello *cluster_hello_begin(const struct cluster *c,
-                                          uint64_t to_node, uint32_t worker)
+struct dialer_hello cluster_mesh_hello(struct cluster *c)
 {
-    struct hello_intro intro = {
-        .from = c->self.id,
-        .to = to_node,
-        .incarnation = atomic_load(&c->incarnation),
-        .purpose = HELLO_MESH,
-        .worker = worker,
-    };
-    return hello_dial(&c->self, &intro);
+    return hello_for_dialer(&c->mesh_origin);
 }

@@ -8,7 +8,7 @@
 #define CLUSTER_CLUSTER_H
 
 #include "cluster/common/types.h"
-#include "cluster/net/hello.h"
+#include "cluster/net/hello_dialer.h"
 #include "storage/table.h"
 
 #include <stdatomic.h>
@@ -166,11 +166,7 @@ const _Atomic bool *cluster_paused(const struct cluster *c);
 const _Atomic int64_t *cluster_time_offset(const struct cluster *c);
 
 /* ---- peer connections of the mesh (used by broker/mesh/mesh.c) */
-/* The hello that a worker's connection to a peer starts with; the peer answers
- * a challenge when a secret is set. These are pure byte exchanges:
- * cluster_hello_* keep no thread and may be used on a worker. */
-struct cluster_hello;
-struct cluster_hello *cluster_hello_begin(const struct cluster *c,
-                                          uint64_t to_node, uint32_t worker);
+/* The hello with which a worker dials a peer. Valid while `c` is. */
+struct dialer_hello cluster_mesh_hello(struct cluster *c);
 
 #endif

@@ -52,6 +52,7 @@ struct cluster_round {
 struct cluster {
     /* immutable after cluster_open(), except for the secrets */
     struct hello_self self;
+    struct hello_origin mesh_origin;
     char *name, *data_dir, *staging;
     bool alone;
     struct cluster_member listed[CLUSTER_NODES_MAX]; /* cluster_node lines */

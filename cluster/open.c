@@ -108,6 +108,9 @@ static void open_parts(struct cluster *c, const struct cluster_options *opt)
     rand_secret(&seed, sizeof seed);
     c->round.paced = opt->paced;
     c->requests = requests_create(seed, c->events->answer, c->events_ctx);
+    c->mesh_origin = (struct hello_origin){.self = &c->self,
+                                           .incarnation = &c->incarnation,
+                                           .purpose = HELLO_MESH};
     struct links_options links = {
         .base = c->base,
         .self = &c->self,

@@ -24,6 +24,7 @@ includes base/os base/os
 includes base base/os
 includes base/tls base
 includes base/net base
+includes base/dial "base/(net|tls)|base"
 includes base/report base
 includes base/sched base
 includes base/time base
@@ -32,12 +33,12 @@ includes storage "base/os|base"
 common="cluster/common|base/os|base/time|base/tls|base"
 includes cluster/common "$common"
 includes cluster/raft "$common"
-includes cluster/net "base/(net|sched)|$common"
+includes cluster/net "base/(dial|net|sched)|$common"
 includes cluster/core "cluster/raft|$common"
 includes cluster/log "cluster/core|storage|$common"
 includes cluster/snapshot "cluster/(core|net)|storage|$common"
 includes cluster "cluster/[a-z]+|storage|$common"
-includes cluster/offline "cluster(/(core|log|net|raft))?|storage|$common"
+includes cluster/offline "base/net|cluster(/(core|log|net|raft))?|storage|$common"
 includes plugins/api base
 includes plugins/host "plugins/api|base/sched|base"
 includes plugins/kit "base/net|plugins/api|base"
@@ -48,7 +49,7 @@ includes plugins/libpq "plugins/kit|base"
 includes plugins/postgresql "plugins/(libpq|passwd|kit|api)|base/sched|base"
 includes plugins/sinks base
 for destination in common http postgresql kafka; do
-    includes "plugins/sinks/$destination" "plugins/sinks(/common)?|plugins/(libpq|kit)|base"
+    includes "plugins/sinks/$destination" "plugins/sinks(/common)?|plugins/(libpq|kit)|base/net|base"
 done
 includes plugins/sinks/otlp "plugins/sinks(/(common|http))?|base"
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
@@ -69,7 +70,7 @@ done
 includes broker/state/model/bridges "broker/state/model|$mqtt"
 state="state/[a-z]+"
 includes broker/route "broker/filter|base/tls|$mqtt"
-includes broker/mesh "base/net|broker/route|base/tls|$mqtt"
+includes broker/mesh "base/dial|broker/route|base/tls|$mqtt"
 includes broker/session/containers "$mqtt"
 session="broker/(session/containers|calendar|mesh|route|$state|limits)|$mqtt"
 includes broker/session "$session"
@@ -83,14 +84,14 @@ includes broker/session/dispatch "broker/session(/[a-z]+)?|$session"
 includes broker/trace "broker/session|$mqtt"
 includes broker/transport "broker/limits|base/tls|$mqtt"
 includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/(sched|tls)|$mqtt"
-includes broker/config "broker/(net|route)|cluster/common|base/tls|plugins/api|$mqtt"
+includes broker/config "base/net|broker/(net|route)|cluster/common|base/tls|plugins/api|$mqtt"
 includes broker/auth "base/net|broker/(config|session|$state)|plugins/(host|api)|$mqtt"
 includes broker/replica/policies "broker/(config|$state)|$mqtt"
 includes broker/replica/crash "broker/$state|$mqtt"
 includes broker/replica "broker/(replica/(crash|policies)|auth|config|route|$state(/ended|/groups|/store)?|limits|filter)|cluster(/common|/offline)?|plugins/(api|database)|storage|base/tls|$mqtt"
 includes broker/replica/bridges "broker/(replica|$state)|plugins/api|$mqtt"
 includes broker/sinks "broker/(replica|config|route|$state(/groups)?)|plugins/sinks(/common)?|$mqtt"
-includes broker/bridge "plugins/(kit|api)|$mqtt"
+includes broker/bridge "base/net|plugins/(kit|api)|$mqtt"
 includes broker "broker/[a-z]+|broker/replica/policies|cluster|storage|base/tls|base/report|base"
 below="(broker|cluster|plugins|storage|base)[a-z/]*"
 includes admin/json base

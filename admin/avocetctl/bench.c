@@ -3,6 +3,7 @@
 #include "admin/avocetctl/mqtt.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/net/address.h"
 #include "base/rand.h"
 
 #include <stdio.h>
@@ -41,15 +42,13 @@ static bool take_address(const char *text, struct node_address *out)
     static const char secure[] = "mqtts://";
     out->tls = strncmp(text, secure, sizeof secure - 1) == 0;
     text += out->tls ? sizeof secure - 1 : 0;
-    const char *colon = strrchr(text, ':');
-    size_t host = colon == NULL ? 0 : (size_t)(colon - text);
-    if (host == 0 || host >= sizeof out->host ||
-        strlen(colon + 1) >= sizeof out->port) {
+    struct host_port at;
+    if (!address_parse(bytes_str(text), &at) || at.host[0] == '\0' ||
+        strlen(at.host) >= sizeof out->host) {
         return false;
     }
-    bool bracketed = text[0] == '[' && text[host - 1] == ']';
-    memcpy(out->host, text + bracketed, host - 2 * (size_t)bracketed);
-    memcpy(out->port, colon + 1, strlen(colon + 1));
+    memcpy(out->host, at.host, strlen(at.host) + 1);
+    (void)snprintf(out->port, sizeof out->port, "%u", (unsigned)at.port);
     return true;
 }
 
@@ -66,13 +65,14 @@ static int ask_address(const struct control *c, struct node_address *out)
     {
         const char *type = json_string_value(json_object_get(row, "type"));
         const char *bind = json_string_value(json_object_get(row, "bind"));
-        const char *port = strrchr(bind, ':') + 1;
-        if (out->port[0] != '\0' || strcmp(port, "0") == 0 ||
+        struct host_port at;
+        if (out->port[0] != '\0' || !address_parse(bytes_str(bind), &at) ||
+            at.port == 0 ||
             (strcmp(type, "tcp") != 0 && strcmp(type, "ssl") != 0)) {
             continue;
         }
         out->tls = strcmp(type, "ssl") == 0;
-        (void)snprintf(out->port, sizeof out->port, "%s", port);
+        (void)snprintf(out->port, sizeof out->port, "%u", (unsigned)at.port);
         memcpy(out->host, api.host, sizeof out->host);
     }
     api_reply_close(&r);

@@ -2,6 +2,7 @@
 
 #include "admin/json/reply.h"
 #include "base/mem.h"
+#include "base/net/address.h"
 
 #include <ctype.h>
 #include <curl/curl.h>
@@ -93,11 +94,9 @@ static bool parse_url(const char *url, struct node_address *out, char *prefix)
         (void)snprintf(out->port, sizeof out->port, "%s",
                        default_port(scheme, prefix));
     }
-    if (valid && out->host[0] == '[') {
-        size_t len = strlen(out->host) - 2;
-        memmove(out->host, out->host + 1, len);
-        out->host[len] = '\0';
-    }
+    struct bytes host = address_split(bytes_str(out->host)).host;
+    memmove(out->host, host.p, host.len); /* without brackets */
+    out->host[host.len] = '\0';
     curl_url_cleanup(parsed);
     out->tls = strcmp(scheme, "https") == 0;
     return valid && (out->tls || strcmp(scheme, "http") == 0);

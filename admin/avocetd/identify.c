@@ -1,6 +1,7 @@
 #include "admin/avocetd/identify.h"
 
 #include "base/error.h"
+#include "base/net/address.h"
 #include "broker/config/config.h"
 #include "broker/state/ground/store/rows.h"
 #include "broker/state/model/settings.h"
@@ -100,14 +101,6 @@ int daemon_identify(const struct offline_options *opt, char *error)
         error);
 }
 
-/* Of "HOST:PORT" or "[HOST]:PORT". */
-static json_t *host_json(const char *address)
-{
-    bool bracketed = address[0] == '[';
-    const char *host = address + bracketed;
-    return json_stringn(host, strcspn(host, bracketed ? "]" : ":"));
-}
-
 int daemon_describe(const struct config *cfg, char *error)
 {
     json_t *hosts = json_object();
@@ -115,13 +108,14 @@ int daemon_describe(const struct config *cfg, char *error)
     for (size_t i = 0; i < cfg->member_count; i++) {
         char id[16];
         (void)snprintf(id, sizeof id, "%u", (unsigned)cfg->members[i].id);
-        const char *address = cfg->members[i].address;
-        const char *colon = strrchr(address, ':');
-        json_object_set_new(hosts, id, host_json(address));
-        if (cfg->members[i].id != cfg->node_id && colon != NULL) {
-            json_array_append_new(peers, json_pack("{s:o,s:s}", "host",
-                                                   host_json(address), "port",
-                                                   colon + 1));
+        struct host_port at = {0};
+        (void)address_parse(bytes_str(cfg->members[i].address),
+                            &at); /* valid */
+        json_object_set_new(hosts, id, json_string(at.host));
+        if (cfg->members[i].id != cfg->node_id) {
+            json_array_append_new(
+                peers, json_pack("{s:s,s:o}", "host", at.host, "port",
+                                 json_sprintf("%u", (unsigned)at.port)));
         }
     }
     return print_answer(

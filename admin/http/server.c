@@ -28,8 +28,8 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/net/endpoint.h"
 #include "base/thread.h"
-#include "cluster/net/endpoint.h"
 #include "plugins/passwd/record.h"
 
 #include <assert.h>
@@ -40,7 +40,6 @@
 #include <event2/http.h>
 #include <event2/keyvalq_struct.h>
 #include <event2/listener.h>
-#include <netdb.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -231,31 +230,10 @@ static void run(void *arg)
 
 /* ---- life */
 
-/* Splits "host:port" and "[host]:port"; false when there is no port. */
-static bool split_address(const char *listen, char *host, size_t size,
-                          const char **port)
-{
-    const char *colon = strrchr(listen, ':');
-    size_t len = colon == NULL ? 0 : (size_t)(colon - listen);
-    if (colon == NULL || len >= size) {
-        return false;
-    }
-    bool bracketed = len >= 2 && listen[0] == '[' && listen[len - 1] == ']';
-    memcpy(host, listen + bracketed, len - 2 * (size_t)bracketed);
-    host[len - 2 * (size_t)bracketed] = '\0';
-    *port = colon + 1;
-    return true;
-}
-
 static int bind_listener(struct http *h, const char *listen, char *error)
 {
-    char host[256];
-    const char *port;
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
-                             .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
-    struct addrinfo *found = NULL;
-    if (!split_address(listen, host, sizeof host, &port) ||
-        getaddrinfo(host[0] == '\0' ? NULL : host, port, &hints, &found) != 0) {
+    struct endpoints found;
+    if (endpoint_resolve(listen, &found) != 0) {
         snprintf(error, 256,
                  "invalid admin_listener %s: expected HOST:PORT with an "
                  "address of this host",
@@ -265,8 +243,7 @@ static int bind_listener(struct http *h, const char *listen, char *error)
     h->listener = evconnlistener_new_bind(
         h->base, NULL, NULL,
         LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE,
-        SOMAXCONN, found->ai_addr, (int)found->ai_addrlen);
-    freeaddrinfo(found);
+        SOMAXCONN, (struct sockaddr *)&found.v[0].addr, (int)found.v[0].len);
     if (h->listener == NULL ||
         evhttp_bind_listener(h->evhttp, h->listener) == NULL) {
         snprintf(error, 256, "cannot bind admin_listener %s: %s", listen,

@@ -10,45 +10,19 @@
 #include <netdb.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#define HOST_MAX 256u
-#define PORT_MAX 16u
 /* Every worker may look up every node at once. */
 #define LOOKUP_STACK_BYTES ((size_t)1 << 20)
 
-/* Splits at the last colon; removes the brackets of an IPv6 address. */
-static int split(const char *text, char host[HOST_MAX], char port[PORT_MAX])
+static int resolve(const struct host_port *address, int flags,
+                   struct endpoints *out)
 {
-    const char *colon = strrchr(text, ':');
-    if (colon == NULL || colon[1] == '\0' || strlen(colon + 1) >= PORT_MAX) {
-        return ERR_INVALID;
-    }
-    size_t len = (size_t)(colon - text);
-    if (len >= 2 && text[0] == '[' && text[len - 1] == ']') {
-        text++;
-        len -= 2;
-    } else if (memchr(text, ':', len) != NULL) {
-        return ERR_INVALID; /* IPv6 without brackets */
-    }
-    if (len >= HOST_MAX) {
-        return ERR_INVALID;
-    }
-    memcpy(host, text, len);
-    host[len] = '\0';
-    memcpy(port, colon + 1, strlen(colon + 1) + 1);
-    return 0;
-}
-
-static int resolve(const char *text, int flags, struct endpoints *out)
-{
-    char host[HOST_MAX];
-    char port[PORT_MAX];
-    int rc = split(text, host, port);
-    if (rc != 0) {
-        return rc;
-    }
+    const char *host = address->host;
+    char port[sizeof "65535"];
+    (void)snprintf(port, sizeof port, "%u", (unsigned)address->port);
     struct addrinfo hints = {.ai_family = AF_UNSPEC,
                              .ai_socktype = SOCK_STREAM,
                              .ai_flags = flags | AI_PASSIVE | AI_NUMERICSERV};
@@ -71,17 +45,27 @@ static int resolve(const char *text, int flags, struct endpoints *out)
 
 int endpoint_resolve(const char *text, struct endpoints *out)
 {
-    return resolve(text, 0, out);
+    struct host_port address;
+    return address_parse(bytes_str(text), &address) ? resolve(&address, 0, out)
+                                                    : ERR_INVALID;
 }
 
-int endpoint_numeric(const char *text, struct endpoint *out)
+int endpoint_of_ip(const struct host_port *address, struct endpoint *out)
 {
     struct endpoints all;
-    if (resolve(text, AI_NUMERICHOST, &all) != 0) {
+    if (resolve(address, AI_NUMERICHOST, &all) != 0) {
         return ERR_INVALID;
     }
     *out = all.v[0];
     return 0;
+}
+
+int endpoint_numeric(const char *text, struct endpoint *out)
+{
+    struct host_port address;
+    return address_parse(bytes_str(text), &address)
+               ? endpoint_of_ip(&address, out)
+               : ERR_INVALID;
 }
 
 /* ---- lookups
@@ -96,36 +80,22 @@ struct endpoint_lookup {
     int fd;
     endpoint_lookup_fn *done;
     void *ctx;
-    struct endpoints all;
 };
 
 struct lookup_job { /* the thread's */
-    char *text;
-    unsigned turn;
+    struct host_port address;
     int fd;
-};
-
-struct lookup_answer {
-    int rc;
-    struct endpoint endpoint;
-    struct endpoints all;
 };
 
 static void *lookup_run(void *arg)
 {
     struct lookup_job *job = arg;
-    struct lookup_answer answer;
+    struct endpoints answer;
     memset(&answer, 0, sizeof answer);
-    struct endpoints all;
-    answer.rc = endpoint_resolve(job->text, &all);
-    if (answer.rc == 0) {
-        answer.endpoint = all.v[job->turn % all.count];
-        answer.all = all;
-    }
+    (void)resolve(&job->address, 0, &answer); /* a failure leaves it empty */
     /* Fails when the lookup was cancelled. */
     (void)send(job->fd, &answer, sizeof answer, MSG_NOSIGNAL);
     (void)close(job->fd);
-    mem_free(job->text);
     mem_free(job);
     return NULL;
 }
@@ -156,22 +126,20 @@ static int lookup_start_thread(struct lookup_job *job)
 static void on_answer(evutil_socket_t fd, short what, void *ctx)
 {
     struct endpoint_lookup *l = ctx;
-    struct lookup_answer answer;
+    struct endpoints answer;
     ssize_t n = recv(fd, &answer, sizeof answer, 0);
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
         return;
     }
     event_del(l->event);
     if (n != (ssize_t)sizeof answer) {
-        memset(&answer, 0, sizeof answer);
-        answer.rc = ERR_NOTFOUND;
+        answer.count = 0;
     }
-    l->all = answer.all;
-    l->done(l->ctx, answer.rc, &answer.endpoint); /* may free l */
+    l->done(l->ctx, &answer); /* may free l */
 }
 
 struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
-                                              const char *text, unsigned turn,
+                                              const struct host_port *address,
                                               endpoint_lookup_fn *done,
                                               void *ctx)
 {
@@ -191,25 +159,17 @@ struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
         fatal("resolver", "cannot add an event to the event base");
     }
     struct lookup_job *job = mem_zalloc(1, sizeof *job);
-    job->text = mem_strdup(text);
-    job->turn = turn;
+    job->address = *address;
     job->fd = fds[1];
     int rc = lookup_start_thread(job);
     if (rc != 0) {
         (void)close(job->fd);
-        mem_free(job->text);
         mem_free(job);
         endpoint_lookup_cancel(l);
         errno = rc;
         return NULL;
     }
     return l;
-}
-
-const struct endpoints *
-endpoint_lookup_addresses(const struct endpoint_lookup *l)
-{
-    return &l->all;
 }
 
 void endpoint_lookup_cancel(struct endpoint_lookup *l)

@@ -1,10 +1,12 @@
 /* The one resolver for links between nodes: getaddrinfo(), with no cache of its
  * own, so that every dial sees the current /etc/hosts and DNS.
  *
- * Addresses are "host:port", "[ipv6]:port", or ":port" for any local address.
+ * Text is as for address_parse(); ":PORT" means any local address.
  * Owner: any thread; a lookup belongs to the thread of its event base. */
 #ifndef BASE_NET_RESOLVER_H
 #define BASE_NET_RESOLVER_H
+
+#include "base/net/address.h"
 
 #include <stddef.h>
 #include <sys/socket.h>
@@ -26,24 +28,19 @@ struct endpoints {
 /* Blocks, so not for event loops. Returns 0 with at least one address,
  * ERR_INVALID or ERR_NOTFOUND. */
 int endpoint_resolve(const char *text, struct endpoints *out);
-/* Never blocks. Returns ERR_INVALID unless the host is a numeric address. */
+/* Neither blocks. They return ERR_INVALID unless the host is an IP address. */
 int endpoint_numeric(const char *text, struct endpoint *out);
+int endpoint_of_ip(const struct host_port *address, struct endpoint *out);
 
 /* Resolves on another thread, and calls `done` once from the base's loop unless
- * the lookup is cancelled first. `rc` is that of endpoint_resolve(). `turn`
- * selects one of several addresses, modulo their number: a caller that passes
- * its count of failures tries them all. Returns NULL with errno set if no
- * descriptor or thread is available. */
-typedef void endpoint_lookup_fn(void *ctx, int rc, const struct endpoint *e);
+ * the lookup is cancelled first. `found` is empty if it has failed. Returns
+ * NULL with errno set if no descriptor or thread is available. */
+typedef void endpoint_lookup_fn(void *ctx, const struct endpoints *found);
 struct endpoint_lookup;
 struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
-                                              const char *text, unsigned turn,
+                                              const struct host_port *address,
                                               endpoint_lookup_fn *done,
                                               void *ctx);
-/* All addresses of the name. Call it from `done`; it is valid until the lookup
- * is freed, and empty if that has failed. */
-const struct endpoints *
-endpoint_lookup_addresses(const struct endpoint_lookup *l);
 /* Frees a lookup, finished or not. May be called from `done`, and with NULL. */
 void endpoint_lookup_cancel(struct endpoint_lookup *l);
 

@@ -1,6 +1,7 @@
 #include "broker/bridge/settings.h"
 
 #include "base/mem.h"
+#include "base/net/address.h"
 #include "base/units.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/topic.h"
@@ -30,22 +31,15 @@ static void report(const struct avocet_host *host, const struct settings *s,
 /* ---- values */
 static bool take_address(struct settings *s, const char *text, size_t size)
 {
-    char *host = mem_strndup(text, size);
-    char *colon = strrchr(host, ':');
-    bool v6 = host[0] == '[';
-    if (colon != NULL && (v6 ? colon[-1] == ']' : strchr(host, ':') == colon)) {
-        *colon = '\0';
-    } else {
-        colon = NULL;
-    }
+    struct address_parts parts = address_split(bytes_of(text, size));
     s->addresses = mem_grow(s->addresses, &s->address_cap, s->address_count + 1,
                             sizeof *s->addresses);
     struct address *a = &s->addresses[s->address_count++];
-    a->port =
-        mem_strdup(colon != NULL ? colon + 1 : (s->has_tls ? "8883" : "1883"));
-    size_t len = strlen(host);
-    a->host = v6 && len > 2 ? mem_strndup(host + 1, len - 2) : mem_strdup(host);
-    mem_free(host);
+    if (!parts.has_port) {
+        parts.port = bytes_str(s->has_tls ? "8883" : "1883");
+    }
+    a->host = mem_strndup((const char *)parts.host.p, parts.host.len);
+    a->port = mem_strndup((const char *)parts.port.p, parts.port.len);
     /* A service name is left to getaddrinfo(). */
     char *end = NULL;
     unsigned long port = strtoul(a->port, &end, 10);

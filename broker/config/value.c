@@ -2,6 +2,7 @@
 #include "broker/config/parser.h"
 
 #include "base/mem.h"
+#include "base/net/address.h"
 #include "base/units.h"
 #include "broker/config/plugin_lists.h"
 
@@ -156,11 +157,9 @@ bool config_parse_bool(struct config_parser *p, const char *text, bool *out)
 
 bool config_address_ok(const char *text)
 {
-    const char *colon = strrchr(text, ':');
-    unsigned long port = colon == NULL ? 0 : strtoul(colon + 1, NULL, 10);
-    return colon != NULL && colon != text &&
-           strspn(colon + 1, "0123456789") == strlen(colon + 1) && port >= 1 &&
-           port <= 65535;
+    struct host_port at;
+    return address_parse(bytes_str(text), &at) && at.host[0] != '\0' &&
+           at.port != 0;
 }
 
 bool config_address_fits(struct config_parser *p, const char *text)

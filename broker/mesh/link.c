@@ -173,7 +173,7 @@ static void fill(struct mesh_link *l)
 
 void mesh_link_flush(struct mesh_link *l)
 {
-    if (l->state < MESH_LINK_HELLO) {
+    if (l->state < MESH_LINK_STARTING) {
         return;
     }
     do {
@@ -292,6 +292,9 @@ void mesh_link_readable(struct mesh_link *l)
 void mesh_link_tick(struct mesh_link *l, uint64_t now_ms)
 {
     struct mesh *m = l->mesh;
+    if (l->dialer != NULL) {
+        l->handshake_ms = dialer_progress_ms(l->dialer);
+    }
     uint64_t limit = m->opt.unreachable_ms + l->handshake_ms;
     report_shed(l);
     bool silent = now_ms - l->heard_ms >= limit;

@@ -13,6 +13,7 @@
 #define BROKER_ROUTE_MESH_H
 
 #include "base/bytes.h"
+#include "base/dial/dialer.h"
 #include "broker/mqtt/lag_notice.h"
 #include "broker/mqtt/message.h"
 
@@ -27,16 +28,6 @@ struct event_base;
 struct mesh;
 struct exchange_nodes;
 struct exchange_mesh;
-
-/* The byte exchange that opens a connection (cluster_hello_*), as callbacks, so
- * that this room does not know the cluster. */
-struct mesh_dialer {
-    void *(*begin)(void *ctx, uint64_t to_node, uint32_t worker);
-    /* 1 accepted, 0 more, < 0 refused */
-    int (*step)(void *hello, struct buf *in, struct buf *out);
-    void (*end)(void *hello);
-    void *ctx;
-};
 
 struct mesh_events {
     /* A frame arrived, in order, once: give the message to the subscriptions
@@ -69,7 +60,7 @@ struct mesh_options {
     size_t link_bytes_max;       /* unacknowledged per link; beyond: full */
     unsigned unreachable_ms;     /* D */
     struct channel_context *tls; /* for what is dialled; NULL: none */
-    struct mesh_dialer dialer;
+    struct dialer_hello dialer;
     struct mesh_events events;
 };
 

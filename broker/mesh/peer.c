@@ -222,7 +222,7 @@ void mesh_peer_accept(struct mesh *m, const struct exchange_mesh *conn)
     disconnect(p); /* an earlier one, which is dead */
     struct mesh_wire_events events = {
         .readable = on_readable, .writable = on_writable, .arg = p};
-    mesh_wire_open(&p->wire, m->opt.base, &conn->channel, false, &events);
+    mesh_wire_open(&p->wire, m->opt.base, &conn->channel, &events);
     buf_add(&p->wire.in, conn->rest.data, conn->rest.len);
     if (conn->rest.len > 0) {
         work(p);

@@ -6,7 +6,6 @@
 #define BROKER_ROUTE_MESH_PRIVATE_H
 
 #include "base/list.h"
-#include "base/net/resolver.h"
 #include "broker/mesh/bulk.h"
 #include "broker/mesh/frame.h"
 #include "broker/mesh/mesh.h"
@@ -30,24 +29,10 @@ struct mesh_lost {
 };
 
 enum mesh_link_state {
-    MESH_LINK_WAITING,   /* for the next attempt */
-    MESH_LINK_RESOLVING, /* the peer's name, and connecting to the result */
-    MESH_LINK_CONNECTING,
-    MESH_LINK_SECURING,
-    MESH_LINK_HELLO,
+    MESH_LINK_WAITING, /* for the next attempt */
+    MESH_LINK_DIALING,
     MESH_LINK_STARTING, /* START is sent, no ACK yet */
     MESH_LINK_UP,
-};
-
-/* The addresses of a peer's name, and the connections to them that have not
- * been established yet. */
-struct mesh_named {
-    struct endpoints all; /* count 0: no lookup has succeeded */
-    unsigned first;       /* the index that was dialled first */
-    unsigned dialled;     /* so many, from `first` on */
-    unsigned pending;     /* entries of `connects` */
-    struct event *connects[ENDPOINTS_MAX]; /* by index; each owns its socket */
-    struct event *next;                    /* dials one more */
 };
 
 /* To one incarnation of one node. */
@@ -57,13 +42,8 @@ struct mesh_link {
     char address[64];
     enum mesh_link_state state;
     struct mesh_wire wire;
-    void *hello;
-    struct endpoint_lookup *lookup; /* until it ends, or the hello does */
-    struct mesh_named named;        /* likewise */
-    bool is_at_name;                /* the wire leads to one of those */
-    bool is_answered;               /* the wire has had input */
-    struct event *retry;            /* the next attempt or lookup */
-    uint16_t port;                  /* of the name that this attempt dials */
+    struct dialer *dialer; /* while it is dialing */
+    struct event *retry;   /* the next attempt */
     unsigned backoff_ms;
     uint64_t began_ms; /* this attempt */
     /* How long the completed steps of this attempt took; 0 once it is up. */
@@ -107,17 +87,6 @@ struct mesh {
     struct mesh_lost *lost;      /* to be told, in order */
     size_t lost_count, lost_cap;
     struct event *tick;
-    /* By node: which of its name's addresses is next, modulo their number. That
-     * is the one that has worked, or else the one after the last that was
-     * tried. Not the link's: one silent address may take all of its life. */
-    unsigned turns[MESH_NODES_MAX];
-    /* By node: the last handshake that failed was at its name's address, which
-     * another host may have by now. A success at that address ends this. */
-    bool misled[MESH_NODES_MAX];
-    /* By node: an address overtook slower ones, and has not completed a
-     * handshake. The next one is then dialled alone, so that a near host that
-     * is not the peer cannot hide a distant one that is. */
-    bool overtook[MESH_NODES_MAX];
 };
 
 /* True of an incarnation that was live here and is not any more. */
@@ -135,7 +104,7 @@ void mesh_link_add(struct mesh_link *l, struct message *msg,
 /* Writes what it can; a broken connection is dialled again. */
 void mesh_link_flush(struct mesh_link *l);
 void mesh_link_tick(struct mesh_link *l, uint64_t now_ms);
-/* The hello is accepted: begins, with what came behind it in the wire. */
+/* The hello is accepted, and the wire is open. */
 void mesh_link_start(struct mesh_link *l);
 void mesh_link_readable(struct mesh_link *l);
 

@@ -42,7 +42,7 @@ static void read_on(struct mesh_wire *w)
 }
 
 void mesh_wire_open(struct mesh_wire *w, struct event_base *base,
-                    const struct channel *channel, bool connecting,
+                    const struct channel *channel,
                     const struct mesh_wire_events *events)
 {
     int fd = channel->fd;
@@ -53,11 +53,7 @@ void mesh_wire_open(struct mesh_wire *w, struct event_base *base,
     w->writable = new_event(base, fd, EV_WRITE | EV_PERSIST, events->writable,
                             events->arg);
     w->again = new_event(base, -1, 0, events->readable, events->arg);
-    w->waits = connecting;
     arm(w->readable, true);
-    if (connecting) {
-        arm(w->writable, true);
-    }
     read_on(w);
 }
 
@@ -73,13 +69,6 @@ void mesh_wire_close(struct mesh_wire *w)
     buf_close(&w->in);
     buf_close(&w->out);
     mesh_wire_init(w);
-}
-
-int mesh_wire_handshake(struct mesh_wire *w)
-{
-    int rc = channel_handshake(&w->channel);
-    read_on(w);
-    return rc;
 }
 
 int mesh_wire_read(struct mesh_wire *w)

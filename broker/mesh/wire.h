@@ -25,15 +25,13 @@ struct mesh_wire_events {
 };
 
 void mesh_wire_init(struct mesh_wire *w);
-/* Takes the channel; reads at once; `connecting`: waits for writable too. */
+/* Takes the channel; reads at once. */
 void mesh_wire_open(struct mesh_wire *w, struct event_base *base,
-                    const struct channel *channel, bool connecting,
+                    const struct channel *channel,
                     const struct mesh_wire_events *events);
 /* Closes and drops what is in the buffers. */
 void mesh_wire_close(struct mesh_wire *w);
 
-/* As channel_handshake(). */
-int mesh_wire_handshake(struct mesh_wire *w);
 /* One read into `in`: 1 something came, 0 nothing now, ERR_CLOSED. `readable`
  * is called again when more is left than the socket tells. */
 int mesh_wire_read(struct mesh_wire *w);

@@ -64,7 +64,7 @@ struct worker_options {
     const _Atomic uint64_t *retained_count;
     bool alone;
     bool starting; /* logins wait for worker_serve() */
-    struct mesh_dialer dialer;
+    struct dialer_hello dialer;
     struct channel_context *mesh_tls; /* the worker takes a reference; NULL: the
                                          mesh is not encrypted */
     unsigned unreachable_ms;

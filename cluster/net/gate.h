@@ -13,8 +13,8 @@
 #define CLUSTER_GATE_H
 
 #include "base/inbox.h"
+#include "base/net/endpoint.h"
 #include "base/tls/channel.h"
-#include "cluster/net/endpoint.h"
 #include "cluster/net/hello.h"
 
 #include <stdatomic.h>

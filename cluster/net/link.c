@@ -5,10 +5,10 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/net/endpoint.h"
 #include "base/net/linked_hosts.h"
 #include "base/rand.h"
 #include "cluster/common/types.h"
-#include "cluster/net/endpoint.h"
 #include "cluster/net/link_host.h"
 #include "cluster/net/link_private.h"
 
@@ -29,6 +29,9 @@ struct links *links_create(const struct links_options *opt)
     struct links *l = mem_zalloc(1, sizeof *l);
     l->opt = *opt;
     l->opt.tls = channel_context_ref(opt->tls);
+    l->origin = (struct hello_origin){.self = opt->self,
+                                      .incarnation = opt->incarnation,
+                                      .purpose = HELLO_CONTROL};
     uint64_t seed = 0;
     rand_secret(&seed, sizeof seed);
     rand_seed(&l->rand, seed);
@@ -48,10 +51,8 @@ void links_set_tls(struct links *l, struct channel_context *tls)
 static void link_release(struct link *k)
 {
     linked_host_clear(k->node);
-    endpoint_lookup_cancel(k->lookup);
-    k->lookup = NULL;
-    cluster_hello_end(k->hello);
-    k->hello = NULL;
+    dialer_destroy(k->dialer);
+    k->dialer = NULL;
     if (k->readable != NULL) {
         event_free(k->readable);
         event_free(k->writable);
@@ -61,7 +62,6 @@ static void link_release(struct link *k)
     channel_close(&k->channel);
     k->writing = false;
     k->broken = false;
-    k->dials_hint = false;
     buf_close(&k->in);
     link_queue_close(&k->queue);
     k->state = LINK_IDLE;
@@ -94,37 +94,29 @@ static void link_schedule(struct link *k)
     }
 }
 
-/* Each address of a name may fail for a reason of its own. */
-static bool was_logged(const struct link *k, uint64_t reason)
+static const char *dialed_address(const struct link *k)
 {
-    for (unsigned i = 0; i < k->logged && i < ENDPOINTS_MAX; i++) {
-        if (k->reasons[i] == reason) {
-            return true;
-        }
-    }
-    return false;
+    return k->dials_fallback ? k->fallback : k->address;
 }
 
-/* The attempt to come up failed: each reason once in the log. */
-static void link_failed(struct link *k, const char *why)
+/* The attempt to come up failed: a reason is not logged twice in a row. The
+ * fallback gets an attempt of its own, because it must not win a race against
+ * the member's address: it may be that of a replaced host. */
+static void link_failed(struct link *k)
 {
+    const char *why = dialer_why(k->dialer);
+    const char *address = dialed_address(k);
     uint64_t reason = hash_bytes(why, strlen(why));
-    const char *address = link_dialed_address(k);
-    bool was_hint = k->dials_hint;
-    k->failures += !was_hint;
-    if (!was_logged(k, reason)) {
-        k->reasons[k->logged++ % ENDPOINTS_MAX] = reason;
+    if (k->reasons[k->dials_fallback] != reason) {
+        k->reasons[k->dials_fallback] = reason;
         log_warning("cluster",
                     "cannot reach peer_node=%llu address=%s reason=\"%s\"",
                     (unsigned long long)k->node,
                     LOG_TEXT(address, strlen(address)), why);
     }
+    k->dials_fallback = !k->dials_fallback && k->fallback[0] != '\0' &&
+                        strcmp(k->fallback, k->address) != 0;
     link_release(k);
-    if (!was_hint && link_can_dial_hint(k)) {
-        k->dials_hint = true;
-        k->due = clock_mono_ms();
-        return;
-    }
     link_schedule(k);
 }
 
@@ -142,8 +134,7 @@ static void link_down(struct link *k, const char *why)
 static void link_came_up(struct link *k)
 {
     k->state = LINK_UP;
-    k->logged = 0;
-    k->dials_hint = false;
+    memset(k->reasons, 0, sizeof k->reasons);
     k->hint[0] = '\0';
     k->heard_ms = clock_mono_ms();
     k->spoke_ms = k->heard_ms;
@@ -318,80 +309,10 @@ static ssize_t link_read(struct link *k)
     return channel_recv(&k->channel, buf_reserve(&k->in, room), room);
 }
 
-static void hello_step(struct link *k)
+/* Reads once, so that a link that has much to say does not hold up the turn. */
+static void on_readable(evutil_socket_t fd, short what, void *ctx)
 {
-    int rc = cluster_hello_step(k->hello, &k->in, &k->queue.out.buf);
-    if (rc < 0) {
-        enum hello_refusal r = hello_dial_refusal(k->hello);
-        link_failed(k, r == HELLO_OK
-                           ? "the peer failed to prove the cluster secret"
-                           : hello_refusal_text(r));
-        return;
-    }
-    if (!link_write(k)) {
-        link_failed(k, channel_why(&k->channel));
-        return;
-    }
-    if (rc == 0) {
-        return;
-    }
-    cluster_hello_end(k->hello);
-    k->hello = NULL;
-    struct buf rest = k->in;
-    k->in = (struct buf){0};
-    k->links->used_fallback |= link_dialed_address(k) == k->fallback;
-    if (link_dialed_address(k) == k->address) {
-        link_host_confirm(&k->host, k->channel.fd);
-    }
-    link_came_up(k);
-    long used = link_frames(k, buf_bytes(&rest));
-    if (used < 0) {
-        link_down(k, "protocol error");
-    } else {
-        buf_add(&k->in, rest.data + used, rest.len - (size_t)used);
-    }
-    buf_close(&rest);
-}
-
-static void hello_read(struct link *k)
-{
-    ssize_t n = channel_recv(&k->channel, buf_reserve(&k->in, WIRE_HELLO_MAX),
-                             WIRE_HELLO_MAX);
-    if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
-        return;
-    }
-    if (n <= 0) {
-        link_failed(k, n < 0 ? channel_why(&k->channel)
-                             : "the peer closed the connection");
-        return;
-    }
-    k->in.len += (size_t)n;
-    hello_step(k);
-}
-
-/* The peer is to prove which node it is, before anything is said to it. */
-static void secure(struct link *k)
-{
-    int rc = channel_handshake(&k->channel);
-    if (rc < 0) {
-        link_failed(k, channel_why(&k->channel));
-    }
-    if (rc != 1) {
-        return;
-    }
-    struct hello_intro intro = {
-        .from = k->links->opt.self->id,
-        .to = k->node,
-        .incarnation = atomic_load(k->links->opt.incarnation),
-        .purpose = HELLO_CONTROL,
-    };
-    k->hello = hello_dial(k->links->opt.self, &intro);
-    k->state = LINK_HELLO;
-    hello_step(k);
-}
-
-static void frames_read(struct link *k)
-{
+    struct link *k = ctx;
     ssize_t n = link_read(k);
     if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
         return;
@@ -406,114 +327,74 @@ static void frames_read(struct link *k)
     }
 }
 
-/* Reads once, so that a link that has much to say does not hold up the turn. */
-static void on_readable(evutil_socket_t fd, short what, void *ctx)
-{
-    struct link *k = ctx;
-    if (k->state == LINK_SECURING) {
-        secure(k);
-    } else if (k->state == LINK_HELLO) {
-        hello_read(k);
-    } else if (k->state == LINK_UP) {
-        frames_read(k);
-    } /* else connecting: on_writable() learns the outcome */
-}
-
-/* ---- dialing */
-
-static void on_connected(struct link *k)
-{
-    int why = 0;
-    socklen_t len = sizeof why;
-    if (getsockopt(k->channel.fd, SOL_SOCKET, SO_ERROR, &why, &len) != 0) {
-        why = errno;
-    }
-    if (why != 0) {
-        link_failed(k, strerror(why));
-        return;
-    }
-    int rc = event_del(k->writable);
-    assert(rc == 0);
-    k->writing = false;
-    rc = event_add(k->readable, NULL);
-    assert(rc == 0);
-    k->state = LINK_SECURING;
-    k->due = k->dialed_ms + HELLO_TIMEOUT_MS; /* a hint may have shortened it */
-    secure(k);
-}
-
 static void on_writable(evutil_socket_t fd, short what, void *ctx)
 {
     struct link *k = ctx;
-    if (k->state == LINK_CONNECTING) {
-        on_connected(k);
-    } else if (!link_write(k)) {
-        if (k->state == LINK_UP) {
-            link_down(k, channel_why(&k->channel));
-        } else {
-            link_failed(k, channel_why(&k->channel));
-        }
+    if (!link_write(k)) {
+        link_down(k, channel_why(&k->channel));
     }
 }
 
-/* Takes the channel. */
-static void link_set_channel(struct link *k, const struct channel *channel)
+/* ---- connecting */
+
+/* Takes a channel whose hello is over; `rest` came after that. */
+static void link_attach(struct link *k, struct channel *channel,
+                        struct bytes rest)
 {
+    link_release(k);
     k->channel = *channel;
-    int fd = channel->fd;
+    *channel = (struct channel){.fd = -1};
+    int fd = k->channel.fd;
     struct event_base *base = k->links->opt.base;
     k->readable = event_new(base, fd, EV_READ | EV_PERSIST, on_readable, k);
     k->writable = event_new(base, fd, EV_WRITE | EV_PERSIST, on_writable, k);
-    if (k->readable == NULL || k->writable == NULL) {
+    if (k->readable == NULL || k->writable == NULL ||
+        event_add(k->readable, NULL) != 0) {
         fatal("cluster", "cannot add an event to the event base");
     }
-}
-
-static void link_connect(struct link *k, const struct endpoint *to)
-{
-    int fd = endpoint_dial(to);
-    if (fd < 0) {
-        link_failed(k, strerror(errno));
-        return;
+    link_came_up(k);
+    if (k->state == LINK_UP && rest.len > 0) {
+        long used = link_frames(k, rest);
+        if (used < 0) {
+            link_down(k, "protocol error");
+            return;
+        }
+        buf_add(&k->in, rest.p + used, rest.len - (size_t)used);
     }
-    endpoint_tune(fd, k->links->opt.dead_ms);
-    struct channel channel = channel_dial(fd, k->links->opt.tls, k->node);
-    link_set_channel(k, &channel);
-    k->state = LINK_CONNECTING;
-    int rc = event_add(k->writable, NULL);
-    assert(rc == 0);
-    k->writing = true;
 }
 
-static void on_resolved(void *ctx, int rc, const struct endpoint *to)
+static void on_dialed(void *ctx, struct dialer_result *result)
 {
     struct link *k = ctx;
-    assert(k->state == LINK_RESOLVING);
-    if (rc != 0) {
-        link_failed(k, "the address cannot be resolved");
+    if (result->channel.fd < 0) {
+        link_failed(k);
         return;
     }
-    link_connect(k, to);
+    if (result->is_at_address && k->dials_fallback) {
+        k->links->used_fallback = true;
+    } else if (result->is_at_address) {
+        link_host_confirm(&k->host, result->channel.fd);
+    }
+    link_attach(k, &result->channel, result->rest);
 }
 
 static void link_dial(struct link *k)
 {
     assert(k->state == LINK_IDLE && k->member);
-    k->dialed_ms = clock_mono_ms();
-    k->due = k->dialed_ms +
-             (k->dials_hint ? k->links->opt.dead_ms : HELLO_TIMEOUT_MS);
-    struct endpoint to;
-    if (endpoint_numeric(link_dialed_address(k), &to) == 0) {
-        link_connect(k, &to);
-        return;
-    }
-    k->state = LINK_RESOLVING;
-    k->lookup = endpoint_lookup_start(
-        k->links->opt.base, link_dialed_address(k),
-        k->failures / link_address_count(k), on_resolved, k);
-    if (k->lookup == NULL) {
-        link_failed(k, strerror(errno));
-    }
+    struct links *l = k->links;
+    k->state = LINK_DIALING;
+    k->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
+    k->dialer = dialer_create(&(struct dialer_options){
+        .base = l->opt.base,
+        .address = dialed_address(k),
+        .node = k->node,
+        .tls = l->opt.tls,
+        .dead_ms = l->opt.dead_ms,
+        .hello = hello_for_dialer(&l->origin),
+        .done = on_dialed,
+        .ctx = k,
+    });
+    link_dial_hint(k);
 }
 
 /* ---- the set */
@@ -556,7 +437,8 @@ static void link_set_member(struct link *k, const char *address)
     k->hint[0] = '\0';
     if (k->state != LINK_UP) {
         k->backoff_ms = LINK_BACKOFF_MIN_MS;
-        k->logged = 0;
+        k->dials_fallback = false;
+        memset(k->reasons, 0, sizeof k->reasons);
         link_release(k);
         link_schedule(k);
     }
@@ -603,7 +485,7 @@ static bool link_accepts_host(struct link *k, int fd)
                         k->state == LINK_UP ? k->channel.fd : -1, fd, now_ms);
     if (verdict == LINK_HOST_REDIAL) {
         link_down(k, "another host connected with its node id");
-        k->failures = 0; /* not the fallback's turn */
+        k->dials_fallback = false;
         k->due = k->member ? now_ms : k->due;
     } else if (verdict == LINK_HOST_REFUSE) {
         /* If the linked peer has closed its end, this resets the link. */
@@ -616,7 +498,7 @@ void links_adopt(struct links *l, struct channel *channel, uint64_t node,
                  struct bytes rest)
 {
     struct link *k = link_get(l, node);
-    if ((k->state == LINK_SECURING || k->state == LINK_HELLO) &&
+    if (k->state == LINK_DIALING && dialer_is_connected(k->dialer) &&
         dials_first(k)) {
         /* Both dialed, and the peer is answering mine: it will do. */
         channel_close(channel);
@@ -629,20 +511,7 @@ void links_adopt(struct links *l, struct channel *channel, uint64_t node,
     if (k->state == LINK_UP) {
         link_down(k, "replaced by a new connection");
     }
-    link_release(k);
-    link_set_channel(k, channel);
-    *channel = (struct channel){.fd = -1};
-    int rc = event_add(k->readable, NULL);
-    assert(rc == 0);
-    link_came_up(k);
-    if (k->state == LINK_UP && rest.len > 0) {
-        long used = link_frames(k, rest);
-        if (used < 0) {
-            link_down(k, "protocol error");
-            return;
-        }
-        buf_add(&k->in, rest.p + used, rest.len - (size_t)used);
-    }
+    link_attach(k, channel, rest);
 }
 
 bool links_up(const struct links *l, uint64_t node)
@@ -701,13 +570,8 @@ void links_tick(struct links *l, uint64_t now_ms)
         case LINK_IDLE:
             link_dial(k);
             break;
-        case LINK_RESOLVING:
-            link_failed(k, "name resolution timed out");
-            break;
-        case LINK_CONNECTING:
-        case LINK_SECURING:
-        case LINK_HELLO:
-            link_failed(k, "connection attempt timed out");
+        case LINK_DIALING:
+            link_failed(k);
             break;
         case LINK_UP:
             link_look(k, now_ms);

@@ -7,7 +7,7 @@
  * its members, and a pair connects also if only one side can reach the other.
  * An accepted connection replaces what there was: the peer would not have
  * dialed if its end of the old one were alive. link_host.h has the exception.
- * After a failed dial, an address from link_hint.h is dialed too.
+ * An address from link_hint.h is dialed beside those of the member's name.
  * Nodes that are no members are not dialed, but may dial.
  *
  * Owner: the cluster thread. Limits: LINK_OUT_MAX bytes wait per link, then it

@@ -2,7 +2,6 @@
 
 #include <arpa/inet.h>
 #include <assert.h>
-#include <stdio.h>
 #include <string.h>
 
 void link_hint_encode(struct buf *list, const struct link_hint *hint)
@@ -31,23 +30,4 @@ bool link_hint_decode(struct reader *list, struct link_hint *out)
     }
     memcpy(out->host, host.p, host.len);
     return strlen(out->host) == host.len && is_ip_address(out->host);
-}
-
-bool link_hint_address(const struct link_hint *hint, const char *member_address,
-                       char out[CLUSTER_ADDRESS_SIZE])
-{
-    struct endpoint numeric;
-    const char *port = strrchr(member_address, ':');
-    if (port == NULL || endpoint_numeric(member_address, &numeric) == 0) {
-        return false;
-    }
-    bool is_ipv6 = strchr(hint->host, ':') != NULL;
-    char address[CLUSTER_ADDRESS_SIZE];
-    int len = snprintf(address, sizeof address, "%s%s%s%s", is_ipv6 ? "[" : "",
-                       hint->host, is_ipv6 ? "]" : "", port);
-    if (len < 0 || (size_t)len >= sizeof address) {
-        return false;
-    }
-    memcpy(out, address, (size_t)len + 1);
-    return true;
 }

@@ -9,8 +9,8 @@
 #define CLUSTER_NET_LINK_HINT_H
 
 #include "base/bytes.h"
+#include "base/net/endpoint.h"
 #include "cluster/common/types.h"
-#include "cluster/net/endpoint.h"
 
 struct link_hint {
     uint64_t node; /* 1 to CLUSTER_NODES_MAX */
@@ -20,10 +20,5 @@ struct link_hint {
 void link_hint_encode(struct buf *list, const struct link_hint *hint);
 /* Reads the next hint. Returns false at the end, or if the rest is invalid. */
 bool link_hint_decode(struct reader *list, struct link_hint *out);
-
-/* Writes the hint's host with the port of `member_address`. Returns false
- * unless that address has a host name: a numeric one is never stale. */
-bool link_hint_address(const struct link_hint *hint, const char *member_address,
-                       char out[CLUSTER_ADDRESS_SIZE]);
 
 #endif

@@ -7,7 +7,7 @@
 #ifndef CLUSTER_NET_LINK_HOST_H
 #define CLUSTER_NET_LINK_HOST_H
 
-#include "cluster/net/endpoint.h"
+#include "base/net/endpoint.h"
 
 #include <stdint.h>
 

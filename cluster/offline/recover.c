@@ -2,7 +2,7 @@
 #include "cluster/offline/offline.h"
 
 #include "base/hash.h"
-#include "cluster/net/endpoint.h"
+#include "base/net/endpoint.h"
 #include "cluster/offline/found.h"
 #include "cluster/offline/steps.h"
 #include "storage/dir.h"
@@ -38,11 +38,7 @@ static bool answers_at(const struct endpoint *e)
         return false;
     }
     struct pollfd p = {.fd = fd, .events = POLLOUT};
-    int error = 0;
-    socklen_t len = sizeof error;
-    bool there = poll(&p, 1, ANSWER_MS) == 1 &&
-                 getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) == 0 &&
-                 error == 0;
+    bool there = poll(&p, 1, ANSWER_MS) == 1 && endpoint_dial_error(fd) == 0;
     (void)close(fd); /* nothing was written to it */
     return there;
 }

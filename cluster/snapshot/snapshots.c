@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "cluster/common/message.h"
 #include "cluster/common/types.h"
-#include "cluster/net/endpoint.h"
+#include "cluster/net/hello_dialer.h"
 #include "cluster/snapshot/receive.h"
 #include "cluster/snapshot/stream.h"
 
@@ -18,7 +18,7 @@ enum sending_state {
     SENDING_NONE,
     SENDING_ASKED,    /* asks for a checkpoint at the next tick */
     SENDING_WAITS,    /* for a checkpoint; `due` */
-    SENDING_RESOLVES, /* the address; `due` */
+    SENDING_DIALS,    /* `due` */
     SENDING_STREAMS,
     SENDING_FAILED, /* `sent` is called at the next tick */
 };
@@ -30,17 +30,15 @@ struct sending {
     uint64_t at_least;
     uint64_t due;
     char address[sizeof((struct cluster_member *)0)->address];
-    int fd;            /* of an export, until its stream has it; else -1 */
-    unsigned failures; /* of streams: whose turn it is, of several addresses */
-    /* Toggled by each failure: the name may lead to the node's old address. */
-    bool dials_linked_host;
-    struct endpoint_lookup *lookup;
+    int fd; /* of an export, until its stream has it; else -1 */
+    struct dialer *dialer;
     struct snapshot_stream *stream;
     bool unpinned; /* snapshots_unpin() has cancelled that stream */
 };
 
 struct snapshots {
     struct snapshots_options opt;
+    struct hello_origin origin;
     struct tables *state;
     struct sending sending[CLUSTER_NODES_MAX + 1]; /* by node; 0: the export */
     struct snapshot_receive *receiving;
@@ -55,6 +53,9 @@ struct snapshots *snapshots_create(const struct snapshots_options *opt)
     struct snapshots *s = mem_zalloc(1, sizeof *s);
     s->opt = *opt;
     s->opt.tls = channel_context_ref(opt->tls);
+    s->origin = (struct hello_origin){.self = opt->self,
+                                      .incarnation = opt->incarnation,
+                                      .purpose = HELLO_SNAPSHOT};
     for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
         s->sending[node].snapshots = s;
         s->sending[node].node = node;
@@ -68,8 +69,8 @@ void snapshots_stop(struct snapshots *s)
     s->stopped = true;
     for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
         struct sending *to = &s->sending[node];
-        endpoint_lookup_cancel(to->lookup);
-        to->lookup = NULL;
+        dialer_destroy(to->dialer);
+        to->dialer = NULL;
         if (to->stream != NULL) {
             snapshot_stream_interrupt(to->stream);
         }
@@ -101,7 +102,7 @@ void snapshots_destroy(struct snapshots *s)
     }
     for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
         assert(s->sending[node].stream == NULL);
-        assert(s->sending[node].lookup == NULL);
+        assert(s->sending[node].dialer == NULL);
         close_export(&s->sending[node]);
     }
     assert(s->receiving == NULL);
@@ -121,31 +122,25 @@ static void sending_failed(struct sending *to, const char *why)
 {
     log_warning("cluster", "snapshot not sent peer_node=%llu reason=\"%s\"",
                 (unsigned long long)to->node, why);
-    endpoint_lookup_cancel(to->lookup);
-    to->lookup = NULL;
+    dialer_destroy(to->dialer);
+    to->dialer = NULL;
     close_export(to);
-    to->dials_linked_host |= to->state == SENDING_RESOLVES;
     to->state = SENDING_FAILED;
     to->due = 0; /* at the next tick: the caller may be in mid-turn */
 }
 
-/* `at` NULL: the export. */
-static void sending_stream(struct sending *to, const struct endpoint *at)
+static void sending_stream(struct sending *to, struct channel channel,
+                           struct bytes rest)
 {
     struct snapshots *s = to->snapshots;
     struct snapshot_stream_options opt = {
-        .self = s->opt.self,
         .node = to->node,
-        .fd = to->fd,
-        .incarnation = atomic_load(s->opt.incarnation),
-        .tls = s->opt.tls,
+        .channel = channel,
+        .rest = rest,
         .state = s->state,
         .at_least = to->at_least,
         .done = s->opt.done,
     };
-    if (at != NULL) {
-        opt.to = *at;
-    }
     to->fd = -1;
     to->state = SENDING_STREAMS;
     to->due = UINT64_MAX;
@@ -160,41 +155,37 @@ static void sending_stream(struct sending *to, const struct endpoint *at)
                (unsigned long long)to->node, (unsigned long long)to->at_least);
 }
 
-static void on_resolved(void *ctx, int rc, const struct endpoint *at)
+static void on_dialed(void *ctx, struct dialer_result *result)
 {
     struct sending *to = ctx;
-    if (rc != 0) {
-        sending_failed(to, "the address cannot be resolved");
+    if (result->channel.fd < 0) {
+        sending_failed(to, dialer_why(to->dialer));
         return;
     }
-    endpoint_lookup_cancel(to->lookup);
-    to->lookup = NULL;
-    sending_stream(to, at);
+    dialer_destroy(to->dialer);
+    to->dialer = NULL;
+    sending_stream(to, result->channel, result->rest);
 }
 
-static void sending_resolve(struct sending *to)
+static void sending_begin(struct sending *to)
 {
-    struct endpoint at;
+    struct snapshots *s = to->snapshots;
     if (to->node == 0) {
-        sending_stream(to, NULL);
+        sending_stream(to, (struct channel){.fd = to->fd}, (struct bytes){0});
         return;
     }
-    if (endpoint_numeric(to->address, &at) == 0) {
-        sending_stream(to, &at);
-        return;
-    }
-    if (to->dials_linked_host && endpoint_linked(to->node, to->address, &at)) {
-        sending_stream(to, &at);
-        return;
-    }
-    to->dials_linked_host = false;
-    to->state = SENDING_RESOLVES;
-    to->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
-    to->lookup = endpoint_lookup_start(to->snapshots->opt.base, to->address,
-                                       to->failures, on_resolved, to);
-    if (to->lookup == NULL) {
-        sending_failed(to, "out of file descriptors or threads");
-    }
+    to->state = SENDING_DIALS;
+    to->due = clock_mono_ms() + STREAM_STALL_MS;
+    to->dialer = dialer_create(&(struct dialer_options){
+        .base = s->opt.base,
+        .address = to->address,
+        .node = to->node,
+        .tls = s->opt.tls,
+        .dead_ms = STREAM_STALL_MS,
+        .hello = hello_for_dialer(&s->origin),
+        .done = on_dialed,
+        .ctx = to,
+    });
 }
 
 void snapshots_state(struct snapshots *s, struct tables *state)
@@ -207,7 +198,7 @@ void snapshots_checkpointed(struct snapshots *s, uint64_t index)
     for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
         struct sending *to = &s->sending[node];
         if (to->state == SENDING_WAITS && index >= to->at_least) {
-            sending_resolve(to);
+            sending_begin(to);
         }
     }
 }
@@ -290,7 +281,7 @@ void snapshots_interrupt(struct snapshots *s)
         switch (to->state) {
         case SENDING_ASKED:
         case SENDING_WAITS:
-        case SENDING_RESOLVES:
+        case SENDING_DIALS:
             sending_failed(to, "interrupted");
             break;
         case SENDING_STREAMS:
@@ -367,8 +358,6 @@ static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
             (unsigned long long)to->node, (unsigned long long)stream->index,
             (unsigned long long)stream->bytes);
     } else {
-        to->failures += !to->dials_linked_host;
-        to->dials_linked_host = !to->dials_linked_host;
         log_warning("cluster", "snapshot not sent peer_node=%llu reason=\"%s\"",
                     (unsigned long long)to->node, stream->why);
     }
@@ -521,8 +510,8 @@ static void sending_tick(struct sending *to, uint64_t now_ms)
     case SENDING_WAITS:
         sending_failed(to, "timed out waiting for a checkpoint");
         break;
-    case SENDING_RESOLVES:
-        sending_failed(to, "name resolution timed out");
+    case SENDING_DIALS:
+        sending_failed(to, dialer_why(to->dialer));
         break;
     case SENDING_FAILED:
         to->state = SENDING_NONE;

@@ -1,5 +1,5 @@
 /* Which snapshots are on their way: at most one stream to each node, each
- * waiting for its checkpoint, its address, then its thread; and at most one
+ * waiting for its checkpoint, its connection, then its thread; and at most one
  * incoming, which holds the staging directory until it is installed or
  * dropped.
  *

@@ -28,49 +28,6 @@ static int fail(struct snapshot_stream *s, const char *what, int rc)
     return rc;
 }
 
-/* Sends what the hello wants to say, feeds it what comes. */
-static int say_hello(struct stream_io *io, struct cluster_hello *h)
-{
-    for (;;) {
-        struct buf out = {0};
-        int said = cluster_hello_step(h, &io->in, &out);
-        int rc = stream_io_send(io, buf_bytes(&out));
-        buf_close(&out);
-        if (said != 0 || rc != 0) {
-            return said == 1 ? rc : said < 0 ? said : rc;
-        }
-        rc = stream_io_receive(io, WIRE_HELLO_MAX);
-        if (rc != 0) {
-            return rc;
-        }
-    }
-}
-
-static int begin(struct snapshot_stream *s)
-{
-    struct snapshot_stream_run *run = s->run;
-    int rc =
-        stream_io_connect(&run->io, &run->opt.to, run->opt.tls, run->opt.node);
-    if (rc == ERR_DENIED) {
-        (void)snprintf(s->why, sizeof s->why, "%s",
-                       channel_why(&run->io.channel));
-        return rc;
-    }
-    if (rc != 0) {
-        return fail(s, "connect", rc);
-    }
-    struct hello_intro intro = {
-        .from = run->opt.self->id,
-        .to = run->opt.node,
-        .incarnation = run->opt.incarnation,
-        .purpose = HELLO_SNAPSHOT,
-    };
-    struct cluster_hello *h = hello_dial(run->opt.self, &intro);
-    rc = say_hello(&run->io, h);
-    cluster_hello_end(h);
-    return rc == 0 ? 0 : fail(s, "hello", rc);
-}
-
 /* Sends the bytes of `b` in frames. */
 static int send_chunks(struct snapshot_stream *s, struct bytes b)
 {
@@ -163,10 +120,8 @@ static int await_result(struct snapshot_stream *s)
 static void run_stream(void *arg)
 {
     struct snapshot_stream *s = arg;
-    bool peer = s->node != 0;
-    int rc = peer ? begin(s) : 0;
-    rc = rc != 0 ? rc : send_state(s);
-    rc = rc != 0 || !peer ? rc : await_result(s);
+    int rc = send_state(s);
+    rc = rc != 0 || s->node == 0 ? rc : await_result(s);
     s->ok = rc == 0;
     stream_io_end(&s->run->io);
     inbox_post(s->run->opt.done, &s->item);
@@ -180,9 +135,8 @@ snapshot_stream_start(const struct snapshot_stream_options *opt)
     s->node = opt->node;
     s->run = mem_zalloc(1, sizeof *s->run);
     s->run->opt = *opt;
-    s->run->opt.tls = channel_context_ref(opt->tls);
-    struct channel plain = {.fd = opt->node == 0 ? opt->fd : -1};
-    stream_io_init(&s->run->io, &plain, STREAM_STALL_MS);
+    stream_io_init(&s->run->io, &s->run->opt.channel, STREAM_STALL_MS);
+    buf_add(&s->run->io.in, opt->rest.p, opt->rest.len);
     s->run->thread = thread_try_start("snapshot-send", run_stream, s);
     if (s->run->thread == NULL) {
         (void)snprintf(s->why, sizeof s->why, THREAD_START_ERROR);
@@ -214,7 +168,6 @@ void snapshot_stream_finish(struct snapshot_stream *s)
 {
     snapshot_stream_join(s);
     stream_io_close(&s->run->io);
-    channel_context_unref(s->run->opt.tls);
     mem_free(s->run);
     mem_free(s);
 }

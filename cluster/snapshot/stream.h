@@ -1,7 +1,6 @@
 /* Sends one snapshot to one node, or as plain bytes to a socket: a thread of
- * its own that dials the peer's cluster listener, opens a read transaction on
- * the state and streams it with TCP's back-pressure; blocking I/O,
- * interruptible.
+ * its own that opens a read transaction on the state and streams it with TCP's
+ * back-pressure; blocking I/O, interruptible.
  *
  * Owner: the cluster thread. The state stays open until the stream was joined.
  * Limits: STREAM_STALL_MS without progress ends it. */
@@ -9,8 +8,7 @@
 #define CLUSTER_SNAPSHOT_STREAM_H
 
 #include "base/inbox.h"
-#include "cluster/net/endpoint.h"
-#include "cluster/net/hello.h"
+#include "base/tls/channel.h"
 #include "storage/table.h"
 
 #define STREAM_STALL_MS 10000u
@@ -18,12 +16,9 @@
 #define STREAM_RESULT_MS 120000u
 
 struct snapshot_stream_options {
-    const struct hello_self *self;
-    uint64_t node; /* 0: to `fd`, without frames; the end closes it */
-    int fd;
-    uint64_t incarnation;
-    struct endpoint to;
-    struct channel_context *tls; /* NULL: none */
+    uint64_t node;          /* 0: without frames; the end closes the socket */
+    struct channel channel; /* taken; a node has accepted its hello */
+    struct bytes rest;      /* input after that hello; copied */
     struct tables *state;
     uint64_t at_least; /* the state's position must not be before this index */
     struct inbox *done;

@@ -4,19 +4,16 @@
 #include "base/log.h"
 #include "base/os/descriptors.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <poll.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 void stream_io_init(struct stream_io *io, struct channel *channel,
                     unsigned timeout_ms)
 {
-    *io = (struct stream_io){.channel.fd = -1, .timeout_ms = timeout_ms};
-    if (channel != NULL) {
-        io->channel = *channel;
-        *channel = (struct channel){.fd = -1};
-    }
+    *io = (struct stream_io){.channel = *channel, .timeout_ms = timeout_ms};
+    *channel = (struct channel){.fd = -1};
     io->wake_fd = descriptors_eventfd();
     if (io->wake_fd < 0) {
         fatal("cluster", "eventfd: %s", strerror(errno));
@@ -67,41 +64,6 @@ bool stream_io_interrupted(const struct stream_io *io)
 {
     struct pollfd p = {.fd = io->wake_fd, .events = POLLIN};
     return poll(&p, 1, 0) == 1;
-}
-
-static int handshake(struct stream_io *io)
-{
-    int done = channel_handshake(&io->channel);
-    while (done == 0) {
-        int rc = wait_for(io, POLLIN);
-        if (rc != 0) {
-            return rc;
-        }
-        done = channel_handshake(&io->channel);
-    }
-    return done < 0 ? done : 0;
-}
-
-int stream_io_connect(struct stream_io *io, const struct endpoint *to,
-                      struct channel_context *tls, uint64_t node)
-{
-    assert(io->channel.fd < 0);
-    int fd = endpoint_dial(to);
-    if (fd < 0) {
-        return ERR_IO;
-    }
-    endpoint_tune(fd, io->timeout_ms);
-    io->channel = channel_dial(fd, tls, node);
-    int rc = wait_for(io, POLLOUT);
-    if (rc != 0) {
-        return rc;
-    }
-    int why = 0;
-    socklen_t len = sizeof why;
-    if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &why, &len) != 0 || why != 0) {
-        return ERR_IO;
-    }
-    return handshake(io);
 }
 
 int stream_io_send(struct stream_io *io, struct bytes b)

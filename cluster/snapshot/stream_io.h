@@ -8,17 +8,16 @@
 
 #include "base/bytes.h"
 #include "base/tls/channel.h"
-#include "cluster/net/endpoint.h"
 #include "cluster/net/wire.h"
 
 struct stream_io {
-    struct channel channel; /* fd -1: none yet */
+    struct channel channel;
     int wake_fd;
     unsigned timeout_ms; /* without any progress */
     struct buf in;       /* read, not yet consumed */
 };
 
-/* Takes the channel; NULL: none yet. */
+/* Takes the channel. */
 void stream_io_init(struct stream_io *io, struct channel *channel,
                     unsigned timeout_ms);
 void stream_io_close(struct stream_io *io);
@@ -30,9 +29,6 @@ bool stream_io_interrupted(const struct stream_io *io);
 
 /* All return 0, ERR_IO, ERR_TIMEOUT or ERR_CLOSED (interrupted, or the peer
  * closed). */
-/* Also ERR_DENIED: channel_why(). */
-int stream_io_connect(struct stream_io *io, const struct endpoint *to,
-                      struct channel_context *tls, uint64_t node);
 int stream_io_send(struct stream_io *io, struct bytes b);
 /* Adds what is there, at least one byte and at most `max`, to io->in. */
 int stream_io_receive(struct stream_io *io, size_t max);

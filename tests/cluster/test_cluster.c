@@ -1,7 +1,7 @@
 #include "tests/cluster/node.h"
 
+#include "base/net/endpoint.h"
 #include "cluster/core/core.h"
-#include "cluster/net/endpoint.h"
 
 #include <criterion/criterion.h>
 #include <poll.h>
@@ -367,7 +367,8 @@ Test(cluster, a_worker_reaches_its_peers_mesh)
     cr_assert_eq(endpoint_numeric(nodes[2].address, &to), 0);
     int fd = socket(to.addr.ss_family, SOCK_STREAM, 0);
     cr_assert_eq(connect(fd, (struct sockaddr *)&to.addr, to.len), 0);
-    struct cluster_hello *h = cluster_hello_begin(nodes[1].cluster, 2, 3);
+    struct dialer_hello hello = cluster_mesh_hello(nodes[1].cluster);
+    struct cluster_hello *h = hello.begin(hello.ctx, 2, 3);
     cr_assert_eq(hello_over(fd, h), 1);
     cluster_hello_end(h);
     node_await(nodes[2].meshes == 1);

@@ -16,10 +16,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     while (link_hint_decode(&list, &hint)) {
         link_hint_encode(&again, &hint);
         assert(again.len <= size && memcmp(again.data, data, again.len) == 0);
-        char address[CLUSTER_ADDRESS_SIZE];
+        struct host_port address = {.port = 7880};
+        memcpy(address.host, hint.host, sizeof hint.host);
         struct endpoint numeric;
-        bool is_valid = link_hint_address(&hint, "node.test:7880", address) &&
-                        endpoint_numeric(address, &numeric) == 0;
+        bool is_valid = endpoint_of_ip(&address, &numeric) == 0;
         assert(is_valid);
     }
     buf_close(&again);

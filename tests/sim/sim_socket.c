@@ -7,7 +7,7 @@
 
 #include <errno.h>
 #include <event2/event.h>
-#include <event2/util.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -78,12 +78,11 @@ int setsockopt(int fd, int level, int name, const void *value, socklen_t len)
 }
 
 /* The name of a node ends in its number. */
-int evutil_getaddrinfo(const char *host, const char *port,
-                       const struct evutil_addrinfo *hints,
-                       struct evutil_addrinfo **out)
+int getaddrinfo(const char *host, const char *port,
+                const struct addrinfo *hints, struct addrinfo **out)
 {
     struct {
-        struct evutil_addrinfo info;
+        struct addrinfo info;
         struct sockaddr_in address;
     } *found = mem_zalloc(1, sizeof(*found));
     found->address.sin_port =
@@ -94,7 +93,7 @@ int evutil_getaddrinfo(const char *host, const char *port,
     return 0;
 }
 
-void evutil_freeaddrinfo(struct evutil_addrinfo *found)
+void freeaddrinfo(struct addrinfo *found)
 {
     mem_free(found);
 }

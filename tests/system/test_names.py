@@ -1,10 +1,17 @@
 """Nodes that know each other by host name. Each node runs in a mount namespace in which
-/etc/hosts is a file of the test."""
+/etc/hosts is a file of the test. A test with a name server also has its own network."""
+import collections
 import os
 import pathlib
 import re
 import shutil
+import socket
+import socketserver
+import struct
 import subprocess
+import sys
+import tempfile
+import threading
 import unittest
 
 import mqtt
@@ -75,8 +82,58 @@ class NamedCluster(Cluster):
                                       for number, address in addresses))
 
 
+class RotatingNames(socketserver.BaseRequestHandler):
+    """Gives nodeN.test two A records, and swaps them after each answer, as dnsmasq does. Nothing
+    listens at the one that comes first."""
+    answers = collections.Counter()
+
+    def handle(self):
+        query, server = self.request
+        question = query[12:query.index(0, 12) + 5]
+        name = re.fullmatch(rb"\x05node(\d)\x04test\0\0\x01\0\x01", question)
+        records = []
+        if name:
+            number = int(name[1])
+            records = ["127.0.1.2%d" % number, "127.0.1.1%d" % number]
+            if self.answers[number] % 2:
+                records.reverse()
+            self.answers[number] += 1
+        server.sendto(query[:2] + struct.pack(">5H", 0x8580, 1, len(records), 0, 0) + question +
+                      b"".join(struct.pack(">3HIH", 0xC00C, 1, 1, 0, 4) + socket.inet_aton(record)
+                               for record in records), self.client_address)
+
+
 @unittest.skipUnless(has_namespaces(), "this user cannot create a mount namespace")
 class NamesTest(unittest.TestCase):
+    def run_in_own_network(self):
+        """Runs this test again where the only name server is at 127.0.0.1."""
+        with tempfile.TemporaryDirectory() as files:
+            pathlib.Path(files, "resolv.conf").write_text("nameserver 127.0.0.1\n")
+            pathlib.Path(files, "nsswitch.conf").write_text("hosts: dns\n")
+            done = subprocess.run(
+                ["unshare", "--net", "--mount", *(["-r"] if os.geteuid() else []), "sh", "-ec",
+                 'ip link set lo up; cd "$0"; for f in *; do mount --bind $f /etc/$f; done; '
+                 'cd -; exec "$@"', files, sys.executable, __file__, self.id().partition(".")[2]],
+                env=dict(os.environ, OWN_NETWORK="1"), stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT, text=True, timeout=240)
+        self.assertEqual(done.returncode, 0, done.stdout)
+
+    def test_a_closed_address_and_a_rotating_name_server(self):
+        if "OWN_NETWORK" not in os.environ:
+            self.run_in_own_network()
+            return
+        server = self.enterContext(socketserver.UDPServer(("127.0.0.1", 53), RotatingNames))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        with NamedCluster(2, [(n, "127.0.1.1%d" % n) for n in (1, 2, 3)]) as c:
+            new = c.add_blank()
+            new.start()
+            c.leader().api("/api/v5/cluster/members", "POST", {
+                "id": new.number, "address": "node3.test:%d" % new.peer})
+            new.wait_serving(30)  # by a snapshot
+            self.assert_qos0_arrives(new, senders=c.nodes[:2])
+            self.assertEqual([node.log_count("snapshot not sent") for node in c.nodes], [0, 0, 0])
+
     def test_every_address_of_a_name_is_tried(self):
         # No node listens on ::1.
         with NamedCluster(2, [(n, a) for n in (1, 2, 3) for a in ("::1", "127.0.0.1")]) as c:

@@ -8,7 +8,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "cluster/net/endpoint.h"
+#include "base/net/endpoint.h"
 
 #include <assert.h>
 #include <event2/buffer.h>

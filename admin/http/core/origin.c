@@ -1,6 +1,7 @@
 #include "admin/http/core/origin.h"
 
 #include "base/bytes.h"
+#include "base/net/address.h"
 
 #include <arpa/inet.h>
 #include <strings.h>
@@ -8,10 +9,7 @@
 /* Without port and brackets. */
 static struct bytes name_of(const char *host)
 {
-    if (host[0] == '[') {
-        return bytes_of(host + 1, strcspn(host + 1, "]"));
-    }
-    return bytes_of(host, strcspn(host, ":"));
+    return address_split(bytes_str(host)).host;
 }
 
 static bool same(struct bytes name, const char *other, size_t len)

@@ -1,6 +1,7 @@
 #include "admin/http/core/proxy.h"
 
 #include "admin/json/text.h"
+#include "base/net/address.h"
 
 #include <ctype.h>
 #include <event2/http.h>
@@ -179,14 +180,7 @@ static struct bytes pop_item(struct bytes *list)
 /* Some load balancers write "192.0.2.1:4711" and "[2001:db8::1]:4711". */
 static struct bytes without_port(struct bytes item)
 {
-    const uint8_t *bracket = memchr(item.p, ']', item.len);
-    if (bracket != NULL && item.p[0] == '[') {
-        return bytes_of(item.p + 1, (size_t)(bracket - item.p) - 1);
-    }
-    const uint8_t *colon = memchr(item.p, ':', item.len);
-    return colon != NULL && colon == memrchr(item.p, ':', item.len)
-               ? bytes_of(item.p, (size_t)(colon - item.p))
-               : item;
+    return address_split(item).host;
 }
 
 void proxies_find_caller(const struct proxies *p, struct bytes forwarded_for,

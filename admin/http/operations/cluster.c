@@ -6,6 +6,7 @@
 #include "admin/http/operations/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/net/address.h"
 
 #include <stdio.h>
 
@@ -213,8 +214,9 @@ void api_cluster_join(struct request *q)
                       "id must be an integer from 1 to 63");
         return;
     }
-    if (address.len == 0 || address.len >= sizeof c.address ||
-        memchr(address.p, ':', address.len) == NULL) {
+    struct host_port at;
+    if (address.len >= sizeof c.address || !address_parse(address, &at) ||
+        at.host[0] == '\0' || at.port == 0) {
         request_error(q, 400, "BAD_REQUEST",
                       "invalid address \"%s\": expected the HOST:PORT of the "
                       "node's cluster_listener, at most 63 bytes",

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/records.h"
 #include "admin/http/validate/validate_common.h"
+#include "base/net/address.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -10,33 +11,19 @@
 /* "1884", ":1884", "192.0.2.1:1884", "[::1]:1884" */
 static bool take_bind(struct listener_spec *a, struct bytes bind)
 {
-    char text[INET6_ADDRSTRLEN + 8] = {0};
     uint8_t binary[sizeof(struct in6_addr)];
+    struct host_port at = {0};
     uint64_t port = 0;
-    if (bind.len == 0 || bind.len >= sizeof text) {
+    if (!text_number(bind, &port) && address_parse(bind, &at)) {
+        port = at.port;
+    }
+    if (port == 0 || port > UINT16_MAX ||
+        strlen(at.host) >= sizeof a->address ||
+        (at.host[0] != '\0' && inet_pton(AF_INET, at.host, binary) != 1 &&
+         inet_pton(AF_INET6, at.host, binary) != 1)) {
         return false;
     }
-    memcpy(text, bind.p, bind.len);
-    char *colon = strrchr(text, ':');
-    char *address = text;
-    if (colon != NULL) {
-        *colon = '\0';
-    }
-    size_t len = strlen(address);
-    if (colon == NULL) {
-        address = text + len;
-    } else if (len > 2 && address[0] == '[' && address[len - 1] == ']') {
-        address[len - 1] = '\0';
-        address++;
-    }
-    if (!text_number(bytes_str(colon == NULL ? text : colon + 1), &port) ||
-        port == 0 || port > UINT16_MAX ||
-        strlen(address) >= sizeof a->address ||
-        (address[0] != '\0' && inet_pton(AF_INET, address, binary) != 1 &&
-         inet_pton(AF_INET6, address, binary) != 1)) {
-        return false;
-    }
-    memcpy(a->address, address, strlen(address) + 1);
+    memcpy(a->address, at.host, strlen(at.host) + 1);
     a->port = (uint16_t)port;
     return true;
 }

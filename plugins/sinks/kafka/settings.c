@@ -1,5 +1,6 @@
 #include "plugins/sinks/kafka/settings.h"
 
+#include "base/net/address.h"
 #include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/common/result.h"
 #include "plugins/sinks/common/template.h"
@@ -24,24 +25,19 @@ bool kafka_topic_is_valid(struct bytes name)
 static bool is_server_list(const char *text)
 {
     for (;;) {
-        size_t host = strspn(text, NAME_CHARACTERS);
-        if (text[0] == '[') {
-            host = 1 + strspn(text + 1, "0123456789abcdefABCDEF:.");
-            host = text[host] == ']' ? host + 1 : 0;
-        }
-        if (host == 0 || text[host] != ':') {
+        size_t len = strcspn(text, ",");
+        struct host_port at;
+        if (!address_parse(bytes_of(text, len), &at) || at.port == 0 ||
+            at.host[0] == '\0' ||
+            at.host[strspn(at.host, text[0] == '[' ? "0123456789abcdefABCDEF:."
+                                                   : NAME_CHARACTERS)] !=
+                '\0') {
             return false;
         }
-        text += host + 1;
-        size_t digits = strspn(text, "0123456789");
-        unsigned long port = digits > 0 ? strtoul(text, NULL, 10) : 0;
-        if (port == 0 || port > 65535) {
-            return false;
+        if (text[len] == '\0') {
+            return true;
         }
-        if (text[digits] != ',') {
-            return text[digits] == '\0';
-        }
-        text += digits + 1;
+        text += len + 1;
     }
 }
 

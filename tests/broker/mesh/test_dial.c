@@ -31,6 +31,7 @@ static atomic_uint lookups;
 static atomic_bool name_has_dead_address;  /* before NAMED_IP */
 static atomic_bool name_has_spare_address; /* between those two */
 static bool hello_succeeds;
+static bool hello_replies; /* to each byte, and ends at a '!' */
 
 static struct event_base *base;
 static struct mesh *mesh;
@@ -67,7 +68,7 @@ int getaddrinfo(const char *host, const char *service,
     return original(host, service, hints, found);
 }
 
-/* The peer never answers a hello; `hello_succeeds` needs no answer. */
+/* `hello_succeeds` needs no answer from the peer. */
 static void *hello_begin(void *ctx, uint64_t to_node, uint32_t worker)
 {
     return &mesh;
@@ -75,7 +76,13 @@ static void *hello_begin(void *ctx, uint64_t to_node, uint32_t worker)
 
 static int hello_step(void *hello, struct buf *in, struct buf *out)
 {
-    return hello_succeeds;
+    if (!hello_replies || in->len == 0) {
+        return hello_succeeds;
+    }
+    bool is_accepted = in->data[0] == '!';
+    buf_add(out, in->data, in->len);
+    buf_clear(in);
+    return is_accepted;
 }
 
 static void hello_end(void *hello)
@@ -248,7 +255,7 @@ Test(dial, a_slow_connection_to_the_name_is_not_given_up)
     close(filler);
 }
 
-Test(dial, failed_handshakes_alternate_between_the_addresses)
+Test(dial, each_attempt_tries_every_address)
 {
     announce_peer(PEER_NAME);
     for (int i = 0; i < 2; i++) {
@@ -369,7 +376,7 @@ Test(dial, a_name_that_has_worked_is_dialled_first_again)
     close(filler);
 }
 
-Test(dial, an_address_that_has_worked_keeps_its_turn)
+Test(dial, a_closed_address_costs_no_further_attempt)
 {
     name_has_dead_address = true;
     hello_succeeds = true;
@@ -377,13 +384,45 @@ Test(dial, an_address_that_has_worked_keeps_its_turn)
     announce_peer(PEER_NAME);
     int working = next_connection(named_listener);
     await_start(working);
-    unsigned before = lookups;
+    cr_assert_eq(lookups, 1);
     close(working);
     close(next_connection(named_listener));
-    cr_assert_eq(lookups, before + 1);
+    cr_assert_eq(lookups, 2);
 }
 
-/* The configuration accepts this form, but the resolver does not. */
+Test(dial, a_host_that_accepts_and_stays_silent_does_not_hide_the_peer)
+{
+    name_has_dead_address = true;
+    hello_replies = true;
+    int hung = listen_on(DEAD_IP);
+    announce_peer(PEER_NAME);
+    int peer = next_connection(named_listener);
+    cr_assert_eq(send(peer, "!", 1, MSG_NOSIGNAL), 1);
+    await_start(peer);
+    close(peer);
+    close(hung);
+}
+
+/* A node that accepted both would keep the one that the dialer closes. */
+Test(dial, only_one_answered_connection_continues_its_hello)
+{
+    hello_replies = true;
+    announce_peer(PEER_NAME);
+    int first = next_connection(named_listener);
+    int second = next_connection(linked_listener);
+    cr_assert_eq(send(first, "?", 1, MSG_NOSIGNAL), 1);
+    await_start(first);
+    cr_assert_eq(send(second, "?", 1, MSG_NOSIGNAL), 1);
+    for (int i = 0; i < 40; i++) {
+        turn();
+    }
+    cr_assert_lt(recv(second, &(char){0}, 1, MSG_DONTWAIT), 0);
+
+    close(first);
+    await_start(second);
+    close(second);
+}
+
 Test(dial, an_ipv6_address_needs_no_brackets)
 {
     int ipv6 = socket(AF_INET6, SOCK_STREAM, 0);

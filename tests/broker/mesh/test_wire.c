@@ -21,7 +21,7 @@ Test(mesh_wire, a_buffer_that_never_drains_stays_small)
     struct event_base *base = event_base_new();
     struct mesh_wire wire;
     mesh_wire_init(&wire);
-    mesh_wire_open(&wire, base, &(struct channel){.fd = fds[0]}, false,
+    mesh_wire_open(&wire, base, &(struct channel){.fd = fds[0]},
                    &(struct mesh_wire_events){ignore, ignore, NULL});
     uint32_t written = 0;
     size_t received = 0;

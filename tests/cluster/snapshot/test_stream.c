@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "cluster/common/message.h"
 #include "cluster/net/gate.h"
+#include "cluster/net/hello_dialer.h"
 #include "cluster/net/wire.h"
 #include "cluster/snapshot/receive.h"
 #include "cluster/snapshot/snapshots.h"
@@ -137,18 +138,6 @@ static void tear_down(void)
  * a test with an earlier one starts. */
 TestSuite(snapshot_stream, .init = set_up, .fini = tear_down, .timeout = 200);
 
-static struct snapshot_stream *stream(uint64_t at_least)
-{
-    struct snapshot_stream_options opt = {.self = &sender,
-                                          .node = 2,
-                                          .incarnation = 1,
-                                          .state = state,
-                                          .at_least = at_least,
-                                          .done = inbox};
-    cr_assert_eq(endpoint_numeric(address, &opt.to), 0);
-    return snapshot_stream_start(&opt);
-}
-
 static void run_until(bool (*done)(void))
 {
     uint64_t end = clock_mono_ms() + PATIENCE_MS;
@@ -156,6 +145,41 @@ static void run_until(bool (*done)(void))
         cr_assert_lt(clock_mono_ms(), end, "timed out");
         event_base_loop(base, EVLOOP_ONCE);
     }
+}
+
+static struct dialer *dialer;
+static struct channel dialed;
+
+static void on_dialed(void *ctx, struct dialer_result *result)
+{
+    cr_assert_geq(result->channel.fd, 0, "%s", dialer_why(dialer));
+    dialed = result->channel;
+    dialer_destroy(dialer);
+    dialer = NULL;
+}
+
+static bool is_dialed(void)
+{
+    return dialer == NULL;
+}
+
+static struct snapshot_stream *stream(uint64_t at_least)
+{
+    struct hello_origin origin = {&sender, &incarnation, HELLO_SNAPSHOT};
+    dialer = dialer_create(
+        &(struct dialer_options){.base = base,
+                                 .address = address,
+                                 .node = 2,
+                                 .dead_ms = STREAM_STALL_MS,
+                                 .hello = hello_for_dialer(&origin),
+                                 .done = on_dialed});
+    run_until(is_dialed);
+    struct snapshot_stream_options opt = {.node = 2,
+                                          .channel = dialed,
+                                          .state = state,
+                                          .at_least = at_least,
+                                          .done = inbox};
+    return snapshot_stream_start(&opt);
 }
 
 static bool both_ended(void)

@@ -1,12 +1,9 @@
-#include "cluster/net/endpoint.h"
-
-#include "base/net/linked_hosts.h"
+#include "base/net/endpoint.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -50,13 +47,6 @@ bool endpoint_peer_host(int fd, char *host)
     return inet_ntop(family, address, host, ENDPOINT_HOST_SIZE) != NULL;
 }
 
-bool endpoint_linked(uint64_t node, const char *address, struct endpoint *out)
-{
-    const char *colon = strrchr(address, ':');
-    return colon != NULL &&
-           linked_host_get(node, (uint16_t)strtoul(colon + 1, NULL, 10), out);
-}
-
 static int open_socket(const struct endpoint *e)
 {
     return socket(e->addr.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC,
@@ -97,6 +87,14 @@ int endpoint_dial(const struct endpoint *e)
         return close_failed(fd);
     }
     return fd;
+}
+
+int endpoint_dial_error(int fd)
+{
+    int cause = 0;
+    socklen_t len = sizeof cause;
+    int rc = getsockopt(fd, SOL_SOCKET, SO_ERROR, &cause, &len);
+    return rc == 0 ? cause : errno;
 }
 
 void endpoint_tune(int fd, unsigned dead_ms)

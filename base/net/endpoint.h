@@ -1,6 +1,6 @@
 /* Sockets between nodes. Nothing here blocks. */
-#ifndef CLUSTER_ENDPOINT_H
-#define CLUSTER_ENDPOINT_H
+#ifndef BASE_NET_ENDPOINT_H
+#define BASE_NET_ENDPOINT_H
 
 #include "base/net/resolver.h"
 
@@ -13,14 +13,13 @@ bool endpoint_is_loopback(const struct endpoint *e);
 /* Writes the IP address of a connected socket's peer into ENDPOINT_HOST_SIZE
  * bytes; an IPv4-mapped one as IPv4. False if the connection is gone. */
 bool endpoint_peer_host(int fd, char *host);
-/* The host at the other end of the node's control link, with the port of
- * `address`. False while that link is down. */
-bool endpoint_linked(uint64_t node, const char *address, struct endpoint *out);
 
 /* A non-blocking listening socket, or -1 with errno. */
 int endpoint_listen(const struct endpoint *e);
 /* A non-blocking socket that is connecting (or connected), or -1 with errno. */
 int endpoint_dial(const struct endpoint *e);
+/* Once that socket is writable: 0 if it has connected, or an errno value. */
+int endpoint_dial_error(int fd);
 /* For connections between nodes: no delay; the kernel gives up a peer that
  * acknowledges nothing, or is silent, for about dead_ms. */
 void endpoint_tune(int fd, unsigned dead_ms);

@@ -1,4 +1,4 @@
-#include "cluster/net/endpoint.h"
+#include "base/net/endpoint.h"
 
 #include "base/error.h"
 
@@ -32,7 +32,7 @@ Test(endpoint, numeric_addresses_are_read)
 Test(endpoint, what_is_no_numeric_address_is_refused)
 {
     static const char *const bad[] = {
-        "",           "10.1.2.3",      "10.1.2.3:",   "fe80::1:4000",
+        "",           "10.1.2.3",      "10.1.2.3:",   "fe80::1",
         "example:80", "10.1.2.3:mqtt", "10.1.2:x:80", "[fe80::1:4000",
     };
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
@@ -67,31 +67,29 @@ Test(endpoint, loopback_is_known)
 
 struct outcome {
     int count;
-    int rc;
-    struct endpoint at;
+    struct endpoints found;
 };
 
-static void on_resolved(void *ctx, int rc, const struct endpoint *e)
+static void on_resolved(void *ctx, const struct endpoints *found)
 {
     struct outcome *o = ctx;
     o->count++;
-    o->rc = rc;
-    o->at = *e;
+    o->found = *found;
 }
 
 Test(endpoint, a_name_is_looked_up_beside_the_loop, .timeout = 60)
 {
     struct event_base *base = event_base_new();
     struct outcome o = {0};
-    struct endpoint_lookup *l =
-        endpoint_lookup_start(base, "localhost:4000", 0, on_resolved, &o);
+    struct endpoint_lookup *l = endpoint_lookup_start(
+        base, &(struct host_port){"localhost", 4000}, on_resolved, &o);
     cr_assert_not_null(l);
     while (o.count == 0) {
         event_base_loop(base, EVLOOP_ONCE);
     }
-    cr_assert_eq(o.rc, 0);
-    cr_assert(endpoint_is_loopback(&o.at));
-    cr_assert_eq(port_of(&o.at), 4000);
+    cr_assert_gt(o.found.count, 0);
+    cr_assert(endpoint_is_loopback(&o.found.v[0]));
+    cr_assert_eq(port_of(&o.found.v[0]), 4000);
     endpoint_lookup_cancel(l);
     event_base_free(base);
 }
@@ -100,12 +98,12 @@ Test(endpoint, a_malformed_name_is_reported, .timeout = 60)
 {
     struct event_base *base = event_base_new();
     struct outcome o = {0};
-    struct endpoint_lookup *l =
-        endpoint_lookup_start(base, "no port", 0, on_resolved, &o);
+    struct endpoint_lookup *l = endpoint_lookup_start(
+        base, &(struct host_port){"no name", 1}, on_resolved, &o);
     while (o.count == 0) {
         event_base_loop(base, EVLOOP_ONCE);
     }
-    cr_assert_lt(o.rc, 0);
+    cr_assert_eq(o.found.count, 0);
     endpoint_lookup_cancel(l);
     event_base_free(base);
 }
@@ -114,8 +112,8 @@ Test(endpoint, a_cancelled_lookup_is_not_heard_of)
 {
     struct event_base *base = event_base_new();
     struct outcome o = {0};
-    struct endpoint_lookup *l =
-        endpoint_lookup_start(base, "localhost:1", 0, on_resolved, &o);
+    struct endpoint_lookup *l = endpoint_lookup_start(
+        base, &(struct host_port){"localhost", 1}, on_resolved, &o);
     endpoint_lookup_cancel(l);
     event_base_loop(base, EVLOOP_NONBLOCK);
     cr_assert_eq(o.count, 0);
