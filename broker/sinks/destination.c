@@ -1,7 +1,6 @@
 #include "broker/sinks/destination.h"
 
 #include "base/log.h"
-#include "broker/sinks/legacy.h"
 
 #include <dlfcn.h>
 #include <limits.h>
@@ -56,11 +55,9 @@ const struct sink_destination *sink_destination_load(const char *type,
                        type, dlerror(), install_hint(type));
         return NULL;
     }
-    const void *exported = dlsym(library, SINK_DESTINATION_SYMBOL);
+    const struct sink_destination *d = dlsym(library, SINK_DESTINATION_SYMBOL);
     (void)dlclose(library); /* RTLD_NODELETE keeps it */
-    const struct sink_destination *d =
-        exported != NULL ? sink_destination_adapt(exported) : NULL;
-    if (d == NULL) {
+    if (d == NULL || d->version != SINK_INTERFACE_VERSION) {
         (void)snprintf(error, SINK_ERROR_SIZE,
                        "sink_%s.so belongs to another version of Avocet; "
                        "restart the node after an upgrade",

@@ -6,7 +6,6 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "plugins/http/cache.h"
-#include "plugins/kit/act.h"
 #include "plugins/kit/options.h"
 #include "plugins/kit/template.h"
 
@@ -278,7 +277,8 @@ static int ask(struct http *h, const struct avocet_act *act, uint64_t request,
         .ask = ask,
         .request = request,
         .is_publish = act != NULL && act->action == AVOCET_PUBLISH,
-        .is_background = act != NULL && act_is_background(act)};
+        .is_background =
+            act != NULL && (act->flags & AVOCET_ACT_BACKGROUND) != 0};
     bool filled = fill(h, q, &headers, values, value_count);
     buf_close(&headers);
     if (filled && web_send(h->web, &q->web)) {
@@ -297,18 +297,11 @@ static struct bytes text(struct avocet_text t)
     return bytes_of(t.data, t.size);
 }
 
-static struct bytes certificate_name(const struct avocet_client *c)
-{
-    size_t needed = offsetof(struct avocet_client, certificate_name) +
-                    sizeof c->certificate_name;
-    return c->struct_size >= needed ? text(c->certificate_name) : bytes_str("");
-}
-
 #define LOGIN_LETTERS "ucalCP"
 #define RIGHT_LETTERS "ucalCtAMqr"
 #define CLIENT_VALUES(c)                                                       \
     {'u', text((c)->username)}, {'c', text((c)->client_id)},                   \
-        {'a', text((c)->address)}, {'C', certificate_name(c)},                 \
+        {'a', text((c)->address)}, {'C', text(c->certificate_name)},           \
     {                                                                          \
         'l', text((c)->listener_name)                                          \
     }
@@ -455,8 +448,7 @@ static int start(struct http *h, struct web_options *web, unsigned cache_max,
     h->host->without(h->host,
                      (h->login.url == NULL ? AVOCET_WITHOUT_AUTHENTICATE : 0) |
                          (h->right.url == NULL ? AVOCET_WITHOUT_AUTHORISE : 0));
-    if (h->right.url != NULL &&
-        h->host->struct_size > offsetof(struct avocet_host, recheck_after)) {
+    if (h->right.url != NULL) {
         h->host->recheck_after(h->host, h->right.cache_s);
     }
     cache_init(&h->cache, cache_max);

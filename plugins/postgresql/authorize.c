@@ -2,7 +2,6 @@
  * needed. Workers evaluate cached rules themselves. */
 #include "base/clock.h"
 #include "base/mem.h"
-#include "plugins/kit/act.h"
 #include "plugins/postgresql/instance.h"
 
 #include <stdatomic.h>
@@ -185,8 +184,9 @@ static int load_rules(struct sql_instance *instance, struct bytes values,
     load->names.username = copy_to(&cursor, names->username);
     load->names.address = copy_to(&cursor, names->address);
     load->query = (struct query_request){
-        .queue =
-            act_is_background(act) ? QUERY_QUEUE_BACKGROUND : QUERY_QUEUE_RULES,
+        .queue = (act->flags & AVOCET_ACT_BACKGROUND) != 0
+                     ? QUERY_QUEUE_BACKGROUND
+                     : QUERY_QUEUE_RULES,
         .query = &instance->acl_query,
         .values = copy_to(&cursor, values),
         .limits = {.rows = RULES_MAX, .bytes = SQL_RESULT_BYTES_MAX},

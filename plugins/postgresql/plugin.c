@@ -160,8 +160,7 @@ static int start(struct sql_instance *instance, const struct settings *settings,
     if (settings->auth_query == NULL) {
         host->without(host, AVOCET_WITHOUT_AUTHENTICATE);
     }
-    if (settings->acl_query != NULL &&
-        host->struct_size > offsetof(struct avocet_host, recheck_after)) {
+    if (settings->acl_query != NULL) {
         host->recheck_after(host, settings->cache_s);
     }
     if (settings->acl_query == NULL && !instance->superusers) {

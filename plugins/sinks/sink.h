@@ -58,7 +58,6 @@ struct sink_attempt {
     uint32_t number;         /* the first is 1 */
 };
 
-/* New fields go to the end, so that older destinations can read it. */
 struct sink_batch {
     const struct sink_message *messages;
     size_t count; /* 1 to SINK_BATCH_MAX */
