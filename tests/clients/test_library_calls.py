@@ -200,7 +200,7 @@ class Calls:
 
 
 class UntypedCalls(Calls):
-    """Node.js and Python take options by name, and have the names of release 0.4.0."""
+    """Node.js and Python take options by name."""
 
     def test_options_by_name(self):
         client, topic = self.connect(), self.topic
@@ -208,9 +208,9 @@ class UntypedCalls(Calls):
         for words, options in ((("enqueue", topic, 1), {}),
                                (("schedule", topic, topic, 1), {"delay": "1h"}),
                                (("settle", topic, topic, 1), {})):
-            self.assertEqual(client.call(*words, **options, key=words[0]), "accepted")
+            self.assertEqual(client.call(*words, **options, dedup_id=words[0]), "accepted")
             self.assertEqual(client.call(*words, **options, dedup_id=words[0]), "duplicate")
-            for text, bad in (("properties", {"key": "a"}), ("priority", {"priority": 1}),
+            for text, bad in (("'key'", {"key": "a"}), ("priority", {"priority": 1}),
                               ("property a", {"properties": {"a": None}})):
                 self.assert_error(client.answer(*words, **options, **bad, dedup_id="b"),
                                   BAD_ARGUMENT, text)

@@ -1,4 +1,4 @@
-"""Generated unions, read by the Python library and by those of releases 0.7.0 and 0.8.0."""
+"""Generated unions, read by the Python library and by that of the last release."""
 import dataclasses
 import enum
 import functools
@@ -18,7 +18,7 @@ import system_modules  # noqa: F401
 import tier
 from testlib import libraries
 
-RELEASES = {"0.7.0": "a619ac2", "0.8.0": "a3e06bf"}
+LAST_RELEASE = "530b9dd3"
 PACKAGE = "clients/python/avocet_client"
 State = enum.Enum("State", {"OPEN": "open", "PAID": "paid"})
 # For each key: its types, and its values.
@@ -69,31 +69,26 @@ def read(library, kind, data):
 
 
 class GeneratedUnionTest(unittest.TestCase):
-    def released(self, name):
+    def released(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        archive = subprocess.run(["git", "archive", RELEASES[name], PACKAGE], cwd=libraries.ROOT,
+        archive = subprocess.run(["git", "archive", LAST_RELEASE, PACKAGE], cwd=libraries.ROOT,
                                  capture_output=True)
         if archive.returncode:
-            self.skipTest(f"the Git history lacks release {name}")
+            self.skipTest("the Git history lacks the last release")
         subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-        return load("avocet_" + name.replace(".", "_"), folder)
+        return load("avocet_released", folder)
 
-    def test_an_answer_stays_where_both_releases_agree(self):
-        versions = [*map(self.released, RELEASES), load("avocet_today", libraries.ROOT)]
-        rng, agreed, changed = random.Random(tier.SEED), 0, 0
+    def test_an_answer_stays_as_it_was(self):
+        released, today = self.released(), load("avocet_today", libraries.ROOT)
+        rng, accepted = random.Random(tier.SEED), 0
         for _ in range(10_000 if tier.DEEP else 500):
             kind = draw_union(rng, 1)
             for _ in range(8):
                 data = draw_data(rng, 1)
-                older, newer, today = (read(library, kind, data) for library in versions)
-                if older == newer:
-                    self.assertEqual(today, newer, data)
-                    agreed += today != "rejected"
-                elif today != newer:
-                    self.assertNotIn("rejected", (today, newer), data)
-                    changed += 1
-        self.assertGreater(agreed, 500)
-        self.assertGreater(changed, 10)
+                answer = read(today, kind, data)
+                self.assertEqual(answer, read(released, kind, data), data)
+                accepted += answer != "rejected"
+        self.assertGreater(accepted, 500)
 
 
 if __name__ == "__main__":

@@ -46,8 +46,6 @@ export interface MessageOptions {
   properties?: Properties;
   /** A second message with this id is dropped as a duplicate. */
   dedupId?: string;
-  /** @deprecated The older name of `dedupId`. A group's key belongs in `properties`. */
-  key?: string;
 }
 
 export interface EnqueueOptions extends MessageOptions {
@@ -97,9 +95,9 @@ export type Outcome = 'accepted' | 'duplicate';
 export type TimeoutState = 'fired' | 'cancelled' | 'settled' | 'unknown';
 export type ScheduleState = 'pending' | TimeoutState;
 export type SettleState = Outcome | ScheduleState;
-type SettleOptions = MessageOptions & ({ dedupId: string } | { key: string });
+type SettleOptions = MessageOptions & { dedupId: string };
 
-const MESSAGE_OPTIONS = ['properties', 'dedupId', 'key'] as const;
+const MESSAGE_OPTIONS = ['properties', 'dedupId'] as const;
 const WAIT_MAX_MS = 86_400_000;
 const DELAY_MAX_MS = 3650 * 86_400_000;
 const UNIX_TIME_MIN = 42_949_670; // the broker reads a smaller number as a delay
@@ -123,14 +121,10 @@ function whyNotSet({ properties }: Answer, dedupId?: string): string | undefined
     `(${state}); use a new name or reuse, and no earlier dedupId, or check with trySchedule()`;
 }
 
-function propertiesOf({ properties, dedupId, key }: MessageOptions): Record<string, string> {
-  if (dedupId !== undefined && key !== undefined) {
-    throw new TypeError("key is another name for dedupId; put a group's key into properties");
-  }
-  const id = dedupId ?? key ?? null;
+function propertiesOf({ properties, dedupId }: MessageOptions): Record<string, string> {
+  const id = dedupId ?? null;
   const all = checkProperties(properties);
-  all['dedup-id'] =
-    id === null ? randomUUID() : text(key === undefined ? 'dedupId' : 'key', id, 128);
+  all['dedup-id'] = id === null ? randomUUID() : text('dedupId', id, 128);
   return all;
 }
 
@@ -248,7 +242,7 @@ export class Client {
     if (!prefix) properties['job-required'] = 'true';
     return {
       message: { topic: prefix + checkTopic(topic), payload, properties },
-      interpret: options.dedupId ?? options.key ? outcomeOf : accepted,
+      interpret: options.dedupId ? outcomeOf : accepted,
     };
   }
 
@@ -291,7 +285,7 @@ export class Client {
     const properties = propertiesOf(options);
     if (cron !== undefined) properties['delayed-cron'] = text('cron', cron, 512);
     if (timezone !== undefined) properties['delayed-timezone'] = text('timezone', timezone, 512);
-    const dedupId = options.dedupId ?? options.key;
+    const { dedupId } = options;
     return {
       message: { topic: `${prefix}/${checkTopic(topic)}`, payload, properties },
       interpret: (answer) => {
@@ -337,7 +331,7 @@ export class Client {
   }
 
   #settle(name: string, topic: string, data: unknown, options: SettleOptions): Promise<Answer> {
-    if (!(options?.dedupId ?? options?.key)) {
+    if (!options?.dedupId) {
       throw new TypeError("settle() needs dedupId, the payment's idempotency key");
     }
     checkOptions(options, ...MESSAGE_OPTIONS);

@@ -300,7 +300,7 @@ export class Connection {
     if (TRY_ANOTHER_NODE.includes(answer.code)) return this.drop(new Error(answer.reason));
     if (answer.code >= Code.Failure) return this.drop(refusal('the login', answer));
     if (!answer.properties['job-requests']) {
-      return this.drop(new Error('it lacks feature level 4; upgrade all nodes to Avocet 0.4.0'));
+      return this.drop(new Error('it is not Avocet, or its version is too old'));
     }
     this.beganWithoutQuorum = answer.properties['job-quorum'] === 'false';
     this.#window = Math.min(properties?.receiveMaximum ?? Infinity, 1024);

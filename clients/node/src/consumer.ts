@@ -333,7 +333,7 @@ export class Consumer implements Worker {
     if (groups.every((group) => this.#limited.has(group))) return;
     for (const group of groups) this.#limited.add(group);
     const commands = groups.map(
-      (group) => `avocetctl groups set ${shellQuoted(group)} max_deliveries=${attempts}`);
+      (group) => `avocetctl queues set ${shellQuoted(group)} max_deliveries=${attempts}`);
     this.settings.report(new AvocetError(`jobs on ${job.topic} get ${limit} attempts instead of ` +
       `${attempts}, because of their group's limit; raise it with: ${commands.join(' or ')}`));
   }

@@ -19,18 +19,13 @@ export class UnavailableError extends AvocetError {}
 
 /** The call may have taken effect. Repeat it with `dedupId` to find out. */
 export class UnknownOutcomeError extends AvocetError {
-  /** @deprecated The older name of `dedupId`. */
-  readonly key?: string;
-
   constructor(message: string, readonly dedupId?: string) {
     super(message);
-    this.key = dedupId;
   }
 }
 
 /** What `onError` gets for a job that has failed or was abandoned. `cause` is the job's error. */
 export class JobError extends AvocetError {
-  override name = 'AvocetError'; // programs of earlier versions know these errors by this name
   readonly job: { readonly id?: string; readonly topic: string; readonly attempt: number };
 
   constructor(message: string, { id, topic, attempt }: JobError['job'], cause: unknown) {

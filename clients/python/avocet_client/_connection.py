@@ -428,7 +428,7 @@ class Connection:
         if answer.code != 0:
             raise answer.refusal("the login")
         if "job-requests" not in answer.properties:
-            raise ConnectionError("it lacks feature level 4; upgrade all nodes to Avocet 0.4.0")
+            raise ConnectionError("it is not Avocet, or its version is too old")
         self.began_without_quorum = answer.properties.get("job-quorum") == "false"
         self._window: int = min(properties.get("ReceiveMaximum", 1024), 1024)
         self._max_size: int = properties.get("MaximumPacketSize", 1 << 28)

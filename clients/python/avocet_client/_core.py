@@ -278,14 +278,14 @@ class Core:
         await self._publisher.link.start()
 
     def enqueue(self, topic: str, data: object = None, *, delay: Duration | None = None,
-                properties: Properties | None = None, dedup_id: str | None = None,
-                key: str | None = None) -> Call[Outcome]:
+                properties: Properties | None = None,
+                dedup_id: str | None = None) -> Call[Outcome]:
         """Stores a job in every group whose filter matches the topic, now or after `delay`.
 
         properties: such as `traceparent`, or the key of a fair or ordered group.
-        dedup_id: a second job with this id is dropped as a duplicate. `key` is its older name.
+        dedup_id: a second job with this id is dropped as a duplicate.
         """
-        dedup_id = check_dedup_id(dedup_id, key)
+        dedup_id = check_dedup_id(dedup_id)
         due = "0ms" if delay is None else _due_time(delay, None, None)
         prefix = "" if due == "0ms" else f"$delayed/{due}/"
         message = self._message(prefix, topic, data, properties, dedup_id)
@@ -296,8 +296,8 @@ class Core:
     def schedule(self, name: str, topic: str, data: object = None, *,
                  delay: Duration | None = None, at: datetime | None = None,
                  cron: str | None = None, timezone: str | None = None, reuse: bool = False,
-                 properties: Properties | None = None, dedup_id: str | None = None,
-                 key: str | None = None) -> Call[Outcome]:
+                 properties: Properties | None = None,
+                 dedup_id: str | None = None) -> Call[Outcome]:
         """Sets a time-out, or replaces a pending one. Give one of `delay`, `at` and `cron`.
 
         Without `reuse` or `cron`, a name that has ended gives "duplicate", and logs a warning. So
@@ -305,7 +305,7 @@ class Core:
         """
         once = "" if reuse or cron else ";once"
         prefix = f"$delayed/{_due_time(delay, at, cron)};id={check_name(name)}{once}/"
-        dedup_id = check_dedup_id(dedup_id, key)
+        dedup_id = check_dedup_id(dedup_id)
         message = self._message(prefix, topic, data, properties, dedup_id)
         if cron is not None:
             message.properties["delayed-cron"] = text("cron", cron, 512)
@@ -328,14 +328,14 @@ class Core:
         return Call(call.message, _schedule_state)
 
     def settle(self, name: str, topic: str, data: object = None, *,
-               properties: Properties | None = None, dedup_id: str | None = None,
-               key: str | None = None) -> Call[Outcome | TimeoutState]:
+               properties: Properties | None = None,
+               dedup_id: str | None = None) -> Call[Outcome | TimeoutState]:
         """Cancels a pending time-out and publishes a job in one step, or returns why it cannot.
 
         `dedup_id` is required, and identifies the payment. A repeat is recognised for seven days;
         a later one can settle a name that was set again with `reuse`.
         """
-        if not (dedup_id := check_dedup_id(dedup_id, key)):
+        if not (dedup_id := check_dedup_id(dedup_id)):
             raise TypeError("settle() needs dedup_id, the payment's idempotency key")
         message = self._message("", topic, data, properties, dedup_id)
         message.properties["delayed-cancel"] = check_name(name)

@@ -62,13 +62,8 @@ def text(what: str, value: str, max_bytes: int, reserved: re.Pattern[str] | None
     return value
 
 
-def check_dedup_id(dedup_id: str | None, key: str | None) -> str | None:
-    """`key` is the older name of `dedup_id`."""
-    if dedup_id is None:
-        return None if key is None else text("key", key, 128)
-    if key is not None:
-        raise ValueError("key is another name for dedup_id; put a group's key into properties")
-    return text("dedup_id", dedup_id, 128)
+def check_dedup_id(dedup_id: str | None) -> str | None:
+    return None if dedup_id is None else text("dedup_id", dedup_id, 128)
 
 
 def keep_seconds(keep: Duration, payload: bytes) -> int:

@@ -346,7 +346,7 @@ class Consumer:
                   if matches(each, job.topic)]
         if not self._limited.issuperset(groups):
             self._limited.update(groups)
-            commands = (f"avocetctl groups set {shlex.quote(group)} max_deliveries={attempts}"
+            commands = (f"avocetctl queues set {shlex.quote(group)} max_deliveries={attempts}"
                         for group in groups)
             self._log.write(logging.WARNING, "jobs on %s get %d attempts instead of %d, because of "
                             "their group's limit; raise it with: %s", job.topic,

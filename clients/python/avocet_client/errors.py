@@ -25,9 +25,9 @@ class UnavailableError(AvocetError):
 class UnknownOutcomeError(AvocetError):
     """The call may have taken effect. Repeat it with `dedup_id` to find out."""
 
-    def __init__(self, message: str, key: str | None = None) -> None:
+    def __init__(self, message: str, dedup_id: str | None = None) -> None:
         super().__init__(message)
-        self.dedup_id = self.key = key
+        self.dedup_id = dedup_id
 
 
 class PermanentError(AvocetError):

@@ -218,7 +218,7 @@ final class Connection {
     Map<String, String> properties = Answer.of(connack).properties();
     beganWithoutQuorum = "false".equals(properties.get("job-quorum"));
     if (!properties.containsKey("job-requests")) {
-      throw new AvocetException("it lacks feature level 4; upgrade all nodes to Avocet 0.4.0");
+      throw new AvocetException("it is not Avocet, or its version is too old");
     }
     Objects.requireNonNull(wire, "this version of hivemq-mqtt-client is not supported");
     window = Math.min(connack.getRestrictions().getReceiveMaximum(), WINDOW_MAX);

@@ -53,7 +53,7 @@ final class Retries {
     if (limited.addAll(groups)) {
       Log.warning("jobs on " + topic + " get " + limit + " attempts instead of " + options.attempts
           + ", because of their group's limit; raise it with: " + groups.stream()
-          .map(group -> "avocetctl groups set '" + group.replace("'", "'\\''")
+          .map(group -> "avocetctl queues set '" + group.replace("'", "'\\''")
               + "' max_deliveries=" + options.attempts).collect(Collectors.joining(" or ")));
     }
   }
