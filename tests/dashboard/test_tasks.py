@@ -192,23 +192,21 @@ class TasksTest(TaskCase):
         self.wait("td .preview", "cat-1.png")
         self.look("queue")
 
-    def test_make_share_durable(self):
+    def test_keep_share_groups_in_memory(self):
         self.connect("mailer").subscribe("$share/mailers/mail", 1)
         self.addCleanup(self.api, group("$share"), "DELETE")
         with self.task():
             self.press("nav a", "Queues")
-            self.wait("td .badge", "In memory")
+            self.wait("td .badge", "Durable")
             self.look("queues")
             self.press("td button", "Edit policy")
-            self.press("dialog label", "Durable")
-            wait_until(lambda: self.control("Max deliveries").get_attribute("placeholder") ==
-                       "Default: 10", SECONDS, "the default of a durable queue")
+            self.control("Durable").send_keys("No")
             self.look("policy")
             self.press("dialog button", "Save")
-            self.expect("td .keywords samp", ["durable=true"])
-        self.assertEqual(self.api(group("$share"))["setting"], {"durable": True})
-        wait_until(lambda: not self.browser.find("td .badge", "In memory"), SECONDS, "durable")
-        self.look("queues-durable")
+            self.expect("td .keywords samp", ["durable=false"])
+        self.assertEqual(self.api(group("$share"))["setting"], {"durable": False})
+        self.wait("td .badge", "In memory")
+        self.look("queues-in-memory")
 
     def test_the_menu_fits_whichever_part_is_open(self):
         self.browser.size(*WINDOW)
@@ -317,6 +315,7 @@ class GuardsTest(TaskCase):
                          {"declared": True, "max_messages": 5, "prefetch": 2})
 
     def test_a_group_in_memory_shows_its_time_outs_and_warns_of_a_declaration(self):
+        self.api(group("$share/plain"), "PUT", {"durable": False})
         member = self.connect("plain")
         member.subscribe("$share/plain/due", 1)
         member.publish("$delayed/1/due", "fired order", 1)

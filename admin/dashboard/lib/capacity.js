@@ -1,5 +1,4 @@
-// Memory, disk and backlog use, from the rows of GET /nodes. During a rolling
-// upgrade, an older node lacks these fields; they are then left out.
+// Memory, disk and backlog use, from the rows of GET /nodes.
 import {meter} from "./chart.js";
 import {h, setText} from "./dom.js";
 import {bytes, number} from "./format.js";
@@ -11,8 +10,7 @@ function usage(used, limit) {
   return limit > 0 ? meter(used / limit, t("usage", {used: bytes(used), limit: bytes(limit)})) : bytes(used);
 }
 
-export const memoryUsage = (node) =>
-  usage(node.memory_budget_used, node.memory_budget) ?? usage(node.memory_used, node.memory_total);
+export const memoryUsage = (node) => usage(node.memory_budget_used, node.memory_budget);
 
 /** The budget is what the store holds plus what it can still get; other programs share the disk. */
 export const diskUsage = (node) => usage(node.disk_used, node.disk_used + node.disk_available);

@@ -7,11 +7,8 @@ import {badge, section, table} from "./ui.js";
 
 const ORDERLY = ["normal", "server_shutdown"];
 
-/** @param {string} id the whole client id. A node before version 0.7.0 remembers nothing. */
-export const readDisconnects = (id) => api.get(api.path`/clients/${id}/disconnects`).catch((error) => {
-  if (error.status !== 404) throw error;
-  return {data: [], meta: {}};
-});
+/** @param {string} id the whole client id */
+export const readDisconnects = (id) => api.get(api.path`/clients/${id}/disconnects`);
 
 /** @param {{reason: string}} end */
 export const reasonBadge = ({reason}) =>

@@ -1,15 +1,12 @@
 // What the login may use, according to GET /whoami. The node checks each request itself.
 import * as api from "./api.js";
 
-const ADMINISTRATIVE = /^GET \/(api_key|audit|sinks|trace|users)/;
-
-/** @type {{tenant: ?string, topics: string[], routes?: string[]}} */
-let caller = {tenant: null, topics: []};
+/** @type {{tenant: ?string, topics: string[], routes: string[]}} */
+let caller = {tenant: null, topics: [], routes: []};
 let openPages = {};
 
 /** @param {string} route as in the API's description, such as "GET /clients/{clientid}" */
-export const may = (route) =>
-  caller.routes?.includes(route) ?? (api.mayChange() || (route.startsWith("GET ") && !ADMINISTRATIVE.test(route)));
+export const may = (route) => caller.routes.includes(route);
 
 /** @param {string} page */
 export const mayOpen = (page) => Object.hasOwn(openPages, page);
@@ -30,11 +27,8 @@ export const havePermissionsChanged = () => api.get("/whoami").then(
  * @param {Record<string, {needs: string | string[]}>} pages
  */
 export async function loadPermissions(pages) {
-  caller = await api.get("/whoami").catch((error) => {
-    if (error.status !== 404) throw error;
-    return {tenant: null, topics: []};  // a node before version 0.5.0, so the role decides
-  });
-  if (caller.role) api.setRole(caller.role);
+  caller = await api.get("/whoami");
+  api.setRole(caller.role);
   openPages = Object.fromEntries(Object.entries(pages).filter(([, page]) => [page.needs].flat().some(may)));
   return openPages;
 }

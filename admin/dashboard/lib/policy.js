@@ -15,7 +15,7 @@ const SIZE = {unit: "size"};
 const WORD = {type: "text", pattern: "[^ ]*"};
 
 /** The attributes of each keyword's control, or its choices. */
-const COMMON = {durable: FLAG, ordered: FLAG, max_deliveries: NUMBER, ack_timeout_s: SECONDS, max_messages: NUMBER};
+const COMMON = {durable: ["true", "false"], ordered: FLAG, max_deliveries: NUMBER, ack_timeout_s: SECONDS, max_messages: NUMBER};
 const OTHERS = {
   declared: FLAG,
   fair: FLAG,
@@ -60,18 +60,16 @@ const unless404 = (error) => {
   if (error.status !== 404) throw error;
 };
 
-/** The effective policy, with `draft` instead of the stored one. A node before version 0.7.0 cannot tell. */
+/** The effective policy, with `draft` instead of the stored one. */
 function predict(subscription, draft) {
   const words = draft && Object.entries(draft).map((pair) => pair.join("=")).join(" ");
-  return api.get(api.path`/shared_policies/${subscription}` + (draft ? `?setting=${encodeURIComponent(words)}` : ""))
-    .catch(unless404);
+  return api.get(api.path`/shared_policies/${subscription}` + (draft ? `?setting=${encodeURIComponent(words)}` : ""));
 }
 
 /** @returns {Promise<{name: string, exists: boolean, stored: Policy, effective: Policy, queue?: boolean}>} */
 async function load(name) {
   const [group, predicted] = await Promise.all([api.get(pathOf(name)).catch(unless404), predict(name)]);
-  const effective = predicted?.policy ?? group?.policy ?? {keep_dead_letters: true};
-  return {name, exists: group !== undefined, stored: group?.setting ?? {}, effective, queue: predicted?.queue};
+  return {name, exists: group !== undefined, stored: group?.setting ?? {}, effective: predicted.policy, queue: predicted.queue};
 }
 
 function defaultText(name, {policy, consumed_linger_s: consumed}) {
@@ -119,11 +117,10 @@ function policyForm(declares, changed) {
   const summary = h("summary");
 
   /** The value that a control shows until the user edits it. */
-  function initial(name, {name: scope, stored, effective, queue}) {
+  function initial(name, {name: scope, stored, effective}) {
     if (KEYWORDS[name].unit) return stored[name];
     if (KEYWORDS[name] !== FLAG) return String(stored[name] ?? "");
     if (name === "declared" && declares && !isWideScope(scope)) return true;
-    if (name === "durable" && queue && scope.startsWith("$queue/")) return true;
     return stored[name] ?? effective[name] ?? false;
   }
 
@@ -141,7 +138,8 @@ function policyForm(declares, changed) {
     },
     showDefaults(predicted, draft) {
       for (const [name, {control}] of Object.entries(parts).filter(([name]) => KEYWORDS[name] !== FLAG)) {
-        const text = name in draft ? t("policy.default") : t("policy.default.is", {value: defaultText(name, predicted)});
+        // The default of durable depends on the QoS of the consumers.
+        const text = name in draft || name === "durable" ? t("policy.default") : t("policy.default.is", {value: defaultText(name, predicted)});
         if (control.options) setText(control.options[0], text);
         else control.placeholder = text;
       }
@@ -157,7 +155,7 @@ function policyForm(declares, changed) {
         const value = control[propertyOf(name)];
         if (value === initial(name, state) || element.hidden || control.disabled) continue;
         if (value === "" || value === undefined || (name === "declared" && state.name === "$share")) delete draft[name];
-        else draft[name] = value;
+        else draft[name] = name === "durable" ? value === "true" : value;
       }
       return draft;
     },
@@ -205,7 +203,7 @@ export const policyDialog = (subscription, done) => attempt(async () => {
     await store(current, form.draft(current));
   };
   let state = subscription ? await load(subscription) :
-                             {name: UNNAMED, stored: {}, effective: (await predict(UNNAMED, {}))?.policy ?? {}};
+                             {name: UNNAMED, stored: {}, effective: (await predict(UNNAMED, {})).policy};
   form.fill(state);
   await showDefaults();
   dialog({

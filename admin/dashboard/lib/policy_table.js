@@ -7,7 +7,7 @@ import {isWideScope, policyDialog, scopeText} from "./policy.js";
 import {t} from "./text.js";
 import {attempt, button, confirm, localTable, section} from "./ui.js";
 
-/** $share is always listed, because its policy is the usual way to become durable. */
+/** $share is always listed, because its policy applies to all queues. */
 async function readPolicies() {
   const rows = [];
   for (let page = 1, more = true; more; page++) {

@@ -11,11 +11,8 @@ import {attempt, badge, check, dialog, field, input, select} from "./ui.js";
 const LISTS = ["topics", "users", "keys", "api_users"];
 const LIMITS = {max_sessions: "count", max_memory: "size", max_disk: "size"};
 
-/** @returns {Promise<Tenant[]>} none from a node before version 0.4.0 */
-export const readTenants = () => api.get("/tenants").catch((error) => {
-  if (error.status !== 404) throw error;
-  return [];
-});
+/** @returns {Promise<Tenant[]>} */
+export const readTenants = () => api.get("/tenants");
 
 /**
  * The tenant of a login, if it has one. An exact name wins, and then the longest prefix.

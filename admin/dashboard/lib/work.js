@@ -10,9 +10,8 @@ export function workFigures() {
   const values = FIGURES.map(() => h("b"));
   const element = h("div", {class: "figures work", hidden: true},
     FIGURES.map(([name, page], i) => link(page, [h("span", {}, t(`work.${name}`)), values[i]])));
-  /** @param {{totals?: Record<string, number>}} backlogs GET /backlogs; an older node has no totals */
+  /** @param {{totals: Record<string, number>}} backlogs GET /backlogs */
   const update = ({totals}) => {
-    if (totals === undefined) return;
     element.hidden = false;
     FIGURES.forEach(([name], i) => setText(values[i], compact(totals[name])));
   };

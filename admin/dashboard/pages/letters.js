@@ -83,14 +83,10 @@ const isGone = (error) => error.status === 404 || error.code === "UNAUTHORIZED_T
 
 async function findIds(path, filters) {
   const ids = [];
-  // Older nodes ignore these filters.
-  const contains = (text, part) => text.toLowerCase().includes(part.toLowerCase());
-  const matches = (letter) => contains([letter.error, letter.error_trace].join("\n"), filters.like_error) &&
-    contains(nameOf(letter) ?? "", filters.like_delayed_id);
   let cursor;
   do {
     const {data, meta} = await api.get(path + api.query({...filters, payload: "none", limit: 10000, cursor}));
-    ids.push(...data.filter(matches).map((letter) => letter.id));
+    ids.push(...data.map((letter) => letter.id));
     cursor = meta.cursor;
   } while (cursor);
   return ids;
