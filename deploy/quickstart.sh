@@ -346,7 +346,7 @@ eventually() {
 has_two_workers() {
     (
         eval "$(print_env)"
-        avocetctl --json groups show '$share/workers/jobs' 2>/dev/null | grep -qE '"online": ?2\b'
+        avocetctl --json queues show '$share/workers/jobs' 2>/dev/null | grep -qE '"online": ?2\b'
     )
 }
 

@@ -9,10 +9,7 @@ static void prepare(json_t *row)
     if (nodes > 1) {
         json_object_set_new(row, "node", json_sprintf("%zu nodes", nodes));
     }
-    json_t *summary = json_object_get(row, "summary");
-    if (summary != NULL) { /* a node before version 0.5.0 sends none */
-        json_object_set(row, "message", summary);
-    }
+    json_object_set(row, "message", json_object_get(row, "summary"));
 }
 
 static void print_indented(int indent, struct bytes text)

@@ -76,35 +76,6 @@ static bool on_bytes(void *ctx, struct bytes piece)
     return true;
 }
 
-/* The node then decides whether it has the last copy. */
-static bool has_deleted_data(const json_t *cluster)
-{
-    const json_t *members = json_object_get(cluster, "members");
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        const char *data = json_string_value(
-            json_object_get(json_array_get(members, i), "data"));
-        if (data != NULL && strcmp(data, "deleted") == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Version 0.2.0 and older send a backup even without a quorum. Other failures
- * are left to the download, which reports them. */
-static bool lacks_quorum(const struct control *c)
-{
-    struct api_reply r;
-    char error[API_ERROR_SIZE] = "";
-    if (api_call(&c->api, "GET", "/cluster", NULL, &r, error) != 0) {
-        return false;
-    }
-    bool lacks = json_is_false(json_object_get(r.body, "lease")) &&
-                 !has_deleted_data(r.body);
-    api_reply_close(&r);
-    return lacks;
-}
-
 /* The meta record starts with the log position of the state. A node that serves
  * has applied at least the entry that made it live. */
 static bool has_position(const struct snapshot_writer *checker)
@@ -118,12 +89,6 @@ static bool has_position(const struct snapshot_writer *checker)
 static int download(const struct control *c, struct backup *b)
 {
     char error[API_ERROR_SIZE] = "";
-    if (lacks_quorum(c)) {
-        (void)fail(b, "not written: the node has no quorum or has not caught "
-                      "up, so its backup could be incomplete; use another "
-                      "node, or retry when this one serves clients");
-        return FAILED;
-    }
     struct api api = c->api;
     api.timeout_s = STALL_TIMEOUT_S;
     int rc = api_download(&api, "/data/export", on_bytes, b, error);
@@ -264,14 +229,14 @@ static int write_output(const struct control *c)
     return rc;
 }
 
-/* The backup is good even if this fails. Older nodes answer 404. */
+/* The backup is good even if this fails. */
 static void record_success(const struct control *c)
 {
     struct api_reply r;
     char error[API_ERROR_SIZE] = "";
     if (api_call(&c->api, "POST", "/data/export/verified", NULL, &r, error) !=
             0 ||
-        (r.status >= 300 && r.status != 404)) {
+        r.status >= 300) {
         const char *why = json_string_value(json_object_get(r.body, "message"));
         (void)control_error(
             "warning: the cluster has not recorded the time of this backup: %s",

@@ -68,8 +68,8 @@ static void print_session(const json_t *client)
     buf_close(&line);
 }
 
-/* `client` is NULL if there is no session. `page` is NULL if the node has an
- * older version. */
+/* `client` is NULL if there is no session. `page` is NULL if the disconnects
+ * cannot be read. */
 static void print_client(const struct control *c, const json_t *client,
                          const json_t *page)
 {

@@ -68,24 +68,6 @@ static bool filters_init(struct filters *f, const struct control *c)
            add_time(f, "due_to", "--to", c->to);
 }
 
-/* The first release ignores unknown filters, so it would list or cancel every
- * message whatever its name. Later releases reject them. */
-static int check_name_filter(const struct control *c)
-{
-    struct api_reply r;
-    if (control_send(c, "GET", MESSAGES "?limit=1&unknown_filter=1", NULL,
-                     &r) != DONE) {
-        return UNREACHABLE;
-    }
-    int rc = r.status == 400 ? DONE : control_check(c, &r);
-    if (r.status < 300) {
-        rc = control_error("this node does not support --name; upgrade it, or "
-                           "select the message by its MSGID");
-    }
-    api_reply_close(&r);
-    return rc;
-}
-
 /* ---- commands */
 
 /* The API lists the name of an API caller's message as OWNER/NAME, but the
@@ -119,11 +101,7 @@ static int list_messages(const struct control *c, control_edit_fn *edit)
         add_text(&f, "sort", "due");
         all.words = f.words;
         all.count = f.count;
-        rc = c->name_count > 0 ? check_name_filter(c) : DONE;
-        if (rc == DONE) {
-            rc = control_list_edited(&all, MESSAGES, columns, COUNT(columns),
-                                     edit);
-        }
+        rc = control_list_edited(&all, MESSAGES, columns, COUNT(columns), edit);
     }
     filters_close(&f);
     return rc;
@@ -214,12 +192,9 @@ static int cancel_filtered(const struct control *c, const struct filters *f)
         text_encode(&path, bytes_str(value));
     }
     buf_add_u8(&path, 0);
-    int rc = c->name_count > 0 ? check_name_filter(c) : DONE;
-    if (rc == DONE) {
-        struct control selected = *c;
-        selected.words = (char *[]){(char *)path.data};
-        rc = deletion_run(&selected, count_selected, cancel_selected);
-    }
+    struct control selected = *c;
+    selected.words = (char *[]){(char *)path.data};
+    int rc = deletion_run(&selected, count_selected, cancel_selected);
     buf_close(&path);
     return rc;
 }
@@ -332,7 +307,7 @@ static void print_owner(const struct control *c, const json_t *row)
 }
 
 /* Prints an error, and sets *found, if any owner has the name. `topic` may be
- * NULL. A caller that cannot list messages, or an older node, shows none. */
+ * NULL. A caller that cannot list messages shows none. */
 static int report_owner(const struct control *c, const char *topic, bool *found)
 {
     char *rest = topic != NULL ? control_path("&topic=", topic, "") : NULL;
@@ -559,8 +534,6 @@ int timeouts_set(const struct control *c)
         json_decref(body);
         return rc;
     }
-    /* Version 0.2.0 of the node defaults to QoS 0. */
-    json_object_set_new(body, "qos", json_integer(1));
     if (c->once || c->force) {
         json_object_set_new(body, "once", json_boolean(c->once));
     }

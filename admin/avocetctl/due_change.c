@@ -73,20 +73,18 @@ void due_change_print(const struct control *c, const struct api_reply *r)
     char date[UNITS_TEXT_SIZE];
     json_t *due = json_object_get(r->headers, "due-at");
     bool fires = bytes_equal_str(json_get_bytes(r->headers, "due-now"), "true");
-    if (c->json && due != NULL) {
+    if (c->json) {
         json_t *result =
             json_pack("{s:O?,s:O,s:b}", "previous_due_at",
                       json_object_get(r->headers, "previous-due-at"), "due_at",
                       due, "due_now", fires);
         control_print_json(result);
         json_decref(result);
-    } else if (!c->json) {
-        if (due != NULL) { /* a node before version 0.7.0 sends no times */
-            (void)fprintf(stderr, "moved from %s to %s%s\n",
-                          time_text(r->headers, "previous-due-at", old),
-                          time_text(r->headers, "due-at", date),
-                          fires ? ", so it fires now" : "");
-        }
+    } else {
+        (void)fprintf(stderr, "moved from %s to %s%s\n",
+                      time_text(r->headers, "previous-due-at", old),
+                      time_text(r->headers, "due-at", date),
+                      fires ? ", so it fires now" : "");
         puts("done"); /* scripts compare the standard output with this word */
     }
 }

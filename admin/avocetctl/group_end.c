@@ -45,7 +45,7 @@ static void print_outcome(const struct control *c, const json_t *answer)
     if (c->dry_run) {
         (void)puts("dry run: the group would be deleted; nothing was changed");
     } else if (json_is_true(json_object_get(answer, "pending"))) {
-        (void)puts("the cluster continues in the background; 'avocetctl groups "
+        (void)puts("the cluster continues in the background; 'avocetctl queues "
                    "list' shows the group until it is empty");
     } else {
         (void)puts("the group is deleted");

@@ -1,4 +1,4 @@
-/* The commands 'groups delete' and 'groups move'. */
+/* The commands 'queues delete' and 'queues move'. */
 #ifndef ADMIN_AVOCETCTL_GROUP_END_H
 #define ADMIN_AVOCETCTL_GROUP_END_H
 

@@ -151,11 +151,6 @@ static int drain(const struct control *c)
     return control_call_named(c, "POST", GROUPS "/", "/drain");
 }
 
-int ctl_groups_drain(const struct control *c)
-{
-    return deletion_run(c, deletion_count_waiting, drain);
-}
-
 static int confirm_purge(const struct control *c, json_int_t count)
 {
     (void)control_error("this deletes %" JSON_INTEGER_FORMAT " waiting "
@@ -170,7 +165,7 @@ static int confirm_purge(const struct control *c, json_int_t count)
 int groups_purge(const struct control *c)
 {
     if (c->dry_run) {
-        return ctl_groups_drain(c);
+        return deletion_run(c, deletion_count_waiting, drain);
     }
     json_int_t count = 0;
     int rc = deletion_count_waiting(c, &count);
@@ -211,31 +206,6 @@ int groups_show(const struct control *c)
     return rc;
 }
 
-/* Can undo a concurrent change of the policy. */
-static int read_and_replace(const struct control *c, json_t *policy)
-{
-    struct api_reply r;
-    char *path = control_path(GROUPS "/", c->words[0], "");
-    int rc = control_look(c, path, &r);
-    if (rc == DONE) {
-        json_t *stored = json_object_get(r.body, "setting");
-        /* The node keeps this one, and it may have changed since. */
-        (void)json_object_del(stored, "paused");
-        (void)json_object_update_missing(policy, stored);
-        rc = control_change(c, "PUT", path, json_incref(policy));
-    }
-    api_reply_close(&r);
-    mem_free(path);
-    return rc;
-}
-
-/* An older cluster or a proxy may refuse the method, with various statuses. If
- * the request itself is at fault, the PUT is refused too. */
-static bool is_patch_refused(int status)
-{
-    return status == 501 || (status >= 400 && status < 429 && status != 401);
-}
-
 /* Only the leader handles a PATCH, so it gets status 503 during an election.
  * Repeating it is harmless. */
 static int send_patch(const struct control *c, json_t *policy,
@@ -259,10 +229,6 @@ static int merge_policy(const struct control *c, json_t *policy)
     int rc = send_patch(c, policy, &r);
     if (rc != DONE) {
         return rc;
-    }
-    if (is_patch_refused(r.status)) {
-        api_reply_close(&r);
-        return read_and_replace(c, policy);
     }
     rc = control_check(c, &r);
     if (rc == DONE) {
@@ -559,19 +525,6 @@ int dead_letters_list(const struct control *c)
     return rc;
 }
 
-/* A node before version 0.5.0 ignores that filter, and lists every letter. */
-static int require_error_filter(const struct api_reply *r)
-{
-    for (size_t i = 0; i < json_array_size(r->warnings); i++) {
-        const char *text = json_string_value(json_array_get(r->warnings, i));
-        if (strstr(text, "like_error") != NULL) {
-            return control_error("this node does not support --error, so "
-                                 "nothing was changed; upgrade it");
-        }
-    }
-    return DONE;
-}
-
 /* With payload=none, a name selects a payment only with with_steps. */
 static char *selection_path(const struct control *c)
 {
@@ -593,7 +546,6 @@ static int find_letters(const struct control *c, json_t *ids)
     while (path != NULL) {
         struct api_reply r;
         rc = control_call(c, "GET", path, NULL, &r);
-        rc = rc != DONE ? rc : require_error_filter(&r);
         const json_t *rows = json_object_get(r.body, "data");
         const char *cursor = json_string_value(
             json_object_get(json_object_get(r.body, "meta"), "cursor"));

@@ -1,4 +1,4 @@
-/* avocetctl groups: shared groups and their policies. */
+/* avocetctl queues: shared groups and their policies. */
 #ifndef ADMIN_AVOCETCTL_GROUPS_H
 #define ADMIN_AVOCETCTL_GROUPS_H
 
@@ -12,8 +12,7 @@ int groups_set(const struct control *c);
 int groups_unset(const struct control *c);
 int groups_pause(const struct control *c);
 int groups_resume(const struct control *c);
-int ctl_groups_drain(const struct control *c);
-/* Like ctl_groups_drain(), but shows the count and requires a confirmation. */
+/* Shows the number of waiting jobs, and deletes them after a confirmation. */
 int groups_purge(const struct control *c);
 int groups_queue(const struct control *c);
 int groups_inflight(const struct control *c);

@@ -84,7 +84,6 @@ _avocetctl()
         "queues delete "*) next="--yes --dry-run --discard --undeclare" ;;
         "queues move "*) next="--yes --dry-run --discard --undeclare" ;;
         "queues purge "*) next="--yes --dry-run" ;;
-        "queues drain "*) next="--yes --dry-run" ;;
         "dead-letters list "*) next="--page --limit --topic --name --reason --error --from --to" ;;
         "dead-letters replay "*) next="--topic --name --reason --error --from --to --all" ;;
         "dead-letters delete "*) next="--topic --name --reason --error --from --to --yes --all --with-payments --dry-run" ;;
@@ -128,7 +127,7 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="list set show history move fire cancel" ;;
-        queues) next="list show jobs inflight keys set pause resume unset retry delete-message delete move purge drain" ;;
+        queues) next="list show jobs inflight keys set pause resume unset retry delete-message delete move purge" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="list delete resume" ;;

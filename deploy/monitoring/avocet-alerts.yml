@@ -130,7 +130,7 @@ groups:
         labels:
           severity: notice
         annotations:
-          summary: "{{ $labels.subscription }} has been paused for an hour; avocetctl groups resume continues it"
+          summary: "{{ $labels.subscription }} has been paused for an hour; avocetctl queues resume continues it"
           runbook_url: "file:///usr/share/doc/avocet/operations/troubleshooting.md#avocetgrouppaused"
       - alert: AvocetConsumerSilent
         expr: avocet_alarm{name="consumer_silent"} > 0

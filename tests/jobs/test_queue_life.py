@@ -70,7 +70,7 @@ class LifeCase(StepCase):
         return [group["subscription"] for group in self.get("/shared_groups")["data"]]
 
     def end(self, *words):
-        """The counts of 'groups delete' or 'groups move' that are not zero."""
+        """The counts of 'queues delete' or 'queues move' that are not zero."""
         answer = json.loads(ctl(self.node, "groups", *words, "--json").stdout)
         return {name: value for name, value in answer.items()
                 if value and name not in ("pending", "dry_run")}
@@ -192,7 +192,7 @@ class CommandTest(LifeCase):
         ctl(self.node, "tenants", "set", "shop", "users=shop,shop-2")
         self.declare()
         self.refused("--undeclare", "POST", move, {"to": NEW}, status=409)
-        self.refused("groups unset", "POST", move, {"to": NEW}, status=409)
+        self.refused("queues unset", "POST", move, {"to": NEW}, status=409)
         self.refused("--undeclare", "POST", self.path + "/delete", status=409)
         self.assertEqual(self.end("delete", OLD, "--undeclare", "--dry-run"), {"dead_letters": 1})
         self.assertTrue(self.get(self.path)["policy"]["declared"])
@@ -442,7 +442,7 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         self.expect_jobs(worker, range(3))
         self.clock.advance(300)
-        self.expect_alarm(OLD, "notice", "is paused", "groups resume", NEW)
+        self.expect_alarm(OLD, "notice", "is paused", "queues resume", NEW)
 
     def test_a_look_at_qos_1_is_named_and_leaves_copies(self):
         self.visit(OLD)
@@ -455,7 +455,7 @@ class AlarmTest(LifeCase):
         self.await_departure(NEW)
         self.send(range(3))
         self.clock.advance(300)
-        self.assertEqual(self.expect_alarm(NEW, "notice", "groups delete")["commands"], [])
+        self.assertEqual(self.expect_alarm(NEW, "notice", "queues delete")["commands"], [])
 
     def test_one_command_repairs_a_changed_filter(self):
         self.visit(OLD)
@@ -464,7 +464,7 @@ class AlarmTest(LifeCase):
         self.send(range(20, 30))
         self.expect_jobs(worker, range(20, 30))
         self.clock.advance(300)
-        self.follow(self.expect_alarm(OLD, "notice", "groups delete"))
+        self.follow(self.expect_alarm(OLD, "notice", "queues delete"))
         self.expect_jobs(worker, range(20))
         self.assertEqual(self.groups(), [NEW])
 
@@ -513,7 +513,7 @@ class AlarmTest(LifeCase):
         self.send(range(3))
         self.expect_jobs(mail, range(3))
         self.clock.advance(300)
-        alarm = self.expect_alarm(OLD, "notice", "groups move")
+        alarm = self.expect_alarm(OLD, "notice", "queues move")
         self.run_commands(alarm)
         self.assertEqual(self.end("move", OLD, NEW, "--dry-run"), {"dead_letters": 3})
         self.expect_jobs(self.worker(OLD), range(3))

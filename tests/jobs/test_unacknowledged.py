@@ -25,7 +25,7 @@ class SkippedTest(ControlCase):
         alarm, = wait_until(lambda: [row for row in self.get("/alarms")["data"]
                                      if row["name"] == "subscriber_stalled/skipper"],
                             PATIENCE_S, "the alarm")
-        self.assertRegex(alarm["remedy"], r"\$share/.*durable=true.*resend_interval.*reconnect")
+        self.assertRegex(alarm["remedy"], r"\$share/.*ack_timeout_s.*resend_interval.*reconnect")
         self.assertNotIn("$queue", alarm["remedy"])
 
     def test_a_persistent_subscriber_gets_all(self):

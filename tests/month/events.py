@@ -32,7 +32,7 @@ def holiday(month):
 def pause_overnight(month):
     service = any_service(month)
     service.wait_until_idle()
-    month.deployment.shell(f"avocetctl groups pause '{service.subscription}'")
+    month.deployment.shell(f"avocetctl queues pause '{service.subscription}'")
     service.paused = True
     month.send_away(service, 1)
 

@@ -96,7 +96,7 @@ class Month(contextlib.ExitStack):
     def bring_back(self, service):
         del self.return_days[service]
         if service.paused:
-            self.deployment.shell(f"avocetctl groups resume '{service.subscription}'")
+            self.deployment.shell(f"avocetctl queues resume '{service.subscription}'")
             service.paused = False
         if not service.workers:
             service.start()

@@ -33,7 +33,7 @@ class AlarmTest(DurationCase):
 
     def test_long_job_without_the_silence_alarm(self):
         self.start("consumer_silence_alarm 0")
-        self.ctl(f"groups set '{QUEUE}' prefetch=1 max_inflight=1")
+        self.ctl(f"queues set '{QUEUE}' prefetch=1 max_inflight=1")
         self.join()
         for _ in range(2):
             self.publish("jobs")
@@ -92,7 +92,7 @@ class AlarmTest(DurationCase):
 
     def test_queue_that_has_stopped_growing(self):
         self.start()
-        self.ctl(f"groups set '{QUEUE}' declared=false max_messages=1")
+        self.ctl(f"queues set '{QUEUE}' declared=false max_messages=1")
         self.leave(self.join())
         self.publish("jobs")
         self.clock.advance(HOUR)

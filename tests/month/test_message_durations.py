@@ -37,7 +37,7 @@ class QueueTest(DurationCase):
     def test_queue_that_gets_a_short_wait(self):
         """Its jobs were meant to wait, so they still get a week."""
         self.abandon_jobs()
-        self.ctl(f"groups set '{QUEUE}' declared=false linger_s=60")
+        self.ctl(f"queues set '{QUEUE}' declared=false linger_s=60")
         changed = self.clock.now()
         self.clock.advance(HOUR)
         self.assert_lasts(6 * DAY, lambda: self.severity("queue_abandoned") == "notice", changed)
@@ -57,8 +57,8 @@ class QueueTest(DurationCase):
         self.assert_lasts(14 * DAY - MARGIN_S, lambda: self.letters(SHARED), late_s=BATCH_S)
 
     def test_refusal_after_the_last_member(self):
-        self.ctl(f"groups set '{QUEUE}' declared=false max_messages=2")
-        self.ctl("groups set '$share/bystander/jobs' declared=true")
+        self.ctl(f"queues set '{QUEUE}' declared=false max_messages=2")
+        self.ctl("queues set '$share/bystander/jobs' declared=true")
         member = self.join()
         self.eventually(lambda: self.publish("jobs").reason == RETRY_LATER, "the queue is full")
         self.leave(member)
@@ -80,7 +80,7 @@ class QueueTest(DurationCase):
 
     def fail_repeatedly(self, policy, attempts, back_off_s):
         """Returns the member, after that many attempts of one job."""
-        self.ctl(f"groups set '{QUEUE}' on_reject=retry {policy}")
+        self.ctl(f"queues set '{QUEUE}' on_reject=retry {policy}")
         member = self.join()
         self.publish("jobs")
         for attempt in range(attempts):
@@ -106,7 +106,7 @@ class QueueTest(DurationCase):
         self.eventually(self.letters, "the job is given up")
 
     def test_alarm_after_an_event(self):
-        self.ctl(f"groups set '{QUEUE}' max_messages=1 overflow=drop_newest")
+        self.ctl(f"queues set '{QUEUE}' max_messages=1 overflow=drop_newest")
         for _ in range(2):
             self.publish("jobs")
         self.assert_lasts(MINUTE, lambda: self.severity("messages_dropped"))

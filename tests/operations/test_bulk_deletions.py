@@ -52,11 +52,9 @@ class BulkDeletionTest(ClockCase):
     def test_backlogs_and_streams(self):
         ctl(self.node, "streams", "create", "log", "a")
         self.leave_session("away", "a")
-        for verb in ("purge", "drain"):
-            ctl(self.node, "groups", "set", f"$share/{verb}/a", "declared=true")
+        ctl(self.node, "queues", "set", "$share/g/a", "declared=true")
         self.publish("a", "a")
-        for verb in ("purge", "drain"):
-            self.assertEqual(self.delete_two("groups", verb, f"$share/{verb}/a")["deleted"], 2)
+        self.assertEqual(self.delete_two("queues", "purge", "$share/g/a")["deleted"], 2)
         self.assertIn("log", self.delete_two("streams", "delete", "log")["http_request"]["path"])
         self.assertIn("away", self.delete_two("clients", "end", "away")["http_request"]["path"])
 

@@ -113,8 +113,6 @@ class CommandTest(unittest.TestCase):
         fill(1)
         purged = ctl(self.a, "groups", "purge", group, "--yes", "--json").stdout
         self.assertEqual(json.loads(purged), {"purged": 1})
-        fill(1)
-        ctl(self.a, "groups", "drain", group)
         self.assertEqual(depth(), 0)
         ctl(self.a, "groups", "purge", "$queue/nothing", "--yes", code=1)
 

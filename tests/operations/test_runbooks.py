@@ -56,7 +56,7 @@ class ShopCase(RunbookCase):
         self.service = WebServer(self.answer)
         self.addCleanup(self.service.stop)
         self.shell(f"""
-            avocetctl groups set '{JOBS}' declared=true
+            avocetctl queues set '{JOBS}' declared=true
             avocetctl sinks set orders type=http 'filter=orders/+/close' retry_max_ms=500 \\
                 url=http://127.0.0.1:"{self.service.port}"/close    # quoted, so it is not moved
             mosquitto_sub -p 1883 -i retired-device -c -q 1 -t 'devices/#' -E""")
@@ -117,7 +117,7 @@ class AlarmTest(ShopCase):
 
     def test_a_consumer_is_stuck(self):
         self.shell(f"avocetctl config set consumer_silence_alarm=1\n"
-                   f"avocetctl groups set '{JOBS}' prefetch=1")
+                   f"avocetctl queues set '{JOBS}' prefetch=1")
         stuck = self.worker()
         self.publish(["jobs"], b"held")
         self.assertEqual(stuck.message(ack=False).payload, b"held")

@@ -56,7 +56,7 @@ class HelpTest(unittest.TestCase):
 
     def test_groups_is_another_name_for_queues(self):
         verbs = ("list show queue inflight keys set pause resume unset retry delete-message "
-                 "delete move purge drain")
+                 "delete move purge")
         for verb in verbs.split():
             for noun in "groups", "queues":
                 self.assertRegex(ctl(None, "help", noun, verb).stdout,
@@ -146,19 +146,6 @@ class HttpTest(unittest.TestCase):
         self.assertEqual((len(node.seen), len(proxy.seen)), (1, 0))
         ctl(node, "nodes", "--proxy", url)
         self.assertEqual((len(node.seen), len(proxy.seen)), (1, 1))
-
-    def test_a_node_that_ignores_filters_is_not_asked_to_cancel_by_name(self):
-        node = self.serve(lambda request: (200, {"data": []}))
-        done = ctl(node, "delayed", "cancel", "--topic", "#", "--name", "a", code=1)
-        self.assertIn("does not support --name", done.stderr)
-        self.assertEqual([r.method for r in node.seen], ["GET"])
-
-    def test_a_node_without_patch_gets_the_whole_policy(self):
-        node = self.serve(lambda request: (200, {"setting": {"fair": True, "paused": True}}))
-        done = ctl(node, "queues", "set", "$queue/a", "prefetch=2")
-        self.assertEqual((done.stdout, done.stderr), ("done\n", ""))
-        self.assertEqual((node.seen[-1].method, json.loads(node.seen[-1].body)),
-                         ("PUT", {"prefetch": "2", "fair": True}))
 
 
 class NodeTest(unittest.TestCase):

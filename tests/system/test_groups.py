@@ -338,7 +338,7 @@ class GroupsTest(unittest.TestCase):
         status, text = self.nodes[2].api("/api/v5/prometheus/stats")
         self.assertIn('avocet_shared_group_depth{subscription="%s"} 6' % name,
                       text)
-        self.assertEqual(self.control("drain", name).returncode, 0)
+        self.assertEqual(self.control("purge", name, "--yes").returncode, 0)
         self.assertEqual(self.group(name)["depth"], 0)
         self.assertEqual(self.control("unset", name).returncode, 0)
         self.assertIsNone(self.group(name)["setting"])

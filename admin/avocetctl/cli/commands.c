@@ -15,7 +15,7 @@ const struct ctl_section ctl_sections[] = {
     {NULL, NULL},
 };
 
-/* Scripts and the remedies in alarms use the older names. */
+/* "groups" and "groups queue" are aliases of "queues" and "queues jobs". */
 static const char *current_noun(const char *noun)
 {
     return strcmp(noun, "groups") == 0 ? "queues" : noun;

@@ -149,7 +149,7 @@ const struct ctl_command commands_messages[] = {
             "on the names of an MQTT user.\n"
             "In the output, due_at is when it fires, and publish_at when it "
             "was set.\n"
-            "The cluster refuses a NAME that is already settled, and one that "
+            "The broker refuses a NAME that is already settled, and one that "
             "another owner has pending or settled for this TOPIC. Select a "
             "pending time-out with --owner, or set a new one with "
             "--force.\n" HELP_PAST HELP_TIME HELP_DELAY,
@@ -385,14 +385,6 @@ const struct ctl_command commands_messages[] = {
                    "terminal, --yes is required. The jobs are not delivered "
                    "and do not become dead letters.",
         .examples = "avocetctl queues purge '$share/workers/jobs'",
-    },
-    {
-        .name = "queues drain",
-        .arguments = "SUBSCRIPTION",
-        .options = OPTIONS_DELETION,
-        .run = ctl_groups_drain,
-        .summary = "Older name of 'queues purge'; scripts need no --yes",
-        .examples = "avocetctl queues drain '$share/workers/jobs'",
     },
     {
         .name = "dead-letters list",

@@ -104,14 +104,10 @@ static void warn_of_incidents(const json_t *cluster)
 
 static void print_log_end(const json_t *cluster)
 {
-    const json_t *term = json_object_get(cluster, "last_term");
-    if (term == NULL) { /* version 0.2.0 or older */
-        return;
-    }
     printf(
         "node %lld: last log term %lld, last log index %lld\n",
         (long long)json_integer_value(json_object_get(cluster, "self_id")),
-        (long long)json_integer_value(term),
+        (long long)json_integer_value(json_object_get(cluster, "last_term")),
         (long long)json_integer_value(json_object_get(cluster, "last_index")));
 }
 

@@ -253,10 +253,6 @@ static int check_source(const struct local_node *node, const char *host,
                              "and start the nodes that have joined it",
                              host);
     }
-    if (json_integer_value(json_object_get(source, "origin")) == 0) {
-        return control_error("%s runs an older version; upgrade it first",
-                             host);
-    }
     int level = (int)json_integer_value(json_object_get(source, "level"));
     if (level > node->level) {
         return control_error("%s has feature level %d, but this node offers "

@@ -75,10 +75,8 @@ static void report_users(const struct control *c, const json_t *answer)
 {
     struct report report;
     report_init(&report);
-    /* A node before version 0.8.0 does not count them. */
-    bool has_hashes = json_object_get(answer, "hashes") == NULL ||
-                      number(answer, "hashes") > 0;
-    if (has_hashes && c->algorithm == NULL && c->salt_position == NULL) {
+    if (number(answer, "hashes") > 0 && c->algorithm == NULL &&
+        c->salt_position == NULL) {
         report_note(
             &report,
             "the file does not say how its hashes were made; the default is "

@@ -141,13 +141,12 @@ struct node_log {
 
 /* Appends the whole lines of one response. A piece can end within a character,
  * so the next request repeats the incomplete line. */
-static int read_piece(const struct control *c, const char *selector,
-                      struct node_log *log)
+static int read_piece(const struct control *c, struct node_log *log)
 {
     struct api_reply r;
     char *query = mem_printf("/log?bytes=%u&position=%zu&node=", PIECE_BYTES,
                              log->text.len);
-    char *after = control_path(query, selector, "");
+    char *after = control_path(query, log->node, "");
     char *path = control_path("/trace/", c->words[0], after);
     int rc = control_call(c, "GET", path, NULL, &r);
     struct bytes lines = json_get_bytes(r.body, "items");
@@ -168,21 +167,6 @@ static int read_piece(const struct control *c, const char *selector,
     return rc;
 }
 
-/* Version 0.2.0 knows nodes only by name, but names need not be unique. The
- * caller frees the result. */
-static char *selector_of(const json_t *members, const json_t *member)
-{
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        const json_t *other = json_array_get(members, i);
-        if (other != member && strcmp(name_of(other), name_of(member)) == 0) {
-            return mem_printf(
-                "%" JSON_INTEGER_FORMAT,
-                json_integer_value(json_object_get(member, "id")));
-        }
-    }
-    return mem_strdup(name_of(member));
-}
-
 static int read_log(const struct control *c, const struct coverage *coverage,
                     const json_t *member, struct node_log *log)
 {
@@ -193,14 +177,12 @@ static int read_log(const struct control *c, const struct coverage *coverage,
                             log->node);
         return DONE;
     }
-    char *selector = selector_of(coverage->members, member);
     size_t before;
     int rc;
     do {
         before = log->text.len;
-        rc = read_piece(c, selector, log);
+        rc = read_piece(c, log);
     } while (rc == DONE && log->text.len > before);
-    mem_free(selector);
     return rc;
 }
 

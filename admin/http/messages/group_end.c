@@ -200,11 +200,11 @@ static void reply_refused(struct request *q, enum handover_refusal refusal)
             "avocetctl sinks or avocetctl streams",
         [HANDOVER_HAS_MEMBERS] =
             "it has members; stop its consumers, and end the sessions of "
-            "offline ones, which avocetctl groups show lists",
+            "offline ones, which avocetctl queues show lists",
         [HANDOVER_DECLARED] =
             "it is declared; to remove the declaration too, "
             "add --undeclare (in the API, ?undeclare=true), or first remove "
-            "its whole policy with avocetctl groups unset",
+            "its whole policy with avocetctl queues unset",
         [HANDOVER_AWAITS_JOBS] = "a pending broadcast has jobs for it; free "
                                  "disk space if that is full, and retry",
         [HANDOVER_SAME_GROUP] = "the destination is the same group",
@@ -212,7 +212,7 @@ static void reply_refused(struct request *q, enum handover_refusal refusal)
                                   "stream; use avocetctl streams seek",
         [HANDOVER_TRANSIENT_SUCCESSOR] =
             "the destination does not store jobs; first declare it with "
-            "avocetctl groups set",
+            "avocetctl queues set",
         [HANDOVER_OTHER_TENANT] =
             "the destination belongs to another user or tenant; if both are "
             "one application, put their users into one tenant with avocetctl "
@@ -256,12 +256,12 @@ static void reply(struct request *q, bool pending)
     if (s->is_declared) {
         request_warn(q, "any other keywords of its policy stay, and apply to a "
                         "new group of this name; remove them with avocetctl "
-                        "groups unset");
+                        "queues unset");
     }
     if (s->is_paused) {
         request_warn(q,
                      "the pause stays in the policy, and applies to a new "
-                     "group of this name; end it with avocetctl groups resume");
+                     "group of this name; end it with avocetctl queues resume");
     }
     json_t *o = json_object();
     json_object_set_new(o, "moved", json_uint(s->jobs[HANDOVER_MOVES]));

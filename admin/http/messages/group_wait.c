@@ -37,7 +37,7 @@ const char *wait_remedy(char out[WAIT_REMEDY_SIZE], enum wait_reason reason,
                      "threads, set prefetch to the jobs that it takes at once; "
                      "if long jobs hold up short ones, set prefetch=1";
     case WAIT_PAUSED:
-        return "the group is paused; continue with avocetctl groups resume";
+        return "the group is paused; continue with avocetctl queues resume";
     case WAIT_RATE_LIMIT:
         (void)snprintf(out, WAIT_REMEDY_SIZE,
                        "the rate is at its limit (rate_messages=%" PRIu32
@@ -55,7 +55,7 @@ const char *wait_remedy(char out[WAIT_REMEDY_SIZE], enum wait_reason reason,
         (void)snprintf(
             out, WAIT_REMEDY_SIZE,
             "jobs wait for their keys (ordered=%s max_inflight_per_key=%" PRIu32
-            " strategy=%s); find them with avocetctl groups keys, and spread "
+            " strategy=%s); find them with avocetctl queues keys, and spread "
             "the jobs over more keys",
             p->ordered ? "true" : "false", p->max_inflight_per_key,
             share_strategy_name(p->strategy));
@@ -64,7 +64,7 @@ const char *wait_remedy(char out[WAIT_REMEDY_SIZE], enum wait_reason reason,
         (void)snprintf(out, WAIT_REMEDY_SIZE,
                        "failed jobs wait for their retry (retry_min_s=%" PRIu32
                        "); correct the cause, and end the delay with avocetctl "
-                       "groups retry",
+                       "queues retry",
                        p->retry_min_s);
         return out;
     case WAIT_DISK_SPACE:

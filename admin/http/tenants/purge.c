@@ -270,7 +270,7 @@ static void advance(struct request *q)
     }
     if (p->shared) {
         request_warn(q, "groups that another tenant has consumed are kept, "
-                        "with their dead letters; use avocetctl groups purge "
+                        "with their dead letters; use avocetctl queues purge "
                         "or dead-letters delete");
     }
     if (p->spared) {

@@ -67,7 +67,7 @@ static void warn_of_line(struct bytes name, const char *cause)
 {
     log_warning("config",
                 "this node's line for %s does not apply: %s; delete the line, "
-                "or set the same policy with 'avocetctl groups set' and reload",
+                "or set the same policy with 'avocetctl queues set' and reload",
                 LOG_TEXT(name.p, name.len), cause);
 }
 

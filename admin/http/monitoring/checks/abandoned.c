@@ -59,7 +59,7 @@ static struct finding *add(struct findings *out, const struct queue *q,
     if (q->group->policy.paused) {
         finding_advise(
             f,
-            "its consumers get no job until you run avocetctl groups resume %s",
+            "its consumers get no job until you run avocetctl queues resume %s",
             SHELL_WORD(q->name));
     }
     return f;
@@ -78,7 +78,7 @@ static void advise_moving(struct finding *f, const struct queue *q,
     struct buf name = {0};
     groups_full(&name, to);
     char *command = mem_printf(
-        "avocetctl groups move %s %s%s --dry-run", SHELL_WORD(q->name),
+        "avocetctl queues move %s %s%s --dry-run", SHELL_WORD(q->name),
         SHELL_WORD(buf_bytes(&name)), undeclare_flag(q->group));
     if (handover_check_move(q->group, to, true) == HANDOVER_ALLOWED) {
         finding_advise(f,
@@ -110,11 +110,11 @@ static void advise_keeping(struct finding *f, const struct queue *q,
     } else if (may_be_copies) {
         finding_advise(f,
                        "if its consumers will return, %s with "
-                       "avocetctl groups set %s declared=true",
+                       "avocetctl queues set %s declared=true",
                        benefit, SHELL_WORD(q->name));
     } else {
         finding_advise(f, "%s with", benefit);
-        finding_command(f, "avocetctl groups set %s declared=true",
+        finding_command(f, "avocetctl queues set %s declared=true",
                         SHELL_WORD(q->name));
     }
 }
@@ -126,7 +126,7 @@ static void advise(struct finding *f, struct overlap_cache *overlaps,
     if (group_is_unattended(g) && group_had_only_observers(g)) {
         finding_advise(f, "it had subscribers only at QoS 0, so if they were "
                           "just looking, preview its deletion with");
-        finding_command(f, "avocetctl groups delete %s --discard --dry-run",
+        finding_command(f, "avocetctl queues delete %s --discard --dry-run",
                         SHELL_WORD(q->name));
         advise_keeping(f, q, true);
         return;
@@ -141,7 +141,7 @@ static void advise(struct finding *f, struct overlap_cache *overlaps,
     advise_keeping(f, q, others.any || may_be_a_look);
     finding_advise(f,
                    "if it is no longer used, preview its deletion with "
-                   "avocetctl groups delete %s%s --dry-run",
+                   "avocetctl queues delete %s%s --dry-run",
                    SHELL_WORD(q->name), undeclare_flag(g));
 }
 
@@ -256,5 +256,5 @@ void abandoned_sum_up(struct findings *out, const struct abandoned_sample *s)
         count);
     finding_advise(f, "if clients use random group names, let them reuse one; "
                       "list the groups with");
-    finding_command(f, "avocetctl groups list");
+    finding_command(f, "avocetctl queues list");
 }

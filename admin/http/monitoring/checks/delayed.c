@@ -120,7 +120,7 @@ static bool sample_full_disks(struct findings *out, struct replica *r)
         "full");
     finding_advise(f, "free or add disk space, or start the consumers of the "
                       "largest backlogs");
-    finding_command(f, "avocetctl groups list");
+    finding_command(f, "avocetctl queues list");
     return true;
 }
 

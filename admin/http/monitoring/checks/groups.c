@@ -89,7 +89,7 @@ static void check_progress(struct findings *out, const struct machine *m,
                    ") limit how long one job can hold up the others",
                    share_ack_timeout_s(&g->policy), g->policy.max_deliveries);
     finding_advise(f, "see which consumers hold its jobs");
-    finding_command(f, "avocetctl groups show %s", SHELL_WORD(name));
+    finding_command(f, "avocetctl queues show %s", SHELL_WORD(name));
     struct machine_session holder;
     if (job != NULL &&
         machine_session_by_id(m, job->member->session, &holder)) {
@@ -241,7 +241,7 @@ static void report_missed(struct findings *out, const struct groups *gs,
                    "disk and then refuses publishers, with",
                    g != NULL && g->online > 0 ? "add consumers"
                                               : "start a consumer");
-    finding_command(f, "avocetctl groups set %s declared=true",
+    finding_command(f, "avocetctl queues set %s declared=true",
                     SHELL_WORD(group));
     finding_caused_by(f, ALARM_QUEUE_ABANDONED, group);
 }

@@ -76,7 +76,7 @@ static void advise_recreating(struct finding *f, struct bytes name)
 static void advise_declaring(struct finding *f, struct bytes name)
 {
     finding_advise(f, "start a consumer, or declare the queue with");
-    finding_command(f, "avocetctl groups set %s declared=true",
+    finding_command(f, "avocetctl queues set %s declared=true",
                     SHELL_WORD(name));
     finding_advise(f, "then run");
     finding_command(f, "avocetctl dead-letters replay %s --all",
@@ -109,9 +109,9 @@ static void advise_on_copies(struct finding *f, struct bytes name)
                    SHELL_WORD(name));
     finding_advise(
         f,
-        "if a queue NEW has replaced it, instead run avocetctl groups set %s "
+        "if a queue NEW has replaced it, instead run avocetctl queues set %s "
         "declared=true, replay, and see what a move would do with avocetctl "
-        "groups move %s NEW --undeclare --dry-run",
+        "queues move %s NEW --undeclare --dry-run",
         SHELL_WORD(name), SHELL_WORD(name));
 }
 

@@ -125,7 +125,7 @@ struct overlaps overlaps_advise(struct finding *f, struct overlap_cache *cache,
     }
     if (found.may_have_more) {
         finding_advise(
-            f, "avocetctl groups list may show further queues that overlap it");
+            f, "avocetctl queues list may show further queues that overlap it");
     }
     return found;
 }

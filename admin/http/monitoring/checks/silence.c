@@ -67,10 +67,10 @@ static void check_subscriber(struct scan *scan, struct session *s)
         BYTES_TEXT(id), info.inflight - info.jobs_held, waited_ms / 1000,
         is_full ? "so it gets no more at QoS 1 or 2"
                 : "but has acknowledged later ones");
-    finding_advise(f, "let it acknowledge every message; to have failed "
-                      "messages retried, subscribe to "
-                      "$share/GROUP/FILTER, and give that group durable=true "
-                      "ack_timeout_s=60");
+    finding_advise(f,
+                   "let it acknowledge every message; to have failed "
+                   "messages retried, subscribe to "
+                   "$share/GROUP/FILTER, and give that group ack_timeout_s=60");
     if (info.version != MQTT_5_0) {
         finding_advise(f, "or, for QoS 1, set resend_interval on its listener, "
                           "and then let it reconnect");
