@@ -68,12 +68,5 @@ while(paths)
   get_property(paths GLOBAL PROPERTY pending)
 endwhile()
 
-# Alert rules that were copied from version 0.3.0 link to this path.
-stage_page(docs/operations/troubleshooting.md troubleshooting.md)
-# An error message and examples of the versions up to 0.5.0 name these pages in guides.
-foreach(page writing-plugins.md writing-clients.md)
-  stage_page(docs/contributing/${page} guides/${page})
-endforeach()
-
 cmake_path(APPEND CMAKE_INSTALL_PREFIX "${docdir}" OUTPUT_VARIABLE destination)
 file(INSTALL "${stage}/" DESTINATION "${destination}")

@@ -23,8 +23,8 @@ Each entry shows an option with its default, or with an example if it has no def
 POLICIES_HEAD = """# Policy keywords
 
 [Set a policy](../guides/shared-subscriptions.md) with
-`avocetctl queues set SUBSCRIPTION KEYWORD=VALUE...`. A queue is a `$queue` or a durable `$share`
-group. Where an entry gives 0 no other meaning, 0 turns a limit or a delay off.
+`avocetctl queues set SUBSCRIPTION KEYWORD=VALUE...`. Where an entry gives 0 no other meaning,
+0 turns a limit or a delay off.
 
 | Keyword | Meaning |
 |---|---|"""

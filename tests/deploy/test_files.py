@@ -117,10 +117,6 @@ class PackageTest(Files):
         self.assertEqual(places, {"DEBIAN", "etc", "usr"})
         self.assertFalse((self.root / "usr/local").exists())
 
-    def test_links_of_older_alert_rules_reach_the_runbook(self):
-        manual = self.root / "usr/share/doc/avocet"
-        self.assertIn("### AvocetNodeDown", (manual / "troubleshooting.md").read_text())
-
     def test_it_has_the_files_for_prometheus_and_grafana(self):
         for name in "avocet-alerts.yml", "grafana.json", "prometheus.yml":
             self.assertEqual(self.text("usr/share/doc/avocet/monitoring/" + name),
