@@ -40,8 +40,12 @@ bool utf8_valid(struct bytes s)
         if (i == s.len) {
             return true;
         }
-        size_t size = s.p[i] == 0 ? 0 : utf8_character(s.p + i, s.len - i);
-        if (size == 0) {
+        if (s.p[i] > 0 && s.p[i] < 0x80) {
+            i++;
+            continue;
+        }
+        size_t size = utf8_character(s.p + i, s.len - i);
+        if (size <= 1) { /* malformed, or U+0000 */
             return false;
         }
         i += size;
