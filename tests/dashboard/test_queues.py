@@ -211,7 +211,7 @@ class PlainWordsTest(BrowserCase):
         self.expect("td code", ["$queue/kinds/declared", "$queue/kinds/undeclared"])
         self.assertRegex("|".join(self.browser.texts("td .badge")),
                          r"^Durable\|Declared\|No consumer\|"
-                         r"Durable\|Undeclared\|Ends in (7 d|6 d 23 h)\|No consumer$")
+                         r"Durable\|Undeclared\|No consumer$")
         self.assertNotEqual(*(self.wait("td .badge", text).value_of_css_property("color")
                               for text in ("Durable", "No consumer")))
         for text in "dead_letter_max_age_s=14 d", "max_bytes=1 MiB":
