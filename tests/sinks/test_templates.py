@@ -119,6 +119,14 @@ class NodeTest(NodeCase):
         self.assertIn("${published_ns}",
                       warning("escaping=influxdb", "body=m v=${payload} ${published_ms}"))
 
+    def test_a_payload_stays_text_in_a_spreadsheet(self):
+        self.start()
+        ctl(self.node, "sinks", "set", "s", "type=http", "filter=t/#", "url=" + self.service.url,
+            "escaping=spreadsheet", "body=${topic},${payload}")
+        self.connect("c").publish("t/x", "=1+1", 1)
+        self.wait_for(delivered=1)
+        self.assertEqual(self.service.requests[-1].body, b'"t/x","\'=1+1"')
+
     def create_naming_sink(self, **settings):
         self.call("PUT", "/sinks/s", {
             "type": "http", "filter": "t/#", "url": self.service.url, "batch_format": "array",

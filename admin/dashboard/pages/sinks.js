@@ -14,7 +14,7 @@ const TEST_TIMEOUT_MS = 20000;
 const STATE_KINDS = {running: "good", retrying: "bad", rejecting: "bad", starting: "blue"};
 
 // The first choice is the default, which is not sent.
-const BODY_CHOICES = {escaping: ["", "json", "influxdb", "csv", "url", "none"]};
+const BODY_CHOICES = {escaping: ["", "json", "influxdb", "csv", "spreadsheet", "url", "none"]};
 const BODY_EXAMPLE = '{"device": "${clientid}", "celsius": "${payload.c}"}';
 
 // For each type: the settings that have their own input or list, and an example of the others.

@@ -4,6 +4,9 @@
 #include "broker/mqtt/stream_filter.h"
 #include "broker/sinks/definition.h"
 
+/* An older leader could not run such a sink. */
+#define SPREADSHEET_LEVEL 10U
+
 static bool check_name(struct request *q)
 {
     struct bytes name = request_parameter(q, 0);
@@ -31,6 +34,10 @@ bool sink_draft_read(struct request *q, const struct sink_sample *stored,
 {
     char error[SINK_ERROR_SIZE];
     if (!request_wants_object(q) || !check_name(q)) {
+        return false;
+    }
+    if (bytes_equal_str(json_get_bytes(q->body, "escaping"), "spreadsheet") &&
+        !request_has_level(q, SPREADSHEET_LEVEL, "escaping=spreadsheet")) {
         return false;
     }
     if (sink_definition_encode(value, q->body,

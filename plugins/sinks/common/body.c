@@ -17,6 +17,7 @@ static const struct {
     [SINK_ESCAPE_JSON] = {"json", "application/json"},
     [SINK_ESCAPE_INFLUXDB] = {"influxdb", "text/plain; charset=utf-8"},
     [SINK_ESCAPE_CSV] = {"csv", "text/csv; charset=utf-8"},
+    [SINK_ESCAPE_SPREADSHEET] = {"spreadsheet", "text/csv; charset=utf-8"},
     [SINK_ESCAPE_URL] = {"url", "application/x-www-form-urlencoded"},
     [SINK_ESCAPE_NONE] = {"none", "text/plain; charset=utf-8"},
     [SINK_ESCAPE_LINE] = {"none", "text/plain; charset=utf-8"},
@@ -78,9 +79,9 @@ static int check_text(struct sink_body *body, char *error)
         return -1;
     }
     if (body->escaping_name == NULL) {
-        return sink_error(error,
-                          "body is text, not a JSON object, so it requires "
-                          "escaping: json, influxdb, csv, url or none");
+        return sink_error(
+            error, "body is text, not a JSON object, so it requires "
+                   "escaping: json, influxdb, csv, spreadsheet, url or none");
     }
     while (strcmp(escapings[body->escaping].name, body->escaping_name) != 0) {
         body->escaping++;

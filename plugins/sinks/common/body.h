@@ -21,7 +21,7 @@ struct sink_body {
     {"body", .any = &(body)->template},                                        \
     {                                                                          \
         "escaping", .text = &(body)->escaping_name,                            \
-                    .choices = "json, influxdb, csv, url, none"                \
+                    .choices = "json, influxdb, csv, spreadsheet, url, none"   \
     }
 
 /* Completes a body whose fields have been read. Returns 0, or -1 with an error

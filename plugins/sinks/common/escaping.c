@@ -18,6 +18,12 @@ struct place {
     enum section section;
 };
 
+static bool is_csv(const struct place *place)
+{
+    return place->escaping == SINK_ESCAPE_CSV ||
+           place->escaping == SINK_ESCAPE_SPREADSHEET;
+}
+
 static enum section next_section(enum section section, uint8_t c)
 {
     if (c == '\n') {
@@ -45,7 +51,7 @@ static void advance(struct place *place, uint8_t c)
     } else if (c == '\\') {
         place->escaped = influxdb || json;
     } else if (c == '"') {
-        place->quoted ^= json || place->escaping == SINK_ESCAPE_CSV ||
+        place->quoted ^= json || is_csv(place) ||
                          (influxdb && place->section == FIELD_VALUE);
     } else if (influxdb && !place->quoted) {
         place->section = next_section(place->section, c);
@@ -145,7 +151,7 @@ static const char *check_byte(const struct place *place, const char *text,
     if (place->escaping == SINK_ESCAPE_INFLUXDB) {
         return check_influxdb(place, text, at);
     }
-    if (place->escaping == SINK_ESCAPE_CSV) {
+    if (is_csv(place)) {
         return check_csv(place, text, at);
     }
     return text[at] == MARK && place->quoted && is_in_member_name(text, at)
@@ -362,8 +368,7 @@ static int write_placeholder(const struct sink_output *output,
                              const struct place *place)
 {
     bool typed = place->escaping == SINK_ESCAPE_JSON && !place->quoted;
-    bool optional =
-        typed || (place->escaping == SINK_ESCAPE_CSV && !place->quoted);
+    bool optional = typed || (is_csv(place) && !place->quoted);
     struct sink_values *values = output->values;
     struct sink_value value =
         typed ? sink_values_get_typed(values, &piece->placeholder)
@@ -390,22 +395,76 @@ static int write_placeholder(const struct sink_output *output,
     return 0;
 }
 
+/* ---- spreadsheets. Several values and the template's text can make a formula
+ * together, so a field is checked when it is complete. */
+
+#define NO_FIELD SIZE_MAX
+
+/* Programs may skip white space, and read the full-width signs as ASCII. */
+static bool is_formula(struct bytes text)
+{
+    static const char *const signs[] = {"=",      "+",      "-",      "@",
+                                        "\uFF1D", "\uFF0B", "\uFF0D", "\uFF20"};
+    struct bytes bare;
+    if (sink_number_read(text, &bare)) {
+        return false;
+    }
+    while (bare.len > 0 && bare.p[0] <= ' ') {
+        bare = bytes_of(bare.p + 1, bare.len - 1);
+    }
+    for (size_t i = 0; i < sizeof signs / sizeof *signs; i++) {
+        const size_t size = strlen(signs[i]);
+        if (bare.len >= size && memcmp(bare.p, signs[i], size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Makes text of the field from `start` to the end of `out`. Only numbers and
+ * booleans are written without quotes. */
+static void defuse_field(struct buf *out, size_t start)
+{
+    if (start >= out->len || out->data[start] != '"') {
+        return;
+    }
+    const size_t size = out->len - ++start;
+    if (is_formula(bytes_of(out->data + start, size - 1))) {
+        buf_add_u8(out, 0);
+        memmove(out->data + start + 1, out->data + start, size);
+        out->data[start] = '\'';
+    }
+}
+
 int sink_escaping_write(const struct sink_output *output,
                         enum sink_escaping escaping, const char *text)
 {
+    struct buf *out = output->out;
     struct place place = {.escaping = escaping};
-    struct sink_piece piece;
-    while (sink_template_next(&text, &piece)) {
-        buf_add(output->out, piece.text.p, piece.text.len);
+    size_t field = out->len;
+    size_t filled = NO_FIELD; /* `field`, once that has a value to defuse */
+    for (;;) {
+        struct sink_piece piece;
+        const bool more = sink_template_next(&text, &piece);
         for (size_t i = 0; i < piece.text.len; i++) {
-            advance(&place, piece.text.p[i]);
+            const uint8_t c = piece.text.p[i];
+            if (!place.quoted && contains(",\r\n", c)) {
+                defuse_field(out, filled);
+                filled = NO_FIELD;
+                field = out->len + 1;
+            }
+            buf_add_u8(out, c);
+            advance(&place, c);
+        }
+        if (!more) {
+            defuse_field(out, filled);
+            return 0;
         }
         if (write_placeholder(output, &piece, &place) != 0) {
             return -1;
         }
+        filled = escaping == SINK_ESCAPE_SPREADSHEET ? field : NO_FIELD;
     }
-    buf_add(output->out, piece.text.p, piece.text.len);
-    return 0;
 }
 
 int sink_escaping_write_json(const struct sink_output *output, const char *text)

@@ -13,6 +13,7 @@ enum sink_escaping {
     SINK_ESCAPE_JSON,
     SINK_ESCAPE_INFLUXDB, /* line protocol */
     SINK_ESCAPE_CSV,
+    SINK_ESCAPE_SPREADSHEET, /* CSV in which no value makes a formula */
     SINK_ESCAPE_URL,
     SINK_ESCAPE_NONE,
     SINK_ESCAPE_LINE, /* none, but a line break is refused */

@@ -86,9 +86,9 @@ static void add_skeleton(struct buf *out, struct bytes text,
                          enum sink_escaping escaping)
 {
     bool influxdb = escaping == SINK_ESCAPE_INFLUXDB;
-    const char *separators = influxdb                      ? ", \n"
-                             : escaping == SINK_ESCAPE_CSV ? ",\n"
-                                                           : "&=\n";
+    bool csv =
+        escaping == SINK_ESCAPE_CSV || escaping == SINK_ESCAPE_SPREADSHEET;
+    const char *separators = influxdb ? ", \n" : csv ? ",\n" : "&=\n";
     bool quoted = false;
     bool in_value = false;
     unsigned spaces = 0;
@@ -97,7 +97,7 @@ static void add_skeleton(struct buf *out, struct bytes text,
         if (influxdb && c == '\\') {
             i++;
         } else if (c == '"') {
-            quoted ^= influxdb ? in_value : escaping == SINK_ESCAPE_CSV;
+            quoted ^= influxdb ? in_value : csv;
         } else if (!quoted && c != 0 && strchr(separators, c) != NULL) {
             buf_add_u8(out, c);
             spaces = c == '\n' ? 0 : spaces + (c == ' ');
@@ -164,8 +164,8 @@ static void check_body(json_t *template, const char *escaping,
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const char *const escapings[] = {"json", "influxdb", "csv", "url",
-                                            "none"};
+    static const char *const escapings[] = {"json",        "influxdb", "csv",
+                                            "spreadsheet", "url",      "none"};
     const uint8_t *newline = size > 0 ? memchr(data, '\n', size) : NULL;
     if (newline == NULL) {
         return 0;

@@ -282,6 +282,34 @@ static void expect_body(const char *escaping, const char *template,
     mem_free(text);
 }
 
+/* expect_body() reads an apostrophe as a double quote. */
+static void expect_row(const char *template, const char *expected)
+{
+    struct sink_body body = {.escaping_name = "spreadsheet",
+                             .template = json_string(template)};
+    struct buf out = {0};
+    cr_assert_eq(sink_body_check(&body, error), 0, "%s", error);
+    cr_assert_eq(sink_body_write(&out, &body, &values, false, error), 0);
+    buf_add_u8(&out, 0);
+    cr_expect_str_eq((const char *)out.data, expected);
+    json_decref(body.template);
+    buf_close(&out);
+}
+
+Test(body, no_value_makes_a_formula_in_a_spreadsheet)
+{
+    receive("{'f': '=1+1', 'p': '+49', 'm': '-1-A1', 'a': ' \\t@A', 'n': -5, "
+            "'t': '-1.5', 'e': '', 'w': '\\uff1d1', 'q': 'a\\',=1'}");
+    expect_row("${payload.f},${payload.p},${payload.m}\r\n${payload.a}",
+               "\"'=1+1\",\"'+49\",\"'-1-A1\"\r\n\"' \t@A\"");
+    expect_row("${payload.n},${payload.t},${payload.e},${username},=A1",
+               "-5,\"-1.5\",\"\",,=A1");
+    expect_row("${payload.w},${payload.q}", "\"'\uFF1D1\",\"a\"\",=1\"");
+    expect_row("\"${payload.e}-A${qos}\",\"x,${payload.f}\",\"=A1\"",
+               "\"'-A1\",\"x,=1+1\",\"=A1\"");
+    expect_body("csv", "${payload.f}", "'=1+1'");
+}
+
 Test(body, an_object_keeps_types)
 {
     receive("{'n': 0.10, 's': '\\',\\n', 'o': [{}]}");
