@@ -76,8 +76,11 @@ int ban_remove(const struct control *c)
 /* ---- users */
 int users_list(const struct control *c)
 {
-    static const struct column columns[] = {
-        {"USER", "username"}, {"ROLE", "role"}, {"DESCRIPTION", "description"}};
+    static const struct column columns[] = {{"USER", "username"},
+                                            {"ROLE", "role"},
+                                            {"TENANT", "tenant"},
+                                            {"LOCKED OUT", "locked_out"},
+                                            {"DESCRIPTION", "description"}};
     return control_get_rows(c, "/users", columns, COUNT(columns));
 }
 
@@ -91,6 +94,31 @@ int users_add(const struct control *c)
     }
     json_object_set_new(body, "username", json_string(c->words[0]));
     return control_change(c, "POST", "/users", body);
+}
+
+int users_set(const struct control *c)
+{
+    char **words = mem_zalloc((size_t)c->count, sizeof *words);
+    int count = 0;
+    for (int i = 1; i < c->count; i++) {
+        if (strcmp(c->words[i], "tenant=") != 0) {
+            words[count++] = c->words[i];
+        }
+    }
+    json_t *body =
+        values_object(words, count, "role tenant scoped description");
+    mem_free(words);
+    if (body == NULL || !values_boolean(body, "scoped")) {
+        json_decref(body);
+        return USAGE;
+    }
+    if (count < c->count - 1 && json_object_get(body, "tenant") == NULL) {
+        json_object_set_new(body, "tenant", json_string(""));
+    }
+    char *path = control_path("/users/", c->words[0], "");
+    int rc = control_change(c, "PUT", path, body);
+    mem_free(path);
+    return rc;
 }
 
 /* One's own with the old one, which the call needs anyway; another's as an

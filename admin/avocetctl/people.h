@@ -12,6 +12,7 @@ int ban_remove(const struct control *c);
 
 int users_list(const struct control *c);
 int users_add(const struct control *c);
+int users_set(const struct control *c);
 int users_passwd(const struct control *c);
 int users_remove(const struct control *c);
 

@@ -69,6 +69,7 @@ int keys_list(const struct control *c)
         {"KEY", "name"},           {"ROLE", "role"},
         {"ENABLED", "enable"},     {"EXPIRES", "expired_at"},
         {"CREATED", "created_at"}, {"ROTATING", "rotating"},
+        {"TENANT", "tenant"},      {"LOCKED OUT", "locked_out"},
         {"DESCRIPTION", "desc"}};
     return control_get_rows(c, "/api_key", columns, COUNT(columns));
 }
@@ -99,9 +100,16 @@ static int issue_secret(const struct control *c, const char *path, json_t *body)
 
 int keys_add(const struct control *c)
 {
-    json_t *body = key_settings(c, "role desc expired_at tenant");
-    if (body == NULL) {
+    json_t *body = key_settings(c, "role desc expired_at tenant scoped");
+    if (body == NULL || !values_boolean(body, "scoped")) {
+        json_decref(body);
         return USAGE;
+    }
+    if (json_object_get(body, "role") == NULL) {
+        json_decref(body);
+        return control_usage("role=ROLE is required; use the lowest that "
+                             "works: publisher, monitor, viewer, backup or "
+                             "administrator");
     }
     json_object_set_new(body, "name", json_string(c->words[0]));
     return issue_secret(c, "/api_key", body);

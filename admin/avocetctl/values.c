@@ -69,6 +69,20 @@ bool values_number(json_t *object, const char *from, const char *to)
     return true;
 }
 
+bool values_boolean(json_t *object, const char *name)
+{
+    const char *text = json_string_value(json_object_get(object, name));
+    if (text == NULL) {
+        return true;
+    }
+    if (strcmp(text, "true") != 0 && strcmp(text, "false") != 0) {
+        (void)control_usage("%s=%s: expected true or false", name, text);
+        return false;
+    }
+    json_object_set_new(object, name, json_boolean(text[0] == 't'));
+    return true;
+}
+
 void values_warn_of_months(const char *duration)
 {
     for (const char *m = strchr(duration, 'M'); m != NULL;

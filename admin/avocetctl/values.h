@@ -13,6 +13,8 @@ json_t *values_object(char *const *words, int count, const char *names);
 
 /* Replaces the string member `from`, if present, with the integer `to`. */
 bool values_number(json_t *object, const char *from, const char *to);
+/* Converts the string member `name`, if present, to a boolean. */
+bool values_boolean(json_t *object, const char *name);
 /* Converts the string member `name`, if present, from any time that
  * base/units.h accepts to UNIX seconds (rounded up) or "infinity". A duration
  * with a unit and no sign, such as "3d", counts from now. */

@@ -228,11 +228,24 @@ static const char *changed_address(const struct sink_definition *old,
     return *field;
 }
 
+/* The path can be read on request, so it does not belong to a destination. */
+static void restore_path(json_t *options, json_t *shown)
+{
+    json_t *hidden = json_copy(shown);
+    sink_secrets_hide_path(hidden);
+    if (json_equal(json_object_get(options, "url"),
+                   json_object_get(hidden, "url"))) {
+        (void)json_object_set(options, "url", json_object_get(shown, "url"));
+    }
+    json_decref(hidden);
+}
+
 static int restore_from(json_t *options, const struct sink_definition *old,
                         char *error)
 {
     char secret[96] = ""; /* the name of one that was restored */
     json_t *shown = sink_secrets_redact(old);
+    restore_path(options, shown);
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(options, name, value)
@@ -291,7 +304,14 @@ static char *dump_options(const json_t *body, const struct sink_record *stored,
         (void)json_object_set_new(options, "ordered", json_true());
     }
     char *text = NULL;
-    if (stored == NULL || restore_secrets(options, stored, error) == 0) {
+    int rc = stored != NULL ? restore_secrets(options, stored, error) : 0;
+    if (rc == 0 && sink_secrets_path_is_hidden(options)) {
+        rc = fail(error, "the path of url is hidden as " SINK_REDACTED
+                         "; send the whole URL, name a file with it in "
+                         "secret_files.url, or export the sink with "
+                         "--url-paths (?url_paths=true)");
+    }
+    if (rc == 0) {
         text = json_dumps(options, JSON_COMPACT | JSON_SORT_KEYS);
         if (text == NULL) {
             (void)fail(error, "the definition cannot be encoded as JSON");
@@ -394,7 +414,7 @@ int sink_definition_encode(struct buf *out, const json_t *body,
 
 /* ---- showing */
 
-json_t *sink_definition_show(const struct sink_record *record)
+json_t *sink_definition_show(const struct sink_record *record, bool url_path)
 {
     char error[SINK_ERROR_SIZE];
     struct sink_definition d;
@@ -425,6 +445,9 @@ json_t *sink_definition_show(const struct sink_record *record)
     }
     if (valid) {
         (void)json_object_update_new(shown, sink_secrets_redact(&d));
+    }
+    if (!url_path) {
+        sink_secrets_hide_path(shown);
     }
     json_decref(options);
     sink_definition_close(&d);

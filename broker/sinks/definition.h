@@ -45,7 +45,8 @@ int sink_definition_encode(struct buf *out, const json_t *body,
                            const struct sink_record *stored, char *error);
 
 /* Returns a new object with the record's fields, and SINK_REDACTED in place of
- * secrets. If the destination cannot be loaded, its fields are left out. */
-json_t *sink_definition_show(const struct sink_record *record);
+ * secrets. The URL's path counts as one, unless `url_path` is true. If the
+ * destination cannot be loaded, its fields are left out. */
+json_t *sink_definition_show(const struct sink_record *record, bool url_path);
 
 #endif

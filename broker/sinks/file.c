@@ -74,7 +74,7 @@ static int add_sink(struct sink_file *f, const struct plugin_spec *spec,
     struct sink_record record;
     bool valid = sink_record_decode(&record, buf_bytes(&s->record));
     assert(valid);
-    json_t *shown = sink_definition_show(&record);
+    json_t *shown = sink_definition_show(&record, true);
     /* It stays empty if the defaults make it too large. */
     (void)sink_definition_encode(&s->expanded, shown, &record, error);
     json_decref(shown);

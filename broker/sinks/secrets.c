@@ -186,6 +186,37 @@ json_t *sink_secrets_redact(const struct sink_definition *d)
     return shown;
 }
 
+/* The path of the setting url, after its first '/'. */
+static struct bytes path_of(const json_t *settings)
+{
+    const char *url = json_string_value(json_object_get(settings, "url"));
+    const char *at = url != NULL ? strstr(url, "://") : NULL;
+    if (at == NULL) {
+        return (struct bytes){0};
+    }
+    at += 3 + strcspn(at + 3, "/?");
+    return *at == '/' ? bytes_of(at + 1, strcspn(at + 1, "?"))
+                      : (struct bytes){0};
+}
+
+void sink_secrets_hide_path(json_t *shown)
+{
+    const char *url = json_string_value(json_object_get(shown, "url"));
+    const struct bytes path = path_of(shown);
+    if (path.len > 0) {
+        const char *start = (const char *)path.p;
+        (void)json_object_set_new(shown, "url",
+                                  json_sprintf("%.*s" SINK_REDACTED "%s",
+                                               (int)(start - url), url,
+                                               start + path.len));
+    }
+}
+
+bool sink_secrets_path_is_hidden(const json_t *settings)
+{
+    return bytes_equal_str(path_of(settings), SINK_REDACTED);
+}
+
 /* Returns a new object with the entries for this setting. */
 static json_t *entries_for(const json_t *files, const char *wanted)
 {

@@ -24,6 +24,10 @@ int sink_secrets_validate(const struct sink_definition *d, char *error);
 /* Returns the destination's redacted settings and the field, as a new object.
  * The definition must be valid. */
 json_t *sink_secrets_redact(const struct sink_definition *d);
+/* Replaces the path of the setting url, if it has one, by SINK_REDACTED. Hooks
+ * of chat services have their token there. */
+void sink_secrets_hide_path(json_t *shown);
+bool sink_secrets_path_is_hidden(const json_t *settings);
 /* Do both values of the field (or NULL) name the same file, or none, for this
  * setting? The setting's case does not matter. */
 bool sink_secrets_agree(const json_t *a, const json_t *b, const char *setting);

@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --with-payments --force --dry-run --discard --undeclare --algorithm --salt-position --mac --iterations --prune --keep" ;;
+        " ") next="--page --limit --topic --client --username --owner --name --reason --error --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --with-payments --force --dry-run --discard --undeclare --algorithm --salt-position --mac --iterations --prune --url-paths --keep" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -88,6 +88,7 @@ _avocetctl()
         "dead-letters replay "*) next="--topic --name --reason --error --from --to --all" ;;
         "dead-letters delete "*) next="--topic --name --reason --error --from --to --yes --all --with-payments --dry-run" ;;
         "sinks list "*) next="--page --limit" ;;
+        "sinks show "*) next="--url-paths" ;;
         "bridges list "*) next="--page --limit" ;;
         "bridges delete "*) next="--discard" ;;
         "streams messages "*) next="--limit" ;;
@@ -99,6 +100,7 @@ _avocetctl()
         "tenants purge "*) next="--yes --dry-run" ;;
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
+        "definitions export "*) next="--url-paths" ;;
         "definitions diff "*) next="--prune" ;;
         "definitions apply "*) next="--prune" ;;
         "backup "*) next="--force --keep" ;;
@@ -134,7 +136,7 @@ _avocetctl()
         streams) next="list show create set messages seek delete" ;;
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;
-        users) next="list add passwd remove" ;;
+        users) next="list add set passwd remove" ;;
         keys) next="list add rotate retire remove" ;;
         tenants) next="list set show purge delete" ;;
         definitions) next="export diff apply" ;;

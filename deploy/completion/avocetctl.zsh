@@ -23,7 +23,7 @@ _avocetctl_argument() {
     streams) _values 'subcommand' list show create set messages seek delete ;;
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
-    users) _values 'subcommand' list add passwd remove ;;
+    users) _values 'subcommand' list add set passwd remove ;;
     keys) _values 'subcommand' list add rotate retire remove ;;
     tenants) _values 'subcommand' list set show purge delete ;;
     definitions) _values 'subcommand' export diff apply ;;
@@ -83,6 +83,7 @@ _avocetctl() {
         --mac'[Hash function of PBKDF2 (EMQX'\''s mac_fun), such as sha256]:NAME:' \
         --iterations'[Iteration count of PBKDF2]:N:' \
         --prune'[Also remove the definitions that the file'\''s sections do not list]' \
+        --url-paths'[Show the path of a sink'\''s URL, which can hold a secret]' \
         --keep'[FILE is a directory\: add a backup, and keep the newest N]:N:' \
         '1:command:((
             help\:"Show help for a command"
@@ -117,7 +118,7 @@ _avocetctl() {
             streams\:"list, show, create, set, messages, seek, delete"
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"
-            users\:"list, add, passwd, remove"
+            users\:"list, add, set, passwd, remove"
             keys\:"list, add, rotate, retire, remove"
             tenants\:"list, set, show, purge, delete"
             passwd\:"Set a user'\''s password in a password_file"

@@ -177,7 +177,34 @@ class SecretsTest(ApiCase):
         self.create(url=self.service.url("/old"))
         self.create()
         ctl(self.node, "sinks", "set", self.name, "url=" + self.service.url("/new"))
-        self.assertEqual(self.get(self.path)["url"], self.service.url("/new"))
+        self.assertEqual(self.get(self.path + "?url_paths=true")["url"], self.service.url("/new"))
+
+    def test_the_path_of_a_url_is_shown_only_on_request(self):
+        self.file.write_text(self.token)
+        url = self.service.url("/hooks/hidden-T0/x?key=hidden-2")
+        self.assertEqual(self.create(url=url)["url"], self.service.url("/******?******"))
+        exported = ctl(self.node, "definitions", "export").stdout
+        show = ("sinks", "show", self.name)
+        for shown in (exported, self.get("/sinks"), self.get("/audit"),
+                      ctl(self.node, *show).stdout,
+                      self.call(200, "PUT", self.path + "?dry_run=true",
+                                self.definition(url=url)).body):
+            self.assertNotIn("hidden-", str(shown))
+        for words in show, ("definitions", "export"):
+            self.assertIn("/hooks/hidden-T0/x?******", ctl(self.node, *words, "--url-paths").stdout)
+
+        for query in "", "?url_paths=true":
+            self.call(200, "PUT", self.path, self.get(self.path + query))
+        ctl(self.node, "sinks", "set", self.name, "timeout_s=9")
+        self.publish("first")
+        self.wait_for("first")
+        self.assertEqual(self.service.seen[0].path, "/hooks/hidden-T0/x?key=hidden-2")
+
+        self.refused("path of url is hidden", "PUT", self.path,
+                     self.definition(url="http://127.0.0.1:1/******"))
+        self.call(204, "DELETE", self.path)
+        self.assertRegex(ctl(self.node, "definitions", "apply", "-", stdin=exported, code=1).stderr,
+                         "whole URL.*secret_files.url.*--url-paths")
 
     def test_an_error_does_not_quote_a_token_in_the_path_of_a_url_file(self):
         self.service.answer = lambda request: (404, f"Cannot POST {request.path}".encode())

@@ -260,7 +260,8 @@ class DashboardTest(unittest.TestCase):
 
     def test_an_api_key_is_rotated(self):
         self.node.api("/api/v5/tenants/bakery", "PUT", {})
-        self.node.api("/api/v5/api_key", "POST", {"name": "0till", "tenant": "bakery"})
+        self.node.api("/api/v5/api_key", "POST",
+                      {"name": "0till", "tenant": "bakery", "scoped": False})
         self.addCleanup(self.node.api, "/api/v5/api_key/0till", "DELETE")
         self.go("keys")
         self.wait("td", "bakery")

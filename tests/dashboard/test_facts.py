@@ -161,6 +161,24 @@ class FactsTest(BusyCase):
         self.assertEqual(self.whoami("forgetful"), 401)
         self.assertIsNone(self.whoami("forgetful", "Another-secret-1"))
 
+    def test_a_new_key_needs_a_role_and_the_consent_to_no_limit(self):
+        self.api("/tenants/open", "PUT", {})
+        self.go("keys")
+        self.click("button", "New API key")
+        self.enter("Name", "wide")
+        Select(self.control("Tenant")).select_by_visible_text("open")
+        for answer in (lambda: self.click("dialog label", "no topics"),
+                       lambda: Select(self.control("Role")).select_by_value("publisher")):
+            self.click("dialog [type=submit]")
+            self.wait("dialog [aria-invalid=true]")
+            self.look("new-key")
+            answer()
+        self.assertEqual(self.node.api("/api/v5/api_key/wide")[0], 404)
+        self.submit()
+        self.click("dialog button", "Close")
+        self.assertEqual([self.api("/api_key/wide")[field] for field in ("role", "tenant")],
+                         ["publisher", "open"])
+
     def test_a_user_changes_its_tenant_and_is_marked_when_that_is_deleted(self):
         for name in "north", "south":
             self.api("/tenants/" + name, "PUT", {"topics": [name + "/#"]})

@@ -404,6 +404,7 @@ class QueuesTest(BrowserCase):
         self.wait("tr:first-child td", "bills/#")
         self.click("td button", "New API key")
         self.enter("Name", "bills")
+        self.control("Role").send_keys("Viewer")
         self.submit()
         key = tuple(self.browser.texts("dialog dd code"))
         self.click("dialog button", "Close")

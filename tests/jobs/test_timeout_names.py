@@ -297,7 +297,7 @@ class NamesTest(NamesCase):
         self.assertEqual(self.pay(409, self.order)["timeout_state"], "unknown")
 
     def test_a_rotation_does_not_revive_expired_secrets(self):
-        old = [self.issue("add", "expired"), self.issue("rotate", "expired")]
+        old = [self.issue("add", "expired", "role=viewer"), self.issue("rotate", "expired")]
         for _ in range(2):  # with two secrets, then with one
             self.call(200, "PUT", "/api_key/expired", {"expired_at": "2020-01-01T00:00:00Z"})
             new = self.issue("rotate", "expired", "expired_at=+1d", "--force")
@@ -357,8 +357,9 @@ class NamesTest(NamesCase):
                            ("shared_names=maybe", "shared_names"),
                            ("users=" + "u" * 257, "256"), ("members=a", "members")):
             self.assertIn(text, self.control("tenants", "set", "other", *word.split(), status=1))
-        self.refused("at most 16", "POST", "/api_key", {"name": "k", "tenant": "full"})
-        self.refused("publisher", "POST", "/api_key",
+        self.refused("at most 16", "POST", "/api_key",
+                     {"name": "k", "tenant": "full", "scoped": False})
+        self.refused("scoped=false", "POST", "/api_key",
                      {"name": "k", "tenant": "full", "role": "administrator"})
         self.call(200, "PUT", "/tenants/full", self.get("/tenants/full"))
         self.control("tenants", "delete", "full")
@@ -384,7 +385,8 @@ class OwnersTest(NamesCase):
         self.assertEqual(self.state(self.order, user=new), "settled")
 
     def test_the_alarm_names_the_command_that_joins_two_services(self):
-        orders, payments = self.connect(username="orders"), self.issue("add", "payments")
+        orders = self.connect(username="orders")
+        payments = self.issue("add", "payments", "role=administrator")
         self.assert_done(step(orders, self.timeout()))
         self.assert_done(step(orders, self.topic, dedup_id="before"))
         self.assertEqual(self.pay(409, self.order, user=payments)["timeout_state"], "unknown")
@@ -397,7 +399,7 @@ class OwnersTest(NamesCase):
         self.assertEqual(self.state(self.order), "unknown")  # to a bystander
 
         self.put(self.order, payments, delay_s=900, once=False)
-        successor = self.issue("add", "successor", "tenant=app")
+        successor = self.issue("add", "successor", "role=publisher", "tenant=app", "scoped=false")
         self.control("keys", "remove", "payments")
         self.call(204, "DELETE", NAMES + self.order, user=successor)
         self.assert_ended(step(orders, self.timeout(0), ""), "cancelled", 0x10)
@@ -410,7 +412,8 @@ class RestoreTest(NamesCase):
 
     def test_a_backup_has_ends_tenants_and_the_defaults_of_queues(self):
         self.control("tenants", "set", "shop", "users=orders", "shared_names=true")
-        till, orders = self.issue("add", "till", "tenant=shop"), self.connect(username="orders")
+        till = self.issue("add", "till", "role=publisher", "tenant=shop", "scoped=false")
+        orders = self.connect(username="orders")
         for level in "900;id=paid", "900;id=open", "0;id=late":
             self.assert_done(step(orders, f"$delayed/{level}/{self.topic}"))
         self.pay(200, "paid", user=till)

@@ -184,7 +184,7 @@ class NodeTest(unittest.TestCase):
                 ("2030-01-02", "2030-01-02 00:00:00Z"),
                 ("2030-01-02 03:04:05+08:00", "2030-01-01 19:04:05Z"))):
             name = "time%d" % i
-            self.assertIn(want, self.out("keys", "add", name, "expired_at=" + text))
+            self.assertIn(want, self.out("keys", "add", name, "role=monitor", "expired_at=" + text))
             self.out("ban", "add", "clientid=" + name, "until=" + text)
             self.assertIn(want, self.out("ban", "list", "clientid=" + name))
             self.out("publish", "$delayed/7200/" + name, "x")
@@ -192,7 +192,8 @@ class NodeTest(unittest.TestCase):
             self.out("delayed", "move", msgid, text)
             self.assertIn(want, self.out("delayed", "show", msgid))
         self.out("ban", "add", "clientid=forever", "until=infinity")
-        key = json.loads(self.out("keys", "add", "month", "expired_at=+30d", "--json"))
+        key = json.loads(self.out("keys", "add", "month", "role=monitor", "expired_at=+30d",
+                                  "--json"))
         self.assertGreater(key["expired_at"],
                            time.strftime("%F", time.gmtime(time.time() + 29 * 86400)))
 

@@ -305,7 +305,7 @@ class ApiTest(SinkCase):
         shown = self.get(self.path)
         shown["headers"]["X-New"] = "new"
         self.call(200, "PUT", self.path, shown)
-        self.refused("url", "PUT", self.path, {**shown, "url": shown["url"].replace("/in", "/x")})
+        self.refused("url", "PUT", self.path, {**shown, "url": shown["url"].replace("?", "/x?")})
         self.publish(["x"])
         self.wait_for(state="retrying")
         request = self.service.server.seen[-1]
@@ -414,7 +414,7 @@ class FileTest(unittest.TestCase):
             ctl(node, "sinks", "set", "orders", "ordered=true")
             reload(first.url)
             wait_until(lambda: "set through the HTTP API" in node.tail(), PATIENCE_S, "a warning")
-            self.assertEqual(node.api("/api/v5/sinks/orders")[1]["url"], second.url)
+            self.assertEqual(node.api("/api/v5/sinks/orders?url_paths=true")[1]["url"], second.url)
 
             second.gate.clear()
             publish_all(node.mqtt, "", "orders/1", ["y"])

@@ -330,7 +330,7 @@ class OwnershipTest(TwoTeams):
 
     def test_a_role_is_not_raised_in_a_tenant_without_topics(self):
         self.api("/tenants/open", "PUT", {"api_users": ["a*"]})
-        self.login = self.key("k", tenant="open")
+        self.login = self.key("k", tenant="open", scoped=False)
         self.api("/users", "POST",
                  {"username": "ann", "password": "Password-123", "role": "publisher"})
         for path in "/api_key/k", "/users/ann":

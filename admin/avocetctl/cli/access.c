@@ -136,10 +136,20 @@ const struct ctl_command commands_access[] = {
         .examples = "avocetctl users add ann role=viewer",
     },
     {
+        .name = "users set",
+        .arguments = "NAME KEYWORD=VALUE...",
+        .run = users_set,
+        .summary = "Change an API user's role, tenant or description",
+        .details = "The keywords are role, tenant and description. "
+                   "'tenant= scoped=false' gives the user its role in the "
+                   "whole cluster.",
+        .examples = "avocetctl users set ann tenant=shop",
+    },
+    {
         .name = "users passwd",
         .arguments = "NAME",
         .run = users_passwd,
-        .summary = "Change an API user's password",
+        .summary = "Change or reset an API user's password",
         .details = HELP_PASSWORD,
         .examples = "avocetctl users passwd admin",
     },
@@ -159,14 +169,16 @@ const struct ctl_command commands_access[] = {
     {
         .name = "keys add",
         .arguments =
-            "NAME [role=ROLE] [expired_at=TIME] [desc=TEXT] [tenant=NAME]",
+            "NAME role=ROLE [expired_at=TIME] [desc=TEXT] [tenant=NAME] "
+            "[scoped=false]",
         .run = keys_add,
         .summary = "Create an API key",
         .details =
-            "The secret is shown only once. ROLE is administrator (the "
-            "default), viewer, monitor, publisher or backup. With tenant, the "
-            "API key joins that tenant, is limited to its topics, and is a "
-            "publisher by default.\n" HELP_TIME " The default is 'never'.",
+            "The secret is shown only once. ROLE is administrator, viewer, "
+            "monitor, publisher or backup. With tenant, the API key joins that "
+            "tenant, and is limited to its topics. A tenant without topics "
+            "limits nothing, which scoped=false must confirm.\n" HELP_TIME
+            " The default is 'never'.",
         .examples = "avocetctl keys add grafana role=monitor expired_at=+30d",
     },
     {

@@ -10,6 +10,7 @@
 const struct ctl_command commands_data[] = {
     {
         .name = "definitions export",
+        .options = OPTION(URL_PATHS),
         .run = definitions_export,
         .summary = "Print the cluster's definitions as JSON",
         .details = "The sections are options, tenants, rules, streams, sinks "

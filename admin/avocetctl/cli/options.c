@@ -130,6 +130,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
          "Hash function of PBKDF2 (EMQX's mac_fun), such as sha256."},
     [OPTION_ITERATIONS] = {"iterations", 0, "N", AT(iterations),
                            "Iteration count of PBKDF2."},
+    [OPTION_URL_PATHS] = {"url-paths", 0, NULL, AT(url_paths),
+                          "Show the path of a sink's URL, which can hold a "
+                          "secret."},
     [OPTION_PRUNE] =
         {"prune", 0, NULL, AT(prune),
          "Also remove the definitions that the file's sections do not list."},

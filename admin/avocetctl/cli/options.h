@@ -56,6 +56,7 @@ enum option_id {
     OPTION_MAC,
     OPTION_ITERATIONS,
     OPTION_PRUNE,
+    OPTION_URL_PATHS,
     OPTION_KEEP,
     OPTION_COUNT
 };

@@ -13,6 +13,7 @@ const struct ctl_command commands_sinks[] = {
     {
         .name = "sinks show",
         .arguments = "NAME",
+        .options = OPTION(URL_PATHS),
         .run = sinks_show,
         .summary = "Show a sink's options and status, without secrets",
         .examples = "avocetctl sinks show orders",

@@ -103,11 +103,14 @@ static int read_source(const struct control *c, struct section *s,
 {
     int rc = DONE;
     bool more = true;
+    const char *query =
+        c->url_paths && s->id == SECTION_SINKS ? "&url_paths=true" : "";
     for (unsigned page = 1; rc == DONE && more; page++) {
         struct api_reply r;
-        char *path = from->paged ? mem_printf("%s?page=%u&limit=%u", from->list,
-                                              page, PAGE_ROWS)
-                                 : mem_strdup(from->list);
+        char *path = from->paged
+                         ? mem_printf("%s?page=%u&limit=%u%s", from->list, page,
+                                      PAGE_ROWS, query)
+                         : mem_strdup(from->list);
         rc = control_call(c, "GET", path, NULL, &r);
         json_t *rows = from->paged ? json_object_get(r.body, "data") : r.body;
         for (size_t i = 0; i < json_array_size(rows); i++) {

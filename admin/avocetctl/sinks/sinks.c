@@ -27,7 +27,8 @@ int sinks_list(const struct control *c)
 
 int sinks_show(const struct control *c)
 {
-    return control_call_named(c, "GET", SINKS, "");
+    return control_call_named(c, "GET", SINKS,
+                              c->url_paths ? "?url_paths=true" : "");
 }
 
 int sinks_delete(const struct control *c)

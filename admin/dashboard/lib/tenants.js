@@ -14,54 +14,18 @@ const LIMITS = {max_sessions: "count", max_memory: "size", max_disk: "size"};
 /** @returns {Promise<Tenant[]>} */
 export const readTenants = () => api.get("/tenants");
 
+const lacksTopics = (tenants, name) => tenants.some((one) => one.name === name && one.topics.length === 0);
+
 /**
- * The tenant of a login, if it has one. An exact name wins, and then the longest prefix.
+ * @param {{tenant?: string, locked_out?: boolean}} login an API user or key
  * @param {Tenant[]} tenants
- * @param {"keys" | "api_users"} list
- * @param {string} login
  */
-export function tenantOf(tenants, list, login) {
-  const rank = (member) => member === login ? Number.MAX_SAFE_INTEGER : member.length;
-  const matches = (member) => member === login || (member.endsWith("*") && login.startsWith(member.slice(0, -1)));
-  const [best] = tenants.flatMap((tenant) => tenant[list].filter(matches).map((member) => ({tenant, member})))
-    .sort((a, b) => rank(b.member) - rank(a.member));
-  return best?.tenant;
-}
-
-/**
- * @param {Tenant | undefined} tenant
- * @param {{needs_tenant?: boolean}} login an API user or key
- */
-export const isLockedOut = (tenant, login) => Boolean(login.needs_tenant) && !tenant?.topics.length;
-
-/** The parameters are those of isLockedOut(). */
-export function tenantCell(tenant, login) {
-  if (isLockedOut(tenant, login)) {
-    const cause = tenant ? t("tenants.locked.topics", tenant) : t("tenants.locked.gone");
+export function tenantCell({tenant: name, locked_out}, tenants) {
+  if (locked_out) {
+    const cause = name ? t("tenants.locked.topics", {name}) : t("tenants.locked.gone");
     return [badge(t("tenants.locked"), "bad"), h("small", {}, cause)];
   }
-  return tenant ? [tenant.name, tenant.topics.length === 0 && h("small", {}, t("tenants.unlimited"))] : "–";
-}
-
-/**
- * Moves an API user to another tenant. If this fails midway, the user is locked out, and never has more
- * permissions than before.
- * @param {string} user
- * @param {string | undefined} wanted undefined gives the user its role in the whole cluster
- * @param {HTMLElement} control for errors
- */
-export async function moveUser(user, wanted, control) {
-  const tenants = await readTenants();
-  const without = tenants.map((one) => ({...one, api_users: one.api_users.filter((member) => member !== user)}));
-  const target = without.find(({name}) => name === wanted);
-  const byPrefix = tenantOf(without, "api_users", user);
-  if (wanted && !target) throw new FieldError(control, t("gone"));
-  if (!wanted && byPrefix) throw new FieldError(control, t("tenants.prefix", {user, name: byPrefix.name}));
-  const store = ({name}, members) => api.change(api.path`/tenants/${name}`, {api_users: members});
-  const present = tenants.findIndex((one) => one.api_users.includes(user));
-  if (present >= 0) await store(without[present], without[present].api_users);
-  if (target) await store(target, [...target.api_users, user]);
-  else await api.change(api.path`/users/${user}`, {scoped: false});
+  return name ? [name, lacksTopics(tenants, name) && h("small", {}, t("tenants.unlimited"))] : "–";
 }
 
 /** The choice that leaves a login locked out. No tenant has this name. */
@@ -82,6 +46,7 @@ export function tenantField(tenants, chosen = "") {
     control,
     element: options.length > 1 && field(t("keys.tenant"), control, t("tenants.login.hint")),
     value: () => control.value || undefined,
+    lacksTopics: () => lacksTopics(tenants, control.value),
     isChanged: () => control.value !== chosen,
   };
 }

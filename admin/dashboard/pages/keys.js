@@ -1,9 +1,9 @@
 import * as api from "../lib/api.js";
-import {h} from "../lib/dom.js";
+import {h, show} from "../lib/dom.js";
 import {when} from "../lib/format.js";
-import {readTenants, tenantCell, tenantField, tenantOf} from "../lib/tenants.js";
+import {readTenants, tenantCell, tenantField} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
-import {attempt, badge, button, code, confirm, dialog, facts, field, input, localTable, select} from "../lib/ui.js";
+import {attempt, badge, button, check, code, confirm, dialog, facts, field, input, localTable, select} from "../lib/ui.js";
 
 const ROLES = ["administrator", "viewer", "monitor", "publisher", "backup"];
 const LIFETIMES_D = [0, 7, 30, 90, 365];
@@ -25,13 +25,17 @@ const showSecret = (key) => dialog({
 export function keyDialog(tenant, refresh) {
   const name = input({required: true, maxlength: 64, pattern: "[A-Za-z0-9_\\-]+"});
   const about = input({maxlength: 256});
-  const role = select(ROLES.map((r) => [r, t(`role.${r}`)]), {value: "viewer"});
+  const role = select([["", t("keys.role.choose")], ...ROLES.map((r) => [r, t(`role.${r}`)])], {required: true, value: ""});
+  const unlimited = h("div", {});
+  const askIfUnlimited = () => show(unlimited, tenant.lacksTopics() ? [check(t("keys.unlimited"), {required: true})] : []);
+  tenant.control.addEventListener("change", askIfUnlimited);
+  askIfUnlimited();
   const lifetime =
     select(LIFETIMES_D.map((d) => [String(d), d === 0 ? t("never") : t("unit.day", {n: d})]), {value: "90"});
   dialog({
     title: t("keys.new"),
     body: [
-      field(t("name"), name, t("keys.name.hint")), field(t("keys.about"), about), tenant.element,
+      field(t("name"), name, t("keys.name.hint")), field(t("keys.about"), about), tenant.element, unlimited,
       h("div", {class: "form"}, field(t("role"), role), field(t("keys.expires"), lifetime))
     ],
     action: t("keys.create"),
@@ -42,6 +46,7 @@ export function keyDialog(tenant, refresh) {
         desc: about.value,
         role: role.value,
         tenant: tenant.value(),
+        scoped: tenant.lacksTopics() ? false : undefined,
         expired_at: days === 0 ? "infinity" : new Date(Date.now() + days * 86400e3).toISOString(),
       });
       showSecret(key);
@@ -78,7 +83,7 @@ export default {
       columns: [
         {title: t("name"), kind: "long", show: (k) => [code(k.name), k.desc && h("small", {}, k.desc)]},
         {title: t("role"), show: (k) => t(`role.${k.role}`)},
-        {title: t("keys.tenant"), kind: "long", show: (k) => tenantCell(tenantOf(tenants, "keys", k.name), k)},
+        {title: t("keys.tenant"), kind: "long", show: (k) => tenantCell(k, tenants)},
         {title: t("state"), show: stateOf},
         {title: t("keys.created"), show: (k) => when(k.created_at)},
         {

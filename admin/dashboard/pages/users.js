@@ -1,6 +1,6 @@
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
-import {isLockedOut, LOCKED_OUT, moveUser, readTenants, tenantCell, tenantField, tenantOf} from "../lib/tenants.js";
+import {LOCKED_OUT, readTenants, tenantCell, tenantField} from "../lib/tenants.js";
 import {t} from "../lib/text.js";
 import {attempt, button, confirm, dialog, field, input, localTable, passwordOwner, select} from "../lib/ui.js";
 
@@ -10,8 +10,7 @@ const pathOf = (user) => api.path`/users/${user.username}`;
 
 /** Only a tenant with topics limits a user. */
 function tenantChoice(tenants, user) {
-  const present = user && tenantOf(tenants, "api_users", user.username);
-  const chosen = user && isLockedOut(present, user) ? LOCKED_OUT : present?.name;
+  const chosen = user?.locked_out ? LOCKED_OUT : user?.tenant;
   return tenantField(tenants.filter(({name, topics}) => topics.length > 0 || name === chosen), chosen);
 }
 
@@ -22,13 +21,8 @@ export function userDialog(user, refresh, tenant) {
   const about = input({name: "description", value: user?.description ?? ""});
   const role = select(ROLES.map((r) => [r, t(`role.${r}`)]), {value: user?.role ?? "viewer"});
   const change = () => ({description: about.value, role: role.value});
-  // A limit comes before a new role, and goes after it, so that a failure leaves the user with less.
-  const update = async () => {
-    const move = () => tenant.isChanged() && moveUser(user.username, tenant.value(), tenant.control);
-    if (tenant.value()) await move();
-    await api.change(pathOf(user), change());
-    if (!tenant.value()) await move();
-  };
+  const move = () => tenant.value() ? {tenant: tenant.value()} : {tenant: "", scoped: false};
+  const update = () => api.change(pathOf(user), {...change(), ...tenant.isChanged() && move()});
   dialog({
     title: user?.username ?? t("users.new"),
     body: [
@@ -82,7 +76,7 @@ export default {
           show: (u) => [u.username, u.description && h("small", {}, u.description)]
         },
         {title: t("role"), show: (u) => t(`role.${u.role}`)},
-        {title: t("keys.tenant"), kind: "long", show: (u) => tenantCell(tenantOf(tenants, "api_users", u.username), u)},
+        {title: t("keys.tenant"), kind: "long", show: (u) => tenantCell(u, tenants)},
         {
           title: "",
           kind: "actions",

@@ -342,7 +342,6 @@ export default {
   "tenants.locked": "Locked out",
   "tenants.locked.gone": "Its tenant was deleted, or no longer lists it",
   "tenants.locked.topics": "Tenant {name} no longer has topics",
-  "tenants.prefix": "{user} belongs to tenant {name} by a prefix. Edit that tenant first.",
   "tenants.none": "None: the whole cluster",
   "tenants.login.hint": "The role applies only within the tenant's topics.",
   "tenants.declared": "Declared tenants",
@@ -1108,6 +1107,8 @@ export default {
   "keys.rotated": "New secret",
   "keys.retire": "Retire old secret",
   "keys.retire.ask": "Requests that use the older secret of {name} will be refused.",
+  "keys.role.choose": "Choose a role",
+  "keys.unlimited": "The tenant has no topics, so let the role apply to the whole cluster",
   "keys.tenant": "Tenant",
 
   // ---- options

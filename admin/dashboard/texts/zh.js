@@ -342,7 +342,6 @@ export default {
   "tenants.locked": "已锁定",
   "tenants.locked.gone": "其租户已被删除，或不再包含它",
   "tenants.locked.topics": "租户 {name} 已没有主题",
-  "tenants.prefix": "{user} 通过前缀属于租户 {name}。请先编辑该租户。",
   "tenants.none": "无：整个集群",
   "tenants.login.hint": "角色仅在该租户的主题范围内有效。",
   "tenants.declared": "已声明的租户",
@@ -1108,6 +1107,8 @@ export default {
   "keys.rotated": "新的 Secret",
   "keys.retire": "停用旧 Secret",
   "keys.retire.ask": "使用 {name} 旧 Secret 的请求将被拒绝。",
+  "keys.role.choose": "请选择角色",
+  "keys.unlimited": "该租户没有主题，允许此角色作用于整个集群",
   "keys.tenant": "租户",
 
   // ---- options

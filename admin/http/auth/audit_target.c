@@ -3,7 +3,7 @@
 static const char *const recorded[] = {
     "name", "username", "user_id",      "clientid", "as",    "who",
     "id",   "node",     "address",      "bind",     "topic", "to",
-    "role", "tenant",   "is_superuser", "enable"};
+    "role", "tenant",   "is_superuser", "enable",   "scoped"};
 
 /* Adds "NAME=VALUE", or only the value if the name is empty. */
 static void add_scalar(struct buf *out, const char *name, const json_t *value)

@@ -6,6 +6,7 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/login_tenant.h"
 #include "admin/http/auth/role_change.h"
 #include "admin/http/auth/scope_marks.h"
 #include "admin/http/auth/tenants.h"
@@ -95,7 +96,7 @@ static void listed(struct request *q, struct job *j)
     {
         json_array_append_new(rows, key_json(bytes_str(file_name), key));
     }
-    request_reply(q, 200, rows);
+    login_tenant_reply(q, true, rows);
 }
 
 void api_keys_list(struct request *q)
@@ -125,7 +126,7 @@ static void got(struct request *q, struct job *j)
     if (key == NULL) {
         not_found(q);
     } else {
-        request_reply(q, 200, key_json(request_parameter(q, 0), key));
+        login_tenant_reply(q, true, key_json(request_parameter(q, 0), key));
     }
     json_decref(key);
 }
@@ -230,10 +231,6 @@ static void create(struct request *q, struct job *j)
     const char *wrong = take_options(key, q->body);
     if (tenants_has_topics((struct setting_rows *)j, tenant)) {
         json_object_set_new(key, SCOPE_FIELD, json_true());
-    } else if (wrong == NULL && tenant.p != NULL &&
-                   role_parse(json_get_bytes(key, "role")) != ROLE_PUBLISHER) {
-        wrong = "only a declared tenant with topics limits a key, so the role "
-                "must be publisher; check the tenant's name, or set its topics";
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
@@ -258,7 +255,7 @@ static void create_read(struct request *q, struct job *j)
         request_error(q, 400, "EXCEED_LIMIT", "limit of %u API keys reached",
                       KEYS_MAX);
     } else {
-        tenants_read(q, create);
+        role_change_admit_key(q, create);
     }
 }
 

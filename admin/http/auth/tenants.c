@@ -10,6 +10,8 @@
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 
+#include <assert.h>
+
 /* ---- reading */
 
 void tenants_read(struct request *q, job_done_fn *done)
@@ -270,25 +272,133 @@ bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant)
     return find(all, tenant, &t) && t.topic_count > 0;
 }
 
+/* ---- single logins */
+
+static const char *prefix_of(struct tenant_login login)
+{
+    return login.is_key ? "key:" : "user:";
+}
+
+/* Returns the index of the member, or member_count. */
+static size_t find_member(const struct tenant *t, struct tenant_login login,
+                          bool by_prefix)
+{
+    struct buf name = {0};
+    buf_add_str(&name, prefix_of(login));
+    buf_add(&name, login.name.p, login.name.len);
+    size_t i = 0;
+    for (; i < t->member_count; i++) {
+        struct delayed_owner member = t->members[i];
+        struct delayed_owner wanted = {true, buf_bytes(&name)};
+        if (by_prefix && tenant_is_prefix(member) &&
+            member.name.len <= name.len + 1) {
+            wanted.name.len = --member.name.len;
+        } else if (by_prefix) {
+            continue;
+        }
+        if (delayed_owner_equal(member, wanted)) {
+            break;
+        }
+    }
+    buf_close(&name);
+    return i;
+}
+
+static bool find_by_member(const struct setting_rows *all,
+                           struct tenant_login login, bool by_prefix,
+                           struct tenant *out)
+{
+    struct reader r = reader_of(buf_bytes(&all->rows));
+    while (next_tenant(&r, out)) {
+        if (find_member(out, login, by_prefix) < out->member_count) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool tenants_find_listing(const struct setting_rows *all,
+                          struct tenant_login login, struct tenant *out)
+{
+    return find_by_member(all, login, false, out);
+}
+
+/* Drafts the tenant with the login. Returns false after answering. */
+static bool draft_with(struct request *q, const struct setting_rows *all,
+                       struct bytes tenant, struct tenant_login login,
+                       struct draft *out)
+{
+    if (!find(all, tenant, &out->tenant)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "\"%s\" is not a declared tenant; create it with "
+                      "`avocetctl tenants set`",
+                      BYTES_TEXT(tenant));
+        return false;
+    }
+    return add_member(q, out, prefix_of(login), login.name);
+}
+
 bool tenants_add_login(struct request *q, const struct setting_rows *all,
                        struct bytes tenant, struct tenant_login login,
                        job_done_fn *done)
 {
     struct draft d;
-    if (!find(all, tenant, &d.tenant)) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "tenant \"%s\" is not declared; create it with "
-                      "`avocetctl tenants set`",
-                      BYTES_TEXT(tenant));
-        return false;
-    }
-    if (!add_member(q, &d, login.is_key ? "key:" : "user:", login.name) ||
+    if (!draft_with(q, all, tenant, login, &d) ||
         !fits_beside_others(q, all, &d.tenant)) {
         return false;
     }
     store(q, tenant, &d.tenant, done);
     return true;
 }
+
+void tenants_remove_login(struct request *q, const struct setting_rows *all,
+                          struct tenant_login login, job_done_fn *done)
+{
+    struct tenant t;
+    if (tenants_find_listing(all, login, &t)) {
+        const size_t at = find_member(&t, login, false);
+        t.member_count--;
+        memmove(t.members + at, t.members + at + 1,
+                (t.member_count - at) * sizeof *t.members);
+        store(q, t.name, &t, done);
+    }
+}
+
+bool tenants_check_move(struct request *q, const struct setting_rows *all,
+                        struct bytes target, struct tenant_login login)
+{
+    struct draft d;
+    if (target.len > 0) {
+        return draft_with(q, all, target, login, &d);
+    }
+    if (find_by_member(all, login, true, &d.tenant)) {
+        request_error(q, 409, "CONFLICT",
+                      "\"%s\" matches a prefix of tenant \"%s\"; edit that "
+                      "tenant first",
+                      BYTES_TEXT(login.name), BYTES_TEXT(d.tenant.name));
+        return false;
+    }
+    return true;
+}
+
+void tenants_move_login(struct request *q, const struct setting_rows *all,
+                        struct bytes target, struct tenant_login login,
+                        job_done_fn *done)
+{
+    struct draft d;
+    if (tenants_find_listing(all, login, &d.tenant) &&
+        bytes_equal(d.tenant.name, target)) {
+        return;
+    }
+    tenants_remove_login(q, all, login, done);
+    if (target.len > 0) {
+        const bool fits = draft_with(q, all, target, login, &d);
+        assert(fits);
+        store(q, target, &d.tenant, done);
+    }
+}
+
+/* ---- the routes that change a tenant */
 
 static void put_read(struct request *q, struct job *j)
 {

@@ -19,4 +19,22 @@ bool tenants_add_login(struct request *q, const struct setting_rows *all,
                        struct bytes tenant, struct tenant_login login,
                        job_done_fn *done);
 
+/* The tenant that lists the login by its whole name. False if there is none.
+ * `out` points into `all`. */
+struct tenant;
+bool tenants_find_listing(const struct setting_rows *all,
+                          struct tenant_login login, struct tenant *out);
+/* Proposes that tenant, if there is one, without the login. */
+void tenants_remove_login(struct request *q, const struct setting_rows *all,
+                          struct tenant_login login, job_done_fn *done);
+
+/* Can the login leave that tenant and join `target`, or be in none if `target`
+ * is empty? Returns false after answering. */
+bool tenants_check_move(struct request *q, const struct setting_rows *all,
+                        struct bytes target, struct tenant_login login);
+/* Proposes a move that has been checked. Midway, the login is in no tenant. */
+void tenants_move_login(struct request *q, const struct setting_rows *all,
+                        struct bytes target, struct tenant_login login,
+                        job_done_fn *done);
+
 #endif

@@ -2,6 +2,7 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/login_tenant.h"
 #include "admin/http/auth/role_change.h"
 #include "admin/http/auth/scope_marks.h"
 #include "admin/http/auth/tenants.h"
@@ -12,9 +13,19 @@
 #include "admin/http/dispatch/scope.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/state/model/tenants.h"
 
 #define USERS_MAX       1000u
 #define DESCRIPTION_MAX 256u
+
+/* A deleted user stays listed in a tenant with shared_names, so that the other
+ * members can still cancel its time-outs. This record, {"tenant"}, keeps a new
+ * user of that name from inheriting the place. */
+#define DELETED_KIND "deleted_user"
+
+#define NEEDS_TOPICS                                                           \
+    "tenant must name a declared tenant that has topics; declare one with "    \
+    "avocetctl tenants set NAME topics=FILTER"
 
 static bool is_admin(struct bytes name)
 {
@@ -68,7 +79,7 @@ static void listed(struct request *q, struct job *j)
         json_array_insert_new(rows, 0,
                               user_json(bytes_str(ACCOUNT_ADMIN), NULL));
     }
-    request_reply(q, 200, rows);
+    login_tenant_reply(q, false, rows);
 }
 
 void api_users_list(struct request *q)
@@ -89,7 +100,7 @@ static void got(struct request *q, struct job *j)
     if (user == NULL && !is_admin(name)) {
         not_found(q);
     } else {
-        request_reply(q, 200, user_json(name, user));
+        login_tenant_reply(q, false, user_json(name, user));
     }
     json_decref(user);
 }
@@ -101,7 +112,8 @@ void api_users_get(struct request *q)
 
 /* ---- changing: on the leader, one after the other */
 struct change {
-    json_t *user; /* as it will be */
+    json_t *user;    /* as stored, and then as it will be */
+    json_t *deleted; /* the record of an earlier user of this name, or NULL */
     struct buf name;
 };
 
@@ -109,6 +121,7 @@ static void change_close(void *state)
 {
     struct change *c = state;
     json_decref(c->user);
+    json_decref(c->deleted);
     buf_close(&c->name);
 }
 
@@ -146,7 +159,7 @@ static const char *take_options(json_t *user, struct bytes name,
 static void answer_change(struct request *q)
 {
     struct change *c = q->state;
-    request_reply(q, 200, user_json(buf_bytes(&c->name), c->user));
+    login_tenant_reply(q, false, user_json(buf_bytes(&c->name), c->user));
 }
 
 static void changed(struct request *q, struct job *j)
@@ -156,50 +169,87 @@ static void changed(struct request *q, struct job *j)
     }
 }
 
-/* Stores what the body makes of `user`. */
-static void change(struct request *q, json_t *user, struct bytes name)
+/* Takes `user`. */
+static struct change *change_begin(struct request *q, struct bytes name,
+                                   json_t *user)
 {
     struct change *c = request_state(q, sizeof *c, change_close);
-    const char *wrong = take_options(user, name, q->body);
-    struct bytes password = json_get_bytes(q->body, "password");
-    c->user = json_incref(user);
+    c->user = user;
     buf_add(&c->name, name.p, name.len);
-    if (wrong == NULL && password.p != NULL) {
+    return c;
+}
+
+/* Applies the body to `user`. Returns false after answering. */
+static bool change_apply(struct request *q, json_t *user)
+{
+    const struct bytes name = buf_bytes(&((struct change *)q->state)->name);
+    const char *wrong = take_options(user, name, q->body);
+    if (wrong == NULL && json_object_get(q->body, "password") != NULL) {
         wrong = check_password_source(q, name);
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-        return;
     }
+    return wrong == NULL;
+}
+
+static void change_store(struct request *q)
+{
+    const struct change *c = q->state;
+    struct bytes password = json_get_bytes(q->body, "password");
     if (password.p != NULL) {
-        account_set_password(q, name, password, changed);
+        account_set_password(q, buf_bytes(&c->name), password, changed);
     }
-    record_set(q, "user", name, user, changed);
+    record_set(q, "user", buf_bytes(&c->name), c->user, changed);
+}
+
+/* Returns false after answering. */
+static bool place_new_user(struct request *q, const struct setting_rows *all,
+                           struct bytes tenant)
+{
+    const struct change *c = q->state;
+    const struct tenant_login login = {.name = buf_bytes(&c->name)};
+    struct tenant listing;
+    if (!tenants_find_listing(all, login, &listing) ||
+        !bytes_equal(listing.name, json_get_bytes(c->deleted, "tenant"))) {
+        return tenant.p == NULL ||
+               tenants_add_login(q, all, tenant, login, changed);
+    }
+    if (tenant.p != NULL && !tenants_check_move(q, all, tenant, login)) {
+        return false;
+    }
+    tenants_move_login(q, all, tenant, login, changed);
+    return true;
 }
 
 /* `j` has the tenants. */
 static void create(struct request *q, struct job *j)
 {
     const struct setting_rows *all = (struct setting_rows *)j;
-    struct tenant_login login = {.name = json_get_bytes(q->body, "username")};
+    const struct change *c = q->state;
     struct bytes tenant = json_get_bytes(q->body, "tenant");
+    if (tenants_has_topics(all, tenant)) {
+        json_object_set_new(c->user, SCOPE_FIELD, json_true());
+    } else if (tenant.p != NULL) {
+        request_error(q, 400, "BAD_REQUEST", NEEDS_TOPICS);
+        return;
+    }
+    if (change_apply(q, c->user) && place_new_user(q, all, tenant)) {
+        if (c->deleted != NULL) {
+            record_set(q, DELETED_KIND, buf_bytes(&c->name), NULL, changed);
+        }
+        change_store(q);
+    }
+}
+
+static void create_read_deleted(struct request *q, struct job *j)
+{
     json_t *user =
         json_pack("{s:s,s:s,s:I}", "role", role_name(ROLE_VIEWER),
                   "description", "", "created_at", (json_int_t)clock_wall_ms());
-    const char *wrong = take_options(user, login.name, q->body);
-    if (tenants_has_topics(all, tenant)) {
-        json_object_set_new(user, SCOPE_FIELD, json_true());
-    } else if (tenant.p != NULL) {
-        wrong = "tenant must name a declared tenant that has topics; declare "
-                "one with avocetctl tenants set NAME topics=FILTER";
-    }
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-    } else if (tenant.p == NULL ||
-               tenants_add_login(q, all, tenant, login, changed)) {
-        change(q, user, login.name);
-    }
-    json_decref(user);
+    change_begin(q, json_get_bytes(q->body, "username"), user)->deleted =
+        record_only((struct setting_rows *)j);
+    tenants_read(q, create);
 }
 
 static void create_read(struct request *q, struct job *j)
@@ -214,7 +264,7 @@ static void create_read(struct request *q, struct job *j)
         request_error(q, 400, "EXCEED_LIMIT", "limit of %u users reached",
                       USERS_MAX);
     } else {
-        tenants_read(q, create);
+        records_read(q, DELETED_KIND, wanted, create_read_deleted);
     }
 }
 
@@ -236,20 +286,64 @@ void api_users_create(struct request *q)
     }
 }
 
+/* NULL, or why a user cannot have the body's tenant. */
+static const char *check_target(const struct request *q,
+                                const struct setting_rows *all)
+{
+    const struct bytes target = json_get_bytes(q->body, "tenant");
+    if (is_admin(request_parameter(q, 0))) {
+        return "no tenant can limit the user admin";
+    }
+    if (target.len > 0) {
+        return tenants_has_topics(all, target) ? NULL : NEEDS_TOPICS;
+    }
+    return json_is_false(json_object_get(q->body, SCOPE_FIELD))
+               ? NULL
+               : "without a tenant, the user's role applies to the whole "
+                 "cluster; confirm this with scoped=false";
+}
+
+/* `j` has the tenants. The old record gets its mark first, so a move that stops
+ * midway leaves the user locked out, and never with the whole cluster. */
+static void move(struct request *q, struct job *j)
+{
+    const struct setting_rows *all = (struct setting_rows *)j;
+    const struct change *c = q->state;
+    const struct tenant_login login = {.name = buf_bytes(&c->name)};
+    const struct bytes target = json_get_bytes(q->body, "tenant");
+    const char *wrong = check_target(q, all);
+    json_object_set_new(c->user, SCOPE_FIELD, json_true());
+    json_t *marked = json_deep_copy(c->user);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else if (change_apply(q, c->user) &&
+               tenants_check_move(q, all, target, login)) {
+        record_set(q, "user", login.name, marked, changed);
+        tenants_move_login(q, all, target, login, changed);
+        if (target.len == 0) {
+            scope_marks_lift(c->user, q->body);
+        }
+        change_store(q);
+    }
+    json_decref(marked);
+}
+
 static void update_read(struct request *q, struct job *j)
 {
     json_t *user = record_only((struct setting_rows *)j);
     struct bytes name = request_parameter(q, 0);
-    if (user == NULL && is_admin(name)) {
-        user = json_object();
-    }
-    if (user == NULL) {
+    if (user == NULL && !is_admin(name)) {
         not_found(q);
-    } else {
-        scope_marks_lift(user, q->body);
-        change(q, user, name);
+        return;
     }
-    json_decref(user);
+    const struct change *c =
+        change_begin(q, name, user != NULL ? user : json_object());
+    if (json_object_get(q->body, "tenant") != NULL) {
+        tenants_read(q, move);
+    } else if (change_apply(q, c->user)) {
+        scope_marks_lift(c->user, q->body);
+        change_store(q);
+    }
 }
 
 static void update_turn(struct request *q)
@@ -271,15 +365,30 @@ static void deleted(struct request *q, struct job *j)
     }
 }
 
+/* `j` has the tenants. The user loses its password before its tenant. */
+static void delete_user(struct request *q, struct job *j)
+{
+    const struct setting_rows *all = (struct setting_rows *)j;
+    const struct tenant_login login = {.name = request_parameter(q, 0)};
+    struct tenant listing;
+    record_set(q, "password", login.name, NULL, deleted);
+    if (tenants_find_listing(all, login, &listing) && listing.shared_names) {
+        json_t *record = json_pack("{s:o}", "tenant", json_bytes(listing.name));
+        record_set(q, DELETED_KIND, login.name, record, deleted);
+        json_decref(record);
+    } else {
+        tenants_remove_login(q, all, login, deleted);
+    }
+    caller_delete_account(q, ACCOUNT_API_USER, login.name, deleted);
+}
+
 static void delete_read(struct request *q, struct job *j)
 {
     json_t *user = record_only((struct setting_rows *)j);
-    struct bytes name = request_parameter(q, 0);
     if (user == NULL) {
         not_found(q);
     } else {
-        record_set(q, "password", name, NULL, deleted);
-        caller_delete_account(q, ACCOUNT_API_USER, name, deleted);
+        tenants_read(q, delete_user);
     }
     json_decref(user);
 }

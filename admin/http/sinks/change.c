@@ -129,7 +129,7 @@ static void preview(struct request *q, const struct sink_record *record,
                     const struct sink_sample *stored)
 {
     bool changed = stored != NULL && !same_settings(record, &stored->record);
-    definition_preview(q, sink_definition_show(record),
+    definition_preview(q, sink_definition_show(record, false),
                        json_pack("{s:b}", "settings_changed", changed));
 }
 

@@ -51,14 +51,16 @@ static json_t *status_json(struct http *h, const struct sink_sample *s)
     return o;
 }
 
-static json_t *sink_json(struct http *h, const struct sink_sample *s)
+static json_t *sink_json(const struct request *q, const struct sink_sample *s)
 {
+    const bool url_path =
+        bytes_equal_str(query_get(&q->query, "url_paths"), "true");
     struct buf group = {0};
     sink_subscription(&group, bytes_str(s->name), s->record.filter);
     json_t *o = json_pack("{s:s}", "name", s->name);
-    (void)json_object_update_new(o, sink_definition_show(&s->record));
+    (void)json_object_update_new(o, sink_definition_show(&s->record, url_path));
     set(o, "group", json_bytes(buf_bytes(&group)));
-    set(o, "status", status_json(h, s));
+    set(o, "status", status_json(q->http, s));
     buf_close(&group);
     return o;
 }
@@ -72,7 +74,7 @@ static void reply_list(struct request *q, struct job *j)
     }
     json_t *rows = json_array();
     for (size_t i = 0; i < all->count; i++) {
-        json_array_append_new(rows, sink_json(q->http, &all->v[i]));
+        json_array_append_new(rows, sink_json(q, &all->v[i]));
     }
     request_reply(q, 200, page_cut(&page, rows));
 }
@@ -91,7 +93,7 @@ static void reply_one(struct request *q, struct job *j)
         request_warn(q, "the sink gets no messages: %s", s->mismatch);
     }
     if (s != NULL) {
-        request_reply(q, 200, sink_json(q->http, s));
+        request_reply(q, 200, sink_json(q, s));
     }
 }
 

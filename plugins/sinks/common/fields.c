@@ -21,8 +21,8 @@ int sink_field_check_text(const char *name, const json_t *value, bool secret,
         return sink_error(error,
                           "%s contains " SINK_REDACTED
                           ", which stands for a hidden secret; send the secret "
-                          "itself",
-                          name);
+                          "itself, or name a file with it in secret_files.%s",
+                          name, name);
     }
     return 0;
 }

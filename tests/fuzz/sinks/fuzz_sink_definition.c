@@ -36,7 +36,7 @@ static void check_round_trip(struct bytes value)
     struct sink_definition after;
     struct buf again = {0};
     assert(sink_record_decode(&record, value));
-    json_t *shown = sink_definition_show(&record);
+    json_t *shown = sink_definition_show(&record, false);
     assert(sink_definition_encode(&again, shown, &record, error) == 0);
     assert(sink_record_decode(&next, buf_bytes(&again)));
     assert(sink_definition_load(&before, record.options, error) == 0);
@@ -73,7 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(error[0] != '\0' && value.len == 0);
     }
     if (sink_record_decode(&record, bytes_of(data, size))) {
-        json_decref(sink_definition_show(&record));
+        json_decref(sink_definition_show(&record, false));
     }
     json_decref(body);
     buf_close(&value);

@@ -124,7 +124,8 @@ def ban_briefly(world):
         "POST /api_key/{name}/retire", "DELETE /api_key/{name}")
 def cycle_api_key(world):
     name = world.new_name("key")
-    world.api.call("POST /api_key", body={"name": name, "role": "publisher", "tenant": "shop"})
+    world.api.call("POST /api_key",
+                   body={"name": name, "role": "publisher", "tenant": "shop", "scoped": False})
     world.api.call("PUT /api_key/{name}", name, body={"desc": "changed"})
     world.api.call("POST /api_key/{name}/rotate", name, body={})
     world.api.call(world.pick(("POST /api_key/{name}/retire", "DELETE /api_key/{name}")), name)
