@@ -128,7 +128,7 @@ class RoutesTest(TwoTeams):
         spy = connect(self.node, "shop")
         self.addCleanup(spy.close)
         spy.subscribe("$queue/rival/jobs", 1)
-        self.api("/mqtt/delayed/names/rival", "PUT", message("rival/jobs", delay_s=600))
+        self.api("/mqtt/delayed/names/rival?owner=self", "PUT", message("rival/jobs", delay_s=600))
         for path in (*LISTS, "/alarms?merged=true", "/shared_groups?sort=depth&trend=true",
                      "/dead_letters?limit=1", DELAYED + "?sort=due&limit=1"):
             self.assertRegex(json.dumps(self.api(path)), r"rival|\$delayed", path)

@@ -281,10 +281,11 @@ class Checks(unittest.TestCase):
         books.subscribe("$queue/shop/paid", 1)
         self.assert_receives(books, [order.encode() for order in orders])
         books.disconnect()
+        is_current = node.program in (None, harness.AVOCETD)
         for order in orders:
             rows = self.get(node, "history?delayed_id=" + order)["data"]
             self.assertEqual([row["outcome"] for row in rows],
-                             ["scheduled", "cancelled" if node.program else "settled"])
+                             ["scheduled", "settled" if is_current else "cancelled"])
 
     def assert_side_lanes(self, node):
         blocked = payloads(b"blocked", BLOCKED)
