@@ -138,8 +138,9 @@ INLINED bool written(struct session *s, const struct publication *p,
 }
 
 /* The payload is referenced, or the rest does not fit into one buffer. */
-static bool write_large(struct session *s, struct publication *p,
-                        const struct delivery *d, const struct layout *l)
+static __attribute__((noinline)) bool
+write_large(struct session *s, struct publication *p, const struct delivery *d,
+            struct bytes topic, uint16_t alias)
 {
     struct message_delivery md = {.version = s->version,
                                   .qos = d->qos,
@@ -150,10 +151,10 @@ static bool write_large(struct session *s, struct publication *p,
                                   .subscription_id_count = d->id_count,
                                   .now_ms = p->now_ms,
                                   .named = true,
-                                  .topic = l->topic,
-                                  .alias = l->alias};
+                                  .topic = topic,
+                                  .alias = alias};
     outbox_publish(s->out, publication_message(p), &md);
-    return written(s, p, d, l->size);
+    return written(s, p, d, layout_of(s, p, d, topic, alias).size);
 }
 
 /* What every receiver of a kind gets alike is encoded once: into the first
@@ -170,7 +171,7 @@ static __attribute__((noinline)) bool write_first(struct session *s,
         return too_large(s);
     }
     if (l.size > OUTBOX_RESERVE_MAX) {
-        return write_large(s, p, d, &l);
+        return write_large(s, p, d, l.topic, l.alias);
     }
     uint8_t *out = outbox_reserve(s->out, l.size);
     struct publication_encoded *e = &p->encoded[key];
@@ -205,7 +206,7 @@ static bool write_one(struct session *s, struct publication *p,
         return too_large(s); /* [MQTT-3.1.2-25] */
     }
     if (p->payload.len > OUTBOX_COPY_MAX || l->size > OUTBOX_RESERVE_MAX) {
-        return write_large(s, p, d, l);
+        return write_large(s, p, d, l->topic, l->alias);
     }
     uint8_t *out = outbox_reserve(s->out, l->size);
     encode(out, s, p, d, l);
@@ -480,7 +481,7 @@ struct fanout_target {
     uint8_t qos;
     bool retain;
     bool settled; /* one of its subscriptions */
-    bool served; /* by the machine */
+    bool served;  /* by the machine */
 };
 
 static struct fanout_target *target_of(const struct host_state *st,

@@ -64,11 +64,12 @@ void job_clock_start(struct held_job *job)
     }
 }
 
-void job_clock_stop(struct held_job *job, bool revoked)
+/* For a job that is not the oldest. Returns the first one sent after it. */
+static __attribute__((noinline)) const struct list *
+stop_out_of_order(const struct held_job *job, bool revoked)
 {
     struct consumer *c = job->list->consumer;
-    bool is_oldest = c->sent.next == &job->link && list_empty(&c->revoked);
-    if (!is_oldest && !c->unordered) {
+    if (!c->unordered) {
         /* QoS 1 and 2 complete independently, even in an in-order client. */
         const struct held_job *oldest = oldest_of(c);
         c->unordered = oldest != job && oldest->qos == job->qos;
@@ -78,6 +79,15 @@ void job_clock_stop(struct held_job *job, bool revoked)
            held_job_of(next)->order < job->order) {
         next = next->next;
     }
+    return next;
+}
+
+void job_clock_stop(struct held_job *job, bool revoked)
+{
+    struct consumer *c = job->list->consumer;
+    bool is_oldest = c->sent.next == &job->link && list_empty(&c->revoked);
+    const struct list *next =
+        is_oldest ? job->link.next : stop_out_of_order(job, revoked);
     restart_from(c, next, now_of(c));
     list_remove(&job->link);
     c->acked_order = max_u64(c->acked_order, job->order);
