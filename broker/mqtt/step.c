@@ -81,7 +81,8 @@ static const struct {
     [STEP_NAME_SETTLED] = {REASON_TOPIC_NAME_INVALID,
                            "this time-out is already settled, for example by a "
                            "payment; set once to true to ignore a repeat, or "
-                           "to false to reuse the name"},
+                           "to false to reuse the name (in a $delayed topic: "
+                           ";once or ;once=false)"},
     [STEP_NAME_OF_RIVAL] = {REASON_TOPIC_NAME_INVALID,
                             "another login has a pending or settled time-out "
                             "with this name and topic; name its owner, or put "

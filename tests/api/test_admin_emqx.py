@@ -275,7 +275,8 @@ class Version4Test(ApiCase):
         payment = {"topic": "paid", "payload": "x", "dedup_id": "may", "delayed_cancel": "monthly"}
         self.call(200, "POST", "/mqtt/publish", timeout)
         self.assertEqual(self.call(200, "POST", "/mqtt/publish", payment).body, {"code": 0})
-        self.call(200, "POST", "/mqtt/publish", timeout)
+        self.call(200, "POST", "/mqtt/publish",
+                  {**timeout, "topic": "$delayed/900;id=monthly;once=false/closed"})
         expected = {"code": 0, "duplicate": True, "timeout_pending": True}
         self.assertEqual(self.call(200, "POST", "/mqtt/publish", payment).body, expected)
         answer = self.call(200, "POST", "/mqtt/publish_batch", [payment, payment]).body

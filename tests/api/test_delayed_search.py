@@ -71,7 +71,7 @@ class ListedNameTest(ApiCase):
         self.call(200, "PUT", path, {**timeout, "delay_s": 900})
         listed = self.get(MESSAGES)["data"][0]["delayed_id"]
         self.assertEqual(listed, "user:admin/order-42")
-        self.call(200, "PUT", path, {**timeout, "delay_s": 900}, user=key)
+        self.call(200, "PUT", path + "?owner=self", {**timeout, "delay_s": 900}, user=key)
         for name, owners in ((listed, ["user:admin"]), ("order-42", ["user:admin", "key:shop"]),
                              ("user:ann/order-42", []), ("user:admin/", [])):
             records = self.get(f"/history?delayed_id={name}")["data"]

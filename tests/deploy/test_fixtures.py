@@ -24,8 +24,7 @@ class FixturesTest(stored_checks.Checks):
                     self.assertEqual(node.terminate(), 0)
                     cluster.start()
                     self.assert_state(node, level, restored)
-                    self.assertEqual(self.get(node, "configs/durable_queues")["effective"],
-                                     level >= 4)
+                    self.assertTrue(self.get(node, "configs/durable_queues")["effective"])
 
     def test_data_directory(self):
         self.for_each("data.tar.xz", lambda file, node: fixture_files.unpack(file, node.dir))
