@@ -577,7 +577,7 @@ export default {
   "groups.declared": "Declared",
   "groups.undeclared": "Undeclared",
   "groups.ends": "Ends in {left}",
-  "groups.undeclared.about": "This queue is not declared. If its jobs wait too long for a consumer (by default, a week), it ends, and they become dead letters. To keep it, declare it in its policy.",
+  "groups.undeclared.about": "This queue is not declared. Without a consumer, it can end or stop storing jobs; a $share group ends after an hour by default. To keep it, declare it in its policy.",
   "groups.members": "Consumers",
   "groups.online": "{online} of {all}",
   "groups.omitted": "The list is too large. Consumers not shown: {count}. The Subscriptions page lists all.",

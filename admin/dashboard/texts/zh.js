@@ -577,7 +577,7 @@ export default {
   "groups.declared": "已声明",
   "groups.undeclared": "未声明",
   "groups.ends": "{left}后结束",
-  "groups.undeclared.about": "此队列未声明。如果其任务等待消费者的时间过长（默认一周），队列将结束，任务将成为死信。要保留它，请在其策略中声明。",
+  "groups.undeclared.about": "此队列未声明。没有消费者时，它可能结束或停止存储任务；$share 组默认在一小时后结束。要保留它，请在其策略中声明。",
   "groups.members": "消费者",
   "groups.online": "{online} / {all}",
   "groups.omitted": "列表过大，有 {count} 个消费者未显示。订阅页面会列出全部消费者。",
