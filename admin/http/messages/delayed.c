@@ -2,13 +2,13 @@
  * row is the one that answers. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/core/counting.h"
 #include "admin/http/core/dates.h"
 #include "admin/http/core/list_reply.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/listed_message.h"
 #include "admin/http/messages/message_row.h"
-#include "admin/http/walk/counting.h"
 #include "base/mem.h"
 #include "broker/calendar/cron.h"
 #include "broker/state/timeouts/settler.h"
@@ -139,7 +139,7 @@ struct delayed_job {
     bool hasnext;
     struct pair last; /* of the page */
     struct buf rows;
-    uint64_t id; /* only this one */
+    uint64_t id;                 /* only this one */
     struct bytes username, name; /* delayed_named_job() */
     enum timeout_state state;
     delayed_named_fn *then;

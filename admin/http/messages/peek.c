@@ -1,11 +1,11 @@
 #include "admin/http/messages/peek.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/counting.h"
 #include "admin/http/core/dates.h"
 #include "admin/http/core/list_reply.h"
 #include "admin/http/messages/letter_filter.h"
 #include "admin/http/messages/listed_message.h"
-#include "admin/http/walk/counting.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/identity.h"

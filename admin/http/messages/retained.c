@@ -1,11 +1,11 @@
 /* Retained messages. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/counting.h"
 #include "admin/http/core/list_reply.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
-#include "admin/http/walk/counting.h"
 
 #include "base/clock.h"
 #include "base/mem.h"

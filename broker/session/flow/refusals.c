@@ -7,7 +7,7 @@
 #include "broker/session/core/rights.h"
 #include "broker/session/delayed.h"
 #include "broker/state/ground/command_address.h"
-#include "broker/state/ground/letter_reason.h"
+#include "broker/state/ground/groups/letter_reason.h"
 
 #include <assert.h>
 

@@ -8,7 +8,7 @@
 
 #include "broker/mqtt/levels.h"
 #include "broker/session/publish/publishing.h"
-#include "broker/state/ground/letter_reason.h"
+#include "broker/state/ground/groups/letter_reason.h"
 
 static inline bool refused_is_kept(const struct publishing *w,
                                    enum letter_reason reason)

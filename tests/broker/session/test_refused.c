@@ -4,7 +4,7 @@
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/session/publish/refusal_pace.h"
-#include "broker/state/ground/letter_reason.h"
+#include "broker/state/ground/groups/letter_reason.h"
 
 static void setup(void)
 {

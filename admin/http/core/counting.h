@@ -1,7 +1,7 @@
 /* ?with_count=true: a search continues after its page, to count all matches.
  * Owner: the admin thread. */
-#ifndef ADMIN_HTTP_WALK_COUNTING_H
-#define ADMIN_HTTP_WALK_COUNTING_H
+#ifndef ADMIN_HTTP_CORE_COUNTING_H
+#define ADMIN_HTTP_CORE_COUNTING_H
 
 #include "admin/json/text.h"
 #include "base/clock.h"
