@@ -29,7 +29,7 @@ struct walk {
     struct sub_window window;
     json_t *rows;
     size_t bytes; /* of those, about */
-    bool local;   /* the workers of this node alone: another node asks */
+    bool local; /* the workers of this node alone: another node asks */
     /* Local: a row omits its client id if the previous row has the same. */
     bool ids_once;
     struct bytes last_id; /* points into rows */
@@ -391,9 +391,10 @@ static void walk_all(struct request *q, bool topics)
     w->topics = topics;
     w->window.skip = page.skip;
     w->window.limit = page.limit;
-    w->window.count_all = topics ? !sub_filter_any(&w->filter)
-                                 : w->filter.match_topic.p == NULL ||
-                                       counting_is_wanted(&q->query);
+    w->window.count_all =
+        topics
+            ? !sub_filter_any(&w->filter)
+            : w->filter.match_topic.p == NULL || counting_is_wanted(&q->query);
     struct sub_window window = scan_window(w);
     sub_scan_machine(q, &w->filter, &window, scanned_machine);
 }

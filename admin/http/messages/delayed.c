@@ -139,7 +139,7 @@ struct delayed_job {
     bool hasnext;
     struct pair last; /* of the page */
     struct buf rows;
-    uint64_t id;                 /* only this one */
+    uint64_t id; /* only this one */
     struct bytes username, name; /* delayed_named_job() */
     enum timeout_state state;
     delayed_named_fn *then;

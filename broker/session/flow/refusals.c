@@ -1,13 +1,13 @@
 #include "broker/session/flow/refusals.h"
 
 #include "base/utf8.h"
+#include "broker/mqtt/letter_reason.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/delayed.h"
 #include "broker/state/ground/command_address.h"
-#include "broker/state/ground/groups/letter_reason.h"
 
 #include <assert.h>
 

@@ -6,9 +6,9 @@
 #ifndef BROKER_SESSION_PUBLISH_REFUSED_H
 #define BROKER_SESSION_PUBLISH_REFUSED_H
 
+#include "broker/mqtt/letter_reason.h"
 #include "broker/mqtt/levels.h"
 #include "broker/session/publish/publishing.h"
-#include "broker/state/ground/groups/letter_reason.h"
 
 static inline bool refused_is_kept(const struct publishing *w,
                                    enum letter_reason reason)

@@ -1,10 +1,10 @@
 /* A refused message of MQTT 3 is acknowledged only when it is kept. */
 #include "harness.h"
 
+#include "broker/mqtt/letter_reason.h"
 #include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/session/publish/refusal_pace.h"
-#include "broker/state/ground/groups/letter_reason.h"
 
 static void setup(void)
 {

@@ -15,11 +15,11 @@
 #define BROKER_STATE_GROUND_GROUPS_GROUPS_H
 
 #include "base/wheel.h"
+#include "broker/mqtt/letter_reason.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_job.h"
 #include "broker/state/ground/groups/charge.h"
 #include "broker/state/ground/groups/gate.h"
-#include "broker/state/ground/groups/letter_reason.h"
 #include "broker/state/ground/groups/life.h"
 #include "broker/state/ground/groups/lost_job.h"
 #include "broker/state/ground/groups/move_account.h"
@@ -122,10 +122,10 @@ struct group_member {
     bool held; /* it let a message time out: until it acknowledges something or
                   comes back it gets no other but probes (probe.c) */
     bool probe_due; /* it has got no probe since it was held */
-    bool has_room;  /* online, not held, and assigned is below its window */
-    bool online;    /* it is counted in group.online */
-    bool timed;     /* the timer runs */
-    bool runnable;  /* see keys.c */
+    bool has_room; /* online, not held, and assigned is below its window */
+    bool online;   /* it is counted in group.online */
+    bool timed;    /* the timer runs */
+    bool runnable; /* see keys.c */
 
     /* From level 3 on: see jobs.h. */
     struct group_pace pace;
@@ -193,7 +193,7 @@ struct group_entry {
     bool deferred : 1; /* waiting, in group.deferred */
     /* Lost connections that it was charged for, up to GROUP_SUSPECT. */
     uint8_t losses : 2;
-    bool parked : 1;   /* assigned, but not handed to the connection */
+    bool parked : 1; /* assigned, but not handed to the connection */
     bool answered : 1; /* all of `seen` have rejected it; from level 4 on */
     /* Not replicated, and only while it waits. */
     bool refilled : 1; /* see groups_note_refilled() */
@@ -216,13 +216,13 @@ struct group {
                                    local strategy; NULL: none yet */
     struct list members;        /* by id */
     size_t member_count;
-    size_t online;     /* of those */
-    size_t held;       /* of those */
+    size_t online;           /* of those */
+    size_t held;             /* of those */
     uint64_t left_ms;  /* while it lingers: when its last member left; else 0 */
     uint64_t moved_ms; /* when it made progress last; of this node's life */
-    struct lane *lane; /* messages after the waiting ones; NULL: none */
+    struct lane *lane;       /* messages after the waiting ones; NULL: none */
     struct lane_sides *sides; /* NULL: it has no side lane */
-    uint64_t side_scan_ms;    /* the leader next looks for blocked jobs */
+    uint64_t side_scan_ms;   /* the leader next looks for blocked jobs */
     /* Entries of the head that a sink cannot write now, and their bytes. Only
      * the leader knows them, so apply must not read these. */
     uint64_t sink_held, sink_held_bytes;
@@ -267,9 +267,9 @@ struct group {
     bool is_job_queue;
 
     struct group_life life;
-    uint64_t created_index;   /* of the log; 0 after a load */
+    uint64_t created_index; /* of the log; 0 after a load */
     uint64_t disconnected_ms; /* of a member, lately; of this node's life */
-    uint8_t vacant_rank;      /* its first key among the vacant groups */
+    uint8_t vacant_rank;    /* its first key among the vacant groups */
 
     struct group_stream stream;
     struct group_charge charge;

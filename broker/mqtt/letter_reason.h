@@ -1,6 +1,6 @@
-/* The reasons of dead letters; routing/letters.h has their names. */
-#ifndef BROKER_STATE_GROUND_GROUPS_LETTER_REASON_H
-#define BROKER_STATE_GROUND_GROUPS_LETTER_REASON_H
+/* The reasons of dead letters; state/routing/letters.h has their names. */
+#ifndef BROKER_MQTT_LETTER_REASON_H
+#define BROKER_MQTT_LETTER_REASON_H
 
 /* Why a message has become a dead letter. Stored by number. */
 enum letter_reason {
