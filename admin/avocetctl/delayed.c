@@ -426,7 +426,8 @@ static void report_conflict(const struct control *c, const json_t *answer)
 {
     bool found = false;
     if (has_text(answer, "conflict", "settled")) {
-        (void)control_error("nothing was set; to reuse the name, use --force");
+        (void)control_error("nothing was set; to set a second time-out with "
+                            "this name, use --force");
     } else if (has_text(answer, "conflict", "owner")) {
         if (report_owner(c, c->words[1], &found) == DONE && !found) {
             struct api_reply own;

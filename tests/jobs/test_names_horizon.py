@@ -78,7 +78,7 @@ class HorizonTest(unittest.TestCase):
 
         self.start()
         for is_repeat in False, True:
-            step(self.client, "$delayed/30d;id=plan-7/close")
+            step(self.client, "$delayed/30d;id=plan-7;once=false/close")
             self.assertEqual(DUPLICATE in pay(), is_repeat)
         self.assertIn("settled", self.follow(self.await_alarm("timeout_left_pending", "notice")))
         self.clock.advance(7 * DAY - HOUR)

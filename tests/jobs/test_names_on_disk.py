@@ -82,8 +82,8 @@ class AnswersTest(unittest.TestCase):
                     node.api(f"{NAMES}{name}-{filler}", "DELETE")
             back_up(node)
             with open(data(node, "state/data.mdb"), "r+b", buffering=0) as file:
-                # The owner, and the flags of a settled name with a key and a wide digest.
-                places = [m.end() for m in re.finditer(rb"\x01\x0auser:admin[\x15-\x17]",
+                # The owner, and a settled name's flags for a key, a wide digest and a subject.
+                places = [m.end() for m in re.finditer(rb"\x01\x0auser:admin[\x35-\x37]",
                                                        file.read())]
                 self.assertTrue(places)
                 for at in places:

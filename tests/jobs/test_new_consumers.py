@@ -43,7 +43,7 @@ class NewConsumerTest(unittest.TestCase):
         for qos, clean in (0, True), (1, True), (0, False), (1, False):
             with self.subTest(qos=qos, clean=clean):
                 topic = f"jobs-{qos}-{clean}"
-                self.fill(topic)
+                self.fill(topic, allow_qos0=qos == 0)
                 client = self.connect(topic, clean=clean)
                 client.subscribe("$queue/" + topic, qos, wait=False)
                 self.assert_gets_all_after_the_suback(client)

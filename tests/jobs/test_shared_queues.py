@@ -1,5 +1,4 @@
 """A $share group of clean sessions is a queue, at default settings."""
-import time
 import unittest
 import urllib.parse
 
@@ -7,7 +6,8 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from ctl import ctl
-from harness import wait_until
+from harness import Cluster, wait_until
+from testlib.clock import DAY, Clock
 from testlib.control_case import PATIENCE_S
 from testlib.step_case import StepCase, step
 
@@ -103,6 +103,14 @@ class LeftoverTest(SharedCase):
                       dict(fields, topic=self.topic, payload="x", response_topic="reply"))
         self.wait_for(depth=0)
 
+
+class RandomNamesTest(SharedCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(1)
+        cls.clock = Clock(cls.cluster)
+        cls.node, = cls.nodes = cls.enterClassContext(cls.cluster).nodes
+
     def leave_behind(self, count):
         for first in range(0, count, 100):
             pod = mqtt.Client(self.node.mqtt, timeout=PATIENCE_S)
@@ -114,10 +122,11 @@ class LeftoverTest(SharedCase):
         worker = self.connect()
         worker.subscribe(queue, 1)
         worker.disconnect()
-        service = self.member()
+        service = self.member(keepalive=0)
         self.send([0])
         service.message()
-        time.sleep(2)  # the service outlives each pod
+        self.wait_for(unfinished=0)
+        self.clock.advance(DAY)  # a service runs for much longer than it takes to restart
         service.disconnect()
         self.leave_behind(VACANT_MAX + (VACANT_MAX if tier.DEEP else 500))
         self.send(range(300))

@@ -202,9 +202,9 @@ class EffectivePolicyTest(JobCase):
 
     def test_a_draft_replaces_the_stored_policy(self):
         path = "/shared_policies/%24share%2Fdraft"
-        self.call(200, "PUT", "/shared_groups/%24share%2Fdraft", {"durable": True})
+        self.call(200, "PUT", "/shared_groups/%24share%2Fdraft", {"max_deliveries": 3})
         self.assertEqual([self.get(path + query)["policy"]["max_deliveries"]
-                          for query in ("", "?setting=")], [10, 0])
+                          for query in ("", "?setting=")], [3, 10])
         self.refused("prefetch", "GET", path + "?setting=prefetch=many")
         self.refused("invalid policy scope", "GET", "/shared_policies/jobs")
 
