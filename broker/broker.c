@@ -21,6 +21,7 @@
 #include "broker/sinks/sinks.h"
 #include "broker/sys.h"
 #include "broker/ticket_store.h"
+#include "cluster/common/levels.h"
 #include "storage/dir.h"
 
 #include <assert.h>
@@ -209,7 +210,8 @@ static int open_replica(struct broker *b, char *error)
                         cfg->gather_interval_us > 0 && cfg->busy_poll_us == 0,
                     .lease_ms = cfg->lease_ms,
                     .map_bytes = cfg->map_bytes,
-                    .level = offered_level(cfg)},
+                    .level = offered_level(cfg),
+                    .serving_level = SERVING_LEVEL},
         .data_dir = cfg->data_dir,
         .node_name = cfg->node_name,
         .workers = b->worker_count,

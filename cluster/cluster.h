@@ -42,6 +42,7 @@ struct cluster_options {
     size_t cache_bytes_max; /* see core_options; 0: a sixteenth of the memory
                                budget, at most 64 MiB */
     uint32_t level;
+    uint32_t serving_level; /* see cluster/core/serving.h */
     struct tables *state;  /* the state environment: read for snapshots */
     struct bytes position; /* core_position of its last checkpoint, or empty */
     /* Why that checkpoint could not be loaded, or NULL. Nothing is applied then

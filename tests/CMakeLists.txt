@@ -234,7 +234,6 @@ if(TARGET avocetd AND PYTHON3)
     endforeach()
   endforeach()
 
-  deep_only(system_bridge_outage)
   rotate(postgresql system_postgresql_access system_postgresql_faults)
 
   # It copies much memory, and fails if a node stalls for most of a lease.
@@ -442,28 +441,6 @@ if(TARGET avocetd AND PYTHON3)
   deep_only(deploy_loads_upgrade)
   set_tests_properties(deploy_loads_upgrade PROPERTIES TIMEOUT 1200 ENVIRONMENT
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
-  # These start from a release before 0.9.0, which only the deep tier builds.
-  deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade
-            deploy_sinks_upgrade deploy_policies_upgrade deploy_keys_upgrade
-            deploy_job_requests_upgrade deploy_tenants_upgrade deploy_names_upgrade
-            deploy_replay_upgrade deploy_durable_upgrade system_library_upgrade)
-  function(upgrade_from release)
-    foreach(name ${ARGN})
-      add_test(NAME deploy_${name}_${release}
-        COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py -v)
-      set_tests_properties(deploy_${name}_${release} PROPERTIES TIMEOUT 400 LABELS upgrade
-        ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;UPGRADE_FROM=${release}")
-      deep_only(deploy_${name}_${release})
-    endforeach()
-  endfunction()
-  upgrade_from(0.1.0 upgrade rollback owners_upgrade)
-  upgrade_from(0.2.0 upgrade rollback)
-  upgrade_from(0.3.0 upgrade rollback)
-  upgrade_from(0.4.0 upgrade rollback)
-  upgrade_from(0.5.0 upgrade rollback)
-  upgrade_from(0.6.0 upgrade rollback)
-  upgrade_from(0.7.0 upgrade rollback)
-  upgrade_from(0.8.0 upgrade rollback)
 
   # Real clients, and Debian's Mosquitto beside it.
   process_tests(interop names)

@@ -37,7 +37,7 @@ case $tier in
 first) stages=(unit process) ;;
 second) stages=(static process abuse chaos sim asan) ;;
 deep) stages=(static unit process abuse chaos sim asan
-    upgrade compatibility archive containers kubernetes tsan planted coverage) ;;
+    compatibility archive containers kubernetes tsan planted coverage) ;;
 esac
 
 usage() {
@@ -345,14 +345,6 @@ containers() {
     done
 }
 
-build_releases() {
-    local release releases=(0.9.0)
-    [ "$tier" != deep ] || releases+=(0.8.0 0.7.0 0.6.0 0.5.0 0.4.0 0.3.0 0.2.0)
-    for release in "${releases[@]}"; do
-        step "build: release $release" tests/deploy/released.sh "$release" || true
-    done
-}
-
 # The process tests that count for coverage.
 measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^other_transport$')
 
@@ -379,7 +371,7 @@ if [ "$tier" = first ] && wanted unit && wanted process; then
     if build dev {admin,plugins,deploy}/all process_test_programs; then
         in_background units step "build: dev" make_targets dev
     fi
-elif wanted static unit process abuse chaos sim upgrade compatibility archive kubernetes; then
+elif wanted static unit process abuse chaos sim compatibility archive kubernetes; then
     build dev || true
 fi
 if is_built dev; then save_left_out; fi
@@ -387,13 +379,10 @@ if wanted static process; then step "build: Node.js library" tests/clients/build
 if wanted coverage; then build coverage || true; fi
 
 # In the order in which the results are needed.
-if [ "$tier" != first ] && wanted process upgrade compatibility archive; then
-    in_background releases build_releases
+if [ "$tier" != first ] && wanted process compatibility archive; then
+    in_background releases step "build: the last release" tests/deploy/released.sh
 fi
 if wanted asan; then in_background asan build asan; fi
-if wanted upgrade; then
-    in_background upgrade step "build: release 0.1.0" tests/deploy/released.sh 0.1.0
-fi
 for preset in tsan planted; do
     if wanted $preset; then in_background $preset build $preset; fi
 done
@@ -415,7 +404,7 @@ if is_built coverage; then
 fi
 if wanted process; then
     excluded=$not_again suite "process tests" dev -j "$slots" \
-        -LE '^(unit|fuzz|abuse|chaos|sim|upgrade|kubernetes)$'
+        -LE '^(unit|fuzz|abuse|chaos|sim|kubernetes)$'
 fi
 if [ -n "${pids[units]:-}" ]; then finish units; fi
 if wanted unit && ! is_built coverage; then
@@ -424,10 +413,6 @@ fi
 if wanted asan; then
     finish asan
     address_sanitizer
-fi
-if wanted upgrade; then
-    finish upgrade
-    suite "upgrade from older releases" dev -L '^upgrade$'
 fi
 if wanted compatibility && is_built dev; then
     [ -e "$out/began-compatibility" ] || rm -rf build/compatibility/*/results

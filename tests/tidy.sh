@@ -92,7 +92,7 @@ includes broker/replica "broker/(replica/(crash|policies)|auth|config|route|$sta
 includes broker/replica/bridges "broker/(replica|$state)|plugins/api|$mqtt"
 includes broker/sinks "broker/(replica|config|route|$state(/groups)?)|plugins/sinks(/common)?|$mqtt"
 includes broker/bridge "base/net|plugins/(kit|api)|$mqtt"
-includes broker "broker/[a-z]+|broker/replica/policies|cluster|storage|base/tls|base/report|base"
+includes broker "broker/[a-z]+|broker/replica/policies|cluster(/common)?|storage|base/tls|base/report|base"
 below="(broker|cluster|plugins|storage|base)[a-z/]*"
 includes admin/json base
 includes admin/import "admin/json|$below"
@@ -175,6 +175,19 @@ complain "only job_move() may change a job's state" \
     "$(git grep --untracked -nE -e '\b(e|entry|job|next|of|first)->(deferred|offered|parked|handed) *[|&+-]?= ' \
         -e '->state = GROUP_ENTRY_' -- broker/state broker/replica broker/sinks admin/http ':!*/life_cycle.c')"
 complain "the table of a job's moves differs from the architecture page" "$(tests/lint/job_moves.py)"
+# No node serves below SERVING_LEVEL, so only apply and the readers of stored data can meet those levels.
+old_levels() {
+    awk '$1 == "#define" && $3 ~ /^[0-9]+U$/ {
+        if ($2 == "SERVING_LEVEL") serving = $3 + 0; else if ($3 + 0 <= serving) print $2
+    }' cluster/common/levels.h broker/mqtt/levels.h
+}
+level_readers=(broker/state broker/mqtt/{levels.h,'share*.c'} cluster/common/levels.h cluster/log/writer.c
+    cluster/core/{entry.h,identity.c,lead.c,lineage.h,roster.c})
+complain "levels up to SERVING_LEVEL are for apply and the readers of stored data only" "$(
+    git grep --untracked -nwFf <(old_levels) -- "${product[@]}" "${level_readers[@]/#/:!}"
+    git grep --untracked -nE '(machine_level\(.*\)|(status\.|host->|h->|roster\.)level) *[<>=]=? *[1-9]' \
+        -- "${product[@]}" ':!broker/state'
+)"
 complain "banned calls" \
     "$(grep -rnE '\b(strcpy|strcat|sprintf|strtok|atoi|atol|gets|system)\(' --include='*.[ch]' base broker cluster storage plugins admin)"
 complain "locks are for base, broker/limits, broker/expiry.c, broker/log_topic.c, secret_file.c and a bridge's port only" \

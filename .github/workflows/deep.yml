@@ -18,7 +18,7 @@ jobs:
         stages:
           - static sim asan
           - unit process abuse coverage
-          - chaos upgrade planted
+          - chaos planted
           - compatibility
           - archive
           - containers
@@ -32,7 +32,7 @@ jobs:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the upgrade tests build the earlier releases
+          fetch-depth: 0 # the upgrade tests build the last release
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2 # for an old glibc, Helm and Kubernetes
         if: matrix.stages == 'archive' || matrix.stages == 'containers' || contains(matrix.stages, 'process')

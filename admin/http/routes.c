@@ -321,7 +321,6 @@ const struct route http_routes[] = {
     INTERNAL("/internal/info", 0, api_nodes_info),
     INTERNAL("/internal/stats", 0, api_stats_internal),
     INTERNAL("/internal/metrics", 0, api_metrics_internal),
-    INTERNAL("/internal/commit", 0, api_commit_internal),
     INTERNAL("/internal/monitor", 0, api_monitor_internal),
     INTERNAL("/internal/history", 0, api_history_internal),
     INTERNAL("/internal/subscriptions", 0, api_subscriptions_local),

@@ -118,8 +118,8 @@ static char *find_remote_id(struct identity *id, const struct bridge_node *node)
     if (stored.len > 0) {
         return mem_strndup((const char *)stored.p, stored.len);
     }
-    if (!node->leads) { /* the leader may still run version 0.1.0 */
-        return find_legacy_id(id, node);
+    if (!node->leads) {
+        return NULL;
     }
     uint64_t now = clock_mono_ms();
     if (now >= id->retry_at_ms) {

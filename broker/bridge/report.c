@@ -83,7 +83,7 @@ void report_incident(struct pair *p, enum incident kind,
         [INCIDENT_DISCARDED] = "discarded a message",
         [INCIDENT_LETTER_REFUSED] =
             ("discarded a message that $misaddressed refused (the list needs "
-             "feature level 4 and disk space)")};
+             "disk space)")};
     struct report *r = &p->report;
     r->incidents[kind].unlogged++;
     if (p->now_ms < r->incidents[kind].next_ms) {

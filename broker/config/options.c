@@ -1,5 +1,6 @@
 /* The table of all options, in the order of their names. */
 #include "broker/config/parser.h"
+#include "cluster/common/levels.h"
 
 #include "base/tls/ticket_keys.h"
 #include "broker/mqtt/packet.h"
@@ -84,7 +85,10 @@ const struct config_option config_options[] = {
      CONFIG_RESTART | CONFIG_MILLISECONDS, OF_CONFIG(election_ms), .min = 100,
      .max = 60000},
     {"cluster_feature_level", CONFIG_U32, CONFIG_RESTART,
-     OF_CONFIG(feature_level), .min = 3, .max = CONFIG_FEATURE_LEVEL_MAX},
+     OF_CONFIG(feature_level), .min = SERVING_LEVEL,
+     .max = CONFIG_FEATURE_LEVEL_MAX,
+     .why = "cannot keep a rollback to a release before " SERVING_RELEASE
+            " possible: back up the data, and remove this line"},
     {"cluster_heartbeat", CONFIG_U32, CONFIG_RESTART | CONFIG_MILLISECONDS,
      OF_CONFIG(heartbeat_ms), .min = 10, .max = 10000},
     {"cluster_join", CONFIG_BOOL, CONFIG_RESTART, OF_CONFIG(cluster_join)},

@@ -4,6 +4,7 @@
 #include "base/units.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DIGITS   "0123456789"
@@ -77,7 +78,12 @@ bool config_parse_quantity(struct config_parser *p,
         return true;
     }
     if (unit_of(o) == UNIT_NONE) {
-        return config_parse_number(p, p->value, o->min, o->max, out);
+        bool is_valid = config_parse_number(p, p->value, o->min, o->max, out);
+        if (!is_valid && o->why != NULL && is_digits(p->value) &&
+            strtoull(p->value, NULL, 10) < o->min) {
+            config_warn(p, o->why);
+        }
+        return is_valid;
     }
     char error[UNITS_ERROR_SIZE];
     if (units_parse_quantity(bytes_str(p->value), unit_of(o), out, error) !=

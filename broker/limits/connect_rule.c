@@ -70,11 +70,6 @@ static struct connect_verdict after_login(const struct connect_facts *f)
     if (f->not_member) {
         return redirect(f);
     }
-    /* Its CONNACK would say that the cluster needs an upgrade, but a starting
-     * node may only have missed the level. */
-    if (f->starting && f->needs_level) {
-        return await_return(f);
-    }
     if (f->blocked && !f->refuses) {
         return redirect(f);
     }

@@ -44,7 +44,6 @@ struct connect_facts {
     bool expected;       /* REDIRECT_EXPECTED */
     bool blocked;        /* REDIRECT_BLOCKED */
     bool needs_database; /* its listener has user_database */
-    bool needs_level;    /* it asks for a feature above the node's level */
     bool overdue;        /* it has been held for as long as it may be */
     enum connect_ban ban;
 };

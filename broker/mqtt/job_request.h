@@ -25,7 +25,7 @@ struct job_request {
 };
 
 /* An older node takes these requests for ordinary messages. So a CONNECT may
- * have this user property, and from JOB_REQUEST_LEVEL on CONNACK returns it. */
+ * have this user property, and  CONNACK returns it. */
 #define JOB_REQUESTS_PROPERTY "job-requests"
 /* A node that is known to have no quorum adds this one, with "false". */
 #define JOB_QUORUM_PROPERTY "job-quorum"

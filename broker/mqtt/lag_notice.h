@@ -6,9 +6,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* From this feature level on, all nodes know lag notices and probes. */
-#define MESH_LAG_LEVEL 10U
-
 struct lag_notice {
     uint64_t subscriber; /* unique in the cluster; not 0 */
     uint64_t publisher;  /* a message's origin; 0: no publisher need wait */

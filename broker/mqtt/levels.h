@@ -280,5 +280,7 @@
 #define TIMEOUT_GUARDS_LEVEL 10U
 /* Deduplication keys last longer while there is room for them. */
 #define DEDUP_WINDOW_LEVEL 10U
+/* All nodes know the mesh's lag notices and probes. */
+#define MESH_LAG_LEVEL 10U
 
 #endif

@@ -62,7 +62,6 @@ struct share_policy {
     bool keep_dead_letters;
     uint32_t dead_letter_max_age_s; /* then a kept dead letter is deleted */
     uint64_t dead_letter_max_bytes; /* beyond it the oldest ones are */
-    /* These need machine level 3 (SHARE_JOB_CONTROL_LEVEL). */
     uint32_t prefetch;      /* each member's fixed window; 0: adaptive */
     uint32_t rate_messages; /* deliveries per period, in the whole cluster */
     uint32_t rate_period_s; /* that period; never 0 */
@@ -75,7 +74,6 @@ struct share_policy {
     /* These need machine level 4, as does `ordered` without a hash strategy. */
     bool fair;                     /* keys take turns */
     uint32_t max_inflight_per_key; /* unacknowledged messages of one key */
-    /* Needs DURABLE_POLICY_LEVEL. */
     bool durable; /* the group has the defaults of a $queue */
     /* Needs QOS0_MEMBERS_LEVEL. */
     bool allow_qos0; /* members at QoS 0 get the jobs of a declared queue */

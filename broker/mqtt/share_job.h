@@ -59,7 +59,7 @@ struct job_options {
     uint64_t claim;       /* a digest of its user and its job-token; 0: none */
     uint16_t concurrency; /* 0: not stated */
     bool properties;
-    bool max_deliveries; /* only with `properties`; needs JOB_LIMIT_LEVEL */
+    bool max_deliveries; /* only with `properties` */
 };
 static inline bool job_options_are_set(struct job_options options)
 {
@@ -71,7 +71,7 @@ enum job_action {
     JOB_RETRY,       /* after the policy's back-off */
     JOB_RETRY_AFTER, /* after delay_ms */
     JOB_FAIL,
-    JOB_RELEASE, /* it was not started; needs JOB_RELEASE_LEVEL */
+    JOB_RELEASE, /* it was not started */
 };
 /* A consumer's report that it could not do a job; see job_request.h. */
 struct job_failure {

@@ -46,15 +46,9 @@ static const struct {
     [STEP_TOO_LARGE] = {REASON_QUOTA_EXCEEDED,
                         "the message exceeds the size limit; send a smaller "
                         "payload, or raise message_size_limit"},
-    [STEP_NEEDS_LEVEL] = {REASON_QUOTA_EXCEEDED,
-                          "dedup-id, job-ack and delayed-cancel require "
-                          "feature level 3; upgrade all nodes"},
     [STEP_FROZEN] = {REASON_QUOTA_EXCEEDED,
                      "the cluster is frozen after a restore; retry after "
                      "'avocetctl cluster unfreeze'"},
-    [STEP_ONCE_NEEDS_LEVEL] = {REASON_QUOTA_EXCEEDED,
-                               "once requires feature level 4; upgrade all "
-                               "nodes"},
     [STEP_KEYS_FULL] = {REASON_QUOTA_EXCEEDED,
                         "dedup-id: max_dedup_keys is reached; retry later"},
     [STEP_TENANT_FULL] = {REASON_QUOTA_EXCEEDED, "a tenant is at its bound"},
@@ -95,9 +89,6 @@ static const struct {
                             "an empty payload cancels a time-out, and this "
                             "name is unknown; add a payload to set it, or use "
                             "the delay 0 to cancel"},
-    [STEP_JOBS_NEED_LEVEL] = {REASON_QUOTA_EXCEEDED,
-                              "$job/retry, $job/fail and job-required require "
-                              "feature level 4; upgrade all nodes"},
     [STEP_BAD_JOB_TOPIC] = {REASON_TOPIC_NAME_INVALID,
                             "use $job/retry/JOB-ID or $job/fail/JOB-ID, with "
                             "the job-id of a delivery"},

@@ -42,11 +42,9 @@ enum step_refusal {
     STEP_SCHEDULE_OVER,
     STEP_BAD_REQUIRED,
     STEP_TOO_LARGE, /* also for a message that is not a step */
-    /* It may succeed later. */
-    STEP_NEEDS_LEVEL,
-    STEP_ONCE_NEEDS_LEVEL,
-    STEP_JOBS_NEED_LEVEL,
-    STEP_KEYS_FULL,
+    /* It may succeed later. The recorded logs fix the numbers, and three are
+     * no longer used. */
+    STEP_KEYS_FULL = STEP_TOO_LARGE + 4,
     STEP_JOB_ON_DISK,
     STEP_FROZEN,      /* also for a message that is not a step */
     STEP_TENANT_FULL, /* likewise */

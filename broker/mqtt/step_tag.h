@@ -1,7 +1,7 @@
 /* The message of a step that settles a time-out keeps that time-out's id, name
  * and owner, through queues, lanes and dead letters, so that the history can
  * record its jobs. The tag is message_parts.step_tag. No receiver is sent it,
- * and no publisher can set it. It needs STEP_HISTORY_LEVEL. Pure.
+ * and no publisher can set it. Pure.
  *
  *   the id as a uvarint | the name as a blob | the owner */
 #ifndef BROKER_MQTT_STEP_TAG_H

@@ -5,7 +5,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/saturating.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/prefetch.h"
@@ -320,9 +319,6 @@ static void limit_moves(struct replica *r)
 
 void replica_backlog_lead(struct replica *r, uint64_t now_ms)
 {
-    if (machine_level(r->machine) < LANES_LEVEL) {
-        return;
-    }
     replica_bounds_lead(r, now_ms);
     limit_moves(r);
     if (r->refills_in_flight > 0 || waits_for_checkpoint(r) ||

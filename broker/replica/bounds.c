@@ -1,7 +1,6 @@
 #include "broker/replica/bounds.h"
 
 #include "base/saturating.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/bound_rules.h"
 #include "broker/replica/internal.h"
 #include "broker/state/backlog/space_forecast.h"
@@ -95,12 +94,11 @@ static uint64_t least_for_state(const struct replica *r,
     return least - min_u64(log, least / LOG_SPACE_DIVISOR);
 }
 
-/* False if too little is known. Only from level 3 on do all voters report their
- * free space; a new leader then waits until a majority has. */
+/* False if too little is known. A new leader waits until a majority has
+ * reported its free space. */
 static bool gather(struct replica *r, struct bound_facts *out)
 {
     const struct cluster_stores *stores = cluster_stores(r->cluster);
-    bool has_space = machine_level(r->machine) >= DISK_REPORTS_LEVEL;
     struct cluster_status status;
     cluster_status(r->cluster, &status);
     *out = (struct bound_facts){
@@ -108,7 +106,7 @@ static bool gather(struct replica *r, struct bound_facts *out)
         .departed = r->bounds.departed,
         .least_storage = status.storage_capacity,
         .least_memory = status.memory_capacity,
-        .usable = has_space ? stores->usable_min : 0,
+        .usable = stores->usable_min,
         .stored = space_stored_bytes(r->machine),
         .least_usable = least_for_state(r, &status.disk),
         .other_pages = r->bounds.state_pages - r->bounds.name_pages,
@@ -120,7 +118,7 @@ static bool gather(struct replica *r, struct bound_facts *out)
         out->memory[id] = cluster_memory_of(r->cluster, id);
         if (out->storage[id] != 0) {
             out->least_storage = min_u64(out->least_storage, out->storage[id]);
-            out->current |= has_space ? stores->reporting & bit : bit;
+            out->current |= stores->reporting & bit;
         }
     }
     for (size_t i = 0; i < status.member_count; i++) {
@@ -128,8 +126,7 @@ static bool gather(struct replica *r, struct bound_facts *out)
         out->has_standby |=
             !member->voter && !member->replica && !member->leaving;
     }
-    return out->voters != 0 && out->least_storage != 0 &&
-           (!has_space || out->usable != 0);
+    return out->voters != 0 && out->least_storage != 0 && out->usable != 0;
 }
 
 struct changes {
@@ -171,25 +168,16 @@ static void submit(struct replica *r, struct changes *c)
 
 static void propose(struct replica *r, const struct bounds *next)
 {
-    uint32_t level = machine_level(r->machine);
     struct changes c = {.machine = r->machine};
     change(&c, DISK_SETTING, next->disk);
     change(&c, CEILING_SETTING, next->ceiling);
     change(&c, FITTED_SETTING, next->fitted);
     change(&c, HEADS_SETTING, next->heads);
-    if (level >= NAMES_MEMORY_LEVEL) {
-        change(&c, ENDED_MEMORY_SETTING, next->names);
-    }
-    if (level >= NAMES_ON_DISK_LEVEL) {
-        change(&c, ENDED_DISK_SETTING, next->names_disk);
-    }
-    if (level >= DEDUP_SETTING_LEVEL) {
-        change(&c, DEDUP_MEMORY_SETTING, next->keys);
-    }
-    if (level >= DISK_REPORTS_LEVEL) {
-        uint16_t percent = cluster_stores(r->cluster)->page_percent;
-        change(&c, SCALE_SETTING, percent != 0 ? percent : BACKLOG_SCALE_MIN);
-    }
+    change(&c, ENDED_MEMORY_SETTING, next->names);
+    change(&c, ENDED_DISK_SETTING, next->names_disk);
+    change(&c, DEDUP_MEMORY_SETTING, next->keys);
+    uint16_t percent = cluster_stores(r->cluster)->page_percent;
+    change(&c, SCALE_SETTING, percent != 0 ? percent : BACKLOG_SCALE_MIN);
     submit(r, &c);
 }
 
@@ -197,8 +185,7 @@ static void propose(struct replica *r, const struct bounds *next)
 static void propose_fullness(struct replica *r)
 {
     bool is_full = is_full_below_bound(r);
-    if (machine_level(r->machine) >= FULL_DISKS_LEVEL &&
-        cluster_stores(r->cluster)->usable_min != 0 &&
+    if (cluster_stores(r->cluster)->usable_min != 0 &&
         is_full != backlog_disks_are_full(r->machine)) {
         struct changes c = {.machine = r->machine};
         add_setting(&c, FULL_DISKS_SETTING, is_full ? "1" : "");

@@ -22,7 +22,7 @@ struct replica_bounds {
 
 /* Call in each iteration of the event loop. */
 void replica_bounds_step(struct replica *r);
-/* The same on the leader, from feature level 2 on. `now_ms` is cluster time. */
+/* The same on the leader. `now_ms` is cluster time. */
 void replica_bounds_lead(struct replica *r, uint64_t now_ms);
 /* Call after each checkpoint, and for a state that has been loaded. */
 void replica_bounds_measure(struct replica *r, const struct tables_view *view);

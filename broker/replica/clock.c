@@ -1,7 +1,6 @@
 #include "broker/replica/clock.h"
 
 #include "base/log.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/clock.h"
 
@@ -97,7 +96,7 @@ static bool observe(struct replica *r, uint64_t now_ms,
 void replica_clock_propose(struct replica *r, uint64_t now_ms, struct buf *out)
 {
     struct command_clock clock = {.action = CLOCK_CONTINUE};
-    if (r->clock.in_flight > 0 || machine_level(r->machine) < CLOCK_LEVEL) {
+    if (r->clock.in_flight > 0) {
         return;
     }
     if (machine_clock_has_work(machine_clock(r->machine))

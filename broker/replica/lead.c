@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "broker/config/config.h"
 #include "broker/config/switch.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"
@@ -161,10 +160,6 @@ static void propose_setting(struct replica *r, const struct replica_setting *s)
     const char *value = s->value[0] == '\0' ? "0" : s->value;
     if (bytes_equal_str(have, s->value) || bytes_equal_str(have, value)) {
         return;
-    }
-    if (bytes_equal_str(name, SHARE_DEFAULTS_SETTING) &&
-        machine_level(r->machine) < SHARE_DEFAULTS_LEVEL) {
-        return; /* it is proposed when the level rises */
     }
     if (have.len > 0 &&
         !bytes_equal_str(have, config_switch_name(CONFIG_SWITCH_AUTO))) {

@@ -3,7 +3,6 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/units.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/settings.h"
 
@@ -60,8 +59,7 @@ void replica_logins_note_caller(struct replica *r, struct bytes caller)
     uint64_t hash = hash_bytes(caller.p, caller.len);
     uint64_t now_ms = replica_now_ms(r);
     holdings_note_login(hs, hash);
-    if (machine_level(r->machine) < LONE_LOGIN_LEVEL || !may_propose(r) ||
-        !caller_is_in_use(hs, caller) ||
+    if (!may_propose(r) || !caller_is_in_use(hs, caller) ||
         (hash == l->caller && now_ms < l->caller_due_ms)) {
         return;
     }
@@ -130,8 +128,7 @@ void replica_logins_step(struct replica *r)
     if (!may_propose(r)) {
         return;
     }
-    if (machine_level(r->machine) >= LONE_LOGIN_LEVEL &&
-        cluster_is_leader(r->cluster)) {
+    if (cluster_is_leader(r->cluster)) {
         report_present(r, q);
     }
     if (r->logins.seen_several) {

@@ -1,13 +1,10 @@
 /* The state machine refuses an OPEN with `same_user` if the session is another
- * user's. This node decides from its own copy of the state in two cases:
- *
- * - Below feature level 3, other nodes cannot decode the flag.
- * - A cluster of one keeps transient sessions out of the log, so applying an
- *   entry must not look at them.
+ * user's. This node decides from its own copy of the state if it is a cluster
+ * of one, which keeps transient sessions out of the log: applying an entry must
+ * not look at them.
  *
  * It also returns an OPEN with `may_inherit` to its worker, for the plugins. */
 #include "base/hash.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 
 unsigned *replica_opens_in_flight(struct replica *r, struct bytes client_id)
@@ -39,19 +36,14 @@ static bool list_subscriptions(const struct replica *r,
     return same;
 }
 
-/* Other nodes cannot decode either flag below feature level 3. */
-static void set_flags(struct exchange_command *x, struct command *c,
-                      bool replicated, bool same_user)
+static void set_same_user(struct exchange_command *x, struct command *c,
+                          bool same_user)
 {
-    bool external_login = replicated && c->open.external_login;
-    same_user = replicated && same_user;
-    if (c->open.same_user == same_user &&
-        c->open.external_login == external_login) {
+    if (c->open.same_user == same_user) {
         return;
     }
     struct buf changed = {0};
     c->open.same_user = same_user;
-    c->open.external_login = external_login;
     command_encode(&changed, c);
     buf_close(&x->command);
     x->command = changed;
@@ -64,15 +56,13 @@ bool replica_owner_takes(struct replica *r, struct exchange_command *x)
     if (command_next(&reader, &c) != 1 || c.type != COMMAND_OPEN) {
         return false;
     }
-    bool replicated = machine_level(r->machine) >= OWNERS_LEVEL;
     if (!c.open.same_user && !x->may_inherit) {
-        set_flags(x, &c, replicated, false);
         return false;
     }
     struct machine_session s = {0};
     bool exists = machine_session_get(r->machine, c.open.client_id, &s);
     bool other = machine_has_other_user(r->machine, &c.open, replica_now_ms(r));
-    if (c.open.same_user && other && (!replicated || s.unlogged)) {
+    if (c.open.same_user && other && s.unlogged) {
         replica_refuse(r, x->conn, REASON_NOT_AUTHORIZED);
         exchange_free(&x->item);
         return true;
@@ -87,6 +77,6 @@ bool replica_owner_takes(struct replica *r, struct exchange_command *x)
     }
     /* The log may have a session that this node does not know yet. The flag
      * keeps a client from inheriting that one without a check. */
-    set_flags(x, &c, replicated, c.open.same_user || !other);
+    set_same_user(x, &c, c.open.same_user || !other);
     return false;
 }

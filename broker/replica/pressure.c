@@ -4,7 +4,6 @@
 #include "base/counter.h"
 #include "base/saturating.h"
 #include "broker/mqtt/job_request.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"
@@ -122,14 +121,6 @@ static bool draws_on_reserve(struct replica *r,
     return shortage_admits_message(&r->shortage, &facts, &message);
 }
 
-bool replica_lacks_level_for_step(const struct replica *r,
-                                  const struct command_publish *publish)
-{
-    return command_step_is_set(&publish->step) &&
-           machine_level(r->machine) <
-               (publish->step.needs_group ? JOB_REQUEST_LEVEL : STEP_LEVEL);
-}
-
 bool replica_answers_duplicate(const struct replica *r,
                                const struct command_publish *publish,
                                uint8_t *timeout_state)
@@ -158,13 +149,7 @@ bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish)
 {
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
-    if ((publish->cron.len > 0 && machine_level(r->machine) < CRON_LEVEL) ||
-        (publish->naming.once &&
-         machine_level(r->machine) < TIMEOUT_STATE_LEVEL)) {
-        counter_add(COUNTER_MESSAGES_DROPPED, 1);
-        return true; /* an older node could not decode it */
-    }
-    if (replica_lacks_level_for_step(r, publish) || is_frozen_out(r, publish)) {
+    if (is_frozen_out(r, publish)) {
         counter_add(COUNTER_MESSAGES_DROPPED, 1);
         return true;
     }

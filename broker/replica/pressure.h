@@ -23,9 +23,6 @@ bool replica_answers_duplicate(const struct replica *r,
 /* Both return true if the command is to be refused with 0x97, and count it. */
 bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish);
-/* Is it a step that an older node could not decode? It is refused too. */
-bool replica_lacks_level_for_step(const struct replica *r,
-                                  const struct command_publish *publish);
 bool replica_refuses_open(const struct replica *r,
                           const struct command_open *open);
 /* Describes the shortage for a refused client. NULL if no node is short. */

@@ -1,10 +1,8 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/timeout_state.h"
-#include "broker/replica/downgrade.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/pressure.h"
 #include "broker/replica/tenants.h"
@@ -65,19 +63,9 @@ void replica_propose_part(struct replica *r, enum replica_part_kind kind,
 }
 
 /* Explains why replica_refuses_publish() is true, if a step is the cause. */
-static uint8_t step_refusal_of(const struct replica *r,
-                               const struct command_publish *p)
+static uint8_t step_refusal_of(const struct replica *r)
 {
-    if (machine_clock(r->machine)->frozen) {
-        return STEP_FROZEN;
-    }
-    if (p->naming.once && machine_level(r->machine) < TIMEOUT_STATE_LEVEL) {
-        return STEP_ONCE_NEEDS_LEVEL;
-    }
-    if (!replica_lacks_level_for_step(r, p)) {
-        return STEP_OK;
-    }
-    return p->step.needs_group ? STEP_JOBS_NEED_LEVEL : STEP_NEEDS_LEVEL;
+    return machine_clock(r->machine)->frozen ? STEP_FROZEN : STEP_OK;
 }
 
 static void add_cause(struct exchange_batch *b, size_t i,
@@ -117,14 +105,6 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
         const uint8_t *start = reader.p;
         int rc = command_next(&reader, &c);
         assert(rc == 1);
-        /* An older node has accepted it as an ordinary message. */
-        bool ordinary = c.type == COMMAND_STEP &&
-                        replica_lacks_level_for_step(r, &c.publish) &&
-                        machine_is_repeat(r->machine, &c.publish);
-        if (ordinary) {
-            c.type = COMMAND_PUBLISH;
-            c.publish.step = (struct command_step){0};
-        }
         if (command_publishes(&c) &&
             replica_answers_duplicate(r, &c.publish,
                                       &b->results[i].timeout_state)) {
@@ -135,10 +115,7 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
                     tenant_refuses(r, b, i, &c.publish))) {
             b->results[i].unlogged = true;
             b->results[i].reason = REASON_QUOTA_EXCEEDED;
-            b->results[i].refusal = step_refusal_of(r, &c.publish);
-        } else if (ordinary) {
-            command_encode(rest, &c);
-            kept++;
+            b->results[i].refusal = step_refusal_of(r);
         } else {
             buf_add(rest, start, (size_t)(reader.p - start));
             kept++;
@@ -169,64 +146,6 @@ static void take_batch_when_full(struct replica *r, struct exchange_batch *b)
     buf_close(&rest);
 }
 
-static void put_level_1_acks(const struct command_ack *ack, struct buf *out)
-{
-    struct reader reader = reader_of(ack->ranges);
-    struct command_ack_range range;
-    while (command_ack_next(&reader, &range)) {
-        if (range.kind == COMMAND_ACK_GROUP_UNSENT) {
-            range = (struct command_ack_range){.count = 1,
-                                               .kind = COMMAND_ACK_GROUP};
-        } else if (range.kind == COMMAND_ACK_GROUP_REJECTED) {
-            range.kind = COMMAND_ACK_GROUP;
-        } else if (range.kind == COMMAND_ACK_REJECTED) {
-            range.kind = COMMAND_ACK_DONE;
-        }
-        command_ack_put(out, &range);
-    }
-}
-
-/* At level 1 a rejection is a plain acknowledgement, and "unsent" names no
- * entry. */
-static void translate_to_level_1(struct exchange_batch *b)
-{
-    struct reader reader = reader_of(buf_bytes(&b->commands));
-    struct buf out = {0};
-    struct buf ranges = {0};
-    struct command c;
-    for (const uint8_t *start = reader.p; command_next(&reader, &c) == 1;
-         start = reader.p) {
-        if (c.type != COMMAND_ACK) {
-            buf_add(&out, start, (size_t)(reader.p - start));
-            continue;
-        }
-        buf_clear(&ranges);
-        put_level_1_acks(&c.ack, &ranges);
-        c.ack.ranges = buf_bytes(&ranges);
-        command_encode(&out, &c);
-    }
-    buf_close(&ranges);
-    buf_close(&b->commands);
-    b->commands = out;
-}
-
-/* Has it a message that needs a higher feature level? */
-static bool exceeds_level(const struct exchange_batch *b, uint32_t level)
-{
-    struct reader reader = reader_of(buf_bytes(&b->commands));
-    struct command c;
-    while (command_next(&reader, &c) == 1) {
-        if ((c.type == COMMAND_STEP && level < STEP_LEVEL) ||
-            (c.type == COMMAND_STEP && c.publish.step.needs_group) ||
-            (command_publishes(&c) && c.publish.naming.once) ||
-            (c.type == COMMAND_PUBLISH && c.publish.cron.len > 0 &&
-             level < CRON_LEVEL)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void replica_take_batch(struct replica *r, struct exchange_batch *b)
 {
     if (b->incarnation != 0 && b->incarnation != r->incarnation) {
@@ -235,20 +154,9 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
         replica_post(r, b->worker, &b->item);
         return;
     }
-    if (machine_level(r->machine) < TIMEOUT_STATE_LEVEL) {
-        downgrade_to_level_3(&b->commands);
-    }
-    if (machine_level(r->machine) < GROUP_JOBS_LEVEL) {
-        downgrade_to_level_2(&b->commands);
-    }
-    if (machine_level(r->machine) < RETRY_LEVEL) {
-        translate_to_level_1(b);
-    }
-    uint32_t level = machine_level(r->machine);
     if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS ||
         machine_clock(r->machine)->frozen ||
-        (b->stores && replica_tenants_are_tight(r, b->commands.len)) ||
-        (level < TIMEOUT_STATE_LEVEL && exceeds_level(b, level))) {
+        (b->stores && replica_tenants_are_tight(r, b->commands.len))) {
         take_batch_when_full(r, b);
         return;
     }
@@ -396,9 +304,6 @@ static void apply_or_propose(struct replica *r,
 
 void replica_take_command(struct replica *r, struct exchange_command *c)
 {
-    if (machine_level(r->machine) < GROUP_JOBS_LEVEL) {
-        downgrade_to_level_2(&c->command);
-    }
     struct bytes command = buf_bytes(&c->command);
     replica_note_reconnect(r, command);
     c->guest = c->guest && !replica_has_quorum(r);
@@ -434,8 +339,7 @@ int replica_apply_volatile(struct replica *r, struct bytes batch,
 static bool needs_wanted(const struct replica *r,
                          const struct command_publish *p)
 {
-    return r->alone && command_needs_subscriber(p) &&
-           machine_level(r->machine) >= UNDELIVERED_LEVEL;
+    return r->alone && command_needs_subscriber(p);
 }
 
 static bool answers_at_once(struct replica *r, const struct command_publish *p,
@@ -447,7 +351,7 @@ static bool answers_at_once(struct replica *r, const struct command_publish *p,
     }
     out->reason = REASON_QUOTA_EXCEEDED;
     if (replica_refuses_publish(r, p)) {
-        out->refusal = step_refusal_of(r, p);
+        out->refusal = step_refusal_of(r);
         out->shortage =
             out->refusal == STEP_OK ? replica_shortage_text(r) : NULL;
         return true;
@@ -469,24 +373,11 @@ void replica_submit(struct replica *r, struct bytes command,
         return;
     }
     struct buf changed = {0};
-    if (valid && c.type == COMMAND_REVOKE &&
-        machine_level(r->machine) < REVOKE_LEVEL) {
-        /* Other nodes may not know it: only the account is deleted. */
-        command_encode(&changed,
-                       &(struct command){.type = COMMAND_SETTING,
-                                         .setting.name = c.revoke.setting});
-        command = buf_bytes(&changed);
-    } else if (valid && command_publishes(&c) &&
-               (c.type == COMMAND_STEP || needs_wanted(r, &c.publish)) &&
-               machine_is_subscribed(r->machine, &c.publish)) {
+    if (valid && command_publishes(&c) &&
+        (c.type == COMMAND_STEP || needs_wanted(r, &c.publish)) &&
+        machine_is_subscribed(r->machine, &c.publish)) {
         c.publish.step.subscribed = true;
         c.publish.wanted = needs_wanted(r, &c.publish);
-        command_encode(&changed, &c);
-        command = buf_bytes(&changed);
-    }
-    if (valid && machine_level(r->machine) < TIMEOUT_STATE_LEVEL &&
-        downgrade_naming(&c)) {
-        buf_clear(&changed);
         command_encode(&changed, &c);
         command = buf_bytes(&changed);
     }

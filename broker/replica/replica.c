@@ -157,7 +157,6 @@ static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
     machine_level_raised(r->machine, &entry);
     crash_end_entry();
     log_notice("cluster", "cluster feature level is %u", n);
-    r->settings_proposed = false; /* some settings need this level */
     replica_send_nodes(r);
 }
 

@@ -1,6 +1,5 @@
 #include "base/mem.h"
 #include "base/planted.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/tenants.h"
 #include "broker/state/ground/retained.h"
@@ -100,8 +99,7 @@ static struct bytes client_id_of(const struct replica *r, uint64_t session)
 static struct bytes username_of(const struct replica *r, uint64_t session)
 {
     struct machine_session found;
-    return machine_level(r->machine) >= TENANT_LEVEL &&
-                   machine_session_by_id(r->machine, session, &found)
+    return machine_session_by_id(r->machine, session, &found)
                ? found.username
                : (struct bytes){0};
 }

@@ -4,7 +4,6 @@
 #include "base/counter.h"
 #include "base/units.h"
 #include "broker/limits/user_connections.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/internal.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/ground/groups/groups.h"
@@ -248,7 +247,7 @@ static void review_grace(struct replica *r, const struct quotas *q,
                          uint64_t now_ms)
 {
     struct share_grace *grace = &r->tenants.grace;
-    if (!quota_is_divided(q) && machine_level(r->machine) >= LONE_LOGIN_LEVEL) {
+    if (!quota_is_divided(q)) {
         const struct quota_node node = measure_node(r);
         *grace = (struct share_grace){grace_floor_of(q, QUOTA_MEMORY, &node),
                                       grace_floor_of(q, QUOTA_DISK, &node),

@@ -4,7 +4,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/tls/ticket_keys.h"
-#include "broker/mqtt/levels.h"
 #include "cluster/cluster.h"
 
 #include <assert.h>
@@ -47,11 +46,6 @@ static void send_keys(struct ticket_sync *s, uint64_t node, uint64_t version)
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct ticket_sync *s = ctx;
-    struct cluster_status status;
-    cluster_status(s->cluster, &status);
-    if (status.level < TICKET_SYNC_LEVEL) {
-        return;
-    }
     uint64_t live = cluster_live(s->cluster);
     uint64_t version = ticket_keys_version(s->keys);
     for (uint64_t node = 1; node < NODES_MAX; node++) {

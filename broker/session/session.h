@@ -268,8 +268,6 @@ struct session_host {
     uint64_t self_node, live;               /* from exchange_nodes */
     uint64_t incarnation; /* the last that opened, EXCHANGE_INCARNATION */
     uint32_t level;       /* the feature level that this node has applied */
-    bool events_reserved; /* no client may publish under $events, $stream */
-    bool streams_enabled; /* the cluster has reached STREAM_LEVEL */
     enum session_memory memory;
     bool starting; /* the node has never caught up; see control/startup.h */
     struct rand rand;

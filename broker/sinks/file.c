@@ -3,10 +3,8 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/definition.h"
-#include "broker/sinks/level.h"
 #include "broker/sinks/option.h"
 #include "broker/state/model/presence_sinks.h"
 
@@ -160,9 +158,6 @@ static bool drop_unlisted(void *ctx, struct bytes mark, struct bytes filter)
 void sink_file_mark(const struct sink_file *f, struct replica *r)
 {
     const struct machine *m = replica_machine(r);
-    if (machine_level(m) < FILE_DEFINITIONS_LEVEL) {
-        return;
-    }
     machine_settings_list(m, bytes_str(MARK_PREFIX), drop_unlisted,
                           &(struct marking){f, r});
     for (size_t i = 0; f != NULL && i < f->count; i++) {
@@ -203,11 +198,11 @@ static bool defines(const struct buf *encoded, const struct sink_record *stored)
 /* True if the file's record is to replace the stored one. */
 static bool replaces(const struct file_sink *s,
                      const struct sink_record *record,
-                     const struct sink_record *stored, unsigned level)
+                     const struct sink_record *stored)
 {
     if (defines(&s->record, stored) || defines(&s->expanded, stored)) {
         /* An equal sink returns to the file. */
-        return !stored->from_file && level >= FILE_DEFINITIONS_LEVEL;
+        return !stored->from_file;
     }
     bool same_filter = bytes_equal(record->filter, stored->filter);
     if (!same_filter || !stored->from_file) {
@@ -217,7 +212,7 @@ static bool replaces(const struct file_sink *s,
                     s->name,
                     same_filter ? "it was set through the HTTP API"
                                 : "its filter cannot change",
-                    same_filter && level >= FILE_DEFINITIONS_LEVEL
+                    same_filter
                         ? "set the same values with 'avocetctl sinks set'"
                         : "delete the sink");
         return false;
@@ -239,32 +234,18 @@ static bool creates(const struct machine *m, const struct file_sink *s,
     return !presence_filter_is_void(record->filter);
 }
 
-bool sink_file_propose(const struct sink_file *f, struct replica *r,
-                       unsigned done_level, bool reloaded)
+void sink_file_propose(const struct sink_file *f, struct replica *r,
+                       bool reloaded)
 {
-    unsigned level = machine_level(replica_machine(r));
-    bool complete = true;
     for (size_t i = 0; i < f->count; i++) {
         const struct file_sink *s = &f->sinks[i];
         struct sink_record record;
         struct sink_record stored;
         bool valid = sink_record_decode(&record, buf_bytes(&s->record));
         assert(valid);
-        const struct sink_requirement need = sink_requirement_of(&record);
-        if (need.level > level) {
-            complete = false;
-            log_warning("config",
-                        "the file's definition of sink=%s does not apply yet: "
-                        "%s needs cluster feature level %u; finish upgrading "
-                        "all nodes",
-                        s->name, need.feature, need.level);
-        }
-        if (need.level > level || need.level <= done_level) {
-            continue;
-        }
         bool exists =
             sink_find(replica_machine(r), bytes_str(s->name), &stored);
-        if (exists ? !replaces(s, &record, &stored, level)
+        if (exists ? !replaces(s, &record, &stored)
                    : !creates(replica_machine(r), s, &record, reloaded)) {
             continue;
         }
@@ -275,5 +256,4 @@ bool sink_file_propose(const struct sink_file *f, struct replica *r,
         replica_submit(r, buf_bytes(&command), on_applied, mem_strdup(s->name));
         buf_close(&command);
     }
-    return complete;
 }

@@ -3,7 +3,7 @@
  * alone once the HTTP API has changed it, and never deletes one. A deleted
  * sink returns with a reload on the leader, but not with an election.
  *
- * From feature level 4, a second setting marks each sink of the file that has
+ * A second setting marks each sink of the file that has
  * existed. It holds the filter, because another filter means another sink. */
 #ifndef BROKER_SINKS_FILE_H
 #define BROKER_SINKS_FILE_H
@@ -18,14 +18,11 @@ struct sink_file;
  * none. */
 int sink_file_open(struct sink_file **out, const struct config *cfg,
                    char *error);
-/* On the leader's cluster thread, from SINK_LEVEL on. It skips the sinks that
- * need at most the feature level `done_level`, which an earlier call has
- * handled. Returns false if a sink needs a higher level than the cluster has.
- */
-bool sink_file_propose(const struct sink_file *f, struct replica *r,
-                       unsigned done_level, bool reloaded);
-/* On the leader's cluster thread, after a change of the file, the sinks or the
- * feature level. Updates those marks. `f` may be NULL. */
+/* On the leader's cluster thread. */
+void sink_file_propose(const struct sink_file *f, struct replica *r,
+                       bool reloaded);
+/* On the leader's cluster thread, after a change of the file or the sinks.
+ * Updates those marks. `f` may be NULL. */
 void sink_file_mark(const struct sink_file *f, struct replica *r);
 void sink_file_close(struct sink_file *f); /* accepts NULL */
 

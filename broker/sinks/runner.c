@@ -55,7 +55,7 @@ struct sink_runner {
     atomic_bool stopping, reopening;
     _Atomic uint64_t first_entry, cluster_ms, interval_ns, cluster;
     _Atomic uint32_t max_inflight, hold_count, hold_bytes;
-    atomic_bool may_move, moves_keys, has_key_lanes, has_backlog;
+    atomic_bool may_move, has_key_lanes, has_backlog;
 
     /* The thread's own. */
     struct sink_connection connection;
@@ -365,7 +365,6 @@ static void follow_group(struct sink_runner *r)
     r->window.has_backlog = atomic_load(&r->has_backlog);
     r->window.hold_limit = (struct sink_hold_limit){
         .may_move = atomic_load(&r->may_move),
-        .moves_keys = atomic_load(&r->moves_keys),
         .has_key_lanes = atomic_load(&r->has_key_lanes),
         .count = atomic_load(&r->hold_count),
         .bytes = atomic_load(&r->hold_bytes)};
@@ -383,20 +382,14 @@ static void report_window(struct sink_runner *r)
     }
     struct buf blockers = {0};
     if (r->window.held > 0 && clock_mono_ms() >= r->blockers_ms) {
-        if (r->window.hold_limit.moves_keys) {
-            r->had_blockers =
-                sink_window_leavers(&r->window, clock_mono_ms(), &blockers);
-        } else {
-            sink_window_blockers(&r->window, clock_mono_ms(), &blockers);
-            r->had_blockers = blockers.len > 0;
-        }
+        r->had_blockers =
+            sink_window_leavers(&r->window, clock_mono_ms(), &blockers);
         r->blockers_ms = clock_mono_ms() + BLOCKERS_MS;
     }
     if (blockers.len > 0 || r->window.released > 0 ||
         r->window.held != r->reported_held) {
         struct sink_report *report = report_create(r);
         report->blockers = blockers;
-        report->blockers_leave = r->window.hold_limit.moves_keys;
         report_send(r, report);
     }
 }
@@ -540,8 +533,6 @@ void sink_runner_hold_limit(struct sink_runner *r, struct sink_hold_limit limit)
     atomic_store_explicit(&r->hold_count, limit.count, memory_order_release);
     atomic_store_explicit(&r->hold_bytes, limit.bytes, memory_order_release);
     atomic_store_explicit(&r->has_key_lanes, limit.has_key_lanes,
-                          memory_order_release);
-    atomic_store_explicit(&r->moves_keys, limit.moves_keys,
                           memory_order_release);
     atomic_store_explicit(&r->may_move, limit.may_move, memory_order_release);
 }

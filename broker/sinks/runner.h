@@ -18,12 +18,11 @@ struct sink_report {
     struct buf filtered; /* entry ids that do not match `where`, as uvarints */
     bool screened;       /* by `where`: it says nothing about the destination */
     size_t retry_count;
-    /* For SINK_HOLD; see broker/state/backlog/sink_hold.h. */
+    /* For SET_ASIDE; see broker/state/backlog/set_aside.h. */
     struct sink_spill *spills;
     size_t spill_count;
-    struct buf blockers;
-    bool blockers_leave;     /* they are those of sink_window_leavers() */
-    size_t held, held_bytes; /* the window's, unless `screened` */
+    struct buf blockers;             /* of sink_window_leavers() */
+    size_t held, held_bytes;         /* the window's, unless `screened` */
     size_t released, released_bytes; /* messages that have left the window */
     bool failing; /* it cannot be opened, or messages wait for a retry */
     bool ended;   /* the last report: destroy the runner */

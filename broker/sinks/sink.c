@@ -4,7 +4,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/runner.h"
 #include "broker/state/backlog/set_aside.h"
@@ -166,24 +165,15 @@ static void propose(struct sink *s, const struct command_sink *results)
            on_applied);
 }
 
-static bool moves_keys(const struct sink *s)
-{
-    return machine_level(replica_machine(s->replica)) >= GROUP_KEYS_LEVEL;
-}
-
 /* `retries` is a list of struct sink_retry. */
 static void propose_aside(struct sink *s, struct bytes retries,
                           bool with_followers)
 {
-    struct command c = {.type = COMMAND_SINK_HOLD,
-                        .sink_hold.retries = retries};
     struct buf items = {0};
-    if (moves_keys(s)) {
-        set_aside_list_retries(replica_machine(s->replica), retries,
-                               with_followers, &items);
-        c = (struct command){.type = COMMAND_SET_ASIDE,
-                             .set_aside = buf_bytes(&items)};
-    }
+    set_aside_list_retries(replica_machine(s->replica), retries, with_followers,
+                           &items);
+    const struct command c = {.type = COMMAND_SET_ASIDE,
+                              .set_aside = buf_bytes(&items)};
     submit(s, &c, with_followers ? on_keys_moved : on_spilled);
     buf_close(&items);
 }
@@ -208,27 +198,12 @@ static void propose_spills(struct sink *s, const struct sink_report *report)
     buf_close(&list);
 }
 
-static void propose_blockers(struct sink *s, struct bytes blockers, bool leave)
+static void propose_blockers(struct sink *s, struct bytes blockers)
 {
-    const struct group *g = running_group(s);
-    struct buf list = {0};
-    if (g == NULL || blockers.len == 0 || s->moving_keys) {
-        return;
-    }
-    if (leave) {
+    if (running_group(s) != NULL && blockers.len > 0 && !s->moving_keys) {
         s->moving_keys = true;
         propose_aside(s, blockers, true);
-        return;
     }
-    sink_hold_select(replica_machine(s->replica), g, blockers, &list);
-    if (list.len > 0) {
-        s->moving_keys = true;
-        submit(s,
-               &(struct command){.type = COMMAND_SINK_HOLD,
-                                 .sink_hold.blockers = buf_bytes(&list)},
-               on_keys_moved);
-    }
-    buf_close(&list);
 }
 
 static void note_rejection(struct sink *s, struct bytes error, bool screened)
@@ -276,7 +251,7 @@ static void propose_results(struct sink *s, const struct sink_report *report)
     }
     review_rejections(s, report);
     propose_spills(s, report);
-    propose_blockers(s, buf_bytes(&report->blockers), report->blockers_leave);
+    propose_blockers(s, buf_bytes(&report->blockers));
 }
 
 static void note_error(struct sink *s, const struct sink_report *report)
@@ -447,21 +422,18 @@ static bool feed_entry(void *ctx, const struct group_entry *e)
     if (f->count == FEED_MAX) {
         flush(f);
     }
-    f->items[f->count++] =
-        (struct sink_item){.entry = e->row.key,
-                           .id = e->body->row.key,
-                           .message = message_ref(m),
-                           .keeps_order = e->deliveries != 0 && moves_keys(s),
-                           .attempt = e->deliveries};
+    f->items[f->count++] = (struct sink_item){.entry = e->row.key,
+                                              .id = e->body->row.key,
+                                              .message = message_ref(m),
+                                              .attempt = e->deliveries};
     s->fed++;
     s->fed_bytes += message_size(m);
     return true;
 }
 
-/* An upgraded cluster gets its identity while the runner goes on. */
 static void name_cluster(struct sink *s)
 {
-    if (!s->knows_cluster && machine_level(replica_machine(s->replica)) >= 4) {
+    if (!s->knows_cluster) {
         struct cluster_status status;
         replica_status(s->replica, &status);
         sink_runner_name_cluster(s->runner, status.identity);

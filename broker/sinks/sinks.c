@@ -3,13 +3,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/sink.h"
-
-/* A new cluster reaches its feature level well within this time. */
-#define LEVEL_WARNING_MS 10000u
 
 struct stop_call {
     struct exchange_call call; /* first; `arg` is the struct sinks */
@@ -27,9 +23,7 @@ struct sinks {
     const struct sink_file *file; /* NULL: it has no sinks */
     bool file_pending;            /* it is to be proposed */
     bool reloaded;                /* while this node led */
-    unsigned file_level;       /* the feature level when it was last proposed */
-    unsigned marked_level;     /* at the last sink_file_mark(); 0: it is due */
-    uint64_t level_warning_ms; /* monotonic; UINT64_MAX: it was logged */
+    bool marks_pending;           /* sink_file_mark() is due */
 
     bool stopping;
     struct stop_call *stop; /* waits for the runners; NULL: none does */
@@ -92,31 +86,13 @@ void sinks_set_file(struct sinks *all, const struct sink_file *file)
     all->file = file;
     all->reloaded = all->leading;
     all->file_pending = file != NULL;
-    all->file_level = 0;
-    all->marked_level = 0;
-    all->level_warning_ms = clock_mono_ms() + LEVEL_WARNING_MS;
+    all->marks_pending = true;
 }
 
 void sinks_reopen(struct sinks *all)
 {
     for (size_t i = 0; i < all->count; i++) {
         sink_reopen(all->v[i]);
-    }
-}
-
-static void propose_file(struct sinks *all)
-{
-    unsigned level = machine_level(replica_machine(all->replica));
-    if (level >= SINK_LEVEL && level > all->file_level) {
-        all->file_pending = !sink_file_propose(all->file, all->replica,
-                                               all->file_level, all->reloaded);
-        all->file_level = level;
-    } else if (level < SINK_LEVEL && clock_mono_ms() >= all->level_warning_ms) {
-        all->level_warning_ms = UINT64_MAX;
-        log_warning("config",
-                    "sinks need cluster feature level %u and receive no "
-                    "messages yet; finish upgrading all nodes",
-                    SINK_LEVEL);
     }
 }
 
@@ -129,15 +105,15 @@ static void lead(struct sinks *all)
     } else if (all->generation !=
                sink_generation(replica_machine(all->replica))) {
         follow_settings(all);
-        all->marked_level = 0;
+        all->marks_pending = true;
     }
-    unsigned level = machine_level(replica_machine(all->replica));
-    if (all->marked_level != level) {
-        all->marked_level = level;
+    if (all->marks_pending) {
+        all->marks_pending = false;
         sink_file_mark(all->file, all->replica);
     }
     if (all->file_pending) {
-        propose_file(all);
+        all->file_pending = false;
+        sink_file_propose(all->file, all->replica, all->reloaded);
     }
 }
 

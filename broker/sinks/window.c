@@ -142,7 +142,7 @@ void sink_slot_release(struct sink_window *w, struct sink_slot *s)
     if (s->blocked != NULL) {
         unblock_key(w, s->blocked);
     }
-    if (keeps_order(w, s)) {
+    if (w->options.ordered) {
         leave_key(w, s);
     }
     list_remove(&s->in_window);
@@ -157,7 +157,7 @@ void sink_slot_release(struct sink_window *w, struct sink_slot *s)
 /* A side lane sends no more until its last message has left the head. */
 static bool must_spill(const struct sink_window *w, const struct sink_slot *s)
 {
-    return w->hold_limit.may_move && !keeps_order(w, s) &&
+    return w->hold_limit.may_move && !w->options.ordered &&
            (s->item.attempt != 0 || w->hold_limit.has_key_lanes ||
             is_crowded(w));
 }
@@ -174,7 +174,7 @@ void sink_slot_hold(struct sink_window *w, struct sink_slot *s,
         sink_slot_release(w, s);
         return;
     }
-    if (keeps_order(w, s) && s->blocked == NULL) {
+    if (w->options.ordered && s->blocked == NULL) {
         block_key(w, s, now_ms);
     }
     s->due_ms = now_ms + delay_ms;
@@ -208,7 +208,7 @@ void sink_window_add(struct sink_window *w, const struct sink_item *item)
     w->count++;
     w->bytes += s->bytes;
     note_expiry(w, s);
-    if (keeps_order(w, s)) {
+    if (w->options.ordered) {
         join_key(w, s);
     }
     if (item->attempt != 0) {
@@ -218,7 +218,7 @@ void sink_window_add(struct sink_window *w, const struct sink_item *item)
         s->item.failures = s->attempts;
     }
     if (item->attempt != 0 && s->predecessor == NULL) {
-        if (keeps_order(w, s)) {
+        if (w->options.ordered) {
             block_key(w, s, 0);
         }
         hold(w, s, RETRY, &w->retries[0]);

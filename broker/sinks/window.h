@@ -66,8 +66,7 @@ struct sink_item {
     uint64_t id;             /* of the message */
     struct message *message; /* a reference */
     uint16_t attempt;        /* from a side lane: see sink_retry; else 0 */
-    bool keeps_order;  /* with `attempt`; below level 4 it has lost its place */
-    uint32_t failures; /* so far; the window sets it */
+    uint32_t failures;       /* so far; the window sets it */
 };
 
 struct sink_window_options {
@@ -197,11 +196,6 @@ void sink_window_retain(struct sink_window *w, const uint64_t *entries,
  */
 bool sink_window_leavers(struct sink_window *w, uint64_t now_ms,
                          struct buf *out);
-/* Below level 4: appends the blockers (see sink_hold.h) whose followers should
- * go to disk. The followers stay until sink_window_retain(). Linear in the
- * blocked keys. */
-void sink_window_blockers(const struct sink_window *w, uint64_t now_ms,
-                          struct buf *out);
 /* When to call sink_window_begin(); UINT64_MAX if that needs a new message or
  * the end of a batch. */
 uint64_t sink_window_due(const struct sink_window *w);

@@ -51,31 +51,3 @@ bool sink_window_leavers(struct sink_window *w, uint64_t now_ms,
     }
     return more || count > 0;
 }
-
-/* ---- below level 4, where a small key must not take one of the few lanes */
-
-/* A key's followers get a lane if they take this part of the hold limit. */
-#define LARGE_KEY_DIVISOR 128U
-
-static bool is_large(const struct sink_window *w, const struct blocked_key *k)
-{
-    return k->count > 0 &&
-           (k->count * LARGE_KEY_DIVISOR >= w->hold_limit.count ||
-            k->bytes * LARGE_KEY_DIVISOR >= w->hold_limit.bytes);
-}
-
-void sink_window_blockers(const struct sink_window *w, uint64_t now_ms,
-                          struct buf *out)
-{
-    if (!may_move(w) || !is_crowded(w)) {
-        return;
-    }
-    size_t cursor = 0;
-    uint64_t key = 0;
-    const struct blocked_key *k = NULL;
-    while ((k = u64map_next(&w->blocked, &cursor, &key)) != NULL) {
-        if (is_large(w, k) && has_lasted(w, k, now_ms)) {
-            buf_add_uvarint(out, k->blocker->item.entry);
-        }
-    }
-}

@@ -58,12 +58,6 @@ static inline bool is_crowded(const struct sink_window *w)
            w->held_bytes >= w->hold_limit.bytes;
 }
 
-static inline bool keeps_order(const struct sink_window *w,
-                               const struct sink_slot *s)
-{
-    return w->options.ordered && (s->item.attempt == 0 || s->item.keeps_order);
-}
-
 static inline uint32_t delay_of(const struct sink_window *w, unsigned level)
 {
     return level == 0 ? 0

@@ -3,10 +3,13 @@
 #ifndef CLUSTER_COMMON_LEVELS_H
 #define CLUSTER_COMMON_LEVELS_H
 
+/* A node serves only at the previous release's level or above. Only apply and
+ * the readers of stored data may name that level or a lower one. */
+#define SERVING_LEVEL   9U
+#define SERVING_RELEASE "0.9.0"
+
 /* ---- level 2: version 0.2.0 */
 
-/* A configuration can hold replicas. */
-#define CORE_LEVEL_REPLICAS 2U
 /* The log has a journal file, which an older version cannot read. */
 #define JOURNAL_LEVEL 2U
 
@@ -14,9 +17,6 @@
 
 /* The log has two journal files. */
 #define PAIR_LEVEL 3U
-/* Followers outside the majority get entries in bulk, unless they ask for
- * prompt service. */
-#define THRIFTY_LEVEL 3U
 
 /* ---- level 4: version 0.4.0 */
 
@@ -25,8 +25,6 @@
 
 /* ---- level 6: version 0.6.0 */
 
-/* Every node answers the rounds of a read index. */
-#define READ_INDEX_LEVEL 6U
 /* The log records the longest lease that a leader may grant. */
 #define LEASE_LIMIT_LEVEL 6U
 

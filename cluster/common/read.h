@@ -18,7 +18,7 @@ struct cluster_read {
 
     /* Private to the core. */
     struct list link;
-    uint64_t started_ms, round, index;
+    uint64_t round, index;
 };
 
 #endif

@@ -104,6 +104,7 @@ static void apply_level(struct core *c, const struct entry *e,
     if (e->number > c->roster.level) {
         c->roster.level = (uint32_t)e->number;
         at->level = c->roster.level;
+        c->identity.changed |= c->serving.older != 0; /* serving_review() */
         c->events->level(c->ctx, at, c->roster.level);
     }
 }

@@ -67,9 +67,6 @@ int core_member_add_as(struct core *c, uint64_t id, const char *address,
         c->volunteers &= ~CLUSTER_NODE_BIT(id);
         return 0;
     }
-    if (replica && c->roster.level < CORE_LEVEL_REPLICAS) {
-        return ERR_VERSION;
-    }
     if (at < config.n || config.n == CLUSTER_NODES_MAX ||
         core_address_taken(&config, address)) {
         return ERR_EXISTS;
@@ -285,9 +282,6 @@ int core_member_set_voter(struct core *c, uint64_t id, bool voter)
     if (s->replica != voter) {
         return 0;
     }
-    if (c->roster.level < CORE_LEVEL_REPLICAS) {
-        return ERR_VERSION;
-    }
     if (s->voter) {
         return remove_voter(c, id, true);
     }
@@ -326,8 +320,7 @@ void core_change_wished(struct core *c, uint64_t node,
     if ((consensus_voters(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
         return;
     }
-    bool is_current =
-        !ask->health.present || ask->health.applied >= c->config_index;
+    bool is_current = ask->health.applied >= c->config_index;
     if (ask->wish == LEASE_WISH_REMOVE) {
         (void)core_member_remove(c, node);
     } else if (ask->wish == LEASE_WISH_DEMOTE && is_current) {

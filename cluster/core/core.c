@@ -39,7 +39,8 @@ struct buf *core_frame_begin(struct core *c, enum core_frame kind)
 
 void core_frame_send(struct core *c, uint64_t node)
 {
-    if (core_linked(c, node)) {
+    bool is_greeting = c->frame.data[CORE_HEAD_BYTES - 1] == CORE_FRAME_MEET;
+    if (core_linked(c, node) && (is_greeting || !serving_refuses(c, node))) {
         c->opt.world.send(c->opt.world.ctx, node, buf_bytes(&c->frame));
     }
 }
@@ -201,6 +202,7 @@ static int raft_create(struct core *c, const struct core_start *start,
 int core_create(struct core **out, const struct core_options *opt,
                 const struct core_start *start, char *error)
 {
+    assert(opt->serving_level <= opt->level);
     int rc = options_check(opt, error);
     if (rc != 0) {
         return rc;
@@ -453,7 +455,8 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         return;
     }
     if (kind != CORE_FRAME_MEET &&
-        (!c->formation.peers[node].present || core_is_foreign(c, node))) {
+        (!c->formation.peers[node].present || core_is_foreign(c, node) ||
+         serving_refuses(c, node))) {
         return;
     }
     c->heard_at[node] = c->now;

@@ -40,6 +40,7 @@ struct core_options {
     size_t cache_bytes_max;    /* 64 MiB: a checkpoint is due after so much log;
                                   memory holds at most about four times it */
     uint32_t level;            /* highest machine level this program offers */
+    uint32_t serving_level;    /* see serving.h; at most `level` */
     /* The member list, this node included: an empty node founds a cluster with
      * these nodes or joins theirs (formation.h). A node that has data ignores
      * it. n 0: an empty node waits until an operator adds it. */
@@ -166,8 +167,7 @@ void core_installed(struct core *c);
 /* ---- membership and leadership: leader only, else ERR_NOTLEADER; ERR_BUSY
  * while another change runs. Progress shows in core_status(). */
 int core_member_add(struct core *c, uint64_t id, const char *address);
-/* The same, as a replica if so said. ERR_VERSION: that needs machine level 2.
- */
+/* The same, as a replica if so said. */
 int core_member_add_as(struct core *c, uint64_t id, const char *address,
                        bool replica);
 /* Changes the address of a member that is not live; its role stays. 0 also if
@@ -178,8 +178,8 @@ int core_member_move(struct core *c, uint64_t id, const char *address);
  * is over. The leader first hands leadership over, then asks its successor. */
 int core_member_remove(struct core *c, uint64_t id);
 /* Begins to make a replica a voter, or a voter a replica; the node goes on
- * serving. 0 also if it has that role already. ERR_VERSION below machine level
- * 2, ERR_INVALID for the only voter. */
+ * serving. 0 also if it has that role already. ERR_INVALID for the only voter.
+ */
 int core_member_set_voter(struct core *c, uint64_t id, bool voter);
 /* 0: to whoever is most caught up. Stops taking proposals until it is over. The
  * leader's own id succeeds and does nothing. */

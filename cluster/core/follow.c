@@ -136,12 +136,13 @@ static void ask(struct core *c, enum lease_wish wish)
      * that itself, because it knows whether the majority is slow too. */
     bool resigns = stands_still(c) && !c->monitor.verdict.active;
     uint64_t incarnation = resigns ? 0 : c->proposer.incarnation;
+    bool may_serve = caught_up(c) && !awaits_link(c) && serving_is_reached(c);
     struct lease_ask a = {
         .boot = c->now,
         .term = term,
         .heard = c->lease.heard_term == term ? c->lease.heard : 0,
         .incarnation = incarnation,
-        .wanted = caught_up(c) && !awaits_link(c) ? c->wanted : 0,
+        .wanted = may_serve ? c->wanted : 0,
         .sent = submitted ? c->proposer.cursor : 0,
         .unlinked = core_follow_unlinked(c),
         .wall = c->wall,
@@ -245,7 +246,6 @@ void core_follow_tick(struct core *c)
     if (core_is_leader(c)) {
         c->lease.next_ask = c->now + c->opt.lease_ask_ms;
     } else if (c->now >= c->lease.next_ask) {
-        c->lease.last_ask = c->now;
         c->lease.next_ask = c->now + ask_interval_ms(c);
         ask(c, core_change_wish(c));
     }

@@ -16,9 +16,6 @@ void formation_greeting_encode(const struct formation_greeting *g,
 void formation_greeting_decode(struct formation_greeting *g, struct reader *in)
 {
     *g = (struct formation_greeting){0};
-    if (reader_left(in) == 0) {
-        return;
-    }
     g->list_hash = reader_u32(in);
     g->replica = reader_u8(in) != 0;
     struct bytes address = reader_blob(in);

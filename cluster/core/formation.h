@@ -14,7 +14,7 @@
 
 #include "cluster/raft/consensus.h"
 
-/* The end of a greeting. Older versions send none of it: all is zero. */
+/* A part of the greeting. */
 struct formation_greeting {
     /* Of an empty node. */
     uint32_t list_hash; /* of its member list if it may found a cluster, or 0 */
@@ -43,7 +43,7 @@ struct formation {
 
 void formation_greeting_encode(const struct formation_greeting *g,
                                struct buf *out);
-/* An input that is already at its end yields zeros. Errors set in->failed. */
+/* Errors set in->failed. */
 void formation_greeting_decode(struct formation_greeting *g, struct reader *in);
 
 void formation_init(struct formation *f, const struct consensus_config *list,

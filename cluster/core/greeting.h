@@ -15,6 +15,7 @@ struct greeting {
     bool blank;     /* it has no log and state that count */
     struct formation_greeting formation;
     struct data_report data;
+    uint32_t serving_level; /* 0: the previous release, which sends none */
 };
 
 void greeting_encode(const struct greeting *g, struct buf *out);

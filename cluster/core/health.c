@@ -49,10 +49,7 @@ void health_report_encode(const struct health_report *r, struct buf *out)
 
 void health_report_decode(struct health_report *r, struct reader *in)
 {
-    *r = (struct health_report){.present = reader_left(in) > 0};
-    if (!r->present) {
-        return;
-    }
+    *r = (struct health_report){0};
     r->applied = reader_u64(in);
     r->write_ms = reader_u32(in);
     r->stall_ms = reader_u32(in);
@@ -83,9 +80,6 @@ void health_verdict_encode(const struct health_verdict *v, struct buf *out)
 void health_verdict_decode(struct health_verdict *v, struct reader *in)
 {
     *v = (struct health_verdict){0};
-    if (reader_left(in) == 0) {
-        return;
-    }
     uint8_t flags = reader_u8(in);
     v->active = (flags & VERDICT_ACTIVE) != 0;
     v->needs_all = (flags & VERDICT_NEEDS_ALL) != 0;
@@ -192,7 +186,7 @@ void health_note(struct health *h, uint64_t node, const struct health_report *r,
     n->reported_ms = now_ms;
     n->serves = serves;
     mark_progress(h, voters, now_ms);
-    uint64_t late_ms = r->present ? lateness(h, r->applied, now_ms) : 0;
+    uint64_t late_ms = lateness(h, r->applied, now_ms);
     if (late_ms < HEALTH_LATE_MAX_MS) {
         late_ms -= min_u64(late_ms, min_u64(round_trip_ms, h->lease_ms));
     }
@@ -241,7 +235,7 @@ static void find_reporting(struct health *h, uint64_t now_ms)
     h->serving = 0;
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct health_node *n = &h->nodes[id];
-        if (n->report.present && now_ms - n->reported_ms <= h->lease_ms) {
+        if (n->reported_ms != 0 && now_ms - n->reported_ms <= h->lease_ms) {
             h->reporting |= CLUSTER_NODE_BIT(id);
             h->serving |= bit_if(n->serves && !n->report.suspended, id);
         }

@@ -13,8 +13,7 @@
  *     applies the log about one lease later than the majority.
  *
  * The limits grow with the majority's own recent stalls, so that an overloaded
- * cluster drops no node. A node of an older version sends no health report. It
- * is never omitted, and does not count as healthy.
+ * cluster drops no node.
  *
  * No I/O or clock. Times are milliseconds on the leader's clock, and sets of
  * nodes have one bit per id. Owner: the cluster thread. */
@@ -43,7 +42,6 @@ struct health_report {
     uint32_t write_ms;  /* age of its oldest unfinished log write */
     uint32_t stall_ms;  /* its longest recent wait for its disk or a CPU */
     uint32_t quorum_ms; /* see distance_to_majority() */
-    bool present;       /* false: an older version sent the request */
     uint8_t cause;      /* why it is suspended or has handed over, or 0 */
     bool suspended;     /* it was dropped, and waits before it returns */
     bool receiving;     /* it waits for a large entry that is arriving */
@@ -62,7 +60,7 @@ struct health_verdict {
 
 void health_report_encode(const struct health_report *r, struct buf *out);
 void health_verdict_encode(const struct health_verdict *v, struct buf *out);
-/* An input that is already at its end yields zeros. Errors set in->failed. */
+/* Errors set in->failed. */
 void health_report_decode(struct health_report *r, struct reader *in);
 void health_verdict_decode(struct health_verdict *v, struct reader *in);
 

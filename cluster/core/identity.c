@@ -54,10 +54,7 @@ void data_report_encode(const struct data_report *r, struct buf *out)
 
 void data_report_decode(struct data_report *r, struct reader *in)
 {
-    *r = (struct data_report){.present = reader_left(in) > 0};
-    if (!r->present) {
-        return;
-    }
+    *r = (struct data_report){.present = true};
     r->used = reader_u8(in) != 0;
     r->fault = reader_u8(in);
     r->members = reader_u64(in);

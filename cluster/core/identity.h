@@ -8,9 +8,9 @@
 
 struct core;
 
-/* A node's account of its data. It ends the greeting; 0.3.0 sends none. */
+/* A node's account of its data. It is part of the greeting. */
 struct data_report {
-    bool present;
+    bool present;     /* false: the peer has not greeted yet */
     bool used;        /* its history has seen a live node */
     uint8_t fault;    /* enum cluster_data_fault */
     uint64_t members; /* bit per id */
@@ -28,7 +28,7 @@ struct identity {
 
 void identity_report(const struct core *c, struct data_report *out);
 void data_report_encode(const struct data_report *r, struct buf *out);
-/* An input that is already at its end yields zeros. Errors set in->failed. */
+/* Errors set in->failed. */
 void data_report_decode(struct data_report *r, struct reader *in);
 
 /* Adds the nonce or a random number to an entry of the leader. */

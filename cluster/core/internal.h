@@ -18,6 +18,7 @@
 #include "cluster/core/read_index.h"
 #include "cluster/core/repair.h"
 #include "cluster/core/roster.h"
+#include "cluster/core/serving.h"
 #include "cluster/core/time.h"
 #include "cluster/raft/consensus.h"
 
@@ -112,6 +113,7 @@ struct core {
     uint64_t volunteers; /* added or moved here at their own request */
     struct formation formation;
     struct identity identity;
+    struct serving serving;
     bool relocating; /* see core_relocate() */
     uint64_t wait_log_at; /* when an empty node next says why it waits */
     uint32_t replaces;

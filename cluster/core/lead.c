@@ -112,8 +112,9 @@ static bool offer_stands(const struct core *c, uint64_t node)
 
 /* Raises the level to the highest that every member offers now.
  * A new cluster does not wait for founders that are absent: it would serve
- * clients at level 0 until they start. Returns false while an offer is missing.
- */
+ * clients at level 0 until they start. Nor does the serving level wait for
+ * members that are down, because no node could serve. Returns false while an
+ * offer is missing. */
 static bool raise_level(struct core *c)
 {
     uint32_t level = c->opt.level;
@@ -127,6 +128,9 @@ static bool raise_level(struct core *c)
         }
         if (offer_stands(c, id)) {
             level = n->level < level ? n->level : level;
+        } else if (!is_new && !serving_is_reached(c) &&
+                   !roster_is_live(&c->roster, id)) {
+            level = c->opt.serving_level < level ? c->opt.serving_level : level;
         } else if (!is_new || (patient && core_linked(c, id))) {
             return false;
         }
@@ -146,10 +150,8 @@ static bool raise_level(struct core *c)
 static void record_lease(struct core *c)
 {
     uint32_t limit_ms = c->roster.lease_max_ms;
-    bool has_level = c->roster.level >= LEASE_LIMIT_LEVEL ||
-                     c->level_proposed >= LEASE_LIMIT_LEVEL;
-    if (limit_ms == c->opt.lease_ms || c->lease_proposed || !has_level ||
-        !c->ready || !taking(c)) {
+    if (limit_ms == c->opt.lease_ms || c->lease_proposed ||
+        !serving_is_reached(c) || !c->ready || !taking(c)) {
         return;
     }
     if (limit_ms < c->opt.lease_ms ||
@@ -191,7 +193,7 @@ static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
         return;
     }
     /* The level goes into the log first, so that the node serves at it. */
-    if (!raise_level(c) && is_new_cluster(c)) {
+    if ((!raise_level(c) && is_new_cluster(c)) || !serving_is_reached(c)) {
         return;
     }
     record_lease(c);

@@ -51,7 +51,7 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     a->level = reader_u32(in);
     a->parted = reader_u64(in);
     resource_report_decode(&a->resources, in);
-    a->wish = reader_left(in) > 0 ? reader_u8(in) : LEASE_WISH_NONE;
+    a->wish = reader_u8(in);
     store_report_decode(&a->store, in);
     health_report_decode(&a->health, in);
     return in->failed ? ERR_CORRUPT : 0;
@@ -101,8 +101,6 @@ void lease_granted(struct lease *l, const struct lease_answer *a, uint64_t now)
     if (a->grant == 0 || a->boot == 0 || a->boot > now) {
         return;
     }
-    l->since = a->boot;
-    l->commit = a->commit;
     uint64_t until = a->boot + a->grant;
     if (until > l->until) {
         l->until = until;

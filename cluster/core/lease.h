@@ -25,7 +25,7 @@ enum lease_wish {
     LEASE_WISH_NONE,
     LEASE_WISH_REMOVE,
     LEASE_WISH_DEMOTE,
-    LEASE_WISH_DOWN, /* the node has stopped serving; older leaders ignore it */
+    LEASE_WISH_DOWN, /* the node has stopped serving */
 };
 
 struct lease_ask {
@@ -73,9 +73,7 @@ int lease_answer_decode(struct lease_answer *a, struct reader *in);
 /* ---- at the node */
 struct lease {
     uint64_t until; /* own clock; 0: none */
-    uint64_t since;  /* when the latest grant was requested */
-    uint64_t commit; /* the leader's commit index at that grant */
-    uint64_t last_ask, next_ask;
+    uint64_t next_ask;
     uint64_t heard; /* leader's clock, to be echoed */
     uint64_t heard_term;
 };

@@ -60,7 +60,8 @@ static void greet(struct core *c, uint64_t node)
                          .yours = known_incarnation(c, node),
                          .term = consensus_term(c->raft),
                          .match = consensus_match(c->raft, node),
-                         .blank = is_blank(c)};
+                         .blank = is_blank(c),
+                         .serving_level = c->opt.serving_level};
     core_grow_greeting(c, g.blank && !repair_isolates(c), &g.formation);
     identity_report(c, &g.data);
     greeting_encode(&g, core_frame_begin(c, CORE_FRAME_MEET));
@@ -71,7 +72,8 @@ static void greet(struct core *c, uint64_t node)
 static void admit(struct core *c, uint64_t node)
 {
     uint64_t bit = CLUSTER_NODE_BIT(node);
-    if ((c->welcome & bit) != 0 && (c->met & bit) == 0 && !is_blank(c)) {
+    if ((c->welcome & bit) != 0 && (c->met & bit) == 0 && !is_blank(c) &&
+        !serving_refuses(c, node)) {
         c->met |= bit;
         consensus_link(c->raft, node, true);
     }
@@ -91,6 +93,7 @@ void core_meet_link(struct core *c, uint64_t node, bool up)
     part(c, node);
     formation_link_down(&c->formation, node);
     identity_link_down(c, node);
+    serving_link_down(c, node);
     c->dismissed &= ~CLUSTER_NODE_BIT(node);
     if (up) {
         greet(c, node);
@@ -102,6 +105,7 @@ void core_meet_again(struct core *c)
     struct data_report own;
     identity_report(c, &own);
     c->identity.changed = false;
+    serving_review(c);
     CLUSTER_FOREACH_NODE (id, c->linked) {
         identity_compare(c, &own, id);
         if (core_is_foreign(c, id)) {
@@ -167,7 +171,9 @@ void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
                        struct reader *in)
 {
     struct greeting g;
-    if (!greeting_decode(&g, in)) {
+    bool is_whole = greeting_decode(&g, in);
+    serving_greeted(c, node, g.serving_level);
+    if (!is_whole) {
         return;
     }
     struct formation_peer peer = {

@@ -202,7 +202,6 @@ struct health_report monitor_report(const struct core *c)
 {
     const struct monitor *m = &c->monitor;
     struct health_report r = {
-        .present = true,
         .applied = c->applied,
         .write_ms = elapsed(c, m->write_since),
         .stall_ms =

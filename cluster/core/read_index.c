@@ -13,7 +13,6 @@ void read_index_init(struct read_index *x)
 void core_read(struct core *c, struct cluster_read *r)
 {
     assert(r->done != NULL);
-    r->started_ms = c->now;
     r->round = c->reads.round + 1;
     c->reads.round_due = true;
     list_push_back(&c->reads.asking, &r->link);
@@ -73,22 +72,7 @@ static void send_round(struct core *c)
     }
 }
 
-/* index_by_lease() needs a request that is later than the read. If that one is
- * lost, the regular renewal repeats it. */
-static void hurry_renewal(struct core *c)
-{
-    if (c->roster.level >= READ_INDEX_LEVEL || list_empty(&c->reads.asking)) {
-        return;
-    }
-    const struct cluster_read *newest =
-        container_of(c->reads.asking.prev, struct cluster_read, link);
-    if (c->lease.last_ask <= newest->started_ms && c->lease.next_ask > c->now) {
-        c->lease.next_ask = c->now + 1;
-    }
-}
-
-/* These two return the index that the read must wait for, or 0 if it is not
- * known yet. */
+/* The index that the read must wait for, or 0 if it is not known yet. */
 static uint64_t index_by_majority(const struct core *c,
                                   const struct cluster_read *r)
 {
@@ -102,20 +86,6 @@ static uint64_t index_by_majority(const struct core *c,
     }
     return 2 * confirmed > __builtin_popcountll(leader->voters) ? leader->commit
                                                                 : 0;
-}
-
-/* Nodes of an older version answer no round, so the leader's lease has to do.
- */
-static uint64_t index_by_lease(const struct core *c,
-                               const struct cluster_read *r)
-{
-    if (c->roster.level >= READ_INDEX_LEVEL || core_lease_until(c) == 0) {
-        return 0;
-    }
-    if (core_is_leader(c)) {
-        return own_reply(c, 0).commit;
-    }
-    return c->lease.since > r->started_ms ? c->lease.commit : 0;
 }
 
 static void finish(struct cluster_read *r, bool current)
@@ -151,12 +121,10 @@ void read_index_step(struct core *c)
         expire(&x->asking, UINT64_MAX);
     } else if (x->round_due) {
         send_round(c);
-        hurry_renewal(c);
     }
     LIST_FOREACH_SAFE (it, &x->asking) {
         struct cluster_read *r = container_of(it, struct cluster_read, link);
         r->index = index_by_majority(c, r);
-        r->index = r->index != 0 ? r->index : index_by_lease(c, r);
         if (r->index == 0) {
             break;
         }

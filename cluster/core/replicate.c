@@ -60,8 +60,8 @@ static uint64_t choose_majority(const struct core *c)
 
 static bool may_be_thrifty(const struct core *c)
 {
-    return c->ready && c->roster.level >= THRIFTY_LEVEL &&
-           c->transfer_to == 0 && (peers(c) & ~(c->met & c->roster.live)) == 0;
+    return c->ready && c->transfer_to == 0 &&
+           (peers(c) & ~(c->met & c->roster.live)) == 0;
 }
 
 /* The next thrifty round should not rely on a follower that has not answered.

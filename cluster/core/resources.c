@@ -26,9 +26,6 @@ void resource_report_encode(const struct resource_report *r, struct buf *out)
 void resource_report_decode(struct resource_report *r, struct reader *in)
 {
     *r = (struct resource_report){0};
-    if (reader_left(in) == 0) {
-        return;
-    }
     r->storage_capacity = reader_u64(in);
     r->memory_capacity = reader_u64(in);
     uint8_t flags = reader_u8(in);
@@ -53,9 +50,6 @@ void resource_summary_encode(const struct resource_summary *s, struct buf *out)
 void resource_summary_decode(struct resource_summary *s, struct reader *in)
 {
     *s = (struct resource_summary){0};
-    if (reader_left(in) == 0) {
-        return;
-    }
     s->storage_capacity = reader_u64(in);
     s->memory_capacity = reader_u64(in);
     s->behind = reader_u64(in);

@@ -1,7 +1,7 @@
 /* Disk and memory across the cluster. Each node reports its capacity and its
  * pressure at the end of its lease request. The leader combines the reports and
- * returns the summary at the end of each answer. Older versions send neither
- * and ignore both. Nothing here is replicated state.
+ * returns the summary at the end of each answer. Nothing here is
+ * replicated state.
  * Owner: the cluster thread. */
 #ifndef CLUSTER_CORE_RESOURCES_H
 #define CLUSTER_CORE_RESOURCES_H
@@ -38,7 +38,7 @@ struct resource_summary {
 
 void resource_report_encode(const struct resource_report *r, struct buf *out);
 void resource_summary_encode(const struct resource_summary *s, struct buf *out);
-/* An input that is already at its end yields zeros. Errors set in->failed. */
+/* Errors set in->failed. */
 void resource_report_decode(struct resource_report *r, struct reader *in);
 void resource_summary_decode(struct resource_summary *s, struct reader *in);
 

@@ -19,9 +19,6 @@ void store_report_encode(const struct store_report *r, struct buf *out)
 void store_report_decode(struct store_report *r, struct reader *in)
 {
     *r = (struct store_report){0};
-    if (reader_left(in) == 0) {
-        return;
-    }
     r->usable = reader_u64(in);
     r->page_percent = reader_u16(in);
     uint8_t flags = reader_u8(in);
@@ -37,10 +34,7 @@ void store_summary_encode(const struct cluster_stores *s, struct buf *out)
 
 void store_summary_decode(struct cluster_stores *s, struct reader *in)
 {
-    *s = (struct cluster_stores){0};
-    if (reader_left(in) > 0) {
-        s->snapshot_no_space = reader_u64(in);
-    }
+    *s = (struct cluster_stores){.snapshot_no_space = reader_u64(in)};
 }
 
 /* The most that `needed` voters can use. A voter without a current report

@@ -1,6 +1,6 @@
 /* What each node measures of its store, and what the leader concludes for the
- * cluster. Both travel at the end of the lease frames, where older versions
- * ignore them. Pure; nothing here is replicated state. */
+ * cluster. Both travel at the end of the lease frames.
+ * Pure; nothing here is replicated state. */
 #ifndef CLUSTER_CORE_STORE_REPORT_H
 #define CLUSTER_CORE_STORE_REPORT_H
 
@@ -18,7 +18,7 @@ struct store_report {
 };
 
 void store_report_encode(const struct store_report *r, struct buf *out);
-/* An input that is already at its end yields zeros. Errors set in->failed. */
+/* Errors set in->failed. */
 void store_report_decode(struct store_report *r, struct reader *in);
 
 /* Followers learn only snapshot_no_space. */

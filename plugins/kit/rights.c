@@ -207,19 +207,6 @@ size_t rights_count(struct bytes packed)
     return count;
 }
 
-unsigned rights_level(struct bytes packed)
-{
-    struct reader in;
-    struct right r;
-    bool valid = rights_open(&in, packed);
-    while (valid && rights_next(&in, &r)) {
-        if (r.selector.len > 0) {
-            return 2;
-        }
-    }
-    return 1;
-}
-
 /* ---- judging */
 /* A delivery is what a subscription brings: the conditions were its. So a rule
  * that denies only some subscriptions denies no message. */

@@ -86,9 +86,6 @@ bool rights_open(struct reader *in, struct bytes packed);
 bool rights_next(struct reader *in, struct right *out);
 
 size_t rights_count(struct bytes packed);
-/* The cluster feature level that is required to store these rules: 2 if one has
- * a selector, otherwise 1. */
-unsigned rights_level(struct bytes packed);
 
 /* Does the rule's filter begin with $share/ or $queue/? */
 bool rights_has_group_prefix(const struct right *rule);

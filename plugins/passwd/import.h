@@ -2,8 +2,7 @@
  * imported users keep their passwords.
  *
  * The functions return NULL, or a static message that contains no secret. They
- * append nothing on failure. Check record_level() before storing the result in
- * the cluster. Owner: any thread. */
+ * append nothing on failure. Owner: any thread. */
 #ifndef PLUGINS_PASSWD_IMPORT_H
 #define PLUGINS_PASSWD_IMPORT_H
 

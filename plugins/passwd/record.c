@@ -436,14 +436,6 @@ bool record_is_slow(const struct record *r)
     return r->kind != RECORD_SHA512 && r->kind != RECORD_SALTED;
 }
 
-unsigned record_level(const struct record *r)
-{
-    if (r->kind == RECORD_PBKDF2_GO_AUTH) {
-        return 3;
-    }
-    return r->kind >= RECORD_SALTED ? 2 : 1;
-}
-
 /* ---- making */
 int record_add_argon2id(struct buf *out, struct bytes password)
 {

@@ -63,10 +63,6 @@ const char *record_parse(struct record *out, struct bytes text);
 int record_verify(const struct record *r, struct bytes password, bool *same);
 /* Does that take longer than a packet (milliseconds)? */
 bool record_is_slow(const struct record *r);
-/* The cluster feature level that is required to store this record: 3 for
- * PBKDF2$, which version 0.2.0 cannot verify; 2 for the other imported kinds,
- * which version 0.1.0 cannot verify; otherwise 1. */
-unsigned record_level(const struct record *r);
 
 /* Appends a new record's text, with fresh salt. 0 or an ERR_*. */
 int record_add_argon2id(struct buf *out, struct bytes password);

@@ -9,8 +9,6 @@ import system_modules  # noqa: F401
 import mqtt
 from api_case import RULES, USERS, ApiCase, send
 from ctl import ctl
-from harness import wait_until
-from testlib.releases import NEW_LEVEL
 
 DENIED = 0x87
 PATIENCE_S = 30
@@ -141,35 +139,6 @@ class TokenTest(RulesCase):
         self.assertEqual(bob.message().payload, b"news")
         self.assertIsNone(bob.message(0.5))
         self.assertEqual(resume("allow subscribe #").message().payload, b"job")
-
-
-class UpgradeTest(RulesCase):
-    options = (*RulesCase.options, "cluster_feature_level 6")
-
-    def alarms(self):
-        return [alarm["message"] for alarm in self.get("/alarms")["data"]
-                if alarm["name"] == "access_unenforced/group_rules"]
-
-    def test_an_older_rule_applies_once_it_is_saved_again(self):
-        texts = "deny subscribe $queue/jobs", "allow subscribe jobs"
-        self.assertIn("stored but not enforced", self.save("ann", *texts)[0])
-        self.assertEqual(self.connect("ann").subscribe("$queue/jobs", 1), [1])
-
-        self.assertEqual(self.node.terminate(), 0)
-        self.cluster.options = RulesCase.options
-        self.node.write_config(self.nodes)
-        self.node.start()
-        self.node.wait_serving(PATIENCE_S)
-        wait_until(lambda: self.node.log_count(f"cluster feature level is {NEW_LEVEL}"), PATIENCE_S,
-                   "the new level")
-        self.assertIn("username=ann", wait_until(self.alarms, PATIENCE_S, "the alarm")[0])
-        self.assertEqual(self.connect("ann").subscribe("$queue/jobs", 1), [1])
-
-        users = [{"username": "ann", "rules": rules(*texts)}]
-        self.call(200, "POST", IMPORT + "?existing=refuse&dry_run=true", {"users": users})
-        self.assertEqual(self.save("ann", *texts), [])
-        self.assertEqual(self.connect("ann").subscribe("$queue/jobs", 1), [DENIED])
-        wait_until(lambda: not self.alarms(), PATIENCE_S, "the alarm ends")
 
 
 if __name__ == "__main__":

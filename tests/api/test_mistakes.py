@@ -293,9 +293,9 @@ class BridgeTest(unittest.TestCase):
         node.api("/api/v5/mqtt/misaddressed/replay", "POST", {})
         self.assertEqual(worker.message().payload, b"refused")
 
-    def test_an_outgoing_message_is_kept_at_level_4(self):
+    def test_an_outgoing_message_of_a_clean_session_is_kept(self):
         remote = self.start(self.FULL)
-        node = self.bridge(remote, "topic # out 1 from/ to/", "cluster_feature_level 4")
+        node = self.bridge(remote, "topic # out 1 from/ to/", "cleansession true")
         self.refuse_and_replay(node, node, remote)
 
     def test_a_backlog_crosses_unchanged_after_a_restart(self):
@@ -335,7 +335,7 @@ class BridgeTest(unittest.TestCase):
 
     def test_a_replay_does_not_replace_a_newer_retained_message(self):
         remote = self.start("max_packet_size 2000")
-        node = self.bridge(remote, "topic state out 1", "cluster_feature_level 4")
+        node = self.bridge(remote, "topic state out 1", "cleansession true")
         client = self.connect(node)
         for payload in (b"old" * 1000, b"new"):
             client.publish("state", payload, 1, retain=True)
@@ -380,17 +380,16 @@ class BridgeTest(unittest.TestCase):
         for node in stalled:
             wait_until(lambda: "bridge_stalled" not in alarms(node), 120, "the alarm ends")
 
-    def test_rejected_messages_block_no_other_and_a_loss_is_reported(self):
+    def test_rejected_messages_block_no_other_and_are_kept(self):
         remote = self.start("max_packet_size 2000")
         reader = self.connect(remote)
         reader.subscribe("out", 1)
-        for level, alarm in ((4, "dead_letters/$misaddressed"), (3, "messages_dropped/bridge")):
-            node = self.bridge(remote, "topic out out 1", f"cluster_feature_level {level}")
-            client = self.connect(node)
-            for payload in ["x" * 3000] * 200 + ["small"]:
-                client.publish("out", payload, 1)
-            self.assertEqual(reader.message().payload, b"small")
-            await_alarm(node, alarm)
+        node = self.bridge(remote, "topic out out 1", "cleansession true")
+        client = self.connect(node)
+        for payload in ["x" * 3000] * 200 + ["small"]:
+            client.publish("out", payload, 1)
+        self.assertEqual(reader.message().payload, b"small")
+        await_alarm(node, "dead_letters/$misaddressed")
 
 
 if __name__ == "__main__":

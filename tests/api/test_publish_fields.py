@@ -8,11 +8,9 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
-import tier
 from api_case import ApiCase, send
 from ctl import ctl
-from harness import Cluster, wait_until
-from testlib.releases import NEW_LEVEL, released_daemon, upgrade, wait_for_level
+from harness import wait_until
 
 NAMES = "/mqtt/delayed/names/"
 PRICE = '{"amount":19.99,"at":1798706606.123456}'
@@ -274,39 +272,6 @@ class MonitorTest(ApiCase):
             return row["messages.accepted"], row["messages.received"]
         wait_until(lambda: counters() == (1003, 24), 30, "the counters")
         wait_until(lambda: sum(s["received"] for s in self.get("/monitor")) == 1003, 60, "a sample")
-
-
-@tier.deep_only
-class UpgradeTest(unittest.TestCase):
-    def test_a_repeated_payment_does_not_pay_the_next_order_of_that_name(self):
-        cluster = Cluster(3, options=["shared_group $queue/paid", "duplicate_window 1"])
-        for node in cluster.nodes:
-            node.program = released_daemon("0.5.0")
-        first, *others = self.enterContext(cluster).nodes
-
-        def order_and_pay(node, name):
-            send(node, "PUT", "/api/v5" + NAMES + name,
-                 {"topic": "close", "payload": "x", "delay_s": 900})
-            answer = send(node, "POST", "/api/v5/publish",
-                          with_payload(PRICE, topic="paid", dedup_id=name, delayed_cancel=name))
-            self.assertEqual(answer.status, 200)
-            return "duplicate" in answer.body
-
-        def check_repeats(*names):
-            self.assertFalse(order_and_pay(first, names[-1]))
-            time.sleep(3)  # the key is forgotten
-            self.assertTrue(all(order_and_pay(n, name) for n in cluster.nodes for name in names))
-        check_repeats("old")
-        upgrade(first)
-        check_repeats("old", "mixed")
-        upgrade(*others)
-        wait_for_level(cluster.nodes, NEW_LEVEL)
-        check_repeats("old", "mixed", "new")
-        worker = mqtt.Client(first.mqtt, timeout=60)
-        self.addCleanup(worker.close)
-        worker.subscribe("$queue/paid", 1)
-        self.assertEqual([worker.message().payload.decode() == PRICE for _ in range(3)],
-                         [False, False, True])
 
 
 if __name__ == "__main__":

@@ -301,10 +301,6 @@ class UnmatchedTest(Case):
 
 @tier.deep_only
 class FaultTest(Case):
-    def test_an_unfinished_upgrade(self):
-        self.start(options=["cluster_feature_level 7"])
-        self.expect(self.ask(), 409)
-
     def test_a_full_queue(self):
         self.start()
         self.queue(max_messages=1, overflow="reject")

@@ -11,7 +11,6 @@ import system_modules  # noqa: F401
 import tier
 from ctl import ctl
 from harness import Cluster, PASSWORD, wait_until
-from testlib import releases
 from testlib.nginx import request
 
 
@@ -160,20 +159,6 @@ class TokenTest(unittest.TestCase):
         wait_until(displaced, 300, "the least recently used login ends")
         self.expect(401, second, node)
         self.expect(200, bystander, node)
-
-    @tier.deep_only
-    def test_beside_version_0_4_0(self):
-        cluster = Cluster(3)
-        old, new, _ = cluster.nodes
-        old.program = releases.released_daemon("0.4.0")
-        self.enterContext(cluster)
-        call(new, "POST", "/users", {"username": "ann", "password": PASSWORD})
-        for user in ("admin", "ann"):
-            for issuer, other in ((old, new), (new, old)):
-                token = self.log_in(issuer, user)
-                self.expect(200, token, *cluster.nodes)
-                self.log_out(other, token)
-                self.expect(401, token, *cluster.nodes)
 
 
 if __name__ == "__main__":

@@ -48,16 +48,16 @@ def running_version(host):
 
 
 def previous_release():
-    """An archive with the daemon and the plugins of 0.4.0, which had no archive of its own."""
+    """An archive with the daemon and the plugins of the last release."""
     with tempfile.TemporaryDirectory() as scratch:
         tree = archives.unpack(ARCHITECTURE, pathlib.Path(scratch, "avocet"))
-        daemon = pathlib.Path(releases.released_daemon("0.4.0"))
+        daemon = pathlib.Path(releases.released_daemon())
         shutil.copy(daemon, tree / "bin")
         shutil.copytree(daemon.parents[1] / "lib/avocet", tree / "lib/avocet", dirs_exist_ok=True)
         return subprocess.check_output(["bash", "-ec", r"""
             strip bin/avocetd lib/avocet/*
             patchelf --force-rpath --set-rpath '$ORIGIN/../lib' bin/avocetd
-            sed -i '1s/ [^ ]*/ 0.4.0/' VERSIONS
+            sed -i '1s/ [^ ]*/ 0.9.0/' VERSIONS
             sums=$(cut -c 67- SHA256SUMS | xargs sha256sum); echo "$sums" >SHA256SUMS
             tar -c -I "gzip -1" -C .. avocet"""], cwd=tree, timeout=300)
 
@@ -108,7 +108,7 @@ class HostsTest(PackageCase):
         self.assert_sink_delivers(c, log, "first")
 
         for host in cluster:
-            self.assertEqual(running_version(host), "0.4.0")
+            self.assertEqual(running_version(host), "0.9.0")
             upload(host, self.archive)
             self.assertIn("raises the feature level", as_user(host, commands("Upgrade")))
             self.assertEqual(running_version(host), archives.VERSION)
@@ -182,7 +182,7 @@ class HostsTest(PackageCase):
         self.assertIn("with sudo", as_user(host, install, status=1))
 
         upload(host, previous_release())
-        self.assertIn("has the older 0.4.0", as_user(host, commands("Upgrade"), status=1))
+        self.assertIn("has the older 0.9.0", as_user(host, commands("Upgrade"), status=1))
         downgrade = f"sudo {install} --force"
         self.assertIn("unpack the archive again",
                       as_user(host, f"mv new/lib/libpq.so.5 .; {downgrade}", status=1))

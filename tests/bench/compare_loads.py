@@ -104,7 +104,7 @@ def main():
     parser.add_argument("--processes", type=int, default=3,
                         help="loads that run side by side; default: %(default)s")
     args = parser.parse_args()
-    loads = args.loads or [*(case.load for case in cases.CASES.values()),
+    loads = args.loads or [*cases.CASES.values(),
                            *(generator.generate(args.first + n) for n in range(args.count))]
     programs = {None: brokers.AVOCETD,
                 **{name: released(name) for name in args.released or [releases.PREVIOUS_RELEASE]}}

@@ -173,36 +173,6 @@ class RepairTest(ConflictCase):
         self.link.heal()
         self.expect_third_value()
 
-    @tier.deep_only
-    def test_a_repair_waits_while_a_full_queue_holds_up_incoming_messages(self):
-        self.connect(V5, "topic full in 1", "shared_group $queue/full max_bytes=15000",
-                     "cluster_feature_level 5",  # so that they are not stored
-                     round_trip_s=0.2, hub=["max_inflight_messages 20"])
-        time.sleep(4)  # the bridge has caught up
-        self.write_both("a")
-        publish_all(self.there, (("full", p) for p in numbers(40, 10000)))
-        self.there.publish("site/v/a", "third", 1, retain=True)
-        time.sleep(8)  # a repair would be due
-        consumer = self.client(self.node.mqtt)
-        consumer.subscribe("$queue/full", 1)
-        self.assertEqual(len({consumer.message().payload for _ in range(40)}), 40)
-        self.expect_third_value()
-
-    @tier.deep_only
-    def test_nor_after_the_queue_was_full_for_more_than_a_minute(self):
-        self.connect(V5, "topic full in 1", "shared_group $queue/full max_bytes=30000",
-                     "cluster_feature_level 5",  # so that they are not stored
-                     round_trip_s=0.2, hub=["max_inflight_messages 20"])
-        time.sleep(4)  # the bridge has caught up
-        self.write_both("a")
-        publish_all(self.there, (("full", p) for p in numbers(600, 1000)))
-        self.there.publish("site/v/a", "third", 1, retain=True)
-        time.sleep(62)
-        consumer = self.client(self.node.mqtt)
-        consumer.subscribe("$queue/full", 1)
-        self.assertEqual(len({consumer.message().payload for _ in range(600)}), 600)
-        self.expect_third_value()
-
     def cross_and_keep_changing(self, qos_of, changes, period_s, settled_after):
         """Returns how many messages the bridge had sent after the change `settled_after`."""
         for name in qos_of:

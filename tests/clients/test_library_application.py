@@ -11,7 +11,6 @@ import time
 import unittest
 
 import system_modules  # noqa: F401
-import harness
 import mqtt
 import tier
 from ctl import ctl
@@ -211,13 +210,9 @@ class Application:
         self.assertNotIn("instead of", str(client.events))
 
     @tier.deep_only
-    def test_the_last_attempt_without_a_limit_and_with_an_older_broker(self):
+    def test_the_last_attempt_without_a_limit(self):
         self.group(max_deliveries=0)
         self.check_last_attempts(False, False)
-        self.node, = self.enterContext(
-            harness.Cluster(1, options=["cluster_feature_level 6"])).nodes
-        self.check_last_attempts(None, None)
-        self.check_last_attempts(None, True, attempts=2)
 
     def test_attempts_end_a_job_before_the_limit_of_its_group(self):
         client = self.worker(attempts=3, backoff=["1ms", "2ms"])

@@ -55,14 +55,6 @@ class Interruptions:
                              for row in self.group("/messages")["data"]), 2)
 
     @tier.deep_only
-    def test_jobs_outlast_a_deadline_if_the_broker_does_not_state_its_limit(self):
-        self.node, = self.enterContext(
-            harness.Cluster(1, options=["cluster_feature_level 6"])).nodes
-        self.group(max_deliveries=2)
-        self.interrupt(self.connect(), *[[THROW, RUN_ON]] * 2)
-        self.assert_jobs(waiting=2, dead=0)
-
-    @tier.deep_only
     def test_a_deadline_does_not_repeat_a_job_with_one_delivery(self):
         self.group(max_deliveries=1)
         self.interrupt(self.connect(), [RUN_ON], [RUN_ON])

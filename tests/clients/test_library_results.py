@@ -13,7 +13,7 @@ import system_modules  # noqa: F401
 import harness
 import mqtt
 import tier
-from testlib import libraries, releases
+from testlib import libraries
 from testlib.library_case import ASYNCIO, BAD_ARGUMENT, NODE, PYTHON, LibraryCase, wait_until
 
 
@@ -199,20 +199,6 @@ class Results(Basics):
         self.assert_error(self.client.answer("result", "a", wait="1h"), "RefusedError", "login")
         token.write_text("right")
         self.assertIsNone(self.read())
-
-    @tier.deep_only
-    def test_an_older_node_cannot_say_nothing(self):
-        cluster = harness.Cluster(1)
-        self.node, = cluster.nodes
-        self.node.program = releases.released_daemon("0.7.0")
-        if not self.node.program:
-            self.skipTest("the release is not in the git history")
-        self.enterContext(cluster)
-        self.start()
-        for wait in 0, "1h":
-            self.assert_error(self.client.answer("result", self.result, wait=wait),
-                              "RefusedError", "0.9.0")
-        self.wait_for_readers(0)
 
     def test_without_a_node_the_answer_is_an_error_and_later_calls_work(self):
         self.result = self.topic

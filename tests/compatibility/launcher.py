@@ -20,7 +20,7 @@ LEFT_OUT = {
 
 def selected_tests(case):
     return [name for name in unittest.TestLoader().getTestCaseNames(case)
-            if f"{case.__name__}.{name}" not in LEFT_OUT]
+            if LEFT_OUT.isdisjoint({name, f"{case.__name__}.{name}"})]
 
 
 if __name__ == "__main__":

@@ -34,6 +34,30 @@ INVALID = (
     # These wait for the release's feature level, and their upgrade now reaches a higher one.
     "UpgradeTest.test_an_older_rule_applies_once_it_is_saved_again",
     "UpgradeTest.test_a_repeated_payment_does_not_pay_the_next_order_of_that_name",
+    # These start an earlier release, or hold a feature level at which no node serves any longer.
+    "UpgradeTest.test_no_node_is_used_before_the_last_one_is_upgraded",
+    "UpgradeTest.test_the_backlog_is_sent_and_a_removed_bridge_stops_collecting",
+    "ReleasedBridgeTest.test_nothing_arrives_twice_after_outages_of_the_remote_cluster",
+    "BridgeTest.test_an_outgoing_message_is_kept_at_level_4",
+    "BridgeTest.test_a_replay_does_not_replace_a_newer_retained_message",
+    "BridgeTest.test_rejected_messages_block_no_other_and_a_loss_is_reported",
+    "FaultTest.test_an_unfinished_upgrade",
+    "TokenTest.test_beside_version_0_4_0",
+    "test_a_repair_waits_while_a_full_queue_holds_up_incoming_messages",
+    "test_nor_after_the_queue_was_full_for_more_than_a_minute",
+    "test_the_last_attempt_without_a_limit_and_with_an_older_broker",
+    "test_jobs_outlast_a_deadline_if_the_broker_does_not_state_its_limit",
+    "test_an_older_node_cannot_say_nothing",
+    "RetryTest.test_another_group_s_retries_do_not_hold_up_a_repeated_step",
+    "test_the_plugin_opens_in_a_broker_without_recheck_after",
+    "test_the_advice_works_under_a_leader_that_repairs_nothing",
+    "test_keys_are_shared_once_a_rolling_upgrade_ends",
+    "test_the_runbook_reconciles_a_cluster_from_a_backup_of_0_3_0",
+    "test_a_cluster_that_0_3_0_left_in_the_future_heals",
+    "ReleasedVolumeTest.test_the_upgraded_cluster_knows_it",
+    "ReleasedVolumeTest.test_a_newly_founded_cluster_does_not",
+    "FaultyReleaseTest.test_it_fails_each_program",
+    "FaultyReleaseTest.test_it_fails_a_load_like_each_program_among_the_first_1000_seeds",
 )
 TIMEOUT_S = 1200
 NO_TESTS = 5  # the exit status of unittest from Python 3.12 on

@@ -461,6 +461,23 @@ class ProcessTest(unittest.TestCase):
         self.tls(8883, "public.example.org", public / "ca.crt")
 
     @tier.deep_only
+    def test_the_hook_refuses_a_rolling_upgrade_from_below_the_previous_level(self):
+        release = self.release
+        release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+
+        def hook(level):
+            job = chart.objects(chart.render(config=CONFIG))["Job", "avocet-resize"]
+            command = job["spec"]["template"]["spec"]["containers"][0]["command"]
+            self.assertIn('"$@"; }', command[2])
+            command[2] = command[2].replace(
+                '"$@"; }', f""""$@" | sed -E 's/("level": ?)[0-9]+/\\1{level}/'; }}""", 1)
+            release.run_hook(job)
+        hook(9)
+        with self.assertRaisesRegex(RuntimeError, "level 8.*chart of 0.9.0.*--replicas=0"):
+            hook(8)
+
+    @tier.deep_only
     def test_the_hook_takes_down_no_second_voter(self):
         release = self.release
         release.upgrade(nodes=5, config=CONFIG)

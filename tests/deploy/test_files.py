@@ -312,40 +312,41 @@ class ScriptTest(Files):
             self.assertEqual(done.returncode != 0, cancelled, done.stderr)
             return done.stderr
 
-        config.write_text("#cluster_feature_level 3\n")
+        def install_program(name, text):
+            (root / name).write_text(f"#!/bin/sh\n{text}\n")
+            (root / name).chmod(0o755)
+
+        install_program("avocetctl", "exit 1")
+        install_program("systemctl", "exit 3")  # the node is stopped
+        config.write_text("#cluster_feature_level 9\ncluster_listener 7880\n")
         for how in ({"cancelled": True}, {"stdin": subprocess.DEVNULL},
                     {"DEBIAN_FRONTEND": "noninteractive"}):
-            self.assertIn("add 'cluster_feature_level 3'", preinst("upgrade", "0.3.0", **how))
-        self.assertIn("0.3.0 does not start with", preinst("upgrade", "0.3.0", cancelled=True))
-        for words in (["install"], ["upgrade", "0.10.0"], ["abort-upgrade", "0.3.0"]):
+            self.assertIn("add 'cluster_feature_level 9'", preinst("upgrade", "0.9.0", **how))
+        for words in (["install"], ["upgrade", "0.10.0"], ["abort-upgrade", "0.9.0"]):
             self.assertEqual(preinst(*words), "")
-        self.assertIn("add 'cluster_feature_level 9'", preinst("upgrade", "0.9.0", cancelled=True))
-        self.assertIn("add 'cluster_feature_level 8'", preinst("upgrade", "0.8.0", cancelled=True))
-        self.assertIn("add 'cluster_feature_level 7'", preinst("upgrade", "0.7.0", cancelled=True))
-        self.assertIn("add 'cluster_feature_level 6'", preinst("upgrade", "0.6.0", cancelled=True))
-        self.assertIn("add 'cluster_feature_level 5'", preinst("upgrade", "0.5.0", cancelled=True))
-        warning = preinst("upgrade", "0.4.0", cancelled=True)
-        self.assertIn("add 'cluster_feature_level 4'", warning)
-        self.assertNotIn("does not start with", warning)
+        unattended = {"stdin": subprocess.DEVNULL}
+        self.assertIn("back up", preinst("upgrade", "0.8.0", **unattended))
+
+        install_program("systemctl", "exit 0")  # it runs, but its API does not answer
+        self.assertIn("stop all nodes", preinst("upgrade", "0.8.0", cancelled=True, **unattended))
+        self.assertIn("Warning", preinst("upgrade", "0.9.0", **unattended))
+        config.write_text("cluster_feature_level 8\n")
+        self.assertIn("remove that line", preinst("upgrade", "0.9.0", cancelled=True, **unattended))
         config.write_text("cluster_feature_level 10\n")
         self.assertIn("level 9'", preinst("upgrade", "0.9.0", cancelled=True))
         config.write_text("cluster_feature_level 9\n")
         self.assertEqual(preinst("upgrade", "0.9.0"), "")
-        config.write_text("cluster_feature_level 4\n")
-        self.assertEqual(preinst("upgrade", "0.4.0"), "")
-        self.assertIn("level 3'", preinst("upgrade", "0.3.0", cancelled=True))
-        config.write_text("cluster_feature_level 3\n")
-        self.assertEqual(preinst("upgrade", "0.4.0"), "")
-        self.assertEqual(preinst("upgrade", "0.3.0"), "")
-        self.assertIn("back up", preinst("upgrade", "0.2.0", cancelled=True))
         (config.parent / "conf.d").mkdir()
         config.rename(config.parent / "conf.d/held.conf")
-        self.assertEqual(preinst("upgrade", "0.4.0"), "")
+        self.assertEqual(preinst("upgrade", "0.9.0"), "")
 
     def test_the_upgrade_warning_knows_the_highest_level(self):
         previous, = table("deploy/debian/preinst", r"PREVIOUS_LEVEL=(\d+)")
         highest, = table("deploy/avocet.conf", r"#cluster_feature_level (\d+)")
         self.assertEqual(int(previous) + 1, int(highest))
+        for file, pattern in (("deploy/kubernetes/chart/files/resize.sh", r"PREVIOUS_LEVEL=(\d+)"),
+                              ("cluster/common/levels.h", r"#define SERVING_LEVEL +(\d+)")):
+            self.assertEqual(list(table(file, pattern)), [previous])
 
 
 class OthersTest(Files):

@@ -87,10 +87,10 @@ class HostTest(PackageCase):
                          status=status)
 
         self.assertIn("this host has Avocet 99.0.0", install_after("99.0.0", status=1))
-        self.assertIn("0.4.0 can then no longer open the data", install_after("0.4.0"))
+        self.assertIn("0.9.0 can then no longer open the data", install_after("0.9.0"))
         a.run("systemctl is-active avocet-backup.timer")
         a.run("systemctl disable --now avocet-backup.timer")
-        self.assertNotIn("Warning", install_after("0.4.0"))
+        self.assertNotIn("Warning", install_after("0.9.0"))
         a.run("systemctl is-active avocet-backup.timer", status=3)
 
     def test_beside_mosquitto(self):

@@ -92,8 +92,8 @@ class RestoreTest(PackageCase):
             host.run("systemctl stop avocet")
         as_user(a, RESTORE + " --yes")
 
-        b.run(f"echo cluster_feature_level 4 >{HELD}")
-        self.assertIn("offers only 4", as_user(b, REJOIN + " --yes", status=1))
+        b.run(f"echo cluster_feature_level 9 >{HELD}")
+        self.assertIn("offers only 9", as_user(b, REJOIN + " --yes", status=1))
         self.assertEqual(b.run(f"rm {HELD}; find {DATA} -name '*rep*' -type d"), "")
         for host in (b, c):
             as_user(host, REJOIN + " --yes")
@@ -159,8 +159,8 @@ class RestoreTest(PackageCase):
                  RESTORE + " --yes", "node.key"),
                 (f"fallocate -l $(($(df -B1 --output=avail {DATA} | tail -1) - 2**25)) {DATA}/x",
                  f"rm {DATA}/x", RESTORE + " --yes", "free up disk space"),
-                (f"echo cluster_feature_level 4 >{HELD}", f"rm {HELD}",
-                 RESTORE + " --yes", "offers only 4"),
+                (f"echo cluster_feature_level 9 >{HELD}", f"rm {HELD}",
+                 RESTORE + " --yes", "offers only 9"),
                 (f"mount --bind {DATA}/log {DATA}/log", f"umount {DATA}/log",
                  RESTORE + " --yes", "mount point")):
             a.run(fault)

@@ -1,5 +1,5 @@
 """A release can replace this version until the feature level rises. Afterwards it stops, names the
-cause and leaves the data intact. UPGRADE_FROM names the release, as in test_upgrade.py."""
+cause and leaves the data intact."""
 import os
 import pathlib
 import signal
@@ -13,17 +13,13 @@ from testlib import releases, stored_checks, stored_state
 from testlib.releases import NEW_LEVEL, OLD_LEVEL, level
 from testlib.stored_state import call, control
 
-OLD = releases.released_daemon(releases.UPGRADE_FROM)
+OLD = releases.released_daemon()
 NEW = harness.AVOCETD
 PATIENCE_S = 60
 # What the release says about newer data, and about a newer backup.
-if releases.UPGRADE_FROM == "0.1.0":
-    CAUSE = "written by a newer version|works at level %d, this program knows 1" % NEW_LEVEL
-    BACKUP_CAUSE = "another version made it"
-else:
-    CAUSE = ("written by a newer version|level %d, but this version supports only %d"
-             % (NEW_LEVEL, OLD_LEVEL))
-    BACKUP_CAUSE = "written by an incompatible version"
+CAUSE = ("written by a newer version|level %d, but this version supports only %d"
+         % (NEW_LEVEL, OLD_LEVEL))
+BACKUP_CAUSE = "written by an incompatible version"
 HARMFUL_ADVICE = r"(?i)rejoin|eras|delet|remov|damaged|corrupt|restore a"
 LATER = stored_state.payloads(b"later")
 
@@ -111,7 +107,6 @@ class RollbackTest(stored_checks.Checks):
         self.assert_state(node, OLD_LEVEL)
         self.assert_receives(self.resume(node, "later"), LATER)
 
-    @unittest.skipIf(OLD_LEVEL < 3, "cluster_feature_level starts at 3")
     def test_a_single_node_that_holds_its_level(self):
         node, = self.old_cluster(1).nodes
         stored_state.populate(node, OLD_LEVEL)
@@ -121,8 +116,6 @@ class RollbackTest(stored_checks.Checks):
         config.write_text(held)
         self.install(node, NEW)
         self.queue_later_messages(node, "later")
-        if OLD_LEVEL < 4:  # that release does not know the option
-            config.write_text(plain)
         self.install(node, OLD)
         config.write_text(plain)
         self.install(node, NEW)

@@ -13,7 +13,7 @@ from testlib import releases
 from testlib.releases import PATIENCE_S
 from testlib.stored_state import call, group_path
 
-OLD, OLD_LEVEL = releases.release_below(10)
+OLD, OLD_LEVEL = releases.released_daemon(), releases.OLD_LEVEL
 TOPIC, DUE = "orders", "due"
 CLEAN, MEMORY, ABSENT = (f"$share/{name}/{TOPIC}" for name in ("clean", "memory", "absent"))
 IDLE = "$share/idle/" + DUE

@@ -27,6 +27,7 @@ NO_MATCH, NOT_AUTHORIZED, RETRY_LATER = 0x10, 0x87, 0x97
 
 class StoredCase(stored_checks.Checks):
     release = suffix = None
+    level = None  # at which the release was held
     options = ()  # of both versions
     written_at_s, read_at_s = 0, 60  # after the fixtures' time
 
@@ -46,9 +47,11 @@ class StoredCase(stored_checks.Checks):
 
     def write_fixture(self, file):
         try:
-            self.create(self.old_options(), self.written_at_s, self.release)
+            held = [f"cluster_feature_level {self.level}"] if self.level else []
+            self.create([*self.old_options(), *held], self.written_at_s, self.release)
             with self.cluster:
-                releases.wait_for_level([self.node], releases.RELEASES[self.release].level)
+                releases.wait_for_level([self.node],
+                                        self.level or releases.RELEASES[self.release].level)
                 self.write()
                 self.pack(file)
         finally:
@@ -544,6 +547,41 @@ class SingleSettlementTest(OldPayment):
 class RoundedPaymentTest(OldPayment):
     """A payment was recognized by its payload, whose numbers the node had written anew."""
     release, suffix = "0.5.0", "payment.tar.xz"
+
+
+class InactiveRuleTest(StoredCase):
+    """Below level 7, a deny rule with a group's prefix was stored, but not enforced."""
+    release, level, suffix = "0.9.0", 6, "inactive-rule.tar.xz"
+    options = ("user_database true",)
+    SOURCE = "authorization/sources/built_in_database/"
+    RULES = [{"permission": "deny", "action": "subscribe", "topic": "$queue/jobs"},
+             {"permission": "allow", "action": "subscribe", "topic": "jobs"}]
+
+    def save(self):
+        call(self.node, "PUT", self.SOURCE + "rules/users/ann", {"rules": self.RULES})
+
+    def subscribe(self):
+        return self.connect("ann", username="ann", password="secret").subscribe("$queue/jobs", 1)
+
+    def alarms(self):
+        return [alarm["message"] for alarm in self.get(self.node, "alarms")["data"]
+                if alarm["name"] == "access_unenforced/group_rules"]
+
+    def write(self):
+        status, _ = self.node.api("/api/v5/authentication/password_based:built_in_database/users",
+                                  "POST", {"user_id": "ann", "password": "secret"})
+        self.assertEqual(status, 201)
+        self.save()
+
+    def test_it_applies_once_it_is_saved_again(self):
+        self.open()
+        self.assertIn("username=ann", self.wait(self.alarms, "the alarm")[0])
+        self.assertEqual(self.subscribe(), [1])
+        call(self.node, "POST", self.SOURCE + "import_rules?existing=refuse&dry_run=true",
+             {"users": [{"username": "ann", "rules": self.RULES}]})
+        self.save()
+        self.assertEqual(self.subscribe(), [NOT_AUTHORIZED])
+        self.wait(lambda: not self.alarms(), "the alarm ends")
 
 
 del WithoutOwners, OldPayment  # only their subclasses have a fixture

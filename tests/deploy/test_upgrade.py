@@ -1,5 +1,4 @@
-"""Rolling upgrades from a release, which released.sh builds from the git history.
-UPGRADE_FROM names the release: any in testlib/releases.py, by default the latest."""
+"""Rolling upgrades from the last release, which released.sh builds from the git history."""
 import json
 import os
 import shutil
@@ -11,12 +10,11 @@ import harness
 import mqtt
 from audit import Audit
 from testlib import releases, stored_checks, stored_state
-from testlib.releases import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, level
+from testlib.releases import NEW_LEVEL, OLD_LEVEL, level
 from testlib.stored_state import control
 
-OLD = releases.released_daemon(UPGRADE_FROM)
+OLD = releases.released_daemon()
 NEW = harness.AVOCETD
-QUOTA_EXCEEDED = 0x97
 BACKLOG = 5000
 BACKLOG_GROUP = "$share/archive/backlog"
 # The nodes run with default limits, so until the upgrade ends a session holds 1,000 messages.
@@ -33,18 +31,6 @@ def backlog(first, count):
     return [b"%d " % i + b"x" * 200 for i in range(first, first + count)]
 
 
-def schedule_cron(node):
-    """Returns the reason code of an attempt over MQTT, and whether one over HTTP succeeded.
-    The schedules begin in a year."""
-    client = mqtt.Client(node.mqtt, version=5)
-    cron = b"\x26" + mqtt.text("delayed-cron") + mqtt.text("@daily")
-    reason = client.publish("$delayed/31536000/report", "x", 1, properties=cron).reason
-    client.disconnect()
-    status, _ = node.api("/api/v5/mqtt/delayed/names/report", "PUT",
-                         {"topic": "report", "payload": "x", "cron": "@daily", "delay_s": 31536000})
-    return reason, status == 200
-
-
 @unittest.skipUnless(OLD, "the previous release is not in the git history")
 class UpgradeTest(stored_checks.Checks):
     def setUp(self):
@@ -52,9 +38,6 @@ class UpgradeTest(stored_checks.Checks):
         for node in self.cluster.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
-        if UPGRADE_FROM == "0.1.0":  # it checks the first password at a low priority
-            for node in self.cluster.nodes:
-                node.api("/api/v5/cluster", timeout=60)
         first = self.cluster.leader()
         harness.wait_until(lambda: level(first) == OLD_LEVEL, 20, "the old level")
         stored_state.populate(first, OLD_LEVEL)
@@ -67,29 +50,6 @@ class UpgradeTest(stored_checks.Checks):
         absent.subscribe("backlog", 1)
         absent.disconnect()
         self.extend_backlog(first, SESSION_BACKLOG)
-
-    def assert_job_control_is_refused(self, node):
-        path = "/api/v5/shared_groups/%24queue%2Fearly"
-        status, group = node.api(path, "PUT", {"max_deliveries": 3})
-        self.assertEqual(status, 200, group)
-        # A program may send back the policy that it has read, with its new fields.
-        status, again = node.api(path, "PUT", group["policy"])
-        self.assertEqual((status, again.get("policy")), (200, group["policy"]), again)
-        for route, method, body in (("", "PUT", {"prefetch": 1}), ("/pause", "POST", None),
-                                    ("/resume", "POST", None), ("/retry", "POST", None),
-                                    ("/messages/1", "DELETE", None)):
-            status, refusal = node.api(path + route, method, body)
-            self.assertEqual(status, 409, refusal)
-            self.assertIn("needs cluster feature level 3", refusal["message"])
-        self.assertEqual(node.api(path, "DELETE")[0], 204)
-
-    def assert_new_sink_settings_are_refused(self, node):
-        for settings in ({"where": ["qos > 0"]}, {"batch_format": "array"},
-                         {"url": "http://127.0.0.1/${clientid}"}):
-            status, refusal = node.api("/api/v5/sinks/early", "PUT", {
-                "type": "http", "filter": "unused", "url": "http://127.0.0.1/", **settings})
-            self.assertEqual(status, 409, refusal)
-            self.assertIn("needs cluster feature level 3", refusal["message"])
 
     def extend_backlog(self, node, count):
         publisher = mqtt.Client(node.mqtt, "backlog", version=5)
@@ -132,9 +92,9 @@ class UpgradeTest(stored_checks.Checks):
         first, second, third = self.cluster.nodes
         audit = Audit([node.mqtt for node in self.cluster.nodes], 4, 4, 4, rate=200)
         audit.start()
-        if OLD_LEVEL >= 2:  # this sink moves between the versions with the leadership
-            url, requests = self.start_service()
-            control(first, "sinks", "set", "live", "type=http", "filter=live", "url=" + url)
+        # This sink moves between the versions with the leadership.
+        url, requests = self.start_service()
+        control(first, "sinks", "set", "live", "type=http", "filter=live", "url=" + url)
         exported = []
         # Until the last node is upgraded, each one can go back.
         for program, node in ((NEW, first), (NEW, second), (OLD, first), (NEW, first)):
@@ -145,18 +105,7 @@ class UpgradeTest(stored_checks.Checks):
             stored_state.publish_all(node, "live", exported[-stored_state.QUEUED:])
             time.sleep(0.5)
         self.assertEqual(level(first), OLD_LEVEL)
-        if OLD_LEVEL == 2:  # the leader decides; an old one refuses them as unknown
-            self.assert_new_sink_settings_are_refused(first)
         self.make_leader(third)
-        if OLD_LEVEL < 2:
-            status, refusal = first.api("/api/v5/sinks/early", "PUT", {
-                "type": "http", "filter": "unused", "url": "http://127.0.0.1/"})
-            self.assertEqual(status, 409, refusal)
-            self.assertIn("needs cluster feature level 2", refusal["message"])
-            # An old node could not decode a cron schedule.
-            self.assertEqual(schedule_cron(first), (QUOTA_EXCEEDED, False))
-        if OLD_LEVEL < 3:
-            self.assert_job_control_is_refused(first)
 
         self.install(NEW, third)
         for node in self.cluster.nodes:
@@ -168,10 +117,9 @@ class UpgradeTest(stored_checks.Checks):
         self.assertGreater(account["acknowledged"], 300)
         for what in ("lost", "unfinished", "doubled_qos2", "out_of_order"):
             self.assertEqual(account[what], 0, what)
-        if OLD_LEVEL >= 2:
-            harness.wait_until(
-                lambda: {json.loads(body)["payload"].encode() for _, body in requests}
-                == set(exported), 60, "the sink delivers everything")
+        harness.wait_until(
+            lambda: {json.loads(body)["payload"].encode() for _, body in requests}
+            == set(exported), 60, "the sink delivers everything")
         self.assert_replicas_are_equal(self.cluster)
 
         # Now the old version refuses the data, and leaves it intact.
@@ -185,7 +133,6 @@ class UpgradeTest(stored_checks.Checks):
         first.start()
         first.wait_serving(60)
         self.assert_everything_is_kept(first)
-        self.assertEqual(schedule_cron(first), (0, True))
 
     def test_snapshots_pass_between_the_versions(self):
         first, second, third = self.cluster.nodes

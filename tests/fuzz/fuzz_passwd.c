@@ -13,7 +13,7 @@ static size_t valid_lines;
 static void check_record(const struct record *r)
 {
     bool same = true;
-    assert(r->salt_size > 0 || record_level(r) > 1);
+    assert(r->salt_size > 0 || r->kind >= RECORD_SALTED);
     assert(r->salt_size <= RECORD_SALT_MAX);
     assert(r->hash_size >= 16 && r->hash_size <= RECORD_HASH_MAX);
     assert(r->iterations <= RECORD_ITERATIONS_MAX);

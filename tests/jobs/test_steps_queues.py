@@ -5,9 +5,7 @@ import system_modules  # noqa: F401
 import mqtt
 import tier
 from api_case import send
-from harness import wait_until
-from testlib.control_case import PATIENCE_S
-from testlib.step_case import FINISHED, RETRY_LATER, StepCase, step, user_properties
+from testlib.step_case import RETRY_LATER, StepCase, step
 
 
 @tier.deep_only
@@ -59,36 +57,6 @@ class FullSessionTest(StepCase):
 
 class ClusterFullSessionTest(FullSessionTest):
     node_count = 3
-
-
-@tier.deep_only
-class RetryTest(StepCase):
-    """Below level 4, only the range of the ids on disk is known."""
-    options = ("max_queue_head_messages 4", "cluster_feature_level 3",
-               "shared_group $queue/failing declared=true job_properties=true on_reject=retry "
-               "retry_min_s=600")
-
-    def fail_jobs(self, member):
-        self.call(200, "POST", "/publish/bulk",
-                  [{"topic": "failing", "payload": "x", "qos": 1}] * 20)
-        jobs, other = [], self.connect()
-        for _ in range(20):
-            message = member.message(ack=False)
-            jobs.append(user_properties(message)["job-id"])
-            member.send(mqtt.packet(mqtt.PUBACK, 0, message.id.to_bytes(2, "big") + b"\x80"))
-        wait_until(lambda: step(other, "result", job_ack=jobs[0]).reason == RETRY_LATER,
-                   PATIENCE_S, "the jobs are on disk")
-
-    def test_another_group_s_retries_do_not_hold_up_a_repeated_step(self):
-        self.declare(job_properties=True)
-        member, failing = self.member(version=5), self.connect()
-        failing.subscribe("$queue/failing", 1)
-        self.fail_jobs(failing)
-        self.publish(1)
-        job = user_properties(member.message(ack=False))["job-id"]
-        self.assertEqual(step(member, "result", job_ack=job).reason, 0x10)
-        self.fail_jobs(failing)
-        self.assertEqual(step(member, "result", job_ack=job).reason, FINISHED)
 
 
 @tier.deep_only

@@ -1,7 +1,4 @@
 """A login service revokes the permission of a client that publishes to only one topic."""
-import pathlib
-import subprocess
-import tempfile
 import threading
 import time
 import unittest
@@ -9,9 +6,8 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from harness import AVOCETD, Cluster, wait_until
+from harness import Cluster, wait_until
 from test_resources import alarms
-from testlib.releases import released_daemon
 from webserver import WebServer
 
 ALLOW, DENY, OUTAGE = (200, {"result": "allow"}), (200, {"result": "deny"}), (500, {})
@@ -103,19 +99,6 @@ class RevocationTest(unittest.TestCase):
     @tier.deep_only
     def test_messages_arrive_again_soon_after_a_proxy_has_answered_404(self):
         self.survive_a_proxy(404, cache_s=60)
-
-    @tier.deep_only
-    def test_the_plugin_opens_in_a_broker_without_recheck_after(self):
-        """A reload can load it after a package upgrade, before the node restarts."""
-        daemon = released_daemon("0.5.0") or self.skipTest("the git history lacks the release")
-        plugin = pathlib.Path(AVOCETD).resolve().parents[1] / "lib/avocet/http.so"
-        if b"san_init" in plugin.read_bytes():
-            self.skipTest("the release cannot load a plugin that was built with a sanitizer")
-        config = self.enterContext(tempfile.NamedTemporaryFile("w", buffering=1))
-        config.write(f"plugin {plugin}\nplugin_opt_acl_url http://127.0.0.1/unused\n")
-        result = subprocess.run([daemon, "--config", config.name, "--test-config"],
-                                capture_output=True, timeout=PATIENCE_S)
-        self.assertEqual(result.returncode, 0, result)
 
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ def seconds_of(rfc3339):
 
 
 class ClockCase(unittest.TestCase):
-    def found(self, count, wrong_s=0, program=None):
+    def found(self, count, wrong_s=0):
         self.cluster = Cluster(count)
         self.node = self.cluster.nodes[0]
         self.clock = pathlib.Path(self.cluster.dir, "clock")
@@ -30,7 +30,6 @@ class ClockCase(unittest.TestCase):
         self.set_clocks(wrong_s)
         for node in self.cluster.nodes:
             node.env = {"LD_PRELOAD": str(SHIM), "WRONG_CLOCK": str(self.clock)}
-            node.program = program
         self.enterContext(self.cluster)
 
     def set_clocks(self, wrong_s):

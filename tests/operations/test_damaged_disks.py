@@ -16,7 +16,6 @@ from test_storage import FAULTY_DISK, daemon, small_disk
 from tier import deep_only
 from testlib.incident import (consume, declare, get, jobs, submit, verified_at, volume, wait_alarm,
                               wait_logged, wait_whole, worker)
-from testlib.releases import released_daemon
 
 
 def checkpoint(node):
@@ -156,28 +155,6 @@ class DamageTest(unittest.TestCase):
                 self.assertNotEqual(leader.wait_ended(), 0)
                 leader.start()
             wait_logged(leader, "data is repaired")
-
-    @deep_only
-    def test_the_advice_works_under_a_leader_that_repairs_nothing(self):
-        program = released_daemon("0.3.0")
-        sent = jobs("job", 100, 100)
-        cluster = Cluster(3)
-        for node in cluster.nodes:
-            node.program = program
-        with cluster:
-            node = cluster.followers()[0]
-            declare(node)
-            submit(node, sent)
-            node.terminate()
-            zero_page_header(node, sent[50])
-            node.program = None
-            node.start()
-            self.assertIn("avocetd --rejoin", wait_alarm(node, "data_fault"))
-            node.terminate()
-            self.assertEqual(daemon(node, "--rejoin", "--yes").returncode, 0)
-            node.start()
-            node.wait_serving()
-            self.assertEqual(consume(node), sent)
 
     @deep_only
     def test_a_single_node_goes_on_with_an_alarm_until_the_row_is_gone(self):

@@ -16,7 +16,6 @@ import tier
 from ctl import AVOCETCTL, ctl
 from harness import PASSWORD
 from manual import ROOT, blocks
-from testlib.releases import released_daemon
 
 JOBS = "$queue/jobs/#"
 
@@ -54,8 +53,8 @@ class RestoreTest(ClockCase):
         return subprocess.check_output(["bash", "-ec", commands], cwd=self.cluster.dir, env=env,
                                        text=True, timeout=PATIENCE_S)
 
-    def reconcile(self, count, program=None):
-        self.found(count, program=program)
+    def reconcile(self, count):
+        self.found(count)
         ctl(self.node, "groups", "set", JOBS, "declared=true")
         ctl(self.node, "streams", "create", "log", "mail/#", "retention=1h")
         self.leave_session("absent", "mail/#")
@@ -70,8 +69,6 @@ class RestoreTest(ClockCase):
         for order in ("paid", "withdrawn", "open"):
             step(shop, f"$delayed/900;id={order}/jobs/{order}")
         self.back_up()
-        for node in self.cluster.nodes:
-            node.program = None
 
         self.assertRegex(self.restore(DAY, "--frozen"),
                          r"(?s)1d.* ago.*fire: 3 of 3.*expire: 2 .*retention: 2.*cluster unfreeze")
@@ -112,11 +109,6 @@ class RestoreTest(ClockCase):
 
     def test_the_runbook_reconciles_a_frozen_node(self):
         self.reconcile(1)
-
-    @tier.deep_only
-    def test_the_runbook_reconciles_a_cluster_from_a_backup_of_0_3_0(self):
-        old = released_daemon("0.3.0")
-        self.reconcile(3, old)
 
     @tier.deep_only
     def test_the_runbook_cancels_the_time_outs_of_an_api_key(self):

@@ -13,7 +13,6 @@ from certificates import Certificates
 from ctl import ctl
 from harness import Cluster, make_certificates, wait_until
 from ports import free_ports
-from testlib.releases import released_daemon, upgrade
 from testlib.ticket_device import MUTUAL, OPEN, OTHER, Device
 
 VERSIONS = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
@@ -139,23 +138,6 @@ class TicketTest(unittest.TestCase):
             return all(d.resumes(node) for d in devices)
         except OSError:
             return False
-
-    @tier.deep_only
-    def test_keys_are_shared_once_a_rolling_upgrade_ends(self):
-        cluster = Cluster(3)
-        old, first, second = cluster.nodes
-        old.program = released_daemon("0.2.0")
-        self.start(cluster)
-        devices = self.devices(first)
-        time.sleep(3)  # several rounds of the exchange, if there were one
-        self.assert_resume(devices, first)
-        self.assert_resume(devices, second, False)
-        self.assert_resume(devices, old, False)
-        self.assert_resume(self.devices(old), first, False)
-
-        upgrade(old)
-        for node in cluster.nodes:
-            wait_until(lambda n=node: self.resume_once_serving(devices, n), 60, "shared keys")
 
     @tier.deep_only
     def test_keys_rotate_on_all_nodes_and_expire(self):

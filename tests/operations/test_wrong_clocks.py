@@ -7,7 +7,6 @@ import system_modules  # noqa: F401
 from clock_case import DAY, HOUR, ClockCase, seconds_of, user_properties
 import tier
 from ctl import ctl
-from testlib.releases import released_daemon, upgrade
 
 
 class WrongClocksTest(ClockCase):
@@ -156,21 +155,6 @@ class WrongClocksTest(ClockCase):
         self.set_clocks(20 * DAY)  # now only the leader's
         self.wait(lambda: any(name.startswith("node_down") for name in self.alarms()), "the alarm")
         self.assertIn("tomorrow", self.pending())
-
-    @tier.deep_only
-    def test_a_cluster_that_0_3_0_left_in_the_future_heals(self):
-        old = released_daemon("0.3.0")
-        self.found(3, 360 * DAY, old)
-        self.restart(0)
-        self.publish("$delayed/900/delay")
-        self.publish("$delayed/0/tick", delayed_cron="@daily")
-        upgrade(*self.cluster.nodes)
-        self.step_clocks(0)
-        self.assert_remaining("delay", 900)
-        self.assertLessEqual(self.pending()["tick"]["delayed_remaining"], DAY)
-        self.assert_dates_work()
-        self.restart(360 * DAY)
-        self.wait(lambda: self.get("/cluster")["clock_jump_s"], "the same mistake is held")
 
 
 if __name__ == "__main__":

@@ -16,7 +16,6 @@ from test_storage import daemon
 from tier import deep_only
 from testlib.incident import (QUEUE, attach, consume, declare, get, jobs, state, submit, volume,
                               wait_alarm, wait_whole, worker)
-from testlib.releases import released_daemon
 
 
 def kill(nodes):
@@ -185,49 +184,6 @@ class IdentityTest(unittest.TestCase):
                 cluster.start()
                 identities.add(state(node)["identity"])
             self.assertEqual(len(identities - {None}), 3)
-
-
-@deep_only
-class ReleasedVolumeTest(unittest.TestCase):
-    """Volumes of version 0.3.0 have no identity."""
-    sent = jobs("job", 20)
-
-    def stopped_cluster(self):
-        program = released_daemon("0.3.0")
-        cluster = Cluster(3)
-        for node in cluster.nodes:
-            node.program = program
-        self.enterContext(cluster)
-        declare(cluster.nodes[0])
-        submit(cluster.nodes[0], self.sent)
-        kill(cluster.nodes)
-        for node in cluster.nodes:
-            node.program = None
-        shutil.copytree(volume(cluster.nodes[0]), volume(cluster.nodes[0], "old"))
-        return cluster
-
-    def return_old_volume(self, cluster):
-        node = cluster.nodes[0]
-        cluster.start()
-        wait_until(lambda: state(node)["identity"], 20, "the cluster has an identity")
-        node.kill()
-        attach(node, "old")
-        node.start()
-        return node
-
-    def test_the_upgraded_cluster_knows_it(self):
-        cluster = self.stopped_cluster()
-        node = self.return_old_volume(cluster)
-        wait_whole(cluster)
-        self.assertEqual(consume(node), self.sent)
-
-    def test_a_newly_founded_cluster_does_not(self):
-        cluster = self.stopped_cluster()
-        for node in cluster.nodes:
-            shutil.rmtree(volume(node))
-        node = self.return_old_volume(cluster)
-        self.assertIn("different cluster", wait_alarm(node, "cluster_conflict"))
-        cluster.nodes[1].wait_serving()
 
 
 class OldCopyTest(unittest.TestCase):

@@ -1,5 +1,6 @@
 /* Mistakes of operators and platforms with disks: see "Mistakes runs" in the
  * README. The checks of sim_check.c find every lost or merged entry. */
+#include "cluster/common/levels.h"
 #include "tests/sim/sim_world.h"
 
 #include "base/mem.h"
@@ -319,12 +320,12 @@ static void fork_history(struct run *r)
     }
 }
 
-/* All nodes start once without their volumes, which are of feature level 3 in
- * some runs. */
+/* All nodes start once without their volumes, which have the previous feature
+ * level in some runs. */
 static void found_twice(struct run *r)
 {
     struct sim *s = r->sim;
-    uint32_t level = sim_below(s, 3) == 0 ? 3 : 0;
+    uint32_t level = sim_below(s, 3) == 0 ? SERVING_LEVEL : 0;
     for (unsigned i = 0; i < r->count; i++) {
         r->order[i]->outsider = true;
         r->order[i]->level_max = level;

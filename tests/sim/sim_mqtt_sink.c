@@ -98,7 +98,7 @@ void mq_sink_write(struct mq_node *n, struct rand *random)
     }
     struct sink_hold_limit limit =
         sink_hold_limit(replica_machine(n->replica), g);
-    if (w.retries.len > 0 && limit.may_move && limit.moves_keys) {
+    if (w.retries.len > 0 && limit.may_move) {
         struct buf items = {0};
         set_aside_list_retries(replica_machine(n->replica),
                                buf_bytes(&w.retries),

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/levels.h"
 #include "broker/state/model/events.h"
+#include "cluster/common/levels.h"
 #include "cluster/core/internal.h"
 #include "tests/sim/hardware/hardware.h"
 
@@ -477,34 +478,34 @@ static struct core_options core_options_of(struct sim_node *n)
     /* In half of the core's own runs, each start has another lease. */
     bool varies = machine_of(n) == &sim_append && s->opt.seed / 20 % 2 == 1;
     unsigned lease_ms = varies ? 1100 + (unsigned)sim_below(s, 4000) : 1500;
-    return (struct core_options){.id = n->id,
-                                 .seed = rand_u64(&s->random),
-                                 .name_hash = 7,
-                                 .election_ms = 500,
-                                 .heartbeat_ms = 50,
-                                 .lease_ms = lease_ms,
-                                 .lease_ask_ms = 200,
-                                 .proposal_bytes_max = 1 << 16,
-                                 .proposal_count_max = 1000,
-                                 .entry_bytes_max =
-                                     machine_of(n)->entry_bytes_max,
-                                 .cache_bytes_max = s->cache_bytes,
-                                 .level = n->level_max != 0 ? n->level_max
-                                                            : MACHINE_LEVEL_MAX,
-                                 .bootstrap = s->bootstrap,
-                                 .bootstrap_n = listed,
-                                 .replica = (s->replicas >> n->id & 1) != 0,
-                                 .rounds = true,
-                                 .events = &sim_events,
-                                 .events_ctx = n,
-                                 .world = {.write = world_write,
-                                           .send = world_send,
-                                           .waiting = world_waiting,
-                                           .stream_snapshot = world_stream,
-                                           .read_log = world_read_log,
-                                           .store_incarnation = world_store,
-                                           .store_fault = world_store_fault,
-                                           .ctx = n}};
+    return (struct core_options){
+        .id = n->id,
+        .seed = rand_u64(&s->random),
+        .name_hash = 7,
+        .election_ms = 500,
+        .heartbeat_ms = 50,
+        .lease_ms = lease_ms,
+        .lease_ask_ms = 200,
+        .proposal_bytes_max = 1 << 16,
+        .proposal_count_max = 1000,
+        .entry_bytes_max = machine_of(n)->entry_bytes_max,
+        .cache_bytes_max = s->cache_bytes,
+        .level = n->level_max != 0 ? n->level_max : MACHINE_LEVEL_MAX,
+        .serving_level = SERVING_LEVEL,
+        .bootstrap = s->bootstrap,
+        .bootstrap_n = listed,
+        .replica = (s->replicas >> n->id & 1) != 0,
+        .rounds = true,
+        .events = &sim_events,
+        .events_ctx = n,
+        .world = {.write = world_write,
+                  .send = world_send,
+                  .waiting = world_waiting,
+                  .stream_snapshot = world_stream,
+                  .read_log = world_read_log,
+                  .store_incarnation = world_store,
+                  .store_fault = world_store_fault,
+                  .ctx = n}};
 }
 
 static void machine_start(struct sim_node *n, struct bytes saved)

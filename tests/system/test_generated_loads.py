@@ -4,7 +4,6 @@ import unittest
 
 import system_modules  # noqa: F401
 import tier
-from testlib import releases
 from testlib.loads import generator, runner
 from testlib.loads.cases import CASES
 
@@ -25,8 +24,7 @@ def reports(verdicts):
 class ProgramTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.verdicts = judge_all([case.load for case in CASES.values()]
-                                 + [CASES["upload"].load] * UPLOADS)
+        cls.verdicts = judge_all([*CASES.values()] + [CASES["upload"]] * UPLOADS)
 
     def assert_passes(self, name):
         verdicts = [verdict for verdict in self.verdicts if verdict.load.name == name]
@@ -69,31 +67,6 @@ class GeneratedTest(unittest.TestCase):
     def test_generated_loads(self):
         if text := reports(judge_all([generator.generate(tier.SEED + n) for n in range(SEEDS)])):
             self.fail(text)
-
-
-@tier.deep_only
-class FaultyReleaseTest(unittest.TestCase):
-    """Release 0.8.0 shows that the generator and the checker can find these faults."""
-
-    def assert_found(self, name, loads):
-        program = releases.released_daemon("0.8.0")
-        with self.subTest(name):
-            verdicts = (runner.judge_batch(program, [load])[0] for load in loads)
-            found = next((verdict for verdict in verdicts
-                          if any(rule == CASES[name].rule for rule, _ in verdict.findings)), None)
-            self.assertIsNotNone(found, f"no load breaks the rule {CASES[name].rule}")
-            print(f"like {name}:", runner.report(found, program))
-
-    def test_it_fails_each_program(self):
-        for name, case in CASES.items():
-            self.assert_found(name, [case.load] * UPLOADS)
-
-    def test_it_fails_a_load_like_each_program_among_the_first_1000_seeds(self):
-        loads = [load for load in map(generator.generate, range(1, 1001))
-                 if load.setting.counts_commits]
-        for name, case in CASES.items():
-            similar = list(filter(case.resembles, loads))[:12]
-            self.assert_found(name, similar * (UPLOADS if name == "upload" else 1))
 
 
 if __name__ == "__main__":

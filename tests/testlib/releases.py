@@ -1,6 +1,5 @@
 """The released versions, and a rolling upgrade from one of them to this build."""
 import collections
-import os
 import pathlib
 import subprocess
 
@@ -14,8 +13,7 @@ RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
             "0.7.0": Release("a619ac2", 7), "0.8.0": Release("a3e06bf", 8),
             "0.9.0": Release("530b9dd", 9)}
 PREVIOUS_RELEASE = "0.9.0"
-UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
-OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 10
+OLD_LEVEL, NEW_LEVEL = RELEASES[PREVIOUS_RELEASE].level, 10
 PATIENCE_S = 60
 
 
@@ -25,13 +23,6 @@ def released_daemon(release=PREVIOUS_RELEASE):
                           stdout=subprocess.PIPE).stdout.strip()
 
 
-def release_below(feature_level):
-    """The avocetd and the level of the newest release, up to UPGRADE_FROM, without that level."""
-    old_level = min(OLD_LEVEL, feature_level - 1)
-    name, = (name for name, release in RELEASES.items() if release.level == old_level)
-    return released_daemon(name), old_level
-
-
 def level(node):
     status, cluster = node.api("/api/v5/cluster")
     return cluster["level"] if status == 200 else None
@@ -39,7 +30,6 @@ def level(node):
 
 def wait_for_level(nodes, wanted):
     for node in nodes:
-        node.api("/api/v5/cluster", timeout=PATIENCE_S)  # 0.1.0 is slow with its first password
         wait_until(lambda n=node: level(n) == wanted, PATIENCE_S, f"feature level {wanted}")
 
 

@@ -6,7 +6,6 @@
 #include "admin/avocetctl/tenants/lost_access.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "plugins/sinks/common/decimals.h"
 
 #include <errno.h>
@@ -95,11 +94,6 @@ static int read_cluster(struct plan *p)
     if (rc == DONE && !json_is_true(json_object_get(r.body, "lease"))) {
         rc = control_error("the node has no quorum or has not caught up; use "
                            "another node, or retry");
-    } else if (rc == DONE && json_integer_value(json_object_get(
-                                 r.body, "level")) < DRY_RUN_LEVEL) {
-        rc = control_error("definitions need cluster feature level %d; finish "
-                           "upgrading all nodes",
-                           DRY_RUN_LEVEL);
     }
     api_reply_close(&r);
     for (enum section_id id = 0; rc == DONE && id < SECTIONS; id++) {

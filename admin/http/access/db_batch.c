@@ -40,7 +40,7 @@ const char *db_batch_claim(struct db_batch *b, enum database_kind kind,
 }
 
 void db_batch_add(struct db_batch *b, enum database_kind kind,
-                  struct bytes name, struct bytes value, unsigned level)
+                  struct bytes name, struct bytes value)
 {
     struct buf setting = {0};
     assert(value.len > 0);
@@ -49,7 +49,6 @@ void db_batch_add(struct db_batch *b, enum database_kind kind,
     buf_add_blob(&b->entries, value);
     buf_close(&setting);
     b->count++;
-    b->level = level > b->level ? level : b->level;
 }
 
 bool db_batch_is_dry_run(const struct request *q)
@@ -140,7 +139,7 @@ struct lookup {
     struct bytes conflict; /* the name, if p is not NULL */
 };
 
-/* Rules that were saved below GROUP_RULES_LEVEL are still the same rules. */
+/* Rules that were saved with inactive deny rules are still the same rules. */
 static bool is_same_entry(enum database_kind kind, struct bytes stored,
                           struct bytes value)
 {
@@ -219,11 +218,6 @@ static void looked_up(struct request *q, struct job *j)
 void db_batch_commit(struct request *q)
 {
     struct db_batch *b = q->state;
-    if (!request_has_level(q, b->level,
-                           "importing foreign password hashes or rule "
-                           "conditions")) {
-        return;
-    }
     struct lookup *l = mem_zalloc(1, sizeof *l);
     l->batch = b;
     l->refuse_changes =

@@ -14,8 +14,7 @@
 struct db_batch {
     struct buf entries; /* blobs: setting name, value */
     size_t count;
-    size_t hashes;  /* users whose hash does not name its algorithm */
-    unsigned level; /* cluster feature level that the values need */
+    size_t hashes; /* users whose hash does not name its algorithm */
 
     json_t *names[DATABASE_KINDS]; /* sets, to detect duplicates */
     size_t added[DATABASE_KINDS];  /* entries that do not exist yet */
@@ -33,7 +32,7 @@ const char *db_batch_claim(struct db_batch *b, enum database_kind kind,
 
 /* Adds the value of a claimed name. */
 void db_batch_add(struct db_batch *b, enum database_kind kind,
-                  struct bytes name, struct bytes value, unsigned level);
+                  struct bytes name, struct bytes value);
 
 /* Stores the batch and answers the request, honoring its query parameters
  * dry_run and existing. The request's state must begin with the batch. */

@@ -1,7 +1,6 @@
 #include "admin/http/access/group_rules.h"
 
 #include "admin/http/core/context.h"
-#include "broker/mqtt/levels.h"
 #include "plugins/kit/rights.h"
 
 #include <string.h>
@@ -28,7 +27,6 @@ static bool lacks_filter(struct bytes filter)
 void group_rules_prepare(struct request *q, struct buf *packed,
                          struct group_rule_warnings *warned)
 {
-    const bool enforced = q->http->status.level >= GROUP_RULES_LEVEL;
     struct reader in;
     struct right rule;
     bool valid = rights_open(&in, buf_bytes(packed));
@@ -48,13 +46,6 @@ void group_rules_prepare(struct request *q, struct buf *packed,
             warn_once(q, &warned->allow, &rule,
                       "grants nothing alone: a rule must also allow the filter "
                       "without $share/NAME/ or $queue/");
-        } else if (!enforced) {
-            warn_once(q, &warned->level, &rule,
-                      "is stored but not enforced: finish upgrading all nodes, "
-                      "and save it again");
         }
-    }
-    if (!enforced) {
-        rights_deactivate_group_denies(packed);
     }
 }

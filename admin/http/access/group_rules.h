@@ -7,12 +7,11 @@
 
 /* The warnings that a request has had. Zero-initialised: none. */
 struct group_rule_warnings {
-    bool allow, publish, level, no_filter;
+    bool allow, publish, no_filter;
 };
 
 /* Call it before a packed list is stored. It warns of rules that do less than
- * they say. Below GROUP_RULES_LEVEL it makes the deny rules inactive, because
- * only some nodes could enforce them. The cluster status must be fresh. */
+ * they say. */
 void group_rules_prepare(struct request *q, struct buf *packed,
                          struct group_rule_warnings *warned);
 

@@ -29,8 +29,7 @@ static bool add_rules(struct request *q, enum database_kind kind,
                           : error;
     if (why == NULL) {
         group_rules_prepare(q, &packed, &((struct import *)q->state)->warned);
-        db_batch_add(q->state, kind, name, buf_bytes(&packed),
-                     rights_level(buf_bytes(&packed)));
+        db_batch_add(q->state, kind, name, buf_bytes(&packed));
     } else if (owners[kind] == NULL) {
         request_error(q, 400, "BAD_REQUEST", "rules for all clients: %s", why);
     } else {

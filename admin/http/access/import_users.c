@@ -44,8 +44,7 @@ static const char *add_user(struct import *im, struct bytes name,
         return "password_record is not in a supported format";
     }
     database_user_add(&value, &user);
-    db_batch_add(&im->batch, DATABASE_USERS, name, buf_bytes(&value),
-                 record_level(&record));
+    db_batch_add(&im->batch, DATABASE_USERS, name, buf_bytes(&value));
     buf_wipe(&value);
     return NULL;
 }

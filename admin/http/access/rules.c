@@ -143,9 +143,6 @@ static bool check(struct request *q, const struct kind *k, struct bytes name,
                       LOG_TEXT(name.p, name.len), error);
     } else if (!valid) {
         request_error(q, 400, "BAD_REQUEST", "%s", error);
-    } else {
-        valid = request_has_level(q, rights_level(buf_bytes(&value)),
-                                  "a rule with a client condition");
     }
     buf_close(&value);
     return valid;

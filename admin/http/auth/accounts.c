@@ -13,7 +13,6 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/settings_version.h"
 #include "plugins/passwd/record.h"
 
@@ -387,12 +386,6 @@ void account_set_password(struct request *q, struct bytes name,
     buf_add(&n->name, name.p, name.len);
     buf_add(&n->password, password.p, password.len);
     job_hasher(q->http, q, &n->job, make_hash, made_hash);
-}
-
-bool account_role_is_supported(struct request *q)
-{
-    return role_parse(json_get_bytes(q->body, "role")) != ROLE_MONITOR ||
-           request_has_level(q, MONITOR_LEVEL, "the role monitor");
 }
 
 const char *password_wrong(struct bytes password)

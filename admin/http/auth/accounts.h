@@ -49,8 +49,6 @@ void account_find(struct request *q, struct bytes name, account_fn *then);
 /* Hashes the password, and makes it the user's; `done` gets a struct submit. */
 void account_set_password(struct request *q, struct bytes name,
                           struct bytes password, job_done_fn *done);
-/* Do all nodes know the role in the body? Returns false after answering. */
-bool account_role_is_supported(struct request *q);
 /* NULL, or what is wrong with a new password. */
 const char *password_wrong(struct bytes password);
 

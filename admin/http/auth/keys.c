@@ -17,7 +17,6 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "broker/mqtt/levels.h"
 
 #define KEYS_MAX     1000u
 #define KEY_DESC_MAX 256u
@@ -266,8 +265,7 @@ static void create_turn(struct request *q)
 
 void api_keys_create(struct request *q)
 {
-    if (record_wants_name(q, "name", AUTH_NAME_MAX) &&
-        account_role_is_supported(q)) {
+    if (record_wants_name(q, "name", AUTH_NAME_MAX)) {
         turn_take(q, create_turn);
     }
 }
@@ -294,7 +292,7 @@ static void update_turn(struct request *q)
 
 void api_keys_update(struct request *q)
 {
-    if (request_wants_object(q) && account_role_is_supported(q)) {
+    if (request_wants_object(q)) {
         turn_take(q, update_turn);
     }
 }
@@ -339,9 +337,7 @@ static void rotate_turn(struct request *q)
 
 void api_keys_rotate(struct request *q)
 {
-    if (request_has_level(q, ROTATION_LEVEL, "rotating a key")) {
-        turn_take(q, rotate_turn);
-    }
+    turn_take(q, rotate_turn);
 }
 
 static void retire_read(struct request *q, struct job *j)

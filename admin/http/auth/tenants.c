@@ -7,7 +7,6 @@
 #include "admin/http/core/tenant_json.h"
 #include "base/mem.h"
 #include "base/units.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 
 #include <assert.h>
@@ -441,8 +440,7 @@ void api_tenants_put(struct request *q)
                       "invalid tenant name \"%s\": use 1 to %u letters, "
                       "digits, '-', '_', '.' or '@'",
                       PARAMETER_TEXT(q, 0), TENANT_NAME_MAX);
-    } else if (request_wants_object(q) &&
-               request_has_level(q, TENANT_LEVEL, "a tenant")) {
+    } else if (request_wants_object(q)) {
         turn_take(q, put_turn);
     }
 }

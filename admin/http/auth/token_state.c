@@ -36,16 +36,13 @@ bool token_row_decode(struct token_state *out, struct bytes row)
 json_t *token_state_json(const struct token_state *s)
 {
     const struct auth_login *login = &s->login;
-    /* Version 0.4.0 reads "user" and "changed_ms", which is 0 for a configured
-     * password. */
-    return json_pack(
-        "{s:o,s:I,s:I,s:I,s:I,s:I,s:I,s:b,s:b,s:b}", "user",
-        json_bytes(bytes_str(login->user)), "changed_ms",
-        (json_int_t)(login->configured != 0 ? 0 : login->changed_ms),
-        "password_ms", (json_int_t)login->changed_ms, "configured",
-        (json_int_t)login->configured, "cluster", (json_int_t)s->cluster,
-        "applied", (json_int_t)s->applied, "used_ms", (json_int_t)s->used_ms,
-        "stored", s->stored, "revoked", s->revoked, "vouched", s->vouched);
+    return json_pack("{s:o,s:I,s:I,s:I,s:I,s:I,s:b,s:b,s:b}", "user",
+                     json_bytes(bytes_str(login->user)), "password_ms",
+                     (json_int_t)login->changed_ms, "configured",
+                     (json_int_t)login->configured, "cluster",
+                     (json_int_t)s->cluster, "applied", (json_int_t)s->applied,
+                     "used_ms", (json_int_t)s->used_ms, "stored", s->stored,
+                     "revoked", s->revoked, "vouched", s->vouched);
 }
 
 static uint64_t number(const json_t *body, const char *name)
@@ -60,13 +57,12 @@ static bool flag(const json_t *body, const char *name)
 
 void token_state_merge(struct token_state *s, int status, const json_t *body)
 {
-    bool old = json_object_get(body, "applied") == NULL;
     bool has_login = set_user(&s->login, json_get_bytes(body, "user"));
     if (has_login) {
-        s->login.changed_ms = number(body, old ? "changed_ms" : "password_ms");
+        s->login.changed_ms = number(body, "password_ms");
         s->login.configured = number(body, "configured");
         s->pending |= status == 200;
-        s->vouched |= old ? s->login.changed_ms == 0 : flag(body, "vouched");
+        s->vouched |= flag(body, "vouched");
     }
     if (number(body, "cluster") != s->cluster) {
         return;

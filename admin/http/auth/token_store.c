@@ -5,7 +5,6 @@
 #include "admin/http/core/settings.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 
 #include <stdlib.h>
 
@@ -121,9 +120,8 @@ static struct token_state stored_state(const struct http *h, struct bytes id,
 
 static bool may_write(const struct http *h)
 {
-    return node_is_current(h) && h->status.level >= STORED_TOKENS_LEVEL &&
-           !h->stopping && h->tokens->writes < WRITES_MAX &&
-           job_may_submit(h, 1, 0);
+    return node_is_current(h) && !h->stopping &&
+           h->tokens->writes < WRITES_MAX && job_may_submit(h, 1, 0);
 }
 
 /* The next sweep repeats a write that has failed. */

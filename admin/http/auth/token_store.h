@@ -1,4 +1,4 @@
-/* Replicates Bearer tokens as settings, from STORED_TOKENS_LEVEL on:
+/* Replicates Bearer tokens as settings:
  *
  *   api_token/ID       written once by the issuer, and deleted by a logout
  *   api_token/ID/used  the last use, written about once a minute

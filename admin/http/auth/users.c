@@ -275,8 +275,7 @@ static void create_turn(struct request *q)
 
 void api_users_create(struct request *q)
 {
-    if (!record_wants_name(q, "username", AUTH_NAME_MAX) ||
-        !account_role_is_supported(q)) {
+    if (!record_wants_name(q, "username", AUTH_NAME_MAX)) {
         return;
     }
     if (json_get_bytes(q->body, "password").p == NULL) {
@@ -353,7 +352,7 @@ static void update_turn(struct request *q)
 
 void api_users_update(struct request *q)
 {
-    if (request_wants_object(q) && account_role_is_supported(q)) {
+    if (request_wants_object(q)) {
         turn_take(q, update_turn);
     }
 }

@@ -3,7 +3,6 @@
 #include "admin/http/core/records.h"
 #include "admin/http/core/refusal.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/bridges.h"
 #include "plugins/api/bridge_node.h"
 
@@ -129,10 +128,6 @@ static void decide(struct request *q, struct job *j)
 void api_bridges_delete(struct request *q)
 {
     struct bytes topic = query_get(&q->query, "topic");
-    if (topic.p != NULL &&
-        !request_has_level(q, BRIDGE_LEVEL, "deleting a bridge's topic")) {
-        return;
-    }
     struct deletion *d = mem_zalloc(1, sizeof *d);
     d->name = request_parameter(q, 0);
     d->topic = topic;

@@ -7,7 +7,6 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/net/worker.h"
 #include "broker/replica/calls.h"
 #include "broker/session/calls.h"
@@ -59,7 +58,6 @@ struct call {
     struct job *subscription, *outcome; /* until it sends them back */
     /* It sets these before it sends back `subscription`, */
     bool subscribed;
-    uint32_t level; /* 0: unknown */
     uint64_t index;
     /* and these before `outcome`. */
     struct message *reply;
@@ -204,10 +202,8 @@ static void subscribe_run(void *owner, struct job *j)
         .ended = on_ended,
         .ctx = c};
     c->subscription = j;
-    if (atomic_load(replica_lease(owner)) > clock_boot_ms()) {
-        c->level = machine_level(replica_machine(owner));
-    }
-    if (c->outcome != NULL && c->level >= REQUEST_LEVEL) {
+    if (c->outcome != NULL &&
+        atomic_load(replica_lease(owner)) > clock_boot_ms()) {
         c->wait = replica_call_begin(owner, &opt);
     }
     if (c->wait == NULL) {
@@ -436,13 +432,6 @@ static void subscribe_done(struct request *q, struct job *j)
     struct call *c = q->state;
     if (c->subscribed) {
         send_message(c);
-    } else if (c->level != 0 && c->level < REQUEST_LEVEL) {
-        finish(c, COUNTER_REQUESTS_REFUSED);
-        request_error(q, 409, "CONFLICT",
-                      "this endpoint needs cluster feature level %u, but the "
-                      "cluster is at level %u; finish upgrading all nodes and "
-                      "retry",
-                      REQUEST_LEVEL, (unsigned)c->level);
     } else {
         job_pause(j, QUORUM_POLL_MS, subscribe);
     }

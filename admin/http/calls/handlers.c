@@ -2,6 +2,7 @@
 #include "admin/http/calls/handlers.h"
 
 #include "admin/http/calls/call.h"
+#include "admin/http/core/context.h"
 #include "admin/http/dispatch/visible.h"
 #include "admin/http/messages/publish.h"
 #include "admin/http/messages/publish_timing.h"
@@ -156,15 +157,15 @@ static const char *parse_times(struct api_message *m, const json_t *body,
 static const char *parse(struct api_message *m, const struct request *q,
                          json_t *message, struct call_options *opt)
 {
-    const struct api_limits limits = api_limits_now(q->http);
+    const struct api_limits *limits = &q->http->limits;
     opt->response_topic = json_get_bytes(message, "response_topic");
     opt->has_qos = json_object_get(message, "qos") != NULL;
-    const char *error = check_response_topic(opt->response_topic, &limits);
+    const char *error = check_response_topic(opt->response_topic, limits);
     if (error == NULL) {
         error = add_properties(message, opt);
     }
     if (error == NULL) {
-        error = api_message_parse(m, message, &limits);
+        error = api_message_parse(m, message, limits);
     }
     if (error == NULL) {
         error = check_message(m, opt->response_topic);

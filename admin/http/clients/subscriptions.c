@@ -251,7 +251,6 @@ static void ask_path(struct request *q, const struct walk *w, struct buf *path)
     if (w->window.count_all && !w->asked_on && !w->topics) {
         buf_add_str(path, "&all=true");
     }
-    /* Nodes up to 0.3.0 ignore this and send the client id in every row. */
     buf_add_str(path, w->topics ? "&ids=none" : "&ids=once");
     static const char *const names[] = {"qos", "durable", "topic",
                                         "match_topic", "share_group"};

@@ -2,7 +2,6 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
-#include "broker/mqtt/levels.h"
 #include "plugins/database/database.h"
 
 static void put_owner(struct buf *out, enum account_kind kind,
@@ -18,14 +17,6 @@ void caller_put(struct buf *out, const struct request *q)
 {
     put_owner(out, q->by_key ? ACCOUNT_API_KEY : ACCOUNT_API_USER,
               buf_bytes(&q->who));
-}
-
-struct bytes caller_for_history(struct buf *out, const struct request *q)
-{
-    if (q->http->status.level >= HISTORY_CALLER_LEVEL) {
-        caller_put(out, q);
-    }
-    return buf_bytes(out);
 }
 
 void caller_delete_account(struct request *q, enum account_kind kind,

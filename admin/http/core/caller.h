@@ -10,11 +10,7 @@ enum account_kind { ACCOUNT_MQTT_USER, ACCOUNT_API_USER, ACCOUNT_API_KEY };
 /* Appends "key:NAME" or "user:NAME" for the caller of this request. */
 void caller_put(struct buf *out, const struct request *q);
 
-/* The same for the `caller` of MOVE and CANCEL. Returns a view of `out`, which
- * is empty while the cluster's feature level is too low for it. */
-struct bytes caller_for_history(struct buf *out, const struct request *q);
-
-/* Proposes to remove the account's setting. From feature level 3 on, the same
+/* Proposes to remove the account's setting. The same
  * command cancels its repeating messages. `done` gets a struct submit. */
 void caller_delete_account(struct request *q, enum account_kind kind,
                            struct bytes name, job_done_fn *done);

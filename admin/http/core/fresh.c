@@ -114,26 +114,3 @@ void fresh_await_start(struct request *q, void (*then)(struct request *q))
     job_cluster(q->http, q, &s->status.job, status_run, start_polled);
 }
 
-struct commit_job {
-    struct job job;
-    struct cluster_status status;
-};
-
-static void commit_run(void *owner, struct job *j)
-{
-    cluster_status(replica_cluster(owner), &((struct commit_job *)j)->status);
-}
-
-static void commit_done(struct request *q, struct job *j)
-{
-    const struct cluster_status *s = &((struct commit_job *)j)->status;
-    json_t *o = json_object();
-    json_object_set_new(o, "commit_index", json_uint(s->commit_index));
-    request_reply(q, s->role == CLUSTER_LEADER ? 200 : 409, o);
-}
-
-void api_commit_internal(struct request *q)
-{
-    struct commit_job *j = mem_zalloc(1, sizeof *j);
-    job_cluster(q->http, q, &j->job, commit_run, commit_done);
-}

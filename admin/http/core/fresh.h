@@ -22,7 +22,4 @@ void fresh_wait(struct request *q, void (*then)(struct request *q));
  * This lets such a node catch up for a moment, and then calls `then`. */
 void fresh_await_start(struct request *q, void (*then)(struct request *q));
 
-/* Nodes up to version 0.5.0 ask the leader for its commit index here. */
-void api_commit_internal(struct request *q);
-
 #endif

@@ -15,7 +15,6 @@ struct api_limits {
     uint64_t queued_bytes_max;
     bool retain_available;
     bool delayed_expiry_from_publish;
-    bool events_reserved; /* only api_limits_now() sets it */
 };
 
 #endif

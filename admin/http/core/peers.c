@@ -108,26 +108,6 @@ static void add_part(struct buf *out, struct bytes part)
     percent_encode(out, part, PERCENT_KEEP_TARGET);
 }
 
-/* Version 0.4.0 refuses the parameter that has selected it. */
-static void add_query(struct buf *out, const struct request *q)
-{
-    bool selects_node = q->route != NULL && (q->route->flags & ROUTE_NODE) != 0;
-    struct bytes text = buf_bytes(&q->query_text);
-    uint8_t separator = '?';
-    for (size_t at = 0; at < text.len;) {
-        const uint8_t *start = text.p + at;
-        const uint8_t *end = memchr(start, '&', text.len - at);
-        struct bytes pair = bytes_of(
-            start, end != NULL ? (size_t)(end - start) : text.len - at);
-        if (!selects_node || pair.len < 5 || memcmp(start, "node=", 5) != 0) {
-            buf_add_u8(out, separator);
-            add_part(out, pair);
-            separator = '&';
-        }
-        at += pair.len + 1;
-    }
-}
-
 void peers_forward(struct request *q, uint64_t node)
 {
     peers_forward_within(q, node, ASK_TIMEOUT_MS);
@@ -137,10 +117,10 @@ void peers_forward_within(struct request *q, uint64_t node, unsigned timeout_ms)
 {
     struct buf path = {0};
     add_part(&path, request_path(q));
-    if (path.len > 1 && path.data[path.len - 1] == '/') {
-        path.len--; /* an older node does not ignore a trailing slash */
+    if (q->query_text.len > 0) {
+        buf_add_u8(&path, '?');
+        add_part(&path, buf_bytes(&q->query_text));
     }
-    add_query(&path, q);
     struct ask_what what = {.node = node,
                             .method = q->method,
                             .path = buf_bytes(&path),

@@ -169,16 +169,9 @@ static void to_handler(struct request *q)
     }
 }
 
-/* Below this level, the leader may be too old to know the method. */
-#define PATCH_LEVEL 8U
-
 /* A leader may have been deposed without knowing it. */
 static void to_leader(struct request *q)
 {
-    if (q->method == HTTP_PATCH &&
-        !request_has_level(q, PATCH_LEVEL, "PATCH")) {
-        return;
-    }
     if (request_is_on_leader(q)) {
         fresh_confirm(q, to_handler);
     }

@@ -10,7 +10,6 @@
 #include "admin/http/messages/peek.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/reason.h"
 #include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/tickets.h"
@@ -316,8 +315,7 @@ static void submit_change(struct request *q)
 void api_dead_letters_change(struct request *q)
 {
     struct selection *s = request_state(q, sizeof *s, selection_close);
-    if (!find_name(q, &s->name) || !collect_ids(q, &s->ids) ||
-        !request_has_level(q, LETTERS_LEVEL, "managing dead letters")) {
+    if (!find_name(q, &s->name) || !collect_ids(q, &s->ids)) {
         return;
     }
     bool owns_list = q->scope == NULL || !letters_are_groupless(s->name);

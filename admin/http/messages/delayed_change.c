@@ -3,7 +3,6 @@
 #include "admin/http/core/dates.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
-#include "broker/mqtt/levels.h"
 
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish_timing.h"
@@ -35,8 +34,9 @@ static void changed(struct request *q, struct job *j)
 void delayed_submit_cancel(struct request *q, uint64_t id, job_done_fn *done)
 {
     struct buf caller = {0};
+    caller_put(&caller, q);
     struct command c = {.type = COMMAND_CANCEL,
-                        .cancel = {id, caller_for_history(&caller, q)}};
+                        .cancel = {id, buf_bytes(&caller)}};
     job_submit(q, &c, 0, done);
     buf_close(&caller);
 }
@@ -45,7 +45,8 @@ void delayed_submit_move(struct request *q, struct command_move move,
                          job_done_fn *done)
 {
     struct buf caller = {0};
-    move.caller = caller_for_history(&caller, q);
+    caller_put(&caller, q);
+    move.caller = buf_bytes(&caller);
     job_submit(q, &(struct command){.type = COMMAND_MOVE, .move = move}, 0,
                done);
     buf_close(&caller);
@@ -97,8 +98,7 @@ static bool take_due(struct request *q, uint64_t *due_ms)
 
 bool delayed_parse_move(struct request *q, struct command_move *out)
 {
-    out->on_calendar = q->http->status.level >= CLOCK_LEVEL &&
-                       json_object_get(q->body, "expected_at") != NULL;
+    out->on_calendar = json_object_get(q->body, "expected_at") != NULL;
     return take_due(q, &out->due_ms);
 }
 

@@ -260,8 +260,7 @@ static struct delayed_owner owner_of(const struct target *t)
 
 static const char *parse_timeout(struct api_message *m, const struct request *q)
 {
-    const struct api_limits limits = api_limits_now(q->http);
-    const char *error = api_message_parse(m, q->body, &limits);
+    const char *error = api_message_parse(m, q->body, &q->http->limits);
     if (error != NULL) {
         return error;
     }
@@ -275,7 +274,7 @@ static const char *parse_timeout(struct api_message *m, const struct request *q)
     if (m->command.publish.message.payload.len == 0) {
         return "payload must not be empty; to cancel, use DELETE";
     }
-    return api_timing_parse(m, q->body, &limits, q->now_ms);
+    return api_timing_parse(m, q->body, &q->http->limits, q->now_ms);
 }
 
 /* The answer of a GET has this field, so a program may send its own back. */

@@ -8,7 +8,6 @@
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/backlog.h"
 #include "broker/state/commands/end_group.h"
 #include "broker/state/routing/letters.h"
@@ -378,10 +377,7 @@ static void begin(struct request *q, struct bytes successor)
         bytes_equal_str(query_get(&q->query, "discard"), "true");
     e->command.undeclares =
         bytes_equal_str(query_get(&q->query, "undeclare"), "true");
-    if (group_name_parse(q, &e->command.group) &&
-        (!e->command.undeclares ||
-         request_has_level(q, UNDECLARE_LEVEL, "undeclare")) &&
-        request_has_level(q, QUEUE_LIFE_LEVEL, "deleting or moving a group")) {
+    if (group_name_parse(q, &e->command.group)) {
         request_hurry(q, REQUEST_TIMEOUT_MS);
         survey(q, job_of(q, SURVEY_MS));
     }

@@ -6,7 +6,6 @@
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/tickets.h"
@@ -195,9 +194,7 @@ static void submit(struct request *q, enum command_jobs_action action)
 {
     struct command c = {.type = COMMAND_JOBS, .jobs = {.action = action}};
     if (!group_name_parse(q, &c.jobs.group) ||
-        (action != COMMAND_JOBS_RETRY_ALL && !parse_id(q, &c.jobs.id)) ||
-        !request_has_level(q, SHARE_JOB_CONTROL_LEVEL,
-                           "retrying or deleting a queued message")) {
+        (action != COMMAND_JOBS_RETRY_ALL && !parse_id(q, &c.jobs.id))) {
         return;
     }
     if (job_may_submit(q->http, 1, c.jobs.group.len)) {

@@ -2,13 +2,13 @@
 
 #include "admin/http/core/dates.h"
 #include "admin/http/messages/group_wait.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share_acks.h"
 #include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_fields.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/stream_gaps.h"
+#include "cluster/common/levels.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -342,7 +342,7 @@ void group_policy_strip_defaults(json_t *object, unsigned level)
     {
         if (json_equal(value, json_object_get(object, name)) &&
             level_of(name, value) >
-                (level > FIRST_LEVEL ? level : FIRST_LEVEL)) {
+                (level > SERVING_LEVEL ? level : SERVING_LEVEL)) {
             (void)json_object_del(object, name);
         }
     }

@@ -10,7 +10,7 @@
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/handlers.h"
-#include "broker/mqtt/levels.h"
+#include "cluster/common/levels.h"
 
 #include "admin/http/messages/policies.h"
 #include "base/mem.h"
@@ -477,13 +477,8 @@ static void change(struct request *q, struct bytes value)
 static bool is_supported(struct request *q, struct bytes words)
 {
     const struct share_policy policy = policies_parse(words);
-    return policy.level <= FIRST_LEVEL ||
+    return policy.level <= SERVING_LEVEL ||
            request_has_level(q, policy.level, "this policy");
-}
-
-static bool has_job_control(const struct request *q)
-{
-    return q->http->status.level >= SHARE_JOB_CONTROL_LEVEL;
 }
 
 /* A new policy leaves a paused group paused, unless it says otherwise. */
@@ -496,7 +491,7 @@ static void replace_found(struct request *q, struct job *j)
     policies_warn_of_change(q, group_row_next(&r, &row) ? &row : NULL,
                             buf_bytes(&g->setting), words);
     struct buf edit = {0};
-    buf_add_str(&edit, has_job_control(q) ? SHARE_EDIT_SET : "");
+    buf_add_str(&edit, SHARE_EDIT_SET);
     buf_add(&edit, words.p, words.len);
     change(q, buf_bytes(&edit));
     buf_close(&edit);
@@ -515,8 +510,7 @@ static bool is_joinable(struct request *q)
 {
     struct topic_filter t;
     struct stream_filter stream;
-    if (q->http->status.level < STREAM_LEVEL ||
-        topic_filter_parse(&t, request_parameter(q, 0)) != 0 ||
+    if (topic_filter_parse(&t, request_parameter(q, 0)) != 0 ||
         !stream_filter_parse(&stream, t.filter) || stream.option.len == 0) {
         return true;
     }
@@ -680,16 +674,12 @@ static void resume_found(struct request *q, struct job *j)
 
 void api_groups_pause(struct request *q)
 {
-    if (request_has_level(q, SHARE_JOB_CONTROL_LEVEL, "pausing a group")) {
-        look_up(q, pause_found);
-    }
+    look_up(q, pause_found);
 }
 
 void api_groups_resume(struct request *q)
 {
-    if (request_has_level(q, SHARE_JOB_CONTROL_LEVEL, "resuming a group")) {
-        look_up(q, resume_found);
-    }
+    look_up(q, resume_found);
 }
 
 /* ---- draining: what waits now, in rounds */

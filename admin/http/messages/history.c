@@ -413,8 +413,7 @@ static bool parse_query(struct request *q, struct query_job *s)
 void api_history_search(struct request *q)
 {
     struct query_job *s = mem_zalloc(1, sizeof *s);
-    if (!parse_query(q, s) ||
-        !request_has_level(q, HISTORY_LEVEL, "the history")) {
+    if (!parse_query(q, s)) {
         query_drop(&s->job);
         mem_free(s);
         return;

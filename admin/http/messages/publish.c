@@ -41,13 +41,6 @@ struct api_limits api_limits_of(const struct config *cfg)
     };
 }
 
-struct api_limits api_limits_now(const struct http *h)
-{
-    struct api_limits limits = h->limits;
-    limits.events_reserved = h->status.level >= PRESENCE_LEVEL;
-    return limits;
-}
-
 /* ---- parsing */
 
 static bool is_beyond(size_t value, size_t max)
@@ -71,8 +64,7 @@ static const char *parse_topic(struct topic_publish *t, struct bytes topic,
     if (typo_splits_name(t)) {
         return TYPO_SPLIT_NAME;
     }
-    if (t->kind == TOPIC_RESERVED ||
-        (limits->events_reserved && topic_is_brokers(t->topic))) {
+    if (t->kind == TOPIC_RESERVED || topic_is_brokers(t->topic)) {
         return "this topic is reserved for the broker";
     }
     if (is_beyond(t->topic.len, limits->topic_length_max)) {
@@ -509,11 +501,9 @@ static void compare_as_rounded(const struct request *q, struct api_message *m)
     struct bytes exact = p->message.payload;
     const char *rounded = json_string_value(json_object_getn(
         q->rounded_payloads, (const char *)exact.p, exact.len));
-    if (rounded != NULL && q->http->status.level >= COMPARED_PAYLOAD_LEVEL) {
+    if (rounded != NULL) {
         p->payload_digest =
             step_payload_digest(m->step.request.key, bytes_str(rounded));
-    } else if (rounded != NULL) {
-        p->message.payload = bytes_str(rounded);
     }
 }
 
@@ -567,11 +557,10 @@ static void refuse(struct request *q, const char *place, const json_t *message,
 static const char *parse_message(struct api_message *out,
                                  const struct request *q, const json_t *object)
 {
-    const struct api_limits limits = api_limits_now(q->http);
-    const char *wrong = api_message_parse(out, object, &limits);
-    return wrong != NULL
-               ? wrong
-               : api_timing_parse_optional(out, object, &limits, q->now_ms);
+    const char *wrong = api_message_parse(out, object, &q->http->limits);
+    return wrong != NULL ? wrong
+                         : api_timing_parse_optional(
+                               out, object, &q->http->limits, q->now_ms);
 }
 
 void api_publish_post(struct request *q)

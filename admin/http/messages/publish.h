@@ -27,8 +27,6 @@ struct api_message {
     char error[API_MESSAGE_ERROR_SIZE]; /* for an error that is not static */
 };
 struct api_limits api_limits_of(const struct config *cfg);
-/* The server's limits, and those that depend on the feature level. */
-struct api_limits api_limits_now(const struct http *h);
 /* NULL, or what is wrong with the object, which must outlive the publication;
  * then out->reason says it in MQTT's words. */
 const char *api_message_parse(struct api_message *out, const json_t *object,

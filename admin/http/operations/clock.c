@@ -3,7 +3,6 @@
 #include "admin/http/core/job.h"
 #include "admin/http/core/refusal.h"
 #include "admin/http/operations/handlers.h"
-#include "broker/mqtt/levels.h"
 
 static void applied(struct request *q, struct job *j)
 {
@@ -20,11 +19,7 @@ static void applied(struct request *q, struct job *j)
 
 static void submit(struct request *q, enum clock_action action)
 {
-    if (q->http->status.level < CLOCK_LEVEL) {
-        request_error(q, 409, "CONFLICT",
-                      "this requires feature level 4; upgrade all nodes, or "
-                      "retry in a few seconds if they have just started");
-    } else if (!job_may_submit(q->http, 1, 0)) {
+    if (!job_may_submit(q->http, 1, 0)) {
         request_refuse_change(q);
     } else {
         job_submit(

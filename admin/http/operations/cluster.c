@@ -151,10 +151,7 @@ static void change_run(void *owner, struct job *j)
 static void change_done(struct request *q, struct job *j)
 {
     const struct change_job *c = (struct change_job *)j;
-    if (c->rc == ERR_VERSION) {
-        request_error(q, 409, "CONFLICT",
-                      "replicas need feature level 2; upgrade all nodes first");
-    } else if (c->rc == ERR_DENIED && c->what == CHANGE_MOVE) {
+    if (c->rc == ERR_DENIED && c->what == CHANGE_MOVE) {
         request_error(q, 409, "CONFLICT",
                       "node %llu is live or leaving; to change its address, "
                       "stop it first",

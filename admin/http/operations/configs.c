@@ -2,7 +2,6 @@
  * from, and setting them for all nodes while they run. */
 #include "admin/http/core/settings.h"
 #include "admin/http/operations/config_text.h"
-#include "broker/mqtt/levels.h"
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/definition.h"
@@ -39,8 +38,7 @@ static void configs_run(void *owner, struct job *j)
                 : machine_setting(replica_machine(owner), item.setting);
         buf_add_blob(&c->values, value);
     }
-    c->durable_queues = founding_switch(
-        replica_machine(owner), SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL);
+    c->durable_queues = founding_has_durable_queues(replica_machine(owner));
 }
 
 static json_t *value_json(const struct config_item *item, struct bytes value)
@@ -172,13 +170,6 @@ static bool put_value(struct buf *out, const json_t *value)
     return out->len > 0;
 }
 
-/* Groups would not notice durable_queues when the level rises later. */
-static bool has_level(struct request *q, struct bytes name)
-{
-    return !bytes_equal_str(name, SHARE_DEFAULTS_SETTING) ||
-           request_has_level(q, SHARE_DEFAULTS_LEVEL, SHARE_DEFAULTS_SETTING);
-}
-
 /* False when it was answered. */
 static bool check(struct request *q, struct config *scratch, const char *name,
                   struct bytes value)
@@ -188,7 +179,7 @@ static bool check(struct request *q, struct config *scratch, const char *name,
     if (rc != 0) {
         request_error(q, 400, "BAD_REQUEST", "%s", error);
     }
-    return rc == 0 && has_level(q, bytes_str(name));
+    return rc == 0;
 }
 
 /* All or none. */
@@ -257,7 +248,7 @@ void api_configs_reset(struct request *q)
                       "option \"%s\" is not a cluster-wide option; change it "
                       "in the configuration file",
                       PARAMETER_TEXT(q, 0));
-    } else if (has_level(q, item.name)) {
+    } else {
         setting_set(q, item.setting,
                     item.none.len > 0 ? item.value : (struct bytes){0},
                     changed);

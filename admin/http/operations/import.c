@@ -8,7 +8,6 @@
 #include "base/base64.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/state/commands/import.h"
 
 struct batch {
@@ -193,8 +192,7 @@ static bool add_record(struct request *q, struct batch *b, const json_t *text)
 
 void api_data_import(struct request *q)
 {
-    if (!request_wants_object(q) ||
-        !request_has_level(q, IMPORT_LEVEL, "importing")) {
+    if (!request_wants_object(q)) {
         return;
     }
     const json_t *records = json_object_get(q->body, "records");

@@ -2,12 +2,10 @@
  * stored sink first, so the leader makes them one after the other. */
 #include "admin/http/core/definition.h"
 #include "admin/http/core/routes_barrier.h"
+#include "admin/http/dispatch/dispatch.h"
 #include "admin/http/sinks/draft.h"
 #include "admin/http/sinks/handlers.h"
-#include "admin/http/sinks/leader.h"
-#include "broker/mqtt/levels.h"
 #include "broker/sinks/definition.h"
-#include "broker/sinks/level.h"
 #include "broker/state/model/presence_sinks.h"
 
 static void committed(struct request *q, struct job *j)
@@ -39,19 +37,13 @@ static void read_sinks(struct request *q)
 
 static void begin(struct request *q, job_done_fn *handler)
 {
-    if (sink_request_is_local(q)) {
+    if (request_is_on_leader(q)) {
         *(job_done_fn **)request_state(q, sizeof handler, NULL) = handler;
         turn_take(q, read_sinks);
     }
 }
 
 /* ---- PUT */
-
-static bool has_level(struct request *q, const struct sink_record *record)
-{
-    const struct sink_requirement need = sink_requirement_of(record);
-    return request_has_level(q, need.level, need.feature);
-}
 
 /* Answers the request if a new sink cannot have this filter. */
 static bool admits_filter(struct request *q, const struct sink_samples *all,
@@ -139,9 +131,7 @@ static void put(struct request *q, struct job *j)
         sink_samples_find(j, request_parameter(q, 0));
     struct sink_record record;
     struct buf value = {0};
-    if (!request_has_level(q, SINK_LEVEL, "a sink") ||
-        !sink_draft_read(q, stored, &value, &record) ||
-        !has_level(q, &record)) {
+    if (!sink_draft_read(q, stored, &value, &record)) {
         /* answered */
     } else if (stored == NULL &&
                ((struct sink_samples *)j)->count >= SINKS_MAX) {

@@ -1,7 +1,7 @@
 /* GET /sinks and GET /sinks/{name}. */
 #include "admin/http/core/node_names.h"
+#include "admin/http/dispatch/dispatch.h"
 #include "admin/http/sinks/handlers.h"
-#include "admin/http/sinks/leader.h"
 #include "admin/http/sinks/sample.h"
 #include "broker/sinks/definition.h"
 
@@ -81,7 +81,7 @@ static void reply_list(struct request *q, struct job *j)
 
 void api_sinks_list(struct request *q)
 {
-    if (sink_request_is_local(q)) {
+    if (request_is_on_leader(q)) {
         sink_samples_read(q->http, q, reply_list);
     }
 }
@@ -104,7 +104,7 @@ void sinks_reply_one(struct request *q)
 
 void api_sinks_get(struct request *q)
 {
-    if (sink_request_is_local(q)) {
+    if (request_is_on_leader(q)) {
         sinks_reply_one(q);
     }
 }

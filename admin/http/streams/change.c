@@ -7,7 +7,6 @@
 #include "admin/http/streams/handlers.h"
 #include "admin/http/streams/sample.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/tenant_name.h"
 
 /* The request's state. The body is freed while a command is pending, so this
@@ -128,10 +127,7 @@ static void plan(struct request *q)
 static void begin(struct request *q, struct bytes name,
                   const struct stream_record *draft)
 {
-    if (!request_has_level(q, STREAM_LEVEL, "a stream") ||
-        (draft->tenant.len > 0 &&
-         !request_has_level(q, TENANT_LEVEL, "tenant")) ||
-        !request_is_on_leader(q)) {
+    if (!request_is_on_leader(q)) {
         return;
     }
     struct change *c = request_state(q, sizeof *c, change_close);

@@ -4,7 +4,6 @@
 #include "admin/http/core/stream_offset.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/streams/handlers.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/stream_filter.h"
 
 static void committed(struct request *q, struct job *j)
@@ -47,8 +46,7 @@ void api_streams_seek(struct request *q)
 {
     struct command c = {.type = COMMAND_SEEK};
     if (!group_name_parse(q, &c.seek.group) || !request_wants_object(q) ||
-        !read_offset(q, &c.seek.offset) ||
-        !request_has_level(q, STREAM_LEVEL, "a stream")) {
+        !read_offset(q, &c.seek.offset)) {
         return;
     }
     if (job_may_submit(q->http, 1, c.seek.group.len)) {

@@ -4,7 +4,6 @@
 #include "admin/http/core/refusal.h"
 #include "admin/http/messages/delayed.h"
 #include "base/mem.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/reason.h"
 #include "broker/state/ground/groups/by_name.h"
 #include "broker/state/ground/groups/unclaimed.h"
@@ -38,7 +37,6 @@ struct purge {
     bool has_jobs;    /* one of the purged groups has a backlog */
     /* Of the current slice. */
     const struct machine *machine;
-    uint32_t level;
     size_t visited, found, bytes;
     struct buf rows; /* client ids, topics, message ids or groups */
 };
@@ -212,7 +210,6 @@ static void slice_run(void *owner, struct job *j)
     struct machine *m = replica_machine(owner);
     const struct holdings *all = machine_quotas(m)->holdings;
     p->machine = m;
-    p->level = machine_level(m);
     /* Only once: an emptied holder would give way to one of the same name. */
     if (p->target.kind == HOLDER_UNKNOWN) {
         p->target = resolve(m, all, request_parameter(j->request, 0));
@@ -324,11 +321,6 @@ static struct command next_deletion(const struct purge *p, struct reader *rows)
         return (struct command){.type = COMMAND_CANCEL,
                                 .cancel = {.id = reader_u64(rows)}};
     }
-    if (p->resource == SESSIONS && p->level < TENANT_LEVEL) {
-        return (struct command){
-            .type = COMMAND_KICK,
-            .kick = {.client_id = reader_blob(rows), .session = true}};
-    }
     return (struct command){
         .type = COMMAND_PURGE,
         .purge = {kinds[p->resource], p->target, reader_blob(rows)}};
@@ -371,9 +363,7 @@ void api_tenant_purge(struct request *q)
                       "cannot purge \"%s\"; use sessions, retained, delayed, "
                       "groups or dead-letters",
                       PARAMETER_TEXT(q, 1));
-    } else if ((p->resource == SESSIONS || p->resource == DELAYED ||
-                request_has_level(q, TENANT_LEVEL, "this purge")) &&
-               delayed_filter_parse(q, &from)) {
+    } else if (delayed_filter_parse(q, &from)) {
         delayed_walk_init(&p->delayed, &from);
         p->delayed.visit = visit_delayed;
         p->delayed.ctx = p;

@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "broker/mqtt/bridge_names.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/bridges/private.h"
 
 #include <inttypes.h>
@@ -243,8 +242,7 @@ void bridges_review(struct replica_bridges *b)
 {
     const struct machine *m = b->replica->machine;
     uint64_t now_ms = clock_mono_ms();
-    if (now_ms < b->review_ms || b->ended < b->review_ticket ||
-        machine_level(m) < BRIDGE_LEVEL) {
+    if (now_ms < b->review_ms || b->ended < b->review_ticket) {
         return;
     }
     size_t records = 0;

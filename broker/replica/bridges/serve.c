@@ -2,7 +2,6 @@
 #include "base/clock.h"
 #include "base/utf8.h"
 #include "broker/mqtt/id_set.h"
-#include "broker/mqtt/levels.h"
 #include "broker/replica/bridges/private.h"
 #include "broker/state/backlog/held_plan.h"
 
@@ -332,7 +331,7 @@ void bridges_serve(struct replica_bridges *b, struct bridge_port *port,
     bool is_stored = bridge_find(m, bytes_str(port->local_id), &record);
     const struct bridge_backlog backlog = bridge_backlog_of(m, session.id);
     port->position = bridge_position(m);
-    port->takes_requests = !port->clean && machine_level(m) >= BRIDGE_LEVEL;
+    port->takes_requests = !port->clean;
     port->has_lanes = backlog.has_lanes;
     port->has_backlog = backlog.waiting > 0;
     port->has_held = backlog.held_topics > 0;

@@ -2,7 +2,6 @@
 
 #include "base/log.h"
 #include "broker/config/config.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/state/machine/machine.h"
@@ -160,27 +159,21 @@ void policy_file_propose(struct policy_file *f, const struct machine *m,
     while (reader_left(&r) > 0) {
         struct bytes name = reader_blob(&r);
         struct bytes line = reader_blob(&r);
-        if (f->level >= FILE_DEFINITIONS_LEVEL && f->level < level_of(line)) {
+        if (f->level < level_of(line)) {
             /* Apply would ignore the line, but record it as applied. */
             log_warning("config",
                         "this node's line for %s applies only from feature "
                         "level %u; finish the upgrade of the cluster",
                         LOG_TEXT(name.p, name.len), level_of(line));
-        } else if (f->level >= FILE_DEFINITIONS_LEVEL) {
+        } else {
             propose_line(out, m, name, line);
-        } else if (machine_setting(m, name).len == 0) {
-            put(out, name, line);
-        } else if (!same_policy(machine_setting(m, name), line)) {
-            warn_of_line(name, "the cluster has a different policy");
         }
     }
 }
 
 void policy_file_follow(struct policy_file *f)
 {
-    if (f->level >= FILE_DEFINITIONS_LEVEL) {
-        f->level = 0;
-    }
+    f->level = 0;
 }
 
 void policy_file_close(struct policy_file *f)

@@ -3,8 +3,7 @@
  * one. A pause is no such change.
  *
  * The line that was last applied is stored as a second setting. A policy
- * belongs to the file while it equals that line, or the current one. Below
- * feature level 4, the leader only creates the policies that are missing.
+ * belongs to the file while it equals that line, or the current one.
  * Owner: the cluster thread. */
 #ifndef BROKER_REPLICA_POLICIES_POLICY_FILE_H
 #define BROKER_REPLICA_POLICIES_POLICY_FILE_H

@@ -5,7 +5,6 @@
 #include "base/planted.h"
 #include "base/report/mistake.h"
 #include "broker/limits/redirects.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/control/connect.h"
 #include "broker/session/core/hold.h"
@@ -183,8 +182,6 @@ uint8_t apart_refusal(const struct session *s, const struct packet_connect *p)
     struct connect_facts f = reply_connect_facts(s);
     f.will = p->has_will;
     f.persistent = !p->clean_start || s->expiry_s != 0;
-    f.needs_level =
-        s->connecting->wants_job_requests && h->level < JOB_REQUEST_LEVEL;
     f.expected |= h->redirects == NULL; /* the registry could add nothing */
     const struct connect_verdict v = connect_rule_decide(&f);
     if (v.expect && h->redirects != NULL) {

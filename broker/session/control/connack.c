@@ -4,7 +4,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/job_request.h"
-#include "broker/mqtt/levels.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/connect.h"
 #include "broker/session/control/subscribe.h"
@@ -102,8 +101,7 @@ static bool send_connack(struct session *s, bool present)
     if (s->version == MQTT_5_0) {
         put_response_info(s, list);
     }
-    if (s->connecting->wants_job_requests &&
-        s->host->level >= JOB_REQUEST_LEVEL) {
+    if (s->connecting->wants_job_requests) {
         property_put_pair(list, bytes_str(JOB_REQUESTS_PROPERTY),
                           bytes_str("true"));
         if (s->stayed && !host_may_commit(s->host)) {

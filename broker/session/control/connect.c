@@ -330,7 +330,7 @@ static uint8_t take_will(struct session *s, struct packet_connect *p,
     if (reason == 0 && mount_of(s).len > 0 && !mount_topic(s, &t)) {
         reason = REASON_TOPIC_NAME_INVALID;
     }
-    if (reason == 0 && s->host->events_reserved && topic_is_brokers(t.topic)) {
+    if (reason == 0 && topic_is_brokers(t.topic)) {
         reason = REASON_TOPIC_NAME_INVALID;
     }
     *topic = t.topic;

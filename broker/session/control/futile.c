@@ -13,8 +13,8 @@ bool futile_filter(const struct session *s, struct bytes full)
     if (topic_filter_parse(&t, full) != 0) {
         return false;
     }
-    if (topic_is_event(t.filter)) { /* otherwise, clients may publish there */
-        return s->host->events_reserved && mount_of(s).len == 0;
+    if (topic_is_event(t.filter)) {
+        return mount_of(s).len == 0;
     }
     return topic_starts_with(t.filter, "$exclusive") ||
            topic_starts_with(t.filter, "$oshare");

@@ -1,7 +1,6 @@
 #include "broker/session/control/job_terms.h"
 
 #include "broker/mqtt/job_request.h"
-#include "broker/mqtt/levels.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/digest.h"
 
@@ -14,12 +13,10 @@ struct job_terms job_terms_read(const struct session *s,
     if (terms.error == NULL) {
         terms.error = job_token_parse(&token, properties);
     }
-    if (token.len > 0 && s->host->level >= JOB_CLAIMS_LEVEL) {
+    if (token.len > 0) {
         const struct delayed_owner user = {.name = session_username(s)};
         terms.options.claim = digest_of(user, (struct bytes){0}, token).high;
     }
-    /* Below that level, it is ignored, as the older nodes do. */
-    terms.options.max_deliveries &= s->host->level >= JOB_LIMIT_LEVEL;
     return terms;
 }
 
@@ -29,9 +26,6 @@ const char *job_terms_refusal(const struct session *s,
 {
     if (terms->error != NULL || !job_options_are_set(terms->options)) {
         return terms->error;
-    }
-    if (s->host->level < JOB_REQUEST_LEVEL) {
-        return "job-properties and job-concurrency require feature level 4";
     }
     if (terms->options.claim != 0 && (qos != 1 || s->durable)) {
         return "job-token requires QoS 1 and a session expiry of 0";

@@ -12,7 +12,6 @@ struct job_terms {
     const char *error; /* a reason string; NULL: the options are valid */
 };
 
-/* Below its feature level a token has no effect, as on the older nodes. */
 struct job_terms job_terms_read(const struct session *s,
                                 struct bytes properties);
 /* Why this filter cannot have the options, or NULL. */

@@ -36,7 +36,7 @@ enum session_decision
 stream_authorize(struct session *s, const struct topic_filter *t, uint8_t qos)
 {
     struct stream_filter f;
-    if (!s->host->streams_enabled || !stream_filter_parse(&f, t->filter)) {
+    if (!stream_filter_parse(&f, t->filter)) {
         return ask(s, t->filter, qos);
     }
     struct buf name = {0};
@@ -60,9 +60,6 @@ uint8_t stream_refusal(const struct session *s, const struct topic_filter *t,
                        uint64_t offset)
 {
     struct stream_filter f;
-    if (!s->host->streams_enabled) {
-        return REASON_IMPLEMENTATION_SPECIFIC;
-    }
     if (!stream_filter_parse(&f, t->filter)) {
         return REASON_TOPIC_FILTER_INVALID;
     }

@@ -76,8 +76,7 @@ static const struct sentence sentences[] = {
      "$oshare, $delayed or $events, "
      "which cannot be subscribed to"},
     {PACKET_SUBACK, REASON_IMPLEMENTATION_SPECIFIC,
-     "streams need cluster feature level 3, and a stream-offset of earliest, "
-     "latest or a UNIX time in microseconds"},
+     "stream-offset must be earliest, latest or a UNIX time in microseconds"},
     {PACKET_SUBACK, REASON_PACKET_ID_IN_USE,
      "the packet identifier is in use by an in-flight message"},
     {PACKET_SUBACK, REASON_QUOTA_EXCEEDED,

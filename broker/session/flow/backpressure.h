@@ -27,6 +27,7 @@
 #define BROKER_SESSION_FLOW_BACKPRESSURE_H
 
 #include "base/list.h"
+#include "broker/mqtt/levels.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/forward.h"

@@ -1,7 +1,6 @@
 #include "broker/session/flow/job_report.h"
 
 #include "broker/mqtt/job_request.h"
-#include "broker/mqtt/levels.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/job_list.h"
 #include "broker/session/flow/returns.h"
@@ -173,8 +172,7 @@ void job_report_failed(const struct held_job *job,
 void job_report_extended(struct consumer *c)
 {
     const struct session_host *h = c->session->host;
-    if (c->next_extended_ms == 0 || h->now_ms < c->next_extended_ms ||
-        h->level < JOB_REQUEST_LEVEL) {
+    if (c->next_extended_ms == 0 || h->now_ms < c->next_extended_ms) {
         return;
     }
     c->next_extended_ms = h->now_ms + JOB_EXTENDED_INTERVAL_MS;

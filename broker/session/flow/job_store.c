@@ -1,6 +1,5 @@
 #include "broker/session/flow/job_store.h"
 
-#include "broker/mqtt/levels.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/flow/job_list.h"
@@ -29,7 +28,7 @@ bool job_store_sent(struct held_job *job)
 {
     const struct session *s = job->list->consumer->session;
     const struct router_group *g = durable_group(job->list);
-    if (!job->stored && g != NULL && s->host->level >= DURABLE_POLICY_LEVEL) {
+    if (!job->stored && g != NULL) {
         const struct command c = {
             .type = COMMAND_PASS,
             .pass = {.group = buf_bytes(&g->full),

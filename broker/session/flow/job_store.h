@@ -11,7 +11,7 @@
  * while the group is in memory. */
 void job_store_list(struct job_list *l);
 /* Proposes a sent job of a transient list, unless that was done before. False
- * if the group is in memory, or the cluster is below DURABLE_POLICY_LEVEL. */
+ * if the group is in memory. */
 bool job_store_sent(struct held_job *job);
 /* The client has rejected a sent job that has no id. If the group is durable,
  * the job is stored, and the rejection is reported once it has its id. */

@@ -2,7 +2,6 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/job_request.h"
-#include "broker/mqtt/levels.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/job_report.h"
@@ -47,9 +46,6 @@ static enum step_refusal check(const struct publishing *w,
                                struct deliveries found)
 {
     const struct held_job *job = found.latest;
-    if (w->session->host->level < JOB_REQUEST_LEVEL) {
-        return STEP_JOBS_NEED_LEVEL;
-    }
     if (job == NULL) {
         return found.has_ended ? STEP_OK : STEP_JOB_NOT_HELD;
     }
@@ -78,8 +74,7 @@ void job_failure_note_refusal(const struct publishing *w,
     const struct consumer *c = consumer_of(w->session);
     bool is_repeat = refusal == STEP_JOB_AMBIGUOUS && p->dup;
     struct job_request request;
-    if (c == NULL || is_repeat || w->session->host->level < JOB_REQUEST_LEVEL ||
-        !job_request_is_topic(p->topic) ||
+    if (c == NULL || is_repeat || !job_request_is_topic(p->topic) ||
         job_request_parse(&request, p->topic, p->properties.raw) ==
             STEP_BAD_JOB_TOPIC) {
         return;
@@ -140,13 +135,10 @@ static void propose(struct publishing *w, const struct held_job *job,
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
     uint8_t error[JOB_TRACE_MAX];
-    if (failure.action == JOB_RELEASE &&
-        (s->host->level < JOB_RELEASE_LEVEL || job->qos == 2)) {
+    if (failure.action == JOB_RELEASE && job->qos == 2) {
         failure.action = JOB_RETRY;
     }
-    failure.error = s->host->level >= JOB_TRACE_LEVEL
-                        ? job_trace_clean(error, p->payload)
-                        : job_error_line(error, p->payload);
+    failure.error = job_trace_clean(error, p->payload);
     if (p->qos == 0) {
         job_report_failed(job, &failure);
         returns_post_now(s); /* in one command, its PUBACK would apply first */

@@ -2,7 +2,6 @@
 
 #include "base/counter.h"
 #include "base/discard.h"
-#include "broker/mqtt/levels.h"
 #include "broker/mqtt/typos.h"
 #include "broker/mqtt/unforwarded.h"
 #include "broker/session/core/mount.h"
@@ -39,9 +38,6 @@ bool misaddressed_redirect(struct publishing *w)
     }
     if (publisher_gets_reason(w) && !is_unforwarded(w)) {
         host_state(s->host)->refusal = error_of(w);
-        return false;
-    }
-    if (s->host->level < MISADDRESSED_LEVEL) {
         return false;
     }
     w->topic = to;

@@ -4,7 +4,6 @@
 #ifndef BROKER_SESSION_PUBLISH_ROUTE_H
 #define BROKER_SESSION_PUBLISH_ROUTE_H
 
-#include "broker/mqtt/levels.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/publish/publishing.h"
 
@@ -38,8 +37,7 @@ INLINED const struct router_match *find_route(struct publishing *w)
 static inline bool may_follow_stored(const struct publishing *w)
 {
     const struct session *s = w->session;
-    return s->own_bridge && !s->none_stored && w->packet.qos == 1 &&
-           s->host->level >= BRIDGE_INCOMING_LEVEL;
+    return s->own_bridge && !s->none_stored && w->packet.qos == 1;
 }
 
 /* Other messages take the log only for their order; see line.h. */

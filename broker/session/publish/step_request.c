@@ -2,7 +2,6 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/job_request.h"
-#include "broker/mqtt/levels.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/publish/refused.h"
@@ -22,11 +21,6 @@ enum step_refusal step_request_read(struct publishing *w)
     }
     if (refusal == STEP_OK) {
         refusal = step_parse_properties(&w->step, p->properties.raw);
-    }
-    /* Nodes below this level cannot check the condition, so it is ignored. */
-    if (w->step.keeps_job && w->session->host->level < JOB_CONDITION_LEVEL) {
-        w->step.job = 0;
-        w->step.keeps_job = false;
     }
     w->is_step = !step_is_empty(&w->step);
     return refusal != STEP_OK ? refusal

@@ -2,6 +2,7 @@
 
 #include "broker/mqtt/decimal.h"
 #include "broker/mqtt/levels.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
 
@@ -46,4 +47,9 @@ bool founding_switch(const struct machine *m, const char *setting,
     }
     return bytes_equal_str(value, "true") || founding_level(m) >= level ||
            m->level >= SHARED_QUEUES_LEVEL;
+}
+
+bool founding_has_durable_queues(const struct machine *m)
+{
+    return founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL);
 }

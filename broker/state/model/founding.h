@@ -22,5 +22,7 @@ void founding_record(struct machine *m);
  * on. It is always off below `level`. */
 bool founding_switch(const struct machine *m, const char *setting,
                      uint32_t level);
+/* The same for the setting durable_queues. */
+bool founding_has_durable_queues(const struct machine *m);
 
 #endif

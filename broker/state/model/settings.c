@@ -286,8 +286,8 @@ void settings_policy_with(const struct machine *m, struct bytes name,
         out->tenant = sink_tenant(m, name);
     }
     /* Sinks have their own retries, and a stream keeps its readers' messages. */
-    if (founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL) &&
-        !sink_reserves_group(m, name) && !stream_is_named_by(filter)) {
+    if (founding_has_durable_queues(m) && !sink_reserves_group(m, name) &&
+        !stream_is_named_by(filter)) {
         share_defaults_apply(out, name, m->level);
     }
     stream_adjust_policy(m, name, filter, out);

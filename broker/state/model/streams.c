@@ -308,8 +308,7 @@ void stream_adjust_policy(const struct machine *m, struct bytes group,
         /* Its backlog stays in the stream, and a limit would leave gaps. */
         p->max_messages = 0;
         p->max_bytes = 0;
-        if (founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL) &&
-            !sink_reserves_group(m, group)) {
+        if (founding_has_durable_queues(m) && !sink_reserves_group(m, group)) {
             share_defaults_apply(p, bytes_str("$queue"), machine_level(m));
         }
     }

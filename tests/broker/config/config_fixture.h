@@ -175,7 +175,7 @@ static const struct number {
     NUMBER("client_message_rate", limits.client_messages_rate, 0, UINT32_MAX),
     QUANTITY("cluster_election_timeout", election_ms, 100, 60000,
              "milliseconds"),
-    NUMBER("cluster_feature_level", feature_level, 3, 10),
+    NUMBER("cluster_feature_level", feature_level, 9, 10),
     QUANTITY("cluster_heartbeat", heartbeat_ms, 10, 10000, "milliseconds"),
     QUANTITY("cluster_lease", lease_ms, 300, 60000, "milliseconds"),
     NUMBER("connect_rate", limits.connect_rate, 0, UINT32_MAX),

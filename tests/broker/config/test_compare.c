@@ -78,7 +78,7 @@ Test(config_compare, each_option_of_the_start_is_warned_of)
                    {"busy_poll", "5"},
                    {"cluster_advertise", "a:1"},
                    {"cluster_election_timeout", "501"},
-                   {"cluster_feature_level", "3"},
+                   {"cluster_feature_level", "9"},
                    {"cluster_heartbeat", "51"},
                    {"cluster_lease", "1501"},
                    {"cluster_name", "x"},

@@ -169,7 +169,7 @@ Test(config, numbers_reach_from_their_lowest_to_their_highest)
 Test(config, numbers_outside_are_refused)
 {
     for (size_t i = 0; i < NUMBERS; i++) {
-        if (numbers[i].min > 0 &&
+        if (numbers[i].min > 0 && !is(&numbers[i], "cluster_feature_level") &&
             !is(&numbers[i], "max_subscriptions")) { /* 0: no limit */
             expect_number_refused(&numbers[i], numbers[i].min - 1);
         }
@@ -179,6 +179,13 @@ Test(config, numbers_outside_are_refused)
         }
         expect_refused(&numbers[i], "18446744073709551616");
     }
+}
+
+Test(config, an_earlier_feature_level_is_refused_with_a_remedy)
+{
+    cr_assert_eq(load("cluster_feature_level 8\n"), ERR_SYNTAX);
+    cr_assert_not_null(strstr(errors, "must be an integer from 9 to 10"));
+    cr_assert_not_null(strstr(errors, "remove this line"));
 }
 
 Test(config, what_is_no_whole_number_is_refused)

@@ -102,6 +102,4 @@ Test(connect_rule, the_rare_states_of_a_node_admit_no_client)
     cr_expect_str_eq(answer((struct connect_facts){.not_member = true}),
                      "0x9C");
     cr_expect_str_eq(answer((struct connect_facts){.log_full = true}), "0x88");
-    const struct connect_facts old = {.starting = true, .needs_level = true};
-    cr_expect_str_eq(answer(old), "closed");
 }

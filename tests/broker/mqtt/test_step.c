@@ -156,7 +156,8 @@ Test(step, a_relay_removes_the_condition_of_progress)
 
 Test(step, the_codes_of_the_two_final_outcomes_are_unique)
 {
-    for (enum step_refusal r = STEP_OK + 1; r < STEP_REFUSALS; r++) {
+    for (enum step_refusal r = STEP_OK + 1; r < STEP_REFUSALS;
+         r = r == STEP_TOO_LARGE ? STEP_KEYS_FULL : r + 1) {
         cr_assert_geq(step_refusal_code(r), 0x80);
         cr_assert_eq(step_refusal_code(r) == 0x80, r == STEP_JOB_FINISHED);
         cr_assert_eq(step_refusal_code(r) == 0x83,

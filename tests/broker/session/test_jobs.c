@@ -542,19 +542,15 @@ static void extend_often(struct client *c)
     rig_turn();
 }
 
-Test(jobs, extensions_are_reported_after_unsubscribe_from_level_4_on)
+Test(jobs, extensions_are_reported_after_unsubscribe)
 {
     struct membership m = clean_member();
     subscribe(m.client, "$share/g/job", 1);
     assign(&m, 1, 1);
     expect_job(m.client, 1);
-    rig.host.level = 4;
     extend_often(m.client);
     send_unsubscribe(m.client, "$share/g/job");
-    rig.host.level = 3;
-    extend_often(m.client);
     cr_assert_eq(count_reports(REPORT_EXTENDED), 0);
-    rig.host.level = 4;
     extend_often(m.client);
     cr_assert_eq(count_reports(REPORT_EXTENDED), 1);
 }

@@ -617,12 +617,9 @@ Test(publish, other_nodes_wait_when_another_worker_has_much_of_theirs)
     mem_free(big);
 }
 
-Test(publish, events_become_reserved_for_a_client_that_has_published_there)
+Test(publish, events_are_reserved)
 {
     struct client *c = connected(MQTT_5_0, "c");
-    publish(c, "$events/mine", "x", 1, 1);
-    expect_ack(c, PACKET_PUBACK, 1, REASON_NO_MATCHING_SUBSCRIBERS);
-    rig.host.events_reserved = true;
     publish(c, "$events/mine", "x", 1, 2);
     expect_ack(c, PACKET_PUBACK, 2, REASON_TOPIC_NAME_INVALID);
 }

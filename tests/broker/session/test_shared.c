@@ -269,8 +269,9 @@ Test(shared, what_a_member_leaves_of_a_group_now_durable_is_the_machines)
     client_gone(a);
     rig_turn();
     expect_nothing(d);
-    cr_assert_eq(count_proposed(COMMAND_PASS), 1, "x was begun");
+    cr_assert_eq(count_proposed(COMMAND_PASS), 2);
     const struct command *c = last_proposed(COMMAND_PASS);
+    cr_assert_eq(c->pass.sent_to.qos, 1, "the machine knows what was begun");
     cr_assert(bytes_equal_str(c->pass.group, "$share/g/t"));
     cr_assert(bytes_equal_str(c->pass.message.payload, "y"));
     forget();

@@ -40,15 +40,10 @@ Test(step_request, a_key_takes_the_log_and_the_next_message_has_none)
     cr_assert_eq(count_proposed(COMMAND_STEP), 2);
 }
 
-Test(step_request, older_nodes_are_not_asked_whether_a_job_is_unfinished)
+Test(step_request, a_guard_does_not_finish_its_job)
 {
     struct client *c = connected(MQTT_5_0, "c");
     const struct buf *guard = with("if-job-unfinished", "7");
-    rig.host.level = JOB_CONDITION_LEVEL - 1;
-    publish_with(c, "t", "x", 1, 1, true, guard);
-    cr_assert_eq(count_proposed(COMMAND_PUBLISH), 1);
-    cr_assert_eq(count_proposed(COMMAND_STEP), 0);
-    rig.host.level = JOB_CONDITION_LEVEL;
     publish_with(c, "t", "x", 1, 2, true, guard);
     const struct command_step *step =
         &last_proposed(COMMAND_STEP)->publish.step;

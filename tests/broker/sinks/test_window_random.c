@@ -197,8 +197,10 @@ static void feed_ordered(size_t head)
             feed_job(job);
             head++;
         }
-        in_head[job->topic] |= job->location == HEAD;
-        has_lane[job->topic] |= job->location == KEY_LANE;
+        in_head[job->topic] |=
+            job->location == HEAD || job->location == RETRY_LANE;
+        has_lane[job->topic] |=
+            job->location == KEY_LANE || job->location == RETRY_LANE;
     }
 }
 
@@ -228,12 +230,16 @@ static int compare_entries(const void *a, const void *b)
     return *(const uint64_t *)a < *(const uint64_t *)b ? -1 : 1;
 }
 
-static void move_followers(struct bytes blockers)
+static void move_keys(struct bytes blockers)
 {
     uint64_t entries[MESSAGES_MAX + LATE];
     size_t count = 0;
     for (struct reader r = reader_of(blockers); reader_left(&r) > 0;) {
-        struct job *blocker = job_of(reader_uvarint(&r));
+        const struct sink_retry retry = sink_retry_decode(&r);
+        struct job *blocker = job_of(retry.entry);
+        blocker->location = RETRY_LANE;
+        blocker->due_ms = world.now_ms + retry.delay_ms;
+        blocker->attempt = retry.attempt;
         for (struct job *j = blocker + 1; j < world.jobs + world.count; j++) {
             if (j->topic == blocker->topic && j->location == HEAD) {
                 j->location = KEY_LANE;
@@ -261,9 +267,9 @@ static void move_to_disk(void)
         job->attempt = w->spills[i].retry.attempt;
     }
     w->spill_count = 0;
-    sink_window_blockers(w, world.now_ms, &blockers);
+    (void)sink_window_leavers(w, world.now_ms, &blockers);
     if (blockers.len > 0) {
-        move_followers(buf_bytes(&blockers));
+        move_keys(buf_bytes(&blockers));
     }
     buf_close(&blockers);
 }

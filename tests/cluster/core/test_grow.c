@@ -313,17 +313,3 @@ Test(grow, a_former_leader_stays_promoted_right_after_its_demotion)
         cr_assert(member_of(id).voter, "round %d", (int)round);
     }
 }
-
-Test(grow, replicas_need_machine_level_2)
-{
-    for (uint64_t id = 1; id <= NODES; id++) {
-        node_create(id, NODES);
-    }
-    nodes[3].core->opt.level = 1;
-    link_all();
-    run(3000);
-    struct core *leader = nodes[leader_id()].core;
-    cr_assert_eq(core_member_set_voter(leader, follower_id(), false),
-                 ERR_VERSION);
-    cr_assert_eq(core_member_add_as(leader, 4, "node4:1", true), ERR_VERSION);
-}

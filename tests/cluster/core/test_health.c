@@ -24,7 +24,7 @@ static void start(void)
     health_init(&health, &(struct cluster_health){0}, LEASE_MS, now);
     for (uint64_t id = 1; id <= NODES; id++) {
         resources[id] = (struct resource_report){0};
-        reports[id] = (struct health_report){.present = true};
+        reports[id] = (struct health_report){0};
         speed[id] = 100;
     }
 }
@@ -225,19 +225,6 @@ Test(health, a_low_disk_counts_only_when_it_holds_the_others_back)
     cr_assert_eq(health.nodes[2].cause, CLUSTER_CAUSE_DISK_FULL);
 }
 
-Test(health, a_node_of_an_older_version_is_always_waited_for)
-{
-    reports[2].present = false;
-    resources[2].behind = true;
-    run(30000);
-    cr_assert_eq(summary.behind, BIT(2));
-    cr_assert(health.verdict.active);
-    reports[3].present = false;
-    run(STEP_MS);
-    cr_assert_not(health.verdict.active);
-    cr_assert_not(health.verdict.needs_all);
-}
-
 Test(health, a_silent_voter_is_no_part_of_a_healthy_majority)
 {
     silent = BIT(3);
@@ -325,7 +312,7 @@ Test(health, a_verdict_survives_encoding_and_a_truncated_one_is_rejected)
     for (size_t len = 0; len <= b.len; len++) {
         struct reader in = reader_of(bytes_of(b.data, len));
         health_verdict_decode(&got, &in);
-        cr_assert_eq(in.failed, len != 0 && len != b.len);
+        cr_assert_eq(in.failed, len != b.len);
     }
     cr_assert_eq(memcmp(&got.nodes, &sent.nodes, sizeof got.nodes), 0);
     cr_assert(got.needs_all && !got.active && got.lagging == BIT(2));

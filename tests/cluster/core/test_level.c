@@ -112,6 +112,28 @@ static void set_links(uint64_t id, bool up)
     }
 }
 
+/* The new version serves from level 2 on, and offers level 3. */
+static void restart_upgraded(uint64_t id)
+{
+    nodes[id].core->opt.level = 3;
+    nodes[id].core->opt.serving_level = 2;
+    set_links(id, false);
+    run(3 * LEASE);
+    set_links(id, true);
+    run(5000);
+}
+
+Test(level, a_node_below_its_serving_level_refuses_older_peers)
+{
+    start_at_level_1();
+    restart_upgraded(1);
+    cr_assert_eq(nodes[1].core->met, 0);
+    cr_assert_eq(core_lease_until(nodes[1].core), 0);
+    cr_assert_neq(core_lease_until(nodes[2].core), 0);
+    cr_assert_eq(nodes[2].level, 1);
+    cluster_end();
+}
+
 /* Upgrades all others while this member is away, and then the member. */
 static void expect_the_level_to_wait_for(uint64_t id)
 {

@@ -5,13 +5,7 @@ enum outcome { WAITING, CURRENT, STALE };
 
 static enum outcome outcome;
 
-static void start(void)
-{
-    offered_level = READ_INDEX_LEVEL;
-    cluster_start();
-}
-
-TestSuite(read_index, .init = start, .fini = cluster_end);
+TestSuite(read_index, .init = cluster_start, .fini = cluster_end);
 
 static void done(struct cluster_read *r, bool current)
 {
@@ -75,28 +69,4 @@ Test(read_index, a_lost_round_is_repeated)
     cuts[leader_id()] = 0;
     run(60);
     cr_assert_eq(outcome, CURRENT);
-}
-
-Test(read_index_in_upgrade, a_waiting_read_sends_few_frames,
-     .fini = cluster_end)
-{
-    offered_level = READ_INDEX_LEVEL - 1;
-    cluster_start();
-    cuts[leader_id()] = UINT64_MAX;
-    size_t before = frame_next;
-    cr_assert_eq(read_for(follower_id(), 200), WAITING);
-    cr_assert_lt(frame_next - before, 40, "%zu frames", frame_next - before);
-}
-
-Test(read_index_in_upgrade, a_read_renews_the_lease_at_once,
-     .fini = cluster_end)
-{
-    offered_level = READ_INDEX_LEVEL - 1;
-    cluster_start();
-    uint64_t id = follower_id();
-    for (int i = 0; i < 3; i++) {
-        uint64_t began = now;
-        cr_assert_eq(read_for(id, 1 + ROUND_TRIP_MS), CURRENT);
-        cr_assert_gt(nodes[id].core->lease.since, began);
-    }
 }

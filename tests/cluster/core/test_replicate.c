@@ -17,7 +17,6 @@ static void set_election_timeout(uint64_t id, unsigned ms)
  */
 static void start(void)
 {
-    offered_level = 3;
     thrifty_rounds = true;
     cluster_start();
     leader = leader_id();

@@ -118,18 +118,6 @@ Test(resources, a_node_that_is_down_exerts_no_pressure_but_keeps_its_capacity)
     cr_assert_eq(s->memory_capacity, 97);
 }
 
-Test(resources, the_request_of_an_older_version_has_no_report)
-{
-    struct lease_ask ask = {.level = 1, .resources.behind = true};
-    struct buf b = {0};
-    lease_ask_encode(&ask, &b);
-    struct reader in = reader_of(bytes_of(b.data, 84));
-    cr_assert_eq(lease_ask_decode(&ask, &in), 0);
-    cr_assert_eq(ask.level, 1);
-    cr_assert_not(ask.resources.behind);
-    buf_close(&b);
-}
-
 Test(resources, a_leader_whose_log_stays_held_hands_over)
 {
     uint64_t held_id = leader_id();

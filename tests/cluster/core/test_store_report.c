@@ -59,7 +59,7 @@ Test(store_report, the_voter_with_the_emptiest_pages_counts)
     cr_assert_eq(s.snapshot_paused, 0);
 }
 
-Test(store_report, a_report_survives_encoding_and_may_be_absent)
+Test(store_report, a_report_survives_encoding_and_must_be_whole)
 {
     const struct store_report sent = {.usable = UINT64_C(1) << 40,
                                       .page_percent = 290,
@@ -73,6 +73,6 @@ Test(store_report, a_report_survives_encoding_and_may_be_absent)
     cr_assert(got.snapshot_paused && !got.snapshot_no_space);
     cr_assert_not(got.snapshot_ready);
     store_report_decode(&got, &in);
-    cr_assert(reader_done(&in) && got.usable == 0);
+    cr_assert(in.failed);
     buf_close(&b);
 }

@@ -147,26 +147,6 @@ Test(selector, a_delayed_message_survives_the_loss_of_its_address)
     cr_assert_eq(rights_judge(buf_bytes(&packed), &due, &blocked), AVOCET_DENY);
 }
 
-/* Decodes the entries as version 0.1.0 does. */
-Test(selector, the_previous_version_reads_no_grant)
-{
-    cr_assert(parse(ALLOW_IF("'username_re':'^admin$'"), NULL));
-    cr_assert_eq(rights_level(buf_bytes(&packed)), 2);
-    cr_assert_eq(rights_count(buf_bytes(&packed)), 1);
-    struct reader in = reader_of(buf_bytes(&packed));
-    cr_assert_eq(reader_u8(&in), 1);
-    unsigned denials = 0;
-    while (reader_left(&in) > 0 && !in.failed) {
-        uint8_t flags = reader_u8(&in);
-        (void)reader_u8(&in);
-        (void)reader_blob(&in);
-        cr_assert_eq(flags & RIGHT_ALLOW, 0);
-        denials += (flags & RIGHT_PUBLISH) != 0 ? 1 : 0;
-    }
-    cr_assert(reader_done(&in));
-    cr_assert_eq(denials, 1);
-}
-
 Test(selector, rules_without_conditions_keep_their_encoding)
 {
     cr_assert(parse("[" ALLOW("'topic':'a','id':7,'description':'x','zone':"
@@ -174,7 +154,6 @@ Test(selector, rules_without_conditions_keep_their_encoding)
                     NULL),
               "%s", error);
     cr_assert(bytes_equal(buf_bytes(&packed), bytes_str("\1\7\37\1a")));
-    cr_assert_eq(rights_level(buf_bytes(&packed)), 1);
 }
 
 Test(selector, conditions_are_shown_as_they_were_given)

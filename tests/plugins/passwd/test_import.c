@@ -42,36 +42,29 @@ Test(import, emqx_users_keep_their_passwords)
     static const struct {
         struct record_emqx how;
         const char *hash;
-        unsigned level;
     } cases[] = {
-        {{0}, SHA256_PREFIX, 2},
-        {{"md5", "suffix", NULL, 0}, "82C739B10A1B7B202DFB3B77A35E248C", 2},
+        {{0}, SHA256_PREFIX},
+        {{"md5", "suffix", NULL, 0}, "82C739B10A1B7B202DFB3B77A35E248C"},
         {{"sha", "suffix", NULL, 0},
-         "3937782c4896cd279c16a89800d35221fcb01f3a",
-         2},
+         "3937782c4896cd279c16a89800d35221fcb01f3a"},
         {{"SHA512", "suffix", NULL, 0},
          "02193d9db84624dc4b8825a68ba0e03d67390aa58612fac5038f36ad924f0b9f"
-         "3b74f282e692760ed521006ba2bad1902d672a4f58f259c7b011f4de12662003",
-         2},
+         "3b74f282e692760ed521006ba2bad1902d672a4f58f259c7b011f4de12662003"},
         {{"sha256", "disable", NULL, 0},
-         "36296059cca8b7c7c7a52ff12abe53eb374d509d480f69bb673ac2566ea0b53f",
-         2},
+         "36296059cca8b7c7c7a52ff12abe53eb374d509d480f69bb673ac2566ea0b53f"},
         {{"pbkdf2", NULL, "sha256", 4096},
-         "31d7f6251ee75561b98fc625548556c66052da92",
-         2},
+         "31d7f6251ee75561b98fc625548556c66052da92"},
         {{"pbkdf2", "disable", "ripemd160", 2},
-         "aa8f8aed95dc2e7797665390fc5623a7e0704f42",
-         2},
-        {{"plain", "prefix", NULL, 0}, "abc123wonder", 1},
-        {{"plain", "suffix", NULL, 0}, "wonderabc123", 1},
-        {{"plain", "disable", NULL, 0}, "wonder", 1},
+         "aa8f8aed95dc2e7797665390fc5623a7e0704f42"},
+        {{"plain", "prefix", NULL, 0}, "abc123wonder"},
+        {{"plain", "suffix", NULL, 0}, "wonderabc123"},
+        {{"plain", "disable", NULL, 0}, "wonder"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct record r = import(cases[i].how, cases[i].hash);
         cr_expect(accepts(&r, bytes_str("wonder")), "%s", cases[i].hash);
         cr_expect_not(accepts(&r, bytes_str("Wonder")), "%s", cases[i].hash);
         cr_expect_not(accepts(&r, bytes_str("")), "%s", cases[i].hash);
-        cr_expect_eq(record_level(&r), cases[i].level, "%s", cases[i].hash);
     }
 }
 
@@ -79,7 +72,6 @@ Test(import, bcrypt_is_recognized_and_verified_off_the_event_loop)
 {
     struct record r = import((struct record_emqx){0}, BCRYPT_U_STAR_U);
     cr_assert(record_is_slow(&r));
-    cr_assert_eq(record_level(&r), 2);
     cr_assert(accepts(&r, bytes_str("U*U")));
     cr_assert_not(accepts(&r, bytes_str("U*V")));
     cr_assert_not(accepts(&r, bytes_of("U*U\0x", 5)));
@@ -109,7 +101,6 @@ Test(import, dynamic_security_clients_keep_their_passwords)
     cr_assert_null(record_add_dynsec(&text, hash, salt, 101));
     struct record r = parse_and_close(&text);
     cr_assert(accepts(&r, bytes_str("wonder")));
-    cr_assert_eq(record_level(&r), 1);
 }
 
 Test(import, errors_name_the_cause)

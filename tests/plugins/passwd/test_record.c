@@ -186,7 +186,6 @@ Test(record, hashes_of_mosquitto_go_auth)
     cr_assert_not(is_password(GO_AUTH, "wonders"));
     cr_assert_null(record_parse(&r, bytes_str(GO_AUTH)));
     cr_assert(record_is_slow(&r));
-    cr_assert_eq(record_level(&r), 3);
     const char *error = record_parse(&r, bytes_str("PBKDF2$sha512$3$YWJjMTIz$"));
     cr_assert_not_null(strstr(error, "malformed PBKDF2$ hash"));
 }

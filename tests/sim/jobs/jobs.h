@@ -45,7 +45,7 @@ enum trouble {
     TROUBLE_ABANDONED, /* one job is never acknowledged */
     TROUBLE_HANG_UPS,  /* of consumers */
     TROUBLE_NODES,     /* they crash and restart */
-    TROUBLE_UPGRADE,   /* from feature level 2 or 3, node by node */
+    TROUBLE_UPGRADE,   /* from the previous level, node by node */
     TROUBLE_MIXED,     /* unsubscribes, pauses, hang-ups and nodes */
     TROUBLES,
 };

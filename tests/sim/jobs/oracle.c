@@ -15,7 +15,7 @@ static bool has_node_faults(const struct jobs_scenario *s)
     return s->trouble >= TROUBLE_NODES;
 }
 
-/* Does anything happen that may use an attempt? Below level 3, all does. */
+/* Does anything happen that may use an attempt? */
 static bool has_blame(const struct jobs_scenario *s)
 {
     return s->trouble > TROUBLE_PAUSES && s->trouble != TROUBLE_NODES;
@@ -154,10 +154,7 @@ static void note_report(struct jobs *j, uint64_t node, struct bytes encoded)
               report->allowance, report->stalled, report->excused);
     sim_totals.returns += report->kind == REPORT_RETURN;
     sim_totals.time_outs += report->kind == REPORT_TIMED_OUT;
-    if (machine_level(j->reference) < 3) {
-        sim_fail("a report is in the log below level 3");
-    } else if (report->kind == REPORT_TIMED_OUT &&
-               !may_time_out(&j->scenario)) {
+    if (report->kind == REPORT_TIMED_OUT && !may_time_out(&j->scenario)) {
         sim_fail("J5: a job times out although each one meets the time-out");
     }
 }
@@ -197,9 +194,6 @@ void jobs_oracle_command(struct jobs *j, uint64_t node, const struct command *c,
         job->rank = ++j->ranks;
         job->id = result->id;
         sim_totals.jobs++;
-    } else if (c->type == COMMAND_CLOSED && machine_level(j->reference) < 3 &&
-               (c->closed.excused || c->closed.sent_known)) {
-        sim_fail("CLOSED has fields of level 3 below that level");
     } else if (c->type == COMMAND_ACK) {
         struct reader r = reader_of(c->ack.ranges);
         struct command_ack_range range;

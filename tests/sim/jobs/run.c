@@ -7,6 +7,7 @@
 #include "broker/session/step.h"
 #include "broker/state/ground/dedup.h"
 #include "broker/state/ground/groups/groups.h"
+#include "cluster/common/levels.h"
 #include "tests/sim/jobs/move.h"
 #include "tests/support/silent_events.h"
 
@@ -48,7 +49,6 @@ static void draw_keys(struct jobs *j)
     }
 }
 
-/* The keywords that the older feature levels lack. */
 static void draw_limits(struct jobs *j)
 {
     struct jobs_scenario *s = &j->scenario;
@@ -111,11 +111,12 @@ static void draw_scenario(struct jobs *j)
         s->longest_ms *= 5;
         s->job_count /= 2;
     }
-    s->steps = s->qos == 1 && s->trouble != TROUBLE_UPGRADE && one_in(j, 3);
+    s->steps = s->qos == 1 && one_in(j, 3);
     draw_keys(j);
     if (s->trouble == TROUBLE_UPGRADE) {
-        s->old_level = one_in(j, 2) ? 2 : 3;
-    } else if (!s->crowded) {
+        s->old_level = SERVING_LEVEL;
+    }
+    if (!s->crowded) {
         draw_limits(j);
     }
     if (s->trouble == TROUBLE_NONE && one_in(j, 2)) {

@@ -2,8 +2,12 @@
 # Runs before an upgrade or rollback to AVOCET_PODS pods, of which the first AVOCET_VOTERS vote.
 # It changes the membership while all pods still run, so the cluster keeps its quorum.
 # It adds and promotes nodes again that a failed upgrade has removed or demoted.
-# It refuses a change that would take down a voter while another one is missing.
+# It refuses a change that would take down a voter while another one is missing, and a rolling
+# upgrade of a cluster below the feature level of the previous release.
 set -u
+
+PREVIOUS_RELEASE=0.9.0
+PREVIOUS_LEVEL=9
 
 # The mounted ConfigMap is still the previous one. Argo CD also runs this hook when there is none.
 [ -e /etc/avocet/avocet.conf ] || exit 0
@@ -38,6 +42,17 @@ refuse() {
     exit 1
 }
 
+check_level() {
+    level=$(echo "$members" | tr -d ' \n' | sed -nE 's/.*"level":([0-9]+).*/\1/p')
+    [ -n "$level" ] && [ "$level" -lt $PREVIOUS_LEVEL ] || return 0
+    [ "$(echo "$members" | grep -o '"voter":' | wc -l)" -gt 1 ] || return 0
+    echo "the cluster has feature level $level, and a rolling upgrade needs level $PREVIOUS_LEVEL, so nothing" \
+        "was changed. Remove cluster_feature_level from the value 'config'. Then either upgrade to" \
+        "the chart of $PREVIOUS_RELEASE first, or back up the data, stop all nodes with 'kubectl scale" \
+        "statefulset $AVOCET_RELEASE --replicas=0', and repeat this upgrade."
+    exit 1
+}
+
 check_voters() {
     missing=
     stopping=
@@ -67,7 +82,7 @@ members=
 if [ "$(echo "$AVOCET_MAINTENANCE" | wc -w)" -lt "$AVOCET_PODS" ]; then
     refusal=
     for pause in 1 1 1 1 1 1 1 0; do
-        read_members && refusal=$(check_voters) && break
+        read_members && refusal=$(check_level && check_voters) && break
         sleep $pause
     done
     if [ -n "$refusal" ]; then
