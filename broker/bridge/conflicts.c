@@ -13,6 +13,8 @@
  * that it ends at the first pause, or after CATCH_UP_MAX_MS. A burst that fills
  * the remote broker's in-flight window also delays its values. The bridge then
  * expects them for LATE_MS, and repairs nothing until the burst has ended.
+ * Silence is a pause only if the remote broker answers pings. A stall counts as
+ * a burst, because it may hide one.
  *
  * The values stay different until the topic's next change if a reload or a new
  * leader loses this table, if the remote broker refuses the repair, or if they
@@ -26,6 +28,7 @@
 #define CATCH_UP_MAX_MS 60000U
 #define IDLE_MS         1000U
 #define LATE_MS         5000U
+#define PING_AFTER_MS   (IDLE_MS / 2)
 /* Unacknowledged incoming messages: half of the smallest usual window. */
 #define BURST_COUNT 10U
 /* An MQTT 3 broker refuses a message by closing the connection. */
@@ -62,6 +65,7 @@ void conflicts_init(struct pair *p)
 void conflicts_on_remote_up(struct pair *p)
 {
     p->conflicts.is_catching_up = true;
+    p->conflicts.ping_ms = 0;
     p->conflicts.incoming_ms = p->now_ms;
     p->conflicts.resync_ms = p->now_ms;
 }
@@ -168,8 +172,9 @@ static bool has_caught_up(struct pair *p)
 /* Whether no value of this topic is on its way or expected. */
 static bool is_at_rest(struct pair *p, const struct conflict *c)
 {
-    return p->now_ms >= c->late_until_ms && is_idle(p, c, SIDE_LOCAL) &&
-           is_idle(p, c, SIDE_REMOTE);
+    return p->now_ms >= c->late_until_ms &&
+           p->now_ms >= p->conflicts.late_until_ms &&
+           is_idle(p, c, SIDE_LOCAL) && is_idle(p, c, SIDE_REMOTE);
 }
 
 /* No message arrives while the remote window stays full, which is no pause. */
@@ -182,6 +187,37 @@ static void note_backlog(struct pair *p)
     if (p->senders[SIDE_LOCAL].slow_count > 0) {
         all->incoming_ms = p->now_ms;
         all->blocked_ms = p->now_ms;
+    }
+}
+
+/* Pings the remote broker while its silence would be taken for a pause. */
+static void note_stall(struct pair *p)
+{
+    struct conflicts *all = &p->conflicts;
+    struct peer *remote = &p->peers[SIDE_REMOTE];
+    if (remote->pings == remote->pongs) {
+        bool was_stalled = all->is_stalled; /* that was no round trip */
+        if (all->ping_ms != 0) {
+            all->round_trip_ms = p->now_ms - all->ping_ms;
+        }
+        all->ping_ms = 0;
+        all->is_stalled = false;
+        bool awaits_pause = all->bytes > 0 || all->is_catching_up ||
+                            p->now_ms < all->burst_until_ms;
+        if (was_stalled ||
+            (awaits_pause && p->now_ms >= remote->heard_ms + PING_AFTER_MS)) {
+            peer_ping(remote);
+        }
+        return;
+    }
+    all->ping_ms = all->ping_ms != 0 ? all->ping_ms : p->now_ms;
+    uint64_t since_ms =
+        remote->heard_ms > all->ping_ms ? remote->heard_ms : all->ping_ms;
+    if (p->now_ms >= since_ms + IDLE_MS + 2 * all->round_trip_ms) {
+        all->is_stalled = true;
+        all->incoming_ms = p->now_ms;
+        all->burst_until_ms = p->now_ms + IDLE_MS;
+        all->late_until_ms = p->now_ms + LATE_MS;
     }
 }
 
@@ -363,6 +399,7 @@ void conflicts_step(struct pair *p)
         all->resync_ms = p->now_ms;
         return;
     }
+    note_stall(p);
     all->is_catching_up &= p->now_ms - all->incoming_ms < PAUSE_MS &&
                            p->now_ms - all->resync_ms < CATCH_UP_MAX_MS;
     if (p->now_ms < all->review_ms || !has_caught_up(p)) {

@@ -4,12 +4,14 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "base/units.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -18,9 +20,13 @@
 
 void identity_init(struct identity *id, const struct settings *settings)
 {
+    bool is_unique = false; /* also for any other text */
+    (void)units_parse_switch(bytes_str(getenv("AVOCET_UNIQUE_BRIDGE_IDS")),
+                             &is_unique);
     *id = (struct identity){
         .settings = settings,
         .setting = mem_printf("bridge_client_id/%s", settings->name),
+        .wants_suffix = is_unique,
         .claim_fd = -1,
         .published = -1};
 }
@@ -99,13 +105,14 @@ static char *choose_default(struct identity *id, const struct bridge_node *node)
     char host[HOST_NAME_MAX + 1] = "";
     (void)gethostname(host, sizeof host - 1);
     chosen = mem_printf("%s.%s", host, id->settings->name);
-    if (claim(id, chosen)) {
+    if (!id->wants_suffix && claim(id, chosen)) {
         return chosen;
     }
     mem_free(chosen);
-    uint32_t suffix = 0;
+    uint64_t suffix = 0;
     rand_secret(&suffix, sizeof suffix);
-    return mem_printf("%s.%s.%06x", host, id->settings->name, suffix >> 8);
+    return mem_printf("%s.%s.%012" PRIx64, host, id->settings->name,
+                      suffix >> 16);
 }
 
 /* Returns NULL while the ID is not known. */

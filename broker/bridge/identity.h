@@ -3,9 +3,10 @@
  *
  * The default remote client ID is <hostname>.<name>, as in Mosquitto. The first
  * leader stores it in the cluster, so that it survives a failover and a change
- * of host name. If another broker on the same host already uses that ID towards
- * the same address, a random suffix is added. A bridge that has a session from
- * version 0.1.0 keeps the IDs of that session.
+ * of host name. A random suffix is added if another broker on the same host
+ * already uses that ID towards the same address, or if the environment has
+ * AVOCET_UNIQUE_BRIDGE_IDS=true: containers have the same host names at every
+ * site. A bridge that has a session from version 0.1.0 keeps its IDs.
  *
  * Owner: identity_poll() runs on the cluster thread. The bridge's own thread
  * reads the IDs once `resolved` is set, and writes `connected`. */
@@ -26,6 +27,7 @@ struct identity {
     /* the cluster thread's */
     char *setting;   /* name of the setting that holds the default ID */
     char *candidate; /* proposed as its value; NULL: none yet */
+    bool wants_suffix;
     uint64_t retry_at_ms;
     int claim_fd;      /* reserves the default ID on this host; -1: none */
     int published;     /* the last state published as leader; -1: none */

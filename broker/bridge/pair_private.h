@@ -113,6 +113,10 @@ struct conflicts {
     uint64_t blocked_ms;     /* when an incoming topic was last held up */
     uint64_t resync_ms;      /* when the subscriptions became ready */
     uint64_t burst_until_ms; /* the remote window may be full until then */
+    uint64_t late_until_ms;  /* values are expected after a stall until then */
+    uint64_t ping_ms;        /* of the unanswered ping; 0: none */
+    uint64_t round_trip_ms;  /* of the last answered one */
+    bool is_stalled;         /* that ping is overdue */
     uint64_t review_ms;
 };
 

@@ -160,9 +160,8 @@ static void adjust(const struct avocet_host *host, struct settings *s)
                "keepalive_interval is too low; using 5 seconds");
     }
     if (!s->has_tls &&
-        (t->certfile != NULL || t->keyfile != NULL || t->alpn != NULL ||
-         t->ciphers != NULL || t->ciphersuites != NULL || t->version != NULL ||
-         t->insecure || t->require_ocsp)) {
+        (t->alpn != NULL || t->ciphers != NULL || t->ciphersuites != NULL ||
+         t->version != NULL || t->insecure || t->require_ocsp)) {
         report(host, s, AVOCET_LOG_WARNING,
                "the TLS options have no effect and the connection is not "
                "encrypted; set bridge_cafile, bridge_capath or "
@@ -295,6 +294,9 @@ struct settings *settings_create(const struct avocet_host *host,
     s->notify_remote = w.notifications && !w.local_only;
     s->has_tls = s->tls.cafile != NULL || s->tls.capath != NULL ||
                  s->tls.system_certs || s->tls.psk != NULL;
+    if (!s->has_tls && (s->tls.certfile != NULL || s->tls.keyfile != NULL)) {
+        s->has_tls = s->tls.system_certs = true;
+    }
     const char *why = rc == 0 ? wrong(s, &w, options, count) : NULL;
     if (why != NULL) {
         (void)snprintf(error, error_size, "bridge %.32s: %s", s->name, why);

@@ -16,6 +16,8 @@ COPY --from=build /src/build/release/*.deb /tmp/package/
 RUN groupadd --system --gid 1883 avocet && useradd --system --uid 1883 --gid 1883 --home-dir /var/lib/avocet --shell /usr/sbin/nologin avocet && apt-get update && apt-get install -y --no-install-recommends systemd-standalone-sysusers systemd-standalone-tmpfiles ca-certificates libpq5 librdkafka1 /tmp/package/*.deb && rm -rf /tmp/package /var/lib/apt/lists/*
 COPY deploy/docker/single.conf /etc/avocet/avocet.conf
 ENV AVOCET_ALLOW_ANONYMOUS=false
+# Host names repeat between sites, so a bridge's default client id needs a suffix.
+ENV AVOCET_UNIQUE_BRIDGE_IDS=true
 USER 1883:1883
 VOLUME /var/lib/avocet
 EXPOSE 1883 18083

@@ -94,6 +94,24 @@ class ConflictTest(ConflictCase):
         self.await_status(self.node, backlog=0)
         self.await_equal(self.differences, set(), 20)
 
+    def test_the_hub_stalls_during_a_burst(self):
+        """One local change is acknowledged before the stall, and one after it."""
+        self.connect(V5, round_trip_s=0.2, hub=["max_inflight_messages 20"])
+        time.sleep(4)  # the bridge has caught up
+        publish_all(self.there, (("site/v/event", p) for p in numbers(300)))
+        self.there.publish("site/v/b", "there", 1, retain=True)
+        self.write_both("a")
+        self.await_status(self.node, sent=1)
+        self.hub.pause()
+        self.assertLess(status(self.node)["received"], 300)
+        time.sleep(4)
+        self.here.publish("v/b", "here", 1, retain=True)
+        time.sleep(4)
+        self.hub.resume()
+        self.await_equal(lambda: status(self.node)["received"] >= 302, True)
+        self.await_status(self.node, backlog=0)
+        self.await_equal(self.differences, set(), 20)
+
     @tier.deep_only
     def test_changes_in_turn_are_not_repeated(self):
         self.connect(V5)

@@ -1,5 +1,6 @@
 """Bridge options and defaults, against Debian's Mosquitto."""
 import os
+import re
 import select
 import socket
 import subprocess
@@ -11,6 +12,8 @@ from harness import AVOCETD, MOSQUITTO, Cluster, free_ports, wait_until
 from test_bridge import Mosquitto
 
 HOST = socket.gethostname()
+DEPLOY = os.path.join(os.path.dirname(__file__), "../../deploy")
+UNIQUE_IDS = "AVOCET_UNIQUE_BRIDGE_IDS"
 
 
 def text_of(path):
@@ -194,6 +197,34 @@ class ClientIdTest(BridgeCase):
         wait_until(lambda: nodes[1].log_count(
             "connected as client=" + topics[1].split("/")[3]) == 2, 20, "the same ID")
 
+    def test_in_containers_a_new_id_is_unique_and_a_stored_one_stays(self):
+        """Both sites have the same host name. They run in turn, as if on different hosts."""
+        def start_site(node):
+            node.env = {UNIQUE_IDS: "true"}
+            node.start()
+            node.wait_serving()
+            client_id = self.await_state(node, b"1").split("/")[3]
+            node.terminate()
+            return client_id
+
+        for file in ("docker/Dockerfile", "kubernetes/chart/files/identity.sh"):
+            self.assertIn(UNIQUE_IDS + "=true", text_of(os.path.join(DEPLOY, file)))
+        lines = self.bridge("topic commands/# in 1", name="hub")
+        sites = [self.start([]) for _ in range(2)]
+        for node in sites:
+            node.terminate()
+            node.cluster.options = lines
+            node.write_config([node])
+        first, second = map(start_site, sites)
+        self.assertRegex(first, re.escape(HOST) + r"\.hub\.[0-9a-f]{12}$")
+        self.assertNotEqual(first, second)
+        self.assertEqual(start_site(sites[0]), first)
+
+        older = self.start(lines)
+        self.await_state(older, b"1")
+        older.terminate()
+        self.assertEqual(start_site(older), HOST + ".hub")
+
     def test_an_existing_session_keeps_its_id(self):
         """The session is the one that version 0.1.0 creates by default."""
         lines = self.bridge("topic old/# out 1", name="old")
@@ -251,6 +282,26 @@ class TlsTest(BridgeCase):
         self.await_outcomes(node, {"strict": "cannot connect: IP address mismatch",
                                    "untrusted": "cannot connect: self-signed certificate"})
         wait_until(lambda: "MQTT" in text_of(received), 10, "CONNECT is sent")
+
+    def test_a_certificate_or_a_key_turns_tls_on(self):
+        files = self.remote.certificates
+        own = ["bridge_certfile " + files.path("client.pem"),
+               "bridge_keyfile " + files.path("client.key")]
+        for lines in (own, own[1:]):
+            with self.subTest(lines), socket.create_server(("127.0.0.1", 0)) as plain:
+                plain.settimeout(20)
+                self.start(self.bridge("topic a out", "remote_username u", "remote_password secret",
+                                       *lines, address="127.0.0.1:%d" % plain.getsockname()[1]))
+                with plain.accept()[0] as connection:
+                    self.assertEqual(connection.recv(2), b"\x16\x03")  # a TLS handshake
+
+        node = self.start(self.bridge("topic a out", *own, name="own",
+                                      address="127.0.0.1:%d" % self.remote.tls_port))
+        self.await_outcomes(node, {"own": "cannot connect: self-signed certificate"})
+        node.terminate()
+        node.env = {"SSL_CERT_FILE": files.path("ca.pem")}  # the system's CA certificates
+        node.start()
+        self.await_outcomes(node, {"own": "connected as"})
 
     def staple(self, revoked):
         files = self.remote.certificates

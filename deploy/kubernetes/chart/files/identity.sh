@@ -5,5 +5,7 @@ read -r voters _ </etc/avocet/size
 AVOCET_ROLE=voter
 [ "$AVOCET_NODE" -le "$voters" ] || AVOCET_ROLE=replica
 export AVOCET_NODE AVOCET_ROLE
+# Every site has the same pod names.
+export AVOCET_UNIQUE_BRIDGE_IDS=true
 
 in_maintenance() { grep -qxF "$HOSTNAME" /etc/avocet/maintenance; }
