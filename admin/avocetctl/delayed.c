@@ -378,6 +378,8 @@ static int find_last_record(const struct control *c, json_t **last)
 }
 
 #define SETTLED_TEXT "been settled, for example by a payment"
+#define NOT_SET_FOR_OWNER                                                      \
+    "nothing was set; to add a second time-out of your own, use --force"
 
 static const char *end_of(const json_t *record)
 {
@@ -438,9 +440,37 @@ static void report_conflict(const struct control *c, const json_t *answer)
             api_reply_close(&own);
             mem_free(path);
         }
-        (void)control_error("nothing was set; to add a second time-out of "
-                            "your own, use --force");
+        (void)control_error(NOT_SET_FOR_OWNER);
     }
+}
+
+/* The cluster refuses another owner's name only from TIMEOUT_GUARDS_LEVEL on,
+ * and only if it was settled at that level. This covers the upgrade to it. */
+static int check_other_owners(const struct control *c)
+{
+    if (c->force || c->owner != NULL || c->username != NULL) {
+        return DONE;
+    }
+    struct api_reply own;
+    bool found = false;
+    char *path = timeout_path(c, "");
+    int rc = control_look(c, path, &own);
+    if (rc == DONE && !has_text(own.body, "topic", c->words[1])) {
+        rc = report_owner(c, c->words[1], &found);
+    }
+    if (rc == DONE && !found &&
+        json_get_bytes(own.body, "settled_for").len > 0) {
+        json_t *last = NULL;
+        rc = find_last_record(c, &last);
+        found = last == NULL || has_text(last, "topic", c->words[1]);
+        json_decref(last);
+        if (found) {
+            report_story(c, own.body);
+        }
+    }
+    api_reply_close(&own);
+    mem_free(path);
+    return found ? control_error(NOT_SET_FOR_OWNER) : rc;
 }
 
 /* As control_call(). With --force, it insists if another owner has the name. A
@@ -527,6 +557,9 @@ int timeouts_set(const struct control *c)
     json_t *body = timeout_schedule(c);
     int rc = body == NULL ? USAGE
                           : ctl_message(c, c->words[1], c->words[2], &message);
+    if (rc == DONE) {
+        rc = check_other_owners(c);
+    }
     if (rc == DONE && json_object_get(body, "every_s") == NULL) {
         rc = confirm_time(c, c->words[3], true);
     }

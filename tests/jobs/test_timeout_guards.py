@@ -81,8 +81,10 @@ class GuardsTest(GuardsCase):
     def test_a_library_asks_for_reuse_by_leaving_once_out(self):
         library = self.connect(properties=pairs(job_requests="true"))
         for month in "january", "february":
-            self.assertEqual(step(library, self.timeout()).reason, 0)
+            self.assertEqual(step(library, self.timeout(), dedup_id="for " + month).reason, 0)
             self.settle_over_mqtt(library, month)
+        # A plain client that only wants to report failures sends no deduplication key.
+        self.assertEqual(step(library, self.timeout()).reason, 0x90)
 
     def test_another_login_adds_no_second_time_out(self):
         self.put(200, self.shop, once=True)
@@ -190,7 +192,7 @@ class LowerLevelTest(GuardsCase):
         self.put(200, self.support)
         self.assertEqual(step(self.connect(), self.timeout(";once")).reason, 0)
         self.assertEqual(self.pending(), 3)
-        self.assertEqual(len(self.get("/history?outcome=settled")["data"]), 1)
+        self.assertEqual(len(self.get("/history?outcome=cancelled")["data"]), 1)
 
 
 class ForgottenTest(unittest.TestCase):

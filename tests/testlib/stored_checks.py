@@ -281,7 +281,7 @@ class Checks(unittest.TestCase):
         books.subscribe("$queue/shop/paid", 1)
         self.assert_receives(books, [order.encode() for order in orders])
         books.disconnect()
-        is_current = node.program in (None, harness.AVOCETD)
+        is_current = self.get(node, "cluster")["level"] >= 10
         for order in orders:
             rows = self.get(node, "history?delayed_id=" + order)["data"]
             self.assertEqual([row["outcome"] for row in rows],

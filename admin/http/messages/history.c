@@ -47,6 +47,7 @@ struct query_job {
     struct source sources[SOURCES];
     struct source *reading;
     bool with_steps;
+    bool shows_settled; /* as every node of the cluster does */
     struct buf wanted[COUNT]; /* empty: any */
     uint64_t id;              /* of wanted[MSGID] */
     struct buf owner;         /* from a delayed_id of the form OWNER/NAME */
@@ -138,10 +139,11 @@ static struct history_record as_shown(const struct history_record *stored)
 static bool add_record(struct history_search *search, uint64_t ts,
                        const struct history_record *stored)
 {
-    const struct history_record shown = as_shown(stored);
-    const struct history_record *record = &shown;
     struct source *from = container_of(search, struct source, search);
     struct query_job *s = from->query;
+    const struct history_record shown =
+        s->shows_settled ? as_shown(stored) : *stored;
+    const struct history_record *record = &shown;
     /* Dates rise again only beyond the calendar's last step back. */
     uint64_t date_ms = calendar_shift(record->ended_ms, record->skew_ms);
     from->is_past = date_ms > s->to_ms && date_ms > calendar_current().peak_ms;
@@ -392,6 +394,7 @@ static bool parse_query(struct request *q, struct query_job *s)
 {
     struct page page;
     s->with_steps = wants_steps(q);
+    s->shows_settled = q->http->status.level >= TIMEOUT_GUARDS_LEVEL;
     if (!request_page(q, &page) || !parse_cursor(q, s)) {
         return false;
     }

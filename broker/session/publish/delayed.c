@@ -38,8 +38,7 @@ void delayed_describe(const struct session *s, const struct topic_publish *t,
     c->delayed_id = t->id;
     c->naming.once = t->once;
     if (t->id.len > 0 && s->host->level >= TIMEOUT_GUARDS_LEVEL) {
-        /* A library sends `once` unless its caller has asked for reuse. */
-        c->naming.refuses_settled = !t->once && !t->reuse && !s->is_library;
+        c->naming.refuses_settled = !t->once && !t->reuse;
         /* Without `once`, many devices may use one name and topic. */
         c->naming.refuses_rival = t->once;
     }

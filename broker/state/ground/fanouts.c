@@ -329,7 +329,7 @@ struct fanout *fanouts_next(struct fanouts *fs, struct fanout_slice *slice)
 bool fanouts_cancel(struct fanouts *fs, uint64_t id)
 {
     struct fanout *f = u64map_get(&fs->by_id, id);
-    if (f->session_next == UINT64_MAX) {
+    if (f->session_next == UINT64_MAX && f->group_next == f->group_count) {
         return false;
     }
     rows_touch(fs->rows, &f->row);

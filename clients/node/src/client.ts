@@ -278,7 +278,7 @@ export class Client {
   ): Call<Outcome> {
     checkOptions(options ??= {}, 'delay', 'at', 'cron', 'timezone', 'reuse', ...MESSAGE_OPTIONS);
     const { cron, timezone, reuse } = options;
-    const once = reuse || cron ? '' : ';once';
+    const once = cron ? '' : reuse ? ';once=false' : ';once';
     const prefix = `$delayed/${dueTime(options)};id=${checkName(name)}${once}`;
     const payload = toPayload(data, this.#settings.codec);
     if (payload.length === 0) throw new TypeError('the payload of a time-out must not be empty');

@@ -303,7 +303,7 @@ class Core:
         Without `reuse` or `cron`, a name that has ended gives "duplicate", and logs a warning. So
         does a `dedup_id` that another message to the topic has used.
         """
-        once = "" if reuse or cron else ";once"
+        once = "" if cron else ";once=false" if reuse else ";once"
         prefix = f"$delayed/{_due_time(delay, at, cron)};id={check_name(name)}{once}/"
         dedup_id = check_dedup_id(dedup_id)
         message = self._message(prefix, topic, data, properties, dedup_id)

@@ -53,7 +53,8 @@ public final class Schedule {
 
   Packet toPacket(String name, Message message, Codec codec) {
     Packet packet = message.toPacket(
-        "$delayed/" + due + ";id=" + Checks.name(name) + (reuse ? "/" : ";once/"), codec);
+        "$delayed/" + due + ";id=" + Checks.name(name) + (reuse ? ";once=false/" : ";once/"),
+        codec);
     Checks.require(packet.payload().length > 0, "the payload of a time-out must not be empty");
     packet.properties().putAll(properties);
     return packet;
