@@ -86,6 +86,46 @@ int endpoint_check(const struct endpoint_options *o,
     return 0;
 }
 
+/* libcurl does not report the end of a stream. So a body without a length may
+ * be cut off, and does not count. */
+static bool has_whole_http2_response(CURL *curl)
+{
+    enum { OK = 200, NO_CONTENT = 204 };
+    long version = 0;
+    long status = 0;
+    curl_off_t length = -1;
+    curl_off_t received = 0;
+    (void)curl_easy_getinfo(curl, CURLINFO_HTTP_VERSION, &version);
+    (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+    (void)curl_easy_getinfo(curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &length);
+    (void)curl_easy_getinfo(curl, CURLINFO_SIZE_DOWNLOAD_T, &received);
+    return version == CURL_HTTP_VERSION_2_0 && status >= OK &&
+           (status == NO_CONTENT || length == received);
+}
+
+bool endpoint_is_answered_early(void *curl)
+{
+    curl_off_t length = 0;
+    curl_off_t sent = 0;
+    (void)curl_easy_getinfo(curl, CURLINFO_CONTENT_LENGTH_UPLOAD_T, &length);
+    (void)curl_easy_getinfo(curl, CURLINFO_SIZE_UPLOAD_T, &sent);
+    return sent < length && has_whole_http2_response(curl);
+}
+
+int endpoint_result(void *curl, int code)
+{
+    bool upload_ended = code == CURLE_HTTP2_STREAM ||
+                        code == CURLE_SEND_ERROR ||
+                        code == CURLE_ABORTED_BY_CALLBACK;
+    return upload_ended && has_whole_http2_response(curl) ? CURLE_OK : code;
+}
+
+static int on_progress(void *curl, curl_off_t length, curl_off_t received,
+                       curl_off_t upload_length, curl_off_t sent)
+{
+    return endpoint_is_answered_early(curl) ? 1 : 0;
+}
+
 void endpoint_apply(const struct endpoint_options *o, void *curl)
 {
     curl_easy_reset(curl);
@@ -94,6 +134,9 @@ void endpoint_apply(const struct endpoint_options *o, void *curl)
     curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)o->timeout_ms);
+    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+    curl_easy_setopt(curl, CURLOPT_XFERINFODATA, curl);
     /* On a timeout, do not wait for libcurl's resolver thread. */
     curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L);
     /* Empty strings override http_proxy, no_proxy and the like. */

@@ -5,6 +5,8 @@
 
 #include "plugins/api/avocet_plugin.h"
 
+#include <stdbool.h>
+
 /* The strings must outlive every handle that they are applied to. */
 struct endpoint_options {
     unsigned timeout_ms; /* for a whole request, including the connection */
@@ -28,5 +30,16 @@ int endpoint_check(const struct endpoint_options *o,
  * Each new connection reads the certificate
  * files again, and one with a client certificate is reused for a minute. */
 void endpoint_apply(const struct endpoint_options *o, void *curl);
+
+/* An HTTP/2 server may send its whole response, and close the stream, before it
+ * has read the request's body (RFC 9113 §8.1). libcurl 7.88 keeps sending. It
+ * then fails, or waits for a window update until the timeout.
+ *
+ * True if an upload has such a response. endpoint_apply() sets a progress
+ * callback that ends the transfer then; one that replaces it must do so too. */
+bool endpoint_is_answered_early(void *curl);
+/* Returns the CURLcode of a finished transfer, or CURLE_OK after such a
+ * response. */
+int endpoint_result(void *curl, int code);
 
 #endif

@@ -164,7 +164,8 @@ static void look(struct web *w)
     (void)curl_multi_perform(w->multi, &running);
     while ((m = curl_multi_info_read(w->multi, &left)) != NULL) {
         if (m->msg == CURLMSG_DONE) {
-            on_done(w, m->easy_handle, m->data.result);
+            on_done(w, m->easy_handle,
+                    endpoint_result(m->easy_handle, m->data.result));
         }
     }
 }

@@ -93,7 +93,8 @@ static int is_over(void *ctx, curl_off_t a, curl_off_t b, curl_off_t c,
 {
     const struct sender *s = ctx;
     (void)inbox_drain(s->inbox);
-    return s->stop_ms != 0 && clock_mono_ms() >= s->stop_ms ? 1 : 0;
+    bool is_stopped = s->stop_ms != 0 && clock_mono_ms() >= s->stop_ms;
+    return is_stopped || endpoint_is_answered_early(s->call) ? 1 : 0;
 }
 
 static void reset_handle(struct sender *s)
@@ -103,7 +104,6 @@ static void reset_handle(struct sender *s)
     sockets_watch(&s->sockets, s->call);
     curl_easy_setopt(s->call, CURLOPT_HTTPHEADER, s->headers);
     curl_easy_setopt(s->call, CURLOPT_WRITEFUNCTION, ignore);
-    curl_easy_setopt(s->call, CURLOPT_NOPROGRESS, 0L);
     curl_easy_setopt(s->call, CURLOPT_XFERINFOFUNCTION, is_over);
     curl_easy_setopt(s->call, CURLOPT_XFERINFODATA, s);
 }
@@ -116,7 +116,7 @@ static long post(struct sender *s, const struct buf *body, const char **why)
     curl_easy_setopt(s->call, CURLOPT_POSTFIELDSIZE_LARGE,
                      (curl_off_t)body->len);
     curl_easy_setopt(s->call, CURLOPT_POSTFIELDS, (const char *)body->data);
-    CURLcode code = curl_easy_perform(s->call);
+    CURLcode code = endpoint_result(s->call, curl_easy_perform(s->call));
     if (code == CURLE_OPERATION_TIMEDOUT) {
         sockets_drop_silent(&s->sockets, s->call,
                             s->options.endpoint.timeout_ms);

@@ -63,11 +63,15 @@ class Nginx:
             text = text.replace("https://avocet", "http://avocet")
         if location:
             text = re.sub(r"proxy_pass[^}]*", location, text)
+        return self.wrap(text.replace("/etc/nginx/tls", str(self.dir)))
+
+    def wrap(self, text):
+        """Returns a whole configuration, with `text` in its http block."""
         temporary = "".join(f"{kind}_temp_path {self.dir}/{kind};"
                             for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         return (f"daemon off; master_process off; pid {self.dir}/pid; events {{}}\n"
                 f"http {{ access_log off; add_header Upstream $upstream_addr always; {temporary}\n"
-                f"{text.replace('/etc/nginx/tls', str(self.dir))} }}")
+                f"{text} }}")
 
     def start(self, nodes, location=None, nodes_ca=None):
         """`location` replaces the directives of the manual's location block."""

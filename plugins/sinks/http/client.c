@@ -378,6 +378,8 @@ static CURLMcode advance(struct http_sink *sink, int timeout_ms)
     for (CURLMsg *done;
          (done = curl_multi_info_read(sink->multi, &count)) != NULL;) {
         has_ended = true;
+        done->data.result =
+            endpoint_result(done->easy_handle, done->data.result);
         if (sink->oauth2 != NULL && oauth2_finish(sink->oauth2, done)) {
             continue;
         }
