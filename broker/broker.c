@@ -590,6 +590,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
     }
     resources_set_memory_limit(cfg);
     use_tickets(b, fresh, b->settings);
+    access_succeed(fresh->access, b->settings->access);
     share_settings(b, fresh);
     apply_to(b, fresh, b->worker_count + 1);
     log_new_secrets(&b->settings->secrets, &fresh->secrets);

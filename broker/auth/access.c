@@ -110,7 +110,7 @@ static void on_answer(void *ctx, const struct host_question *q,
 
 struct session_access access_table(struct access *a)
 {
-    struct session_access table = {.ctx = a};
+    struct session_access table = {.revoked = &a->revoked, .ctx = a};
     access_bind_authentication(&table);
     access_bind_authorization(&table);
     access_bind_hooks(&table);
@@ -158,6 +158,7 @@ int access_open(struct access **out, const struct config *cfg, char *error)
     assert(cfg->realm_count <= CONFIG_LISTENERS_MAX);
     struct access *a = mem_zalloc(1, sizeof *a);
     atomic_init(&a->refs, 1);
+    a->revoked = (struct dictionary)DICTIONARY_EMPTY;
     memcpy(a->listeners, cfg->listeners, sizeof a->listeners);
     a->listener_count = cfg->listener_count;
     a->realm_count = cfg->realm_count;
@@ -173,6 +174,20 @@ int access_open(struct access **out, const struct config *cfg, char *error)
     return 0;
 }
 
+void access_succeed(struct access *a, const struct access *previous)
+{
+    bool done[CONFIG_LISTENERS_MAX] = {false}; /* by realm */
+    for (unsigned i = 0; i < a->listener_count; i++) {
+        const struct listener_options *l = access_listener_of(a, i);
+        const struct listener_options *old = access_listener_of(previous, i);
+        if (l != NULL && old != NULL && !done[l->policy.realm]) {
+            done[l->policy.realm] = true;
+            host_succeed(a->host, l->policy.realm, previous->host,
+                         old->policy.realm);
+        }
+    }
+}
+
 struct access *access_ref(struct access *a)
 {
     unsigned before = atomic_fetch_add(&a->refs, 1);
@@ -185,6 +200,7 @@ void access_unref(struct access *a)
     if (a != NULL && atomic_fetch_sub(&a->refs, 1) == 1) {
         access_hold_logins(a, false);
         host_close(a->host);
+        dictionary_clear(&a->revoked);
         mem_free(a);
     }
 }

@@ -34,6 +34,8 @@ struct session_access;
 /* Opens the plugins that cfg names. 0, or an ERR_* with a sentence in error
  * (256 bytes). What is needed of `cfg` is copied. */
 int access_open(struct access **out, const struct config *cfg, char *error);
+/* At a reload, before `a` is in use: it replaces `previous`. */
+void access_succeed(struct access *a, const struct access *previous);
 /* What the cluster says of it counts, too. Any thread. */
 void access_set_system_publish(struct access *a, bool on);
 /* The effective message_size_limit, for replays; 0: none. Any thread. */

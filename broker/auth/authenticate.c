@@ -65,6 +65,14 @@ static uint8_t reason_of_login(int answer, uint32_t flags)
     return (flags & ANONYMOUS_OK) != 0 ? REASON_SUCCESS : REASON_NOT_AUTHORIZED;
 }
 
+/* `found` is the user name that a plugin has given with its answer. */
+static int check_found_name(int answer, struct bytes found)
+{
+    return answer == AVOCET_ALLOW && found.len > 0 && !name_is_sane(found)
+               ? AVOCET_DENY
+               : answer;
+}
+
 /* `username` is from CONNECT; `proved` is the name that was authenticated. */
 static uint8_t reason_of_exchange(int answer, struct bytes username,
                                   struct bytes proved)
@@ -131,6 +139,7 @@ static uint8_t check_login(void *ctx, const struct session_identity *who,
     struct host_login login = {0};
     if (c->grant != NULL) {
         login.grant = &c->grant->text;
+        login.username = &c->grant->username;
     }
     int answer = access_note_asked(
         a, host_authenticate(a->host, l->policy.realm, &client, &credentials,
@@ -138,6 +147,7 @@ static uint8_t check_login(void *ctx, const struct session_identity *who,
                              c->grant != NULL ? &login : NULL));
     if (c->grant != NULL) {
         c->grant->valid_s = login.valid_s;
+        answer = check_found_name(answer, buf_bytes(&c->grant->username));
     }
     return answer == AVOCET_LATER ? SESSION_ACCESS_LATER
                                   : reason_of_login(answer, flags);
@@ -163,6 +173,7 @@ static uint8_t authenticate(void *ctx, const struct session_identity *who,
         access_reply_create(question->conn, question->ticket);
     if (c->grant != NULL) {
         reply->grant = c->grant->text;
+        reply->username = c->grant->username;
         reply->valid_s = c->grant->valid_s;
         *c->grant = (struct session_grant){0};
     }
@@ -198,7 +209,8 @@ static uint8_t exchange(void *ctx, const struct session_identity *who,
     struct host_step one = {.from_client = &s,
                             .exchange = (uint64_t)(uintptr_t)*step->state,
                             .data = step->reply,
-                            .username = &username};
+                            .username = &username,
+                            .grant = step->grant};
     int answer =
         access_note_asked(a, host_exchange(a->host, l->policy.realm, &client,
                                            &one, question != NULL ? &q : NULL));
@@ -216,6 +228,10 @@ static uint8_t exchange(void *ctx, const struct session_identity *who,
         buf_add(&reply->data, step->reply->data, step->reply->len);
         buf_add(&reply->username, username.data, username.len);
         buf_clear(step->reply);
+        if (step->grant != NULL) {
+            reply->grant = *step->grant;
+            *step->grant = (struct buf){0};
+        }
         access_post_held(a, question->inbox, reply);
         reason = SESSION_ACCESS_LATER;
     } else if (reason == REASON_SUCCESS) {
@@ -243,17 +259,29 @@ void access_finish_authentication(const struct host_question *q,
                                   const struct host_answer *answer,
                                   struct exchange_access *reply)
 {
+    buf_add(&reply->grant, answer->grant.p, answer->grant.len);
+    buf_add(&reply->username, answer->username.p, answer->username.len);
     if (answer->what == HOST_AUTHENTICATE) {
-        reply->reason = reason_of_login(answer->answer, q->flags);
+        reply->reason = reason_of_login(
+            check_found_name(answer->answer, answer->username), q->flags);
         reply->valid_s = answer->valid_s;
-        buf_add(&reply->grant, answer->grant.p, answer->grant.len);
         return;
     }
     reply->reason = reason_of_exchange(answer->answer,
                                        bytes_of_text(answer->client->username),
                                        answer->username);
     buf_add(&reply->data, answer->data.p, answer->data.len);
-    buf_add(&reply->username, answer->username.p, answer->username.len);
+}
+
+static bool is_revoked(void *ctx, const struct session_identity *who)
+{
+    const struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, who->listener);
+    if (l == NULL || !passwd_gave_grant(who->grant)) {
+        return false;
+    }
+    const struct avocet_client client = access_client_of(who, l);
+    return host_revokes(a->host, l->policy.realm, &client);
 }
 
 static bool uses_database(void *ctx, unsigned listener)
@@ -268,6 +296,8 @@ void access_bind_authentication(struct session_access *table)
 {
     table->authenticate = authenticate;
     table->abandon = abandon;
+    table->is_revoked = is_revoked;
+    table->is_file_login = passwd_gave_grant;
     table->uses_database = uses_database;
     table->exchange = exchange;
     table->exchange_end = exchange_end;

@@ -5,6 +5,7 @@
 #include "broker/mqtt/bridge_names.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
+#include "plugins/api/delivery_rules.h"
 #include "plugins/api/group_rules.h"
 #include "plugins/api/shipped.h"
 
@@ -13,6 +14,7 @@
 #define KNOWN_EPOCH_MS 8192U
 /* In host_question.flags. A stored result would never be claimed. */
 #define IS_RECHECK 0x01U
+#define IS_RULES   0x02U /* see session_request.rules */
 
 static enum session_decision decision_of(int answer)
 {
@@ -72,11 +74,25 @@ static enum session_decision recall(struct access *a, uint64_t key)
 }
 
 /* Not while the plugins are stopping: after a reload, the session repeats its
- * request to their successors. */
-static bool is_undecided(const struct access *a, int answer)
+ * request to their successors. It does not repeat a recheck. */
+static bool is_undecided(const struct access *a, const struct host_question *q,
+                         int answer)
 {
     return (answer == AVOCET_ERROR || answer == AVOCET_BUSY) &&
-           !host_is_stopping(a->host);
+           ((q->flags & IS_RECHECK) != 0 || !host_is_stopping(a->host));
+}
+
+/* A client without delivery rules gets a result all the same. */
+static int complete_rules(struct buf *rules, int answer)
+{
+    if (answer != AVOCET_ALLOW && answer != AVOCET_IGNORE &&
+        answer != AVOCET_DENY) {
+        return answer;
+    }
+    if (rules->len == 0) {
+        buf_add_u8(rules, 0); /* SESSION_NO_RULES_SIZE */
+    }
+    return AVOCET_ALLOW;
 }
 
 void access_finish_authorization(struct access *a,
@@ -85,15 +101,20 @@ void access_finish_authorization(struct access *a,
                                  struct exchange_access *reply)
 {
     reply->recheck = (q->flags & IS_RECHECK) != 0;
-    if (is_undecided(a, answer->answer)) {
+    if (is_undecided(a, q, answer->answer)) {
         reply->reason =
             REASON_SERVER_BUSY; /* the session ends the connection */
         return;
     }
+    int result = answer->answer;
+    if ((q->flags & IS_RULES) != 0) {
+        buf_add(&reply->data, answer->data.p, answer->data.len);
+        result = complete_rules(&reply->data, result);
+    }
     reply->reason =
-        answer->answer == AVOCET_ALLOW ? REASON_SUCCESS : REASON_NOT_AUTHORIZED;
+        result == AVOCET_ALLOW ? REASON_SUCCESS : REASON_NOT_AUTHORIZED;
     if (!reply->recheck) {
-        remember(a, q->key, decision_of(answer->answer));
+        remember(a, q->key, decision_of(result));
     }
 }
 
@@ -111,9 +132,23 @@ static uint32_t action_of(enum session_action action)
     return AVOCET_PUBLISH;
 }
 
-/* Returns an enum avocet_answer. Does not consult the deferred results. */
+static bool rules_deny(const struct session_identity *who,
+                       const struct session_request *r)
+{
+    const struct avocet_act act = {.action = action_of(r->action),
+                                   .topic = text_of(r->topic),
+                                   .qos = r->qos,
+                                   .retain = r->retain};
+    const struct avocet_client client = {.client_id = text_of(who->client_id),
+                                         .username = text_of(who->username),
+                                         .address = text_of(who->peer)};
+    return who->rules.len > 0 && delivery_rules_deny(who->rules, &client, &act);
+}
+
+/* Returns an enum avocet_answer. Does not consult the deferred results.
+ * `flags` are for avocet_act. */
 static int ask_right(struct access *a, unsigned realm,
-                     const struct avocet_client *client,
+                     const struct avocet_client *client, uint64_t flags,
                      const struct session_request *r,
                      const struct host_question *question)
 {
@@ -129,12 +164,19 @@ static int ask_right(struct access *a, unsigned realm,
                              .topic = text_of(r->topic),
                              .qos = r->qos,
                              .retain = r->retain,
-                             .due = r->due};
+                             .due = r->due,
+                             .flags = flags};
     if (question != NULL && (question->flags & IS_RECHECK) != 0) {
-        act.flags = AVOCET_ACT_BACKGROUND;
+        act.flags |= AVOCET_ACT_BACKGROUND;
     }
     if (!host_asks(a->host, realm, HOST_AUTHORISE)) {
         return system ? AVOCET_DENY : AVOCET_ALLOW;
+    }
+    if (r->rules != NULL) {
+        act.action = DELIVERY_RULES_ACTION;
+        int answer = host_delivery_rules(a->host, realm, client, &act, question,
+                                         r->rules);
+        return complete_rules(r->rules, access_note_asked(a, answer));
     }
     return access_note_asked(
         a, host_authorise(a->host, realm, client, &act, question));
@@ -161,9 +203,13 @@ static enum session_decision allow(void *ctx,
         }
     }
     struct avocet_client client = access_client_of(who, l);
-    int answer = ask_right(a, l->policy.realm, &client, request,
+    q.flags |= request->rules != NULL ? IS_RULES : 0;
+    bool denied =
+        request->action == SESSION_ACTION_DELIVER && rules_deny(who, request);
+    int answer = ask_right(a, l->policy.realm, &client,
+                           denied ? DELIVERY_RULES_ACT_DENIED : 0, request,
                            question != NULL ? &q : NULL);
-    if (question != NULL && is_undecided(a, answer)) {
+    if (question != NULL && is_undecided(a, &q, answer)) {
         struct exchange_access *reply =
             access_reply_create(question->conn, question->ticket);
         reply->reason = REASON_SERVER_BUSY;
@@ -205,6 +251,14 @@ static bool trusts_subscriptions(void *ctx, unsigned listener)
     const struct listener_options *l = access_listener_of(a, listener);
     struct avocet_act act = {.action = AVOCET_DELIVER};
     return l == NULL || host_skips(a->host, l->policy.realm, &act);
+}
+
+static bool has_delivery_rules(void *ctx, unsigned listener)
+{
+    const struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, listener);
+    struct avocet_act act = {.action = DELIVERY_RULES_ACTION};
+    return l != NULL && host_judges(a->host, l->policy.realm, &act);
 }
 
 static uint32_t recheck_ms(void *ctx, unsigned listener)
@@ -287,7 +341,7 @@ bool access_allow_late(struct access *a, const struct machine_late *late)
         who.client.grant = text_of(database_login_grant());
     }
     for (; who.realm < who.end; who.realm++) {
-        if (ask_right(a, who.realm, &who.client, &r, NULL) != AVOCET_ALLOW) {
+        if (ask_right(a, who.realm, &who.client, 0, &r, NULL) != AVOCET_ALLOW) {
             return false;
         }
     }
@@ -310,6 +364,8 @@ void access_bind_authorization(struct session_access *table)
     table->bars = bars;
     table->decides = decides;
     table->trusts_subscriptions = trusts_subscriptions;
+    table->has_delivery_rules = has_delivery_rules;
+    table->rules_deny = rules_deny;
     table->recheck_ms = recheck_ms;
     table->is_bridge = is_bridge;
     table->is_database_login = is_database_login;

@@ -2,6 +2,7 @@
 #ifndef BROKER_AUTH_INTERNAL_H
 #define BROKER_AUTH_INTERNAL_H
 
+#include "base/dictionary.h"
 #include "broker/auth/access.h"
 #include "broker/session/session.h"
 #include "plugins/host/host.h"
@@ -24,6 +25,7 @@ struct access {
      * A request whose result is overwritten is repeated. */
     _Atomic uint64_t known[ACCESS_DEFERRED_SLOTS];
     atomic_bool any_known;
+    struct dictionary revoked; /* see session_access.revoked */
     /* Events on plugin threads; the next request adds them to the counters. */
     _Atomic uint64_t busy, busy_counted, errors_counted;
     /* See access_hold_logins(). */

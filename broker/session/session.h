@@ -29,6 +29,7 @@
  *   connack.c        the result of OPEN, CONNACK
  *   authenticate.c   authentication, AUTH
  *   owner.c          a CONNECT with the client id of another user's session
+ *   revocation.c     ends connections whose login or subscription is revoked
  *   subscribe.c      SUBSCRIBE, UNSUBSCRIBE
  *   subscribe_request.c  decodes and authorizes those
  *   stream.c         subscriptions of streams
@@ -76,6 +77,7 @@
  *   rights.c         authorization and its cache
  *   group_rights.c   rules that bar a client from a shared group
  *   recheck.c        authorizes a cached permission again
+ *   watch.c          notes which subscriptions receive, for revocation.c
  *   hooks.c          plugin hooks
  *   mount.c          mount points, topic limits
  *   memory.c         admission when memory is short
@@ -96,6 +98,7 @@
 #include "broker/session/containers/outbox.h"
 #include "broker/session/options.h"
 
+struct dictionary;
 struct session;
 struct system_state;
 
@@ -103,6 +106,7 @@ struct system_state;
 struct session_identity {
     struct bytes client_id, username, peer;
     struct bytes grant; /* as authenticate() gave it */
+    struct bytes rules; /* see session_request.rules */
     struct bytes certificate_name;
     unsigned listener;
 };
@@ -116,14 +120,21 @@ enum session_action {
 struct session_request {
     enum session_action action;
     struct bytes topic;
+    /* Not NULL, for a SUBSCRIBE without a topic: asks for the rules that limit
+     * the client's deliveries. They are appended, or come as the reply's data,
+     * and have SESSION_NO_RULES_SIZE bytes if there are none. The repeated
+     * request appends nothing. */
+    struct buf *rules;
     uint8_t qos;
     bool retain;
     bool due; /* it was allowed when it came in, and goes out now */
 };
+#define SESSION_NO_RULES_SIZE 1u
 /* What comes with a login, for as long as the connection lives. */
 struct session_grant {
     struct buf text;  /* access's own */
     uint32_t valid_s; /* the connection ends after that; 0: never */
+    struct buf username; /* replaces CONNECT's, unless it is empty */
 };
 struct session_credentials {
     bool has_username, has_password;
@@ -153,6 +164,7 @@ struct session_step {
     struct buf *reply;         /* data for the client is appended */
     struct buf *username;      /* set on success: who the client is; empty:
                                   CONNECT's */
+    struct buf *grant;         /* as session_grant.text; may be NULL */
 };
 /* A message as its publisher wrote it, for hooks. */
 struct session_message {
@@ -201,6 +213,16 @@ struct session_access {
     /* True: a source of that listener authorizes SUBSCRIBE and is not asked on
      * delivery, so a subscription is a permission in itself. NULL: false. */
     bool (*trusts_subscriptions)(void *ctx, unsigned listener);
+    /* True: such a source has rules; see session_request.rules. NULL: false. */
+    bool (*has_delivery_rules)(void *ctx, unsigned listener);
+    /* Do who->rules deny this, whatever other sources say? */
+    bool (*rules_deny)(const struct session_identity *who,
+                       const struct session_request *request);
+    /* Shared by all workers until the next reload; see control/revocation.c.
+     * May be NULL. */
+    struct dictionary *revoked;
+    /* Has a reload withdrawn the client's login? NULL: false. */
+    bool (*is_revoked)(void *ctx, const struct session_identity *who);
     /* After how long that listener's cached results are checked again: at least
      * a second, or 0 for never. NULL: 0. */
     uint32_t (*recheck_ms)(void *ctx, unsigned listener);
@@ -212,6 +234,8 @@ struct session_access {
     /* Does this grant show that the user database checked the login? NULL:
      * false. */
     bool (*is_database_login)(struct bytes grant);
+    /* The same for a password file. */
+    bool (*is_file_login)(struct bytes grant);
     /* A session came or ended; may be NULL. */
     void (*event)(void *ctx, const struct session_identity *who,
                   enum session_event event, uint8_t reason);

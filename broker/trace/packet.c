@@ -1,6 +1,7 @@
 #include "broker/trace/trace.h"
 
 #include "base/log.h"
+#include "broker/mqtt/secret_name.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 
@@ -136,7 +137,7 @@ static void add_connect(struct buf *out, const struct trace_packet *p)
                c.clean_start, c.keep_alive);
     add_text(out, "clientid", c.client_id);
     if (c.has_username) {
-        add_text(out, "username", c.username);
+        add_text(out, "username", secret_name_hide(c.username));
     }
     if (c.has_will) {
         add_text(out, "will", c.will_topic);

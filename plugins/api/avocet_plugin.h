@@ -198,15 +198,16 @@ struct avocet_result {
     /* For enhanced authentication: */
     /* Sent to the client with CONTINUE and ALLOW. At most 65535 bytes. */
     struct avocet_text data;
-    /* With ALLOW: the authenticated user name. Empty: the one in CONNECT. */
-    struct avocet_text username;
 
-    /* For authenticate(), when host->answer() is called with ALLOW: */
+    /* With ALLOW, also for authenticate() if it calls host->answer(): */
+    /* The authenticated user name. Empty: the one in CONNECT. */
+    struct avocet_text username;
     /* At most 32768 arbitrary bytes to store with the connection. They are
      * passed in avocet_client to plugins of the same name, even after a
      * reload. */
     struct avocet_text grant;
-    /* Disconnect the client (0x87) after this many seconds. 0: never. */
+    /* Only for authenticate(): disconnect the client (0x87) after this many
+     * seconds. 0: never. */
     uint32_t valid_s;
 };
 
@@ -297,6 +298,8 @@ struct avocet_host {
      * The broker calls authorise() again for a result that it has cached for
      * this many seconds (at least 1). For a permission to publish, it does so
      * in the background, and ERROR and BUSY leave the permission in effect.
+     * With AVOCET_PLUGIN_NOT_DELIVERIES, it does the same for a subscription
+     * that receives messages, and a denial disconnects the client.
      * Since 0.6.0: check struct_size. */
     void (*recheck_after)(const struct avocet_host *host, uint32_t seconds);
 };

@@ -15,4 +15,13 @@ extern const struct avocet_plugin subscribe_plugin; /* "auto-subscribe" */
  * host's form. Only a client with it can be a superuser there. Any thread. */
 struct bytes database_login_grant(void);
 
+/* Did "password-file" give this grant, which is in the same form? */
+bool passwd_gave_grant(struct bytes grant);
+/* At a reload, before the instance `state` of "password-file" is in use: it
+ * replaces the instance `previous`. */
+void passwd_succeed(void *state, const void *previous);
+/* For a client with that plugin's grant: has its user been removed, or got
+ * another password? Any thread. */
+bool passwd_revokes(const void *state, const struct avocet_client *client);
+
 #endif

@@ -1,6 +1,7 @@
 /* Questions: down the chain, and on from where a late answer comes in. */
 #include "base/list.h"
 #include "base/mem.h"
+#include "plugins/api/delivery_rules.h"
 #include "plugins/api/group_rules.h"
 #include "plugins/host/private.h"
 
@@ -81,6 +82,10 @@ static bool judges(const struct avocet_plugin *p, const struct avocet_act *act)
 {
     if (act->action == GROUP_RULES_ACTION &&
         (p->flags & GROUP_RULES_PLUGIN_FLAG) == 0) {
+        return false;
+    }
+    if (act->action == DELIVERY_RULES_ACTION &&
+        (p->flags & DELIVERY_RULES_PLUGIN_FLAG) == 0) {
         return false;
     }
     uint64_t not =
@@ -236,6 +241,13 @@ static bool grant_delivers(struct request *r, struct instance *i)
            call(r, i, 0) == AVOCET_ALLOW;
 }
 
+static bool rules_deny(const struct request *r, const struct instance *i)
+{
+    return (r->act.flags & DELIVERY_RULES_ACT_DENIED) != 0 &&
+           (i->load.plugin.flags & DELIVERY_RULES_PLUGIN_FLAG) != 0 &&
+           i->recheck_ms != 0; /* it has rules, and not only logins */
+}
+
 int request_ask(struct request **request)
 {
     for (; (*request)->at < (*request)->realm->count; (*request)->at++) {
@@ -243,6 +255,9 @@ int request_ask(struct request **request)
         if (!has_callback(&r->realm->v[r->at], r)) {
             if (grant_delivers(r, &r->realm->v[r->at])) {
                 return AVOCET_ALLOW;
+            }
+            if (rules_deny(r, &r->realm->v[r->at])) {
+                return AVOCET_DENY;
             }
             continue;
         }
@@ -276,9 +291,14 @@ static int take_result(struct request *r, int answer,
          !take_text(&r->username, &result->username))) {
         return AVOCET_ERROR;
     }
-    if (result != NULL && r->what == HOST_AUTHENTICATE &&
-        answer == AVOCET_ALLOW && !grant_take(r, &r->realm->v[r->at], result)) {
+    if (result != NULL && r->what != HOST_AUTHORISE && answer == AVOCET_ALLOW &&
+        (!take_text(&r->username, &result->username) ||
+         !grant_take(r, &r->realm->v[r->at], result))) {
         return AVOCET_ERROR;
+    }
+    if (result != NULL && r->act.action == DELIVERY_RULES_ACTION &&
+        answer == AVOCET_ALLOW) {
+        buf_add(&r->data, result->data.data, result->data.size);
     }
     return answer == AVOCET_LATER ? AVOCET_ERROR : answer;
 }
@@ -382,7 +402,8 @@ static int check_restrictions(struct request *r)
     return AVOCET_IGNORE;
 }
 
-static int ask(struct request *on_stack, struct host_login *login)
+static int ask(struct request *on_stack, struct host_login *login,
+               struct buf *data)
 {
     struct request *r = on_stack;
     if (atomic_load_explicit(&r->host->stopping, memory_order_relaxed)) {
@@ -396,6 +417,12 @@ static int ask(struct request *on_stack, struct host_login *login)
     if (answer == AVOCET_ALLOW && login != NULL) {
         buf_add(login->grant, r->given.data, r->given.len);
         login->valid_s = r->valid_s;
+        if (login->username != NULL) {
+            buf_add(login->username, r->username.data, r->username.len);
+        }
+    }
+    if (answer == AVOCET_ALLOW && data != NULL) {
+        buf_add(data, r->data.data, r->data.len);
     }
     if (answer != AVOCET_LATER && r != on_stack) {
         request_release(r);
@@ -432,7 +459,18 @@ int host_authenticate(struct host *h, unsigned realm,
     struct request r =
         request_of(h, realm, HOST_AUTHENTICATE, client, question);
     r.credentials = *credentials;
-    return ask(&r, login);
+    return ask(&r, login, NULL);
+}
+
+int host_delivery_rules(struct host *h, unsigned realm,
+                        const struct avocet_client *client,
+                        const struct avocet_act *act,
+                        const struct host_question *question, struct buf *rules)
+{
+    assert(act->action == DELIVERY_RULES_ACTION && question != NULL);
+    struct request r = request_of(h, realm, HOST_AUTHORISE, client, question);
+    r.act = *act;
+    return ask(&r, NULL, rules);
 }
 
 int host_authorise(struct host *h, unsigned realm,
@@ -445,7 +483,7 @@ int host_authorise(struct host *h, unsigned realm,
     }
     struct request r = request_of(h, realm, HOST_AUTHORISE, client, question);
     r.act = *act;
-    int answer = ask(&r, NULL);
+    int answer = ask(&r, NULL, NULL);
     return answer == AVOCET_IGNORE && was_judged(&h->realms[realm], act)
                ? AVOCET_ALLOW
                : answer;

@@ -27,7 +27,9 @@ static int take_result(struct request *r, int answer,
     if (answer != AVOCET_CONTINUE && answer != AVOCET_ALLOW) {
         return answer;
     }
-    if (result->data.size > UINT16_MAX || result->username.size > UINT16_MAX) {
+    if (result->data.size > UINT16_MAX || result->username.size > UINT16_MAX ||
+        (answer == AVOCET_ALLOW &&
+         !grant_take(r, r->exchange->instance, result))) {
         return AVOCET_ERROR;
     }
     buf_add(&r->data, result->data.data, result->data.size);
@@ -122,6 +124,9 @@ int host_exchange(struct host *h, unsigned realm,
     exchange_settle(h, e, answer);
     buf_add(step->data, r->data.data, r->data.len);
     buf_add(step->username, r->username.data, r->username.len);
+    if (step->grant != NULL) {
+        buf_add(step->grant, r->given.data, r->given.len);
+    }
     request_release(r);
     return answer;
 }

@@ -32,7 +32,8 @@ struct host_answer {
     enum host_ask what;
     int answer; /* enum avocet_answer, not LATER; IGNORE: nobody had one */
     const struct avocet_client *client;
-    struct bytes data, username; /* of an exchange */
+    struct bytes data;           /* of an exchange, or delivery rules */
+    struct bytes username;       /* of an exchange or a login */
     struct bytes grant;          /* of a login: see struct host_login */
     uint32_t valid_s;            /* 0: for ever */
 };
@@ -79,6 +80,7 @@ uint64_t host_errors(const struct host *h);
 struct host_login {
     struct buf *grant; /* is appended to */
     uint32_t valid_s;  /* set; 0: for ever */
+    struct buf *username; /* gets the one that replaces CONNECT's; or NULL */
 };
 /* An enum avocet_answer: LATER only when `question` is not NULL, IGNORE when
  * no plugin had an answer. `login` may be NULL. */
@@ -96,11 +98,18 @@ int host_authorise(struct host *h, unsigned realm,
                    const struct avocet_client *client,
                    const struct avocet_act *act,
                    const struct host_question *question);
+/* Asks DELIVERY_RULES_ACTION. With AVOCET_ALLOW, appends them to `rules`. */
+int host_delivery_rules(struct host *h, unsigned realm,
+                        const struct avocet_client *client,
+                        const struct avocet_act *act,
+                        const struct host_question *question,
+                        struct buf *rules);
 /* One step of an enhanced authentication. */
 struct host_step {
     const struct avocet_step *from_client;
     uint64_t exchange;           /* 0 before the first step; see below */
     struct buf *data, *username; /* what the plugin gives is appended */
+    struct buf *grant;           /* likewise; may be NULL */
 };
 /* The exchange's number is set at once, and not known any more after a final
  * answer (not CONTINUE, LATER), also one that comes late. One that is not known
@@ -118,6 +127,17 @@ struct host_identity {
 /* Size of the key, at most `size`; 0: none. */
 size_t host_psk_key(struct host *h, unsigned realm,
                     const struct host_identity *id, uint8_t *key, size_t size);
+
+/* ---- logins from a password file (password_file.c) */
+
+/* At a reload, before `h` is in use: its `realm` serves the clients of
+ * `previous_realm` in `previous`. Call it at most once for a realm. */
+void host_succeed(struct host *h, unsigned realm, const struct host *previous,
+                  unsigned previous_realm);
+/* Did a password file admit the client, which no longer would? */
+bool host_revokes(const struct host *h, unsigned realm,
+                  const struct avocet_client *client);
+
 /* ---- hooks (hooks.c) */
 
 /* Which ones the realm's plugins have, as bits. */

@@ -139,9 +139,9 @@ void cache_put_permission(struct cache *c, const uint8_t *key,
         }
     }
     v->revoked = v->status != 0 && was_allowed;
-    v->provisional =
-        v->revoked ||
-        (v->status != 0 && v->status != UNAUTHORIZED && v->status != FORBIDDEN);
+    bool forbids = v->status == UNAUTHORIZED || v->status == FORBIDDEN;
+    v->provisional = v->revoked || (v->status != 0 && !forbids);
+    v->ends_subscription = forbids; /* without a cache, nothing confirms it */
     cache_put(c, key, v, time.until_ms);
     struct entry *stored = find(c, key);
     if (stored != NULL) {
@@ -151,5 +151,9 @@ void cache_put_permission(struct cache *c, const uint8_t *key,
         bool is_recent = time.now_ms < denied_ms + CACHE_REVOKED_MS;
         stored->confirmed =
             v->revoked ? stored->singled_out && !is_recent : repeated;
+        v->ends_subscription =
+            (stored->singled_out && !is_recent) ||
+            (forbids && time.now_ms >= denied_ms + CACHE_FORBIDDEN_MS);
+        stored->verdict.ends_subscription = v->ends_subscription;
     }
 }

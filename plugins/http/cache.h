@@ -17,6 +17,8 @@
 #define CACHE_RETRY_RATE_MAX 16u
 /* For this long, a revocation counts as recent. */
 #define CACHE_REVOKED_MS 10000u
+/* A 401 or 403 that has lasted this long ends a subscription in any case. */
+#define CACHE_FORBIDDEN_MS 30000u
 
 struct cache {
     struct hashmap by_key;
@@ -51,7 +53,9 @@ struct cache_time {
  *
  * A provisional denial is confirmed when the server repeats it. For a
  * revocation, that counts only after CACHE_REVOKED_MS, and if the server has
- * allowed something since, so that no message is dropped after an outage. */
+ * allowed something since, so that no message is dropped after an outage.
+ * A provisional denial ends a subscription only when it is confirmed, or after
+ * CACHE_FORBIDDEN_MS, because a node may have no other request to allow. */
 void cache_put_permission(struct cache *c, const uint8_t *key,
                           struct verdict *v, bool was_allowed,
                           struct cache_time time);

@@ -134,6 +134,10 @@ static void answer(const struct question *q, const struct verdict *v)
     if (v->revoked && q->is_publish && !q->is_background) {
         report_revoked(q->http, v->status);
     }
+    if (q->is_background && !q->is_publish && v->provisional &&
+        !v->ends_subscription) {
+        said = AVOCET_BUSY; /* the broker asks again soon */
+    }
     host->answer(host, q->request, said, &result);
 }
 

@@ -17,6 +17,7 @@ struct verdict {
     bool unknown_body;  /* see verdict_of_status() */
     bool provisional;   /* see cache_put_permission() */
     bool revoked;       /* provisional, and it has replaced a permission */
+    bool ends_subscription; /* provisional, but see cache_put_permission() */
     uint16_t status;    /* of a denial by the status alone; else 0 */
     uint64_t expire_at; /* UNIX time in s; 0: never */
     const char *why;    /* of an error, a sentence; else NULL */

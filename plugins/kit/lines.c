@@ -247,6 +247,7 @@ int lines_read_entries(struct lines *l, const char *form, lines_entry_fn *fn,
             any_valid = true;
             continue;
         }
+        l->skipped++;
         if (first[0] == '\0') {
             memcpy(first, problem, sizeof first);
         }

@@ -22,6 +22,7 @@ struct lines {
     bool world_readable;            /* everybody may read the file */
     const struct avocet_host *host; /* receives warnings; may be NULL */
     unsigned warnings;
+    unsigned skipped; /* invalid lines, by lines_read_entries() */
 };
 
 /* Reads the file. 0, or an ERR_* with a sentence in error. */

@@ -1,5 +1,6 @@
 #include "plugins/kit/rights.h"
 
+#include "plugins/api/delivery_rules.h"
 #include "plugins/api/group_rules.h"
 #include "plugins/kit/filter.h"
 #include "plugins/kit/selector.h"
@@ -313,4 +314,28 @@ void rights_find_bypassed(struct buf *out, struct bytes packed,
         }
         buf_clear(out);
     }
+}
+
+struct bytes rights_cut_after_denials(struct bytes packed)
+{
+    struct reader in;
+    struct right r;
+    size_t size = 0;
+    bool valid = rights_open(&in, packed);
+    while (valid && rights_next(&in, &r)) {
+        if ((r.flags & (RIGHT_ALLOW | RIGHT_SUBSCRIBE)) == RIGHT_SUBSCRIBE) {
+            size = packed.len - reader_left(&in);
+        }
+    }
+    return bytes_of(packed.p, size);
+}
+
+bool delivery_rules_deny(struct bytes rules, const struct avocet_client *client,
+                         const struct avocet_act *act)
+{
+    const struct rights_names names = {
+        .client_id = bytes_of(client->client_id.data, client->client_id.size),
+        .username = bytes_of(client->username.data, client->username.size),
+        .address = bytes_of(client->address.data, client->address.size)};
+    return rights_judge(rules, act, &names) == AVOCET_DENY;
 }

@@ -45,6 +45,10 @@ void rights_find_bypassed(struct buf *out, struct bytes packed,
                           const struct avocet_act *act,
                           const struct rights_names *names);
 
+/* Returns the rules up to the last one that denies subscribers something, or
+ * nothing if there is none. They deny the same deliveries as all rules. */
+struct bytes rights_cut_after_denials(struct bytes packed);
+
 /* ---- one packed rule */
 enum right_flags {
     RIGHT_ALLOW = 0x01,

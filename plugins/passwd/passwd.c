@@ -11,9 +11,12 @@
 
 #include <stdio.h>
 
+#define PLUGIN_NAME "password-file"
+
 struct passwd {
     const struct avocet_host *host;
     struct users *users;
+    const char *file; /* belongs to the host */
 };
 
 struct exchange {
@@ -40,7 +43,7 @@ static int passwd_open(const struct avocet_host *host,
     struct lines lines;
     char warning[512];
     const char *file =
-        lines_option(options, option_count, "password-file", error, error_size);
+        lines_option(options, option_count, PLUGIN_NAME, error, error_size);
     if (file == NULL || lines_open(&lines, file, error, error_size) != 0) {
         return -1;
     }
@@ -61,6 +64,7 @@ static int passwd_open(const struct avocet_host *host,
     struct passwd *p = mem_zalloc(1, sizeof *p);
     p->host = host;
     p->users = users;
+    p->file = file;
     *state = p;
     return 0;
 }
@@ -70,6 +74,42 @@ static void passwd_close(void *state)
     struct passwd *p = state;
     users_destroy(p->users);
     mem_free(p);
+}
+
+/* ---- reloads. A connection's grant is its user's stamp. */
+bool passwd_gave_grant(struct bytes grant)
+{
+    return grant.len > sizeof PLUGIN_NAME &&
+           memcmp(grant.p, PLUGIN_NAME, sizeof PLUGIN_NAME) == 0;
+}
+
+void passwd_succeed(void *state, const void *previous)
+{
+    static const char *const doubts[] = {
+        [USERS_EMPTY] = "has no users, so no client is disconnected; restore "
+                        "the file and reload",
+        [USERS_INVALID] = "has an invalid line, so no client is disconnected; "
+                          "correct the line and reload",
+        [USERS_REHASHED] = "has new hashes for most users, so only removed "
+                           "users are disconnected; if a password has changed, "
+                           "kick that user's clients"};
+    const struct passwd *p = state;
+    const struct passwd *before = previous;
+    enum users_doubt doubt = users_succeed(p->users, before->users);
+    if (doubt != USERS_TRUSTED) {
+        char warning[512];
+        (void)snprintf(warning, sizeof warning, "%.256s %s", p->file,
+                       doubts[doubt]);
+        p->host->log(p->host, AVOCET_LOG_WARNING, warning);
+        p->host->count(p->host, p->host->metric(p->host, "unenforced"), 1);
+    }
+}
+
+bool passwd_revokes(const void *state, const struct avocet_client *client)
+{
+    const struct passwd *p = state;
+    return users_revoke(p->users, bytes_of_text(client->username),
+                        bytes_of_text(client->grant));
 }
 
 /* ---- a password in CONNECT */
@@ -90,7 +130,9 @@ static int passwd_authenticate(void *state, const struct avocet_client *client,
     }
     const struct record *r = users_find(p->users, name);
     struct check_answers answers = {
-        .right = r != NULL ? AVOCET_ALLOW : AVOCET_DENY, .wrong = AVOCET_DENY};
+        .right = r != NULL ? AVOCET_ALLOW : AVOCET_DENY,
+        .wrong = AVOCET_DENY,
+        .grant = users_stamp(p->users, name)};
     int answer = check_password(p->host, request, r != NULL ? r : &stand_in,
                                 password, answers);
     explicit_bzero(&stand_in, sizeof stand_in);
@@ -134,6 +176,7 @@ static int passwd_exchange_next(void *state, const struct avocet_client *client,
                                 const struct avocet_step *step, void *exchange,
                                 struct avocet_result *result, uint64_t request)
 {
+    const struct passwd *p = state;
     struct exchange *x = exchange;
     int rc = scram_finish(&x->scram, &x->record, bytes_of_text(step->data));
     if (rc != 0 || !x->known) {
@@ -141,6 +184,8 @@ static int passwd_exchange_next(void *state, const struct avocet_client *client,
     }
     result->data = text_of_buf(&x->scram.proof);
     result->username = text_of_buf(&x->scram.name);
+    const char *stamp = users_stamp(p->users, buf_bytes(&x->scram.name));
+    result->grant = (struct avocet_text){.data = stamp, .size = strlen(stamp)};
     return AVOCET_ALLOW;
 }
 
@@ -155,7 +200,7 @@ static void passwd_exchange_end(void *state, void *exchange)
 const struct avocet_plugin passwd_plugin = {
     .struct_size = sizeof(struct avocet_plugin),
     .abi = AVOCET_PLUGIN_ABI,
-    .name = "password-file",
+    .name = PLUGIN_NAME,
     .version = "1",
     .open = passwd_open,
     .close = passwd_close,

@@ -7,13 +7,22 @@
 #include "base/mem.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 
 #define NAME_MAX_BYTES 65535u
+/* A single new hash is a new password, however small the file is. */
+#define REHASHED_MIN 2u
 
 struct user {
     struct hashmap_node by_name;
     struct record record;
     struct bytes name; /* behind the struct */
+    uint64_t digest;   /* of the hash's text */
+    char stamp[17];    /* the digest in hexadecimal, from before any rehash */
+    /* It is missing from a doubtful file. It cannot log in, but keeps its stamp
+     * for the next reload. */
+    bool absent;
 };
 
 struct users {
@@ -21,6 +30,8 @@ struct users {
     struct user **v;     /* all, in the order of the file */
     struct user **scram; /* those with SCRAM */
     size_t count, cap, scram_count, scram_cap;
+    size_t absent_count; /* they follow the others in `v` */
+    enum users_doubt doubt; /* of the file by itself, so not USERS_REHASHED */
     /* Stable while the file's first entry is: made-up salts must not change
      * with a restart, nor from node to node, when real ones do not. */
     uint8_t key[SCRAM_KEY_SIZE];
@@ -40,15 +51,19 @@ static struct user *find(const struct users *u, struct bytes name)
     return n == NULL ? NULL : container_of(n, struct user, by_name);
 }
 
-static void add(struct users *u, struct bytes name, const struct record *r)
+static struct user *add(struct users *u, struct bytes name, bool absent)
 {
     struct user *user = mem_zalloc(1, sizeof *user + name.len);
     memcpy(user + 1, name.p, name.len);
     user->name = bytes_of(user + 1, name.len);
-    user->record = *r;
+    user->absent = absent;
     hashmap_add(&u->by_name, &user->by_name, hash_bytes(name.p, name.len));
-    u->v = mem_grow(u->v, &u->cap, u->count + 1, sizeof(struct user *));
-    u->v[u->count++] = user;
+    assert(absent || u->absent_count == 0);
+    size_t at = u->count + u->absent_count;
+    u->v = mem_grow(u->v, &u->cap, at + 1, sizeof(struct user *));
+    u->v[at] = user;
+    *(absent ? &u->absent_count : &u->count) += 1;
+    return user;
 }
 
 static const char *name_error(struct bytes name)
@@ -79,15 +94,18 @@ static int add_entry(void *ctx, struct lines *lines, struct bytes name,
         return lines_error(lines, error, error_size, "user \"%.64s\" %s",
                            LOG_TEXT(name.p, name.len), wrong);
     }
-    struct user *earlier = find(u, name);
-    if (earlier != NULL) {
+    struct user *user = find(u, name);
+    if (user != NULL) {
         lines_warn(lines,
                    "duplicate user '%.64s'; this line replaces the earlier one",
                    LOG_TEXT(name.p, name.len));
-        earlier->record = r;
     } else {
-        add(u, name, &r);
+        user = add(u, name, false);
     }
+    user->record = r;
+    user->digest = hash_bytes(hash.p, hash.len);
+    (void)snprintf(user->stamp, sizeof user->stamp, "%016" PRIx64,
+                   user->digest);
     explicit_bzero(&r, sizeof r);
     return 0;
 }
@@ -114,6 +132,9 @@ int users_create(struct users **out, struct lines *lines, char *error,
         return rc;
     }
     list_scram_users(u);
+    if (u->count == 0 || lines->skipped > 0) {
+        u->doubt = u->count == 0 ? USERS_EMPTY : USERS_INVALID;
+    }
     if (u->count > 0) {
         const struct user *first = u->scram_count > 0 ? u->scram[0] : u->v[0];
         rc = scram_hmac(u->key,
@@ -130,7 +151,7 @@ void users_destroy(struct users *u)
     if (u == NULL) {
         return;
     }
-    for (size_t i = 0; i < u->count; i++) {
+    for (size_t i = 0; i < u->count + u->absent_count; i++) {
         explicit_bzero(&u->v[i]->record, sizeof u->v[i]->record);
         mem_free(u->v[i]);
     }
@@ -149,7 +170,54 @@ bool users_have_scram(const struct users *u)
 const struct record *users_find(const struct users *u, struct bytes name)
 {
     const struct user *user = find(u, name);
-    return user == NULL ? NULL : &user->record;
+    return user == NULL || user->absent ? NULL : &user->record;
+}
+
+const char *users_stamp(const struct users *u, struct bytes name)
+{
+    const struct user *user = find(u, name);
+    return user == NULL || user->absent ? NULL : user->stamp;
+}
+
+/* Each hash has a random salt, so a tool that writes the whole file changes all
+ * hashes, even if no password has changed. */
+static bool is_rehashed(const struct users *u, const struct users *previous)
+{
+    size_t kept = 0;
+    size_t changed = 0;
+    for (size_t i = 0; i < u->count; i++) {
+        const struct user *old = find(previous, u->v[i]->name);
+        kept += old != NULL ? 1 : 0;
+        changed += old != NULL && old->digest != u->v[i]->digest ? 1 : 0;
+    }
+    return changed >= REHASHED_MIN && changed > kept / 2;
+}
+
+enum users_doubt users_succeed(struct users *u, const struct users *previous)
+{
+    bool rehashed = is_rehashed(u, previous);
+    for (size_t i = 0; i < previous->count + previous->absent_count; i++) {
+        const struct user *old = previous->v[i];
+        struct user *user = find(u, old->name);
+        if (user == NULL && u->doubt != USERS_TRUSTED) {
+            user = add(u, old->name, true);
+            user->digest = old->digest;
+        }
+        if (user != NULL && (rehashed || user->digest == old->digest)) {
+            memcpy(user->stamp, old->stamp, sizeof user->stamp);
+        }
+    }
+    if (u->count + u->absent_count == 0) {
+        return USERS_TRUSTED; /* it has never had a user */
+    }
+    return u->doubt == USERS_TRUSTED && rehashed ? USERS_REHASHED : u->doubt;
+}
+
+bool users_revoke(const struct users *u, struct bytes name, struct bytes stamp)
+{
+    const char *current = users_stamp(u, name);
+    return u->doubt == USERS_TRUSTED &&
+           (current == NULL || !bytes_equal_str(stamp, current));
 }
 
 bool users_stand_in(const struct users *u, struct bytes name, bool scram,

@@ -1,4 +1,4 @@
-/* The users of a password file. Immutable once made. Owner: any thread. */
+/* The users of a password file. Immutable once in use. Owner: any thread. */
 #ifndef PLUGINS_PASSWD_USERS_H
 #define PLUGINS_PASSWD_USERS_H
 
@@ -16,6 +16,22 @@ bool users_have_scram(const struct users *u);
 
 /* NULL: no such user. */
 const struct record *users_find(const struct users *u, struct bytes name);
+
+/* A text that changes when the user's connections must end, and is valid until
+ * users_destroy(). NULL: no such user. */
+const char *users_stamp(const struct users *u, struct bytes name);
+
+/* Why a reloaded file ends fewer connections than its contents suggest. */
+enum users_doubt {
+    USERS_TRUSTED,
+    USERS_EMPTY,    /* it ends none */
+    USERS_INVALID,  /* it has an invalid line, and ends none */
+    USERS_REHASHED, /* most hashes differ; it ends those of removed users */
+};
+/* Call it before `u` is in use, with the users that it replaces. */
+enum users_doubt users_succeed(struct users *u, const struct users *previous);
+/* Must a connection end that was admitted with this stamp? */
+bool users_revoke(const struct users *u, struct bytes name, struct bytes stamp);
 
 /* What to check a user's password against who does not exist, so that the
  * answer takes as long as another's: some user's record, always the same one

@@ -2,6 +2,7 @@
  * needed. Workers evaluate cached rules themselves. */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "plugins/api/delivery_rules.h"
 #include "plugins/postgresql/instance.h"
 
 #include <stdatomic.h>
@@ -41,45 +42,46 @@ static int shown_len(size_t len)
     return (int)(len < NAME_SHOWN_MAX ? len : NAME_SHOWN_MAX);
 }
 
-/* The plugin is not asked on delivery, so it can enforce a bypassed rule only
- * by refusing the whole subscription. Returns the answer, and closes `rule`. */
-static int handle_bypass(struct sql_instance *instance, int result,
-                         struct buf *rule, const struct avocet_act *act,
-                         struct bytes user)
+/* `found` is the output of rule_set_judge(), which this closes. Returns the
+ * answer, or AVOCET_LATER if it has answered with delivery rules. */
+static int conclude(const struct sql_instance *instance,
+                    const struct avocet_act *act, uint64_t request, int result,
+                    struct buf *found)
 {
-    if (rule->len > 0 && instance->strict_deny) {
+    if (found->len > 0 && act->action == DELIVERY_RULES_ACTION) {
+        const struct avocet_result rules = {
+            .struct_size = sizeof rules,
+            .data = {.data = (const char *)found->data, .size = found->len}};
+        instance->host->answer(instance->host, request, AVOCET_ALLOW, &rules);
+        result = AVOCET_LATER;
+    } else if (found->len > 0 && instance->strict_deny) {
         result = AVOCET_DENY;
-    } else if (rule->len > 0) {
-        sql_report(instance, SQL_METRIC_UNENFORCED,
-                   "without strict_deny, the deny rule for '%.*s' is not "
-                   "enforced on the subscription '%.*s' of user '%.*s'",
-                   shown_len(rule->len), (const char *)rule->data,
-                   shown_len(act->topic.size), act->topic.data,
-                   shown_len(user.len),
-                   user.len > 0 ? (const char *)user.p : "");
     }
-    buf_close(rule);
+    buf_close(found);
     return result;
 }
 
+/* AVOCET_LATER: the rules are not cached. */
 static int judge_cached(struct sql_instance *instance, struct bytes key,
                         const struct avocet_act *act,
-                        const struct rights_names *names)
+                        const struct rights_names *names, struct buf *found)
 {
-    struct buf bypassed = {0};
     int result = rule_cache_judge(&instance->cache, key, cache_time(), act,
-                                  names, &bypassed);
+                                  names, found);
     if (result != AVOCET_LATER) {
         sql_count(instance, SQL_METRIC_CACHED);
     }
-    return handle_bypass(instance, result, &bypassed, act, names->username);
+    return result;
 }
 
-/* Frees the load. */
-static void answer(struct rule_load *load, int result)
+/* Frees the load, and closes `found`. */
+static void answer(struct rule_load *load, int result, struct buf *found)
 {
     const struct avocet_host *host = load->instance->host;
-    host->answer(host, load->request, result, NULL);
+    result = conclude(load->instance, &load->act, load->request, result, found);
+    if (result != AVOCET_LATER) {
+        host->answer(host, load->request, result, NULL);
+    }
     mem_free(load);
 }
 
@@ -87,10 +89,11 @@ static void answer(struct rule_load *load, int result)
 static bool begin(struct query_request *query)
 {
     struct rule_load *load = container_of(query, struct rule_load, query);
-    int result =
-        judge_cached(load->instance, query->values, &load->act, &load->names);
+    struct buf found = {0};
+    int result = judge_cached(load->instance, query->values, &load->act,
+                              &load->names, &found);
     if (result != AVOCET_LATER) {
-        answer(load, result);
+        answer(load, result, &found);
         return false;
     }
     load->started = cache_time();
@@ -132,9 +135,10 @@ static void done(struct query_request *query, const struct query_result *result)
 {
     struct rule_load *load = container_of(query, struct rule_load, query);
     struct sql_instance *instance = load->instance;
+    struct buf found = {0};
     bool invalid = result->status == QUERY_INVALID_VALUE;
     if (result->status != QUERY_OK && !invalid) {
-        answer(load, sql_report_failure(instance, "acl_query", result));
+        answer(load, sql_report_failure(instance, "acl_query", result), &found);
         return;
     }
     char error[ERROR_LINE_SIZE];
@@ -152,11 +156,9 @@ static void done(struct query_request *query, const struct query_result *result)
     report_group_deny(load, buf_bytes(&set));
     rule_cache_put(&instance->cache, query->values, buf_bytes(&set),
                    load->started);
-    struct buf bypassed = {0};
     int decision =
-        rule_set_judge(buf_bytes(&set), &load->act, &load->names, &bypassed);
-    answer(load, handle_bypass(instance, decision, &bypassed, &load->act,
-                               load->names.username));
+        rule_set_judge(buf_bytes(&set), &load->act, &load->names, &found);
+    answer(load, decision, &found);
     buf_close(&set);
 }
 
@@ -215,10 +217,14 @@ int sql_authorize(void *state, const struct avocet_client *client,
                                        .username = sql_bytes(client->username),
                                        .address = sql_bytes(client->address)};
     struct buf values = {0};
-    int result = sql_encode_client(&instance->acl_query, client, &values)
-                     ? judge_cached(instance, buf_bytes(&values), act, &names)
-                     : AVOCET_DENY;
-    if (result == AVOCET_LATER) {
+    struct buf found = {0};
+    int result =
+        sql_encode_client(&instance->acl_query, client, &values)
+            ? judge_cached(instance, buf_bytes(&values), act, &names, &found)
+            : AVOCET_DENY;
+    if (result != AVOCET_LATER) {
+        result = conclude(instance, act, request, result, &found);
+    } else {
         result = request == 0 ? AVOCET_DENY
                               : load_rules(instance, buf_bytes(&values), act,
                                            &names, request);

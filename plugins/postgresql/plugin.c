@@ -2,6 +2,7 @@
  * Its options and life cycle; see operations/auth-postgresql.md. */
 #include "base/base64.h"
 #include "base/mem.h"
+#include "plugins/api/delivery_rules.h"
 #include "plugins/kit/options.h"
 #include "plugins/libpq/conninfo.h"
 #include "plugins/postgresql/instance.h"
@@ -229,7 +230,8 @@ static const struct avocet_plugin plugin = {
     .name = NAME,
     .version = "1",
     .flags = AVOCET_PLUGIN_AUTHORISES_LATER | AVOCET_PLUGIN_NOT_DELIVERIES |
-             AVOCET_PLUGIN_NOT_DUE | AVOCET_PLUGIN_GRANT_DELIVERS,
+             AVOCET_PLUGIN_NOT_DUE | AVOCET_PLUGIN_GRANT_DELIVERS |
+             DELIVERY_RULES_PLUGIN_FLAG,
     .open = open_plugin,
     .stop = stop_plugin,
     .close = close_plugin,

@@ -1,6 +1,7 @@
 #include "plugins/postgresql/rows.h"
 
 #include "base/base64.h"
+#include "plugins/api/delivery_rules.h"
 #include "plugins/kit/error_line.h"
 #include "plugins/kit/rights_json.h"
 #include "plugins/passwd/digest.h"
@@ -280,6 +281,11 @@ int rule_set_judge(struct bytes set, const struct avocet_act *act,
 {
     assert(set.len > 1);
     struct bytes rules = bytes_of(set.p + 1, set.len - 1);
+    if (act->action == DELIVERY_RULES_ACTION) {
+        rules = rights_cut_after_denials(rules);
+        buf_add(bypassed, rules.p, rules.len);
+        return rules.len > 0 ? AVOCET_ALLOW : AVOCET_IGNORE;
+    }
     int answer = rights_judge(rules, act, names);
     answer = answer == AVOCET_IGNORE ? set.p[0] : answer;
     if (answer == AVOCET_ALLOW || answer == AVOCET_IGNORE) {

@@ -42,7 +42,8 @@ int rule_set_read(struct buf *out, const PGresult *rows, bool incomplete,
                   char *error);
 
 /* Returns an enum avocet_answer. Unless that is a refusal, `bypassed` is filled
- * as by rights_find_bypassed(). */
+ * as by rights_find_bypassed(). For DELIVERY_RULES_ACTION it gets those rules
+ * instead. */
 int rule_set_judge(struct bytes set, const struct avocet_act *act,
                    const struct rights_names *names, struct buf *bypassed);
 

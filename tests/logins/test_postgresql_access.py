@@ -152,8 +152,6 @@ class AccessTest(LoginCase):
         for allowed, topic in [(True, "home/+"), (False, "#"), (False, "state"),
                                (True, "exact/#"), (False, "exact/1")]:
             self.assertEqual(self.may_subscribe(alice, topic), allowed, topic)
-        # Both home/+ and #, which a later source could grant, include home/safe.
-        self.assertEqual(self.metric("unenforced"), 2)
         # These share the cached rules, but not the names in them.
         self.assertTrue(self.may_publish(self.connect(client_id="b"), "own/b/alice"))
         self.assertFalse(self.may_subscribe(self.connect(client_id="+"), "own/+/alice"))
@@ -187,12 +185,12 @@ class AccessTest(LoginCase):
         self.assertIn("'$queue/jobs' of user 'alice' has no effect", self.log())
 
     @tier.deep_only
-    def test_a_deny_rule_below_a_wildcard_raises_an_alarm(self):
-        self.add_rules("alice", ("deny", "all", "home/safe"), ("allow", "all", "home/#"))
+    def test_such_a_rule_raises_an_alarm(self):
+        self.add_rules("alice", ("deny", "subscribe", "$queue/jobs"), ("allow", "all", "jobs"))
         self.start(acl_query=ACL_QUERY)
-        self.assertTrue(self.may_subscribe(self.connect(), "home/#"))
-        wait_until(lambda: "strict_deny" in str(self.node.api("/api/v5/alarms")[1]), 30, "alarm")
-        self.assertIn("'home/safe' is not enforced on the subscription 'home/#'", self.log())
+        self.assertTrue(self.may_subscribe(self.connect(), "jobs"))
+        wait_until(lambda: "unenforced/postgresql" in str(self.node.api("/api/v5/alarms")[1]),
+                   30, "alarm")
 
     def test_column_types_of_rules(self):
         self.start(acl_query="SELECT 'allow' AS permission, 'pub' AS action, * FROM (VALUES "

@@ -46,15 +46,18 @@ static uint8_t step(struct session *s, struct bytes data)
     buf_clear(&a->reply);
     buf_clear(&a->username);
     struct session_identity who = session_who(s);
+    struct session_grant grant = {0};
     struct session_step one = {.method = buf_bytes(&a->method),
                                .data = data,
                                .state = &a->state,
                                .reply = &a->reply,
-                               .username = &a->username};
+                               .username = &a->username,
+                               .grant = &grant.text};
     uint32_t ticket = 0;
     struct session_question q = rights_question(s, &ticket);
     uint8_t answer = access->exchange(access->ctx, &who, &one, &q);
     a->ticket = answer == SESSION_ACCESS_LATER ? ticket : 0;
+    rights_grant(s, &grant);
     return concluded(a, answer);
 }
 
@@ -90,6 +93,14 @@ bool authenticate_is_unavailable(struct session *s, uint8_t answer)
 
 /* ---- CONNECT */
 
+/* Takes the grant's buffers. */
+static void take_login(struct session *s, struct session_grant *grant)
+{
+    buf_close(&s->connecting->username);
+    s->connecting->username = grant->username;
+    rights_grant(s, grant);
+}
+
 static uint8_t ask_credentials(struct session *s,
                                const struct packet_connect *p)
 {
@@ -110,8 +121,14 @@ static uint8_t ask_credentials(struct session *s,
     if (answer == SESSION_ACCESS_LATER) {
         session_extra(s)->ticket = ticket;
     }
-    rights_grant(s, &grant);
+    take_login(s, &grant);
     return answer;
+}
+
+struct bytes authenticate_found_username(const struct session *s)
+{
+    const struct authentication *a = exchange_of(s);
+    return buf_bytes(a != NULL ? &a->username : &s->connecting->username);
 }
 
 uint8_t authenticate_begin(struct session *s, const struct packet_connect *p)
@@ -238,6 +255,8 @@ static void exchange_answered(struct session *s, struct exchange_access *x)
     a->username = x->username;
     x->data = (struct buf){0};
     x->username = (struct buf){0};
+    rights_grant(s, &(struct session_grant){.text = x->grant});
+    x->grant = (struct buf){0};
     uint8_t answer = concluded(a, x->reason);
     if (s->state == SESSION_AUTHENTICATING) {
         connect_resume(s, answer);
@@ -270,12 +289,16 @@ void authenticate_answered(struct session_host *h, struct exchange_access *x)
         return;
     }
     s->extra->ticket = 0;
-    if (s->state == SESSION_AUTHENTICATING) {
-        struct session_grant grant = {.text = x->grant, .valid_s = x->valid_s};
+    rights_take_rules(s, &x->data);
+    if (s->state == SESSION_AUTHENTICATING && s->connecting->authorizing) {
+        connect_resume(s, x->reason == REASON_SERVER_BUSY ? x->reason : 0);
+    } else if (s->state == SESSION_AUTHENTICATING) {
+        take_login(s, &(struct session_grant){.text = x->grant,
+                                              .valid_s = x->valid_s,
+                                              .username = x->username});
         x->grant = (struct buf){0};
-        rights_grant(s, &grant);
-        bool decided = x->reason != REASON_SERVER_BUSY;
-        connect_resume(s, s->connecting->will_asked && decided ? 0 : x->reason);
+        x->username = (struct buf){0};
+        connect_resume(s, x->reason);
     } else if (x->reason == REASON_SERVER_BUSY) {
         /* No decision could be made. A denial would be acknowledged to an
          * MQTT 3 client and cached; after a disconnect the client resends. */
@@ -294,7 +317,7 @@ bool session_awaits_login(const struct session *s)
     if (s->hold == HOLD_STARTUP && s->connecting != NULL) {
         return !s->connecting->abandoned;
     }
-    return s->connecting != NULL && !s->connecting->will_asked &&
+    return s->connecting != NULL && !s->connecting->authorizing &&
            !s->connecting->abandoned && s->extra != NULL &&
            s->extra->ticket != 0 && !owner_is_inheriting(s);
 }

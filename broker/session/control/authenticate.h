@@ -9,6 +9,8 @@
 /* Asks who sent CONNECT: as struct session_access's authenticate() and
  * exchange(). */
 uint8_t authenticate_begin(struct session *s, const struct packet_connect *p);
+/* The user name that came with the accepted login; empty: CONNECT's stays. */
+struct bytes authenticate_found_username(const struct session *s);
 /* A packet between CONNECT and CONNACK. */
 int authenticate_take(struct session *s, const struct packet_header *h,
                       struct bytes body);

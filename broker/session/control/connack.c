@@ -6,6 +6,7 @@
 #include "broker/mqtt/job_request.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/connect.h"
+#include "broker/session/control/revocation.h"
 #include "broker/session/control/subscribe.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
@@ -166,6 +167,9 @@ void connect_opened(struct session_host *h, struct exchange_opened *o)
         apart_opened(s, o);
         return;
     }
+    if (s != NULL && s->state == SESSION_OPENING) {
+        revocation_opened(s, o);
+    }
     if (s == NULL || s->state != SESSION_OPENING) {
         /* Gone meanwhile: the registry learns it now by the session's id. */
         if (s == NULL) {
@@ -207,6 +211,10 @@ void connect_opened(struct session_host *h, struct exchange_opened *o)
     system_connected(s);
     if (hooked(s, SESSION_HOOK_WELCOME)) {
         hooks_welcome(s);
+    }
+    revocation_resumed(s);
+    if (s->state != SESSION_CONNECTED) {
+        return;
     }
     if (s->apart && !host_state(h)->apart.told) {
         connect_open_again(s); /* the node was back before this came */

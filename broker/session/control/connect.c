@@ -15,6 +15,7 @@
 #include "broker/session/control/apart.h"
 #include "broker/session/control/authenticate.h"
 #include "broker/session/control/owner.h"
+#include "broker/session/control/revocation.h"
 #include "broker/session/control/succession.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
@@ -212,14 +213,13 @@ static void take_identity(struct session *s, const struct packet_connect *p)
     set_identity(s, id, username);
 }
 
-/* What the exchange found out about the client. */
+/* What the login or the exchange found out about the client. */
 static void take_found_username(struct session *s)
 {
-    struct authentication *a = s->extra != NULL ? s->extra->auth : NULL;
-    if (a == NULL || a->username.len == 0 || a->username.len > UINT16_MAX) {
+    struct bytes username = authenticate_found_username(s);
+    if (username.len == 0 || username.len > UINT16_MAX) {
         return;
     }
-    struct bytes username = buf_bytes(&a->username);
     set_identity(s,
                  session_policy(s)->username_as_client_id
                      ? username
@@ -500,6 +500,13 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     if (!within_takeover_rate(s)) {
         return connect_refuse(s, p->version, REASON_CONNECTION_RATE_EXCEEDED);
     }
+    s->connecting->authorizing = true;
+    enum session_decision login = revocation_admit(s, p->clean_start);
+    if (login != SESSION_ALLOW) {
+        return login == SESSION_LATER
+                   ? wait_for_access(s, body)
+                   : connect_refuse(s, p->version, REASON_NOT_AUTHORIZED);
+    }
     struct bytes topic = {0};
     uint8_t reason = take_will(s, p, &topic);
     if (reason != 0) {
@@ -516,7 +523,6 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     }
     enum session_decision will = judge_will(s, p, topic);
     if (will == SESSION_LATER) {
-        s->connecting->will_asked = true;
         return wait_for_access(s, body);
     }
     if (will == SESSION_DENY && is_state) {
@@ -696,6 +702,7 @@ void connect_free(struct session *s)
     }
     if (s->connecting != NULL) {
         buf_close(&s->connecting->packet);
+        buf_close(&s->connecting->username);
         mem_free(s->connecting);
         s->connecting = NULL;
     }

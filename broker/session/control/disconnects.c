@@ -1,5 +1,6 @@
 #include "broker/session/disconnects.h"
 
+#include "broker/mqtt/secret_name.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/session_state.h"
@@ -73,8 +74,9 @@ struct disconnect session_record_end(const struct session *s,
                            .listener = bytes_str(s->listener_name),
                            .message = bytes_str(message_of(s, reason))};
     if (s->client_id_len > 0) {
-        d.username = session_username(s);
-        record(s->host, session_client_id(s), &d);
+        d.username = secret_name_hide(session_username(s));
+        struct bytes id = session_client_id(s);
+        record(s->host, s->opened ? id : secret_name_hide(id), &d);
     }
     return d;
 }

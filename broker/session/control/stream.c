@@ -32,28 +32,44 @@ bool stream_normalize(struct buf *out, const struct topic_filter *t,
     return true;
 }
 
+bool stream_filters_to_authorize(const struct session *s,
+                                 const struct topic_filter *t, struct buf *text,
+                                 struct bytes filters[2])
+{
+    struct stream_filter f;
+    filters[0] = t->filter;
+    filters[1] = (struct bytes){0};
+    if (!stream_filter_parse(&f, t->filter)) {
+        return true;
+    }
+    uint64_t offset = 0;
+    buf_clear(text);
+    (void)stream_normalize(
+        text, &(struct topic_filter){.full = t->filter, .filter = t->filter},
+        &offset);
+    filters[0] = buf_bytes(text);
+    if (bytes_equal_str(f.name, STREAM_HISTORY)) {
+        return true;
+    }
+    filters[1] = f.topics.len > 0
+                     ? f.topics
+                     : router_stream_filter(s->host->router, f.name);
+    return filters[1].len > 0;
+}
+
 enum session_decision
 stream_authorize(struct session *s, const struct topic_filter *t, uint8_t qos)
 {
-    struct stream_filter f;
-    if (!stream_filter_parse(&f, t->filter)) {
-        return ask(s, t->filter, qos);
+    struct buf text = {0};
+    struct bytes filters[2];
+    bool is_known = stream_filters_to_authorize(s, t, &text, filters);
+    enum session_decision decision = ask(s, filters[0], qos);
+    if (decision == SESSION_ALLOW && filters[1].len > 0) {
+        decision = ask(s, filters[1], qos);
     }
-    struct buf name = {0};
-    uint64_t offset = 0;
-    (void)stream_normalize(
-        &name, &(struct topic_filter){.full = t->filter, .filter = t->filter},
-        &offset);
-    enum session_decision decision = ask(s, buf_bytes(&name), qos);
-    buf_close(&name);
-    if (decision != SESSION_ALLOW || bytes_equal_str(f.name, STREAM_HISTORY)) {
-        return decision;
-    }
-    struct bytes topics = f.topics.len > 0
-                              ? f.topics
-                              : router_stream_filter(s->host->router, f.name);
+    buf_close(&text);
     /* A stream that this worker does not know may be created at any moment. */
-    return topics.len > 0 ? ask(s, topics, qos) : SESSION_DENY;
+    return decision == SESSION_ALLOW && !is_known ? SESSION_DENY : decision;
 }
 
 uint8_t stream_refusal(const struct session *s, const struct topic_filter *t,

@@ -6,6 +6,12 @@
 #include "broker/mqtt/topic.h"
 #include "broker/session/session.h"
 
+/* Sets the filters that any subscription needs a permission for. The second may
+ * be empty, and the first may point into `text`, which is overwritten. False
+ * for a stream that this worker does not know. */
+bool stream_filters_to_authorize(const struct session *s,
+                                 const struct topic_filter *t, struct buf *text,
+                                 struct bytes filters[2]);
 /* Authorizes any subscription. One of a stream needs two permissions: for the
  * stream's name, and for the topics that it would deliver. */
 enum session_decision

@@ -73,7 +73,9 @@ static bool decide_filters(struct session *s, const struct packet_subscribe *p)
         }
         buf_add_u8(&x->decisions, d == SESSION_ALLOW ? 1 : 0);
     }
-    return true;
+    return x->decisions.len == 0 ||
+           memchr(x->decisions.data, 1, x->decisions.len) == NULL ||
+           rights_load_rules(s);
 }
 
 static int read_subscribe(struct subscribe_request *out, struct session *s,

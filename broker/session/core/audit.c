@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/secret_name.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
 
@@ -78,8 +79,8 @@ void audit_connect(const struct session *s, enum audit_event event,
     struct bytes id = bytes_str("");
     struct bytes user = bytes_str("");
     if (s->identity != NULL) { /* CONNECT may be refused before it is set */
-        id = session_client_id(s);
-        user = session_username(s);
+        id = secret_name_hide(session_client_id(s));
+        user = secret_name_hide(session_username(s));
     }
     char address[AUDIT_ADDRESS_SIZE];
     log_notice("client",

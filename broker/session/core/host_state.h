@@ -112,6 +112,10 @@ struct host_state {
     unsigned rechecks_pending;
     unsigned idle_rechecks; /* rounds that began in idle_second */
     uint64_t idle_second;
+    struct wheel *watches; /* see watch.h; created at the first use */
+    struct revocation_request *revocations; /* a list; see revocation.c */
+    unsigned revocations_pending;           /* its length */
+    uint32_t logins_generation; /* access_generation at their last check */
     struct buf topic;   /* one with a mount point before it */
     struct buf changed[3];    /* by plugins: topic, payload, properties */
     struct buf filters, will; /* the same; what they see of its properties */

@@ -9,6 +9,7 @@
 #include "broker/session/core/mount.h"
 #include "broker/session/core/publication.h"
 #include "broker/session/core/session_state.h"
+#include "broker/session/core/watch.h"
 #include "broker/session/session.h"
 
 struct session_identity session_who(const struct session *s)
@@ -19,6 +20,8 @@ struct session_identity session_who(const struct session *s)
         .peer = bytes_str(s->address),
         .grant =
             s->extra != NULL ? buf_bytes(&s->extra->grant) : (struct bytes){0},
+        .rules =
+            s->extra != NULL ? buf_bytes(&s->extra->rules) : (struct bytes){0},
         .certificate_name =
             bytes_str(s->extra != NULL ? s->extra->certificate_name : NULL),
         .listener = s->listener,
@@ -125,6 +128,9 @@ bool rights_deliver(struct session *s, struct publication *p, uint8_t qos,
                     bool retain)
 {
     struct bytes topic = p->topic;
+    if (s->watched) {
+        watch_delivery(s, p);
+    }
     return mount_strip(s, &topic) &&
            (!rights_decided(s, SESSION_ACTION_DELIVER) ||
             may_receive(s, p, qos, retain)) &&
@@ -136,6 +142,56 @@ void rights_count_denied(void)
 {
     counter_add(COUNTER_DELIVERY_DROPPED, 1);
     counter_add(COUNTER_DELIVERY_DROPPED_DENIED, 1);
+}
+
+/* ---- the delivery rules of a source that is not asked on delivery */
+
+bool rights_has_rules(const struct session *s)
+{
+    const struct session_access *a = &s->host->access;
+    return a->has_delivery_rules != NULL &&
+           a->has_delivery_rules(a->ctx, s->listener);
+}
+
+void rights_take_rules(struct session *s, struct buf *rules)
+{
+    if (rules->len == 0) {
+        return;
+    }
+    if (rules->len == SESSION_NO_RULES_SIZE) {
+        buf_close(rules);
+    }
+    if (!bytes_equal(buf_bytes(rules), session_who(s).rules)) {
+        struct session_extra *x = session_extra(s);
+        buf_close(&x->rules);
+        x->rules = *rules;
+        *rules = (struct buf){0};
+        if (x->deliver != NULL) {
+            x->deliver->until_ms = 0;
+        }
+        rights_learn(s);
+    }
+    buf_close(rules);
+}
+
+bool rights_load_rules(struct session *s)
+{
+    if (!rights_has_rules(s)) {
+        return true;
+    }
+    const struct session_access *a = &s->host->access;
+    const struct session_identity who = session_who(s);
+    struct buf rules = {0};
+    const struct session_request r = {.action = SESSION_ACTION_SUBSCRIBE,
+                                      .rules = &rules};
+    const struct session_question q =
+        rights_question(s, &session_extra(s)->ticket);
+    if (a->allow(a->ctx, &who, &r, &q) == SESSION_LATER) {
+        return false;
+    }
+    s->extra->ticket = 0;
+    rights_take_rules(s, &rules);
+    return true;
 }
 
 /* ---- what came with the login */
@@ -188,11 +244,15 @@ void rights_learn(struct session *s)
             s->decides |= (uint8_t)(1u << actions[i]);
         }
     }
+    if (s->extra != NULL && s->extra->rules.len > 0) {
+        s->decides |= (uint8_t)(1u << SESSION_ACTION_DELIVER);
+    }
     if (a->hooks != NULL) {
         s->decides |= (uint8_t)(a->hooks(a->ctx, s->listener) << SESSION_HOOKS);
     }
+    s->watched = watch_is_wanted(s);
     s->plain = s->state == SESSION_CONNECTED && s->form != FORM_OWN &&
-               !rights_decided(s, SESSION_ACTION_DELIVER) &&
+               !s->watched && !rights_decided(s, SESSION_ACTION_DELIVER) &&
                !hooked(s, SESSION_HOOK_DELIVER);
 }
 
@@ -216,6 +276,8 @@ void rights_close(struct session *s)
     mem_free(c);
     s->extra->deliver = NULL;
     buf_close(&s->extra->grant);
+    buf_close(&s->extra->rules);
+    watch_close(s);
     if (s->extra->end.due != 0) {
         wheel_remove(host_state(s->host)->ends, &s->extra->end);
     }

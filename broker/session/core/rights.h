@@ -46,6 +46,12 @@ static inline bool rights_may_have(struct session *s, struct publication *p,
 {
     return s->plain || rights_deliver(s, p, qos, retain);
 }
+/* See session_access.has_delivery_rules. */
+bool rights_has_rules(const struct session *s);
+/* Fetches the session's delivery rules. False: as for SESSION_LATER. */
+bool rights_load_rules(struct session *s);
+/* Takes the result of session_request.rules. An empty one changes nothing. */
+void rights_take_rules(struct session *s, struct buf *rules);
 /* Learns what access decides of the session, and what is then plain. */
 void rights_learn(struct session *s);
 /* Whenever sessions are entered: rights may have changed. */

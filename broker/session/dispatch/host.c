@@ -5,6 +5,7 @@
 #include "broker/mqtt/message.h"
 #include "broker/session/containers/disconnect_log.h"
 #include "broker/session/control/apart.h"
+#include "broker/session/control/revocation.h"
 #include "broker/session/control/startup.h"
 #include "broker/session/control/succession.h"
 #include "broker/session/control/system_internal.h"
@@ -63,6 +64,7 @@ void session_host_close(struct session_host *h)
     }
     forward_close(h);
     succession_close(h);
+    revocation_close(h);
     system_close(h);
     awaited_close(&st->awaited);
     buf_close(&st->scratch);
@@ -182,6 +184,7 @@ void session_host_flush(struct session_host *h)
     job_report_rights(h);
     startup_release(h);
     recheck_run(h);
+    revocation_run(h);
     finish_takeovers(h);
     gate_run(h);
     /* First what needs no log: another worker should not see a later message

@@ -17,7 +17,8 @@ static bool can_authorize_again(const struct session *s)
     const struct session_access *a = &s->host->access;
     struct bytes grant = session_who(s).grant;
     return grant.len == 0 ||
-           (a->is_database_login != NULL && a->is_database_login(grant));
+           (a->is_database_login != NULL && a->is_database_login(grant)) ||
+           (a->is_file_login != NULL && a->is_file_login(grant));
 }
 
 void refusal_describe(const struct session *s, struct command_publish *p,

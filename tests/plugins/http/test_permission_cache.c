@@ -134,3 +134,16 @@ Test(permission_cache, new_permissions_of_others_cause_one_more_wait)
     }
     cr_assert_eq(own_waits, 1);
 }
+
+Test(permission_cache, only_a_confirmed_status_ends_a_subscription)
+{
+    for (unsigned ms = 0; ms < CACHE_FORBIDDEN_MS; ms += 5000, now_ms += 5000) {
+        cr_assert_not(ask(0, forbidden, true).ends_subscription);
+        cr_assert_not(ask(1, not_found, true).ends_subscription);
+    }
+    cr_assert(ask(0, forbidden, true).ends_subscription);
+    cr_assert_not(ask(1, not_found, true).ends_subscription);
+    cr_assert_eq(ask(2, allow, false).answer, AVOCET_ALLOW);
+    now_ms += CACHE_RETRY_MS;
+    cr_assert(ask(1, not_found, true).ends_subscription);
+}

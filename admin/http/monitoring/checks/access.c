@@ -116,12 +116,25 @@ static void check_deny_rules(struct access_checks *c, struct findings *out)
                      alarm_kinds[ALARM_UNENFORCED].lasts_ms)) {
         struct finding *f =
             findings_add(out, ALARM_UNENFORCED, bytes_str("postgresql"),
-                         "a deny rule from acl_query does not protect its "
-                         "topics from a wildcard subscription, or begins with "
-                         "$queue/ or $share/");
-        finding_advise(f, "the log names the rule; to refuse such wildcards, "
-                          "set plugin_opt_strict_deny true and reload; move a "
-                          "rule with a prefix to the user database");
+                         "a deny rule from acl_query has no effect, because it "
+                         "begins with $queue/ or $share/");
+        finding_advise(f, "the log names the rule; move it to the user "
+                          "database");
+    }
+}
+
+static void check_password_file(struct access_checks *c, struct findings *out)
+{
+    if (counter_rose(&c->password_file,
+                     plugin_counter("plugin_password_file_unenforced"),
+                     alarm_kinds[ALARM_UNENFORCED].lasts_ms)) {
+        struct finding *f = findings_add(
+            out, ALARM_UNENFORCED, bytes_str("password_file"),
+            "a reload has left clients connected whose login may be revoked: "
+            "password_file was empty, had an invalid line, or had new hashes "
+            "for most users");
+        finding_advise(f, "the log names the cause; correct the file and "
+                          "reload, or kick the clients");
     }
 }
 
@@ -147,5 +160,6 @@ void access_checks_run(struct access_checks *c, struct findings *out)
     check_database(out);
     check_group_rules(out);
     check_deny_rules(c, out);
+    check_password_file(c, out);
     check_revocations(c, out);
 }
