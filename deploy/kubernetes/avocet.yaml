@@ -102,7 +102,7 @@ data:
   revision: "8b03b3bfdfd84ac964ae3ea2e16a9824620534437b87b38100291f705558c41c"
   guarded: "true"
   # Tells the next upgrade which defaults cannot lock a client out.
-  restrictions: "enforceRules\nservice.listeners\n"
+  restrictions: "enforceRules\nservice.listeners\nconfig.jwt\n"
   # Tells a pod whether avocet.conf is the one for which it was created.
   settings: "f7eeb81d96bc453553388637c443d2d7179661806a73c2f00a080749a0f15cb2"
   # The pods whose broker is stopped, one on each line.

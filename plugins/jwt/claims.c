@@ -89,17 +89,36 @@ static struct bytes string_of(const json_t *value)
     return bytes_of(json_string_value(value), json_string_length(value));
 }
 
+#define SHOWN_SIZE 32U
+
+/* False for a type without a text. *out may point into `shown`. */
+static bool text_of(const json_t *value, char shown[SHOWN_SIZE],
+                    struct bytes *out)
+{
+    if (!json_is_number(value) && !json_is_boolean(value)) {
+        *out = string_of(value);
+        return json_is_string(value);
+    }
+    *out = bytes_of(
+        shown, json_dumpb(value, shown, SHOWN_SIZE,
+                          JSON_ENCODE_ANY | JSON_REAL_PRECISION(REAL_DIGITS)));
+    return out->len > 0 && out->len <= SHOWN_SIZE;
+}
+
+void claims_add_text(struct buf *out, const json_t *value)
+{
+    char shown[SHOWN_SIZE];
+    struct bytes text;
+    if (text_of(value, shown, &text)) {
+        buf_add(out, text.p, text.len);
+    }
+}
+
 bool claims_equal(const json_t *value, struct bytes text)
 {
-    char shown[32];
-    if (!json_is_number(value) && !json_is_boolean(value)) {
-        return json_is_string(value) && bytes_equal(string_of(value), text);
-    }
-    size_t size =
-        json_dumpb(value, shown, sizeof shown,
-                   JSON_ENCODE_ANY | JSON_REAL_PRECISION(REAL_DIGITS));
-    return size > 0 && size <= sizeof shown &&
-           bytes_equal(bytes_of(shown, size), text);
+    char shown[SHOWN_SIZE];
+    struct bytes own;
+    return text_of(value, shown, &own) && bytes_equal(own, text);
 }
 
 /* Returns the next scope and advances `list`. Empty at the end. */

@@ -15,6 +15,10 @@ json_t *claims_parse(struct bytes text);
  * names joined by dots, or else NULL. The names may contain dots themselves. */
 const json_t *claims_find(const json_t *claims, struct bytes name);
 
+/* Appends the text of a string, number or boolean; nothing for other types and
+ * NULL. */
+void claims_add_text(struct buf *out, const json_t *value);
+
 /* Compares a string, number or boolean with `text`. A number or boolean equals
  * its JSON text: 42, 1.5 or true. Other types and NULL equal nothing. */
 bool claims_equal(const json_t *value, struct bytes text);

@@ -9,10 +9,14 @@
 #include "plugins/kit/options.h"
 #include "plugins/kit/rights_json.h"
 
+#include <inttypes.h>
+#include <openssl/sha.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
 #define LOG_INTERVAL_MS 1000u
+/* Precedes the client id in the user name of a token without a subject. */
+#define NO_SUBJECT_PREFIX "jwt:"
 
 /* A grant is one byte of these flags, followed by the packed rules, if any. */
 enum grant_flags {
@@ -29,6 +33,8 @@ struct jwt {
     const char *acl_claim;     /* NULL: tokens carry no rules */
     const char *superuser_claim; /* NULL: no token makes a superuser */
     bool in_username;
+    /* The options, but false if a `claim` line does the check instead. */
+    bool check_subject, check_audience;
     unsigned leeway_s;
     _Atomic uint64_t log_at_ms;
 };
@@ -39,6 +45,7 @@ struct check {
     uint64_t request;
     struct bytes encoded;
     struct rights_names names;
+    struct buf username; /* that replaces a token in CONNECT */
     struct token token;
     struct jwks_request jwks;
     size_t size;
@@ -53,6 +60,7 @@ static void finish(struct check *c, int answer,
     const struct avocet_host *host = c->jwt->host;
     host->answer(host, c->request, answer, result);
     token_close(&c->token);
+    buf_close(&c->username);
     explicit_bzero(c, c->size);
     mem_free(c);
 }
@@ -61,7 +69,9 @@ static void finish(struct check *c, int answer,
 static void reject(struct check *c, const char *reason)
 {
     struct jwt *j = c->jwt;
-    struct bytes id = c->names.client_id;
+    struct bytes id = bytes_equal(c->names.client_id, c->encoded)
+                          ? bytes_str("(token)")
+                          : c->names.client_id;
     uint64_t now = clock_mono_ms();
     uint64_t at = atomic_load(&j->log_at_ms);
     if (now >= at && atomic_compare_exchange_strong(&j->log_at_ms, &at,
@@ -73,6 +83,58 @@ static void reject(struct check *c, const char *reason)
         j->host->log(j->host, AVOCET_LOG_NOTICE, line);
     }
     finish(c, AVOCET_DENY, NULL);
+}
+
+/* For a token in the user name. The new name stays the same when the token is
+ * renewed, so the client keeps what belongs to its user. */
+static void replace_username(struct check *c, const json_t *subject)
+{
+    /* use_username_as_clientid */
+    bool id_is_token = bytes_equal(c->names.client_id, c->encoded);
+    claims_add_text(&c->username, subject);
+    if (c->username.len == 0 && id_is_token) {
+        uint64_t digest[SHA256_DIGEST_LENGTH / sizeof(uint64_t)];
+        char name[32];
+        (void)SHA256(c->encoded.p, c->encoded.len, (uint8_t *)digest);
+        (void)snprintf(name, sizeof name, NO_SUBJECT_PREFIX "%016" PRIx64,
+                       digest[0]);
+        buf_add_str(&c->username, name);
+    } else if (c->username.len == 0) {
+        buf_add_str(&c->username, NO_SUBJECT_PREFIX);
+        buf_add(&c->username, c->names.client_id.p, c->names.client_id.len);
+    }
+    c->names.username = buf_bytes(&c->username);
+    if (id_is_token) {
+        c->names.client_id = c->names.username;
+    }
+}
+
+/* Returns NULL, or why the token is not for this user or this broker. A client
+ * without a user name claims to be no user. */
+static const char *check_parties(struct check *c)
+{
+    const struct jwt *j = c->jwt;
+    const json_t *subject = json_object_get(c->token.claims, "sub");
+    const json_t *audience = json_object_get(c->token.claims, "aud");
+    if (j->in_username) {
+        replace_username(c, subject);
+    }
+    if (j->check_subject && c->names.username.len > 0 &&
+        !claims_equal(subject, c->names.username)) {
+        return subject == NULL
+                   ? "it has no subject (sub); tie the user name to another "
+                     "claim with plugin_opt_claim NAME %u, or set "
+                     "plugin_opt_check_subject false"
+                   : "the user name is not its subject (sub); tie the name to "
+                     "another claim with plugin_opt_claim NAME %u, or set "
+                     "plugin_opt_check_subject false";
+    }
+    if (j->check_audience && audience != NULL && !json_is_null(audience)) {
+        return "it has an audience (aud), but none is configured; add "
+               "plugin_opt_claim aud AUDIENCE, or set "
+               "plugin_opt_check_audience false";
+    }
+    return NULL;
 }
 
 /* Returns false with a reason of RIGHTS_ERROR_SIZE bytes. */
@@ -141,10 +203,18 @@ static void admit(struct check *c)
                                    .data.data = "",
                                    .username.data = "",
                                    .grant.data = ""};
-    if (!check_claims(c, &result.valid_s, reason) ||
-        !make_grant(c, &grant, reason)) {
+    const char *problem = check_parties(c);
+    if (problem != NULL) {
+        reject(c, problem);
+    } else if (!check_claims(c, &result.valid_s, reason) ||
+               !make_grant(c, &grant, reason)) {
         reject(c, reason);
     } else {
+        if (c->username.len > 0) {
+            result.username =
+                (struct avocet_text){.data = (const char *)c->username.data,
+                                     .size = c->username.len};
+        }
         if (grant.len > 0) {
             result.grant = (struct avocet_text){
                 .data = (const char *)grant.data, .size = grant.len};
@@ -282,6 +352,17 @@ static void jwt_close(void *state)
     mem_free(j);
 }
 
+static bool uses_username(const char *text)
+{
+    for (const char *at = strchr(text, '%'); at != NULL && at[1] != '\0';
+         at = strchr(at + 2, '%')) {
+        if (at[1] == 'u') {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int check(struct jwt *j, const struct option_list *keys,
                  const char *from, char *error, size_t error_size)
 {
@@ -299,6 +380,12 @@ static int check(struct jwt *j, const struct option_list *keys,
         }
         if (template_check(value, "uc", "jwt: claim", error, error_size) != 0) {
             return -1;
+        }
+        if (uses_username(value) && !j->in_username) {
+            j->check_subject = false;
+        }
+        if (strncmp(j->claims.v[i], "aud ", 4) == 0) {
+            j->check_audience = false;
         }
     }
     for (size_t i = 0; i < j->scopes.count; i++) {
@@ -324,16 +411,6 @@ static int check(struct jwt *j, const struct option_list *keys,
         }
     }
     return 0;
-}
-
-static bool requires_audience(const struct jwt *j)
-{
-    for (size_t i = 0; i < j->claims.count; i++) {
-        if (strncmp(j->claims.v[i], "aud ", 4) == 0) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static int open_jwks(struct jwt *j, const struct jwks_options *o, char *error,
@@ -362,11 +439,6 @@ static int open_jwks(struct jwt *j, const struct jwks_options *o, char *error,
                   "jwks_url does not use HTTPS: anyone on the network path can "
                   "replace the keys");
     }
-    if (!requires_audience(j)) {
-        host->log(host, AVOCET_LOG_WARNING,
-                  "tokens that the provider issued for other services are "
-                  "accepted; add plugin_opt_claim aud AUDIENCE");
-    }
     j->jwks = jwks_open(host, o, error, error_size);
     return j->jwks != NULL ? 0 : -1;
 }
@@ -382,6 +454,8 @@ static int jwt_open(const struct avocet_host *host,
     j->host = host;
     j->acl_claim = "acl";
     j->superuser_claim = "none";
+    j->check_subject = true;
+    j->check_audience = true;
     const struct option_row rows[] = {
         {"key", .list = &keys},
         {"jwks_url", .text = &jwks.url},
@@ -393,6 +467,8 @@ static int jwt_open(const struct avocet_host *host,
         {"proxy", .text = &jwks.endpoint.proxy},
         {"from", .text = &from},
         {"claim", .list = &j->claims},
+        {"check_subject", .flag = &j->check_subject},
+        {"check_audience", .flag = &j->check_audience},
         {"scope", .list = &j->scopes},
         {"acl_claim", .text = &j->acl_claim},
         {"superuser_claim", .text = &j->superuser_claim},

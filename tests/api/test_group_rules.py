@@ -125,12 +125,13 @@ class TokenTest(RulesCase):
         acl = rules("deny subscribe $queue/jobs", "allow subscribe jobs")
         for claims, granted in (({"acl": acl}, DENIED), ({"acl": {"sub": ["jobs"]}}, 1),
                                 ({"acl": acl, "is_superuser": True}, 1)):
-            client = self.connect("ann", password=token(**claims))
+            client = self.connect("ann", password=token(sub="ann", **claims))
             self.assertEqual(client.subscribe(["$queue/jobs", "jobs"], 1), [granted, 1], claims)
 
     def test_a_narrower_token_applies_to_the_resumed_session(self):
         def resume(*texts):
-            return self.connect("bob", clean=False, expiry=600, password=token(acl=rules(*texts)))
+            return self.connect("bob", clean=False, expiry=600,
+                                password=token(sub="bob", acl=rules(*texts)))
         ctl(self.node, "groups", "set", "$queue/a", "declared=true")
         self.assertEqual(resume("allow subscribe #").subscribe(["$queue/a", "b"], 1), [1, 1])
         bob = resume("deny subscribe $queue/#", "allow subscribe #")

@@ -117,6 +117,7 @@ class Features:
         (folder / "secret").write_bytes(SECRET)
         self.node, = self.enterContext(harness.Cluster(1, options=[
             "plugin jwt", f"plugin_opt_key HS256 {folder}/secret", "plugin_opt_acl_claim none",
+            "plugin_opt_check_subject false",
         ])).nodes
         return self.driver(), folder / "token", libraries.urls(self.node)
 

@@ -10,6 +10,7 @@ import yaml
 
 import system_modules  # noqa: F401
 import chart
+import jwt_choices
 from chart_release import PATH
 
 TYPO = "max_conections 1000"
@@ -27,7 +28,7 @@ class CheckTest(unittest.TestCase):
             env={"PATH": PATH}, stderr=subprocess.DEVNULL, timeout=60))
         cls.secret = {key: base64.b64decode(data).decode() for key, data in secret["data"].items()}
 
-    def check(self, previous=None, secret=None, job="avocet-check", **values):
+    def check(self, previous=None, secret=None, job="avocet-check", is_older=False, **values):
         """Returns whether the hook passes, and its output. `previous` are the installed values."""
         root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         objects = chart.objects(chart.render(**values))
@@ -38,6 +39,8 @@ class CheckTest(unittest.TestCase):
         if previous is not None:
             installed = chart.objects(chart.render(**previous))
             contents["previous"] = installed["ConfigMap", "avocet"]["data"]
+            if is_older:
+                del contents["previous"]["restrictions"]
 
         def translate(text):
             for top in ("/etc/avocet", "/run/secrets/", "/mnt/previous", "/var/lib/avocet"):
@@ -139,6 +142,17 @@ class CheckTest(unittest.TestCase):
         self.refuses("set service.listeners", **public, **tls, previous=public)
         self.passes("is valid", **public, **tls, previous={})
         self.passes("is valid", **public, **tls)
+
+    def test_a_jwt_plugin_must_choose_in_an_upgrade_from_an_older_chart(self):
+        def asks(config):
+            files = chart.objects(chart.render(config=config))["ConfigMap", "avocet.check"]["data"]
+            return "config.jwt" in files["questions"]
+
+        for config, chooses in jwt_choices.CASES:
+            self.assertEqual(asks(config), not chooses, config)
+        jwt = f"plugin jwt\nplugin_opt_key RS256 {SECRET}/missing"
+        self.refuses("plugin_opt_check_subject", config=jwt, previous={}, is_older=True)
+        self.passes("missing", config=jwt, previous={})
 
     def test_a_value_turns_it_off(self):
         self.assertNotIn("avocet-check", chart.render(checkConfig=False))

@@ -14,6 +14,7 @@ import unittest
 import yaml
 
 import chart
+import jwt_choices
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DEPLOY = ROOT / "deploy"
@@ -339,6 +340,22 @@ class ScriptTest(Files):
         (config.parent / "conf.d").mkdir()
         config.rename(config.parent / "conf.d/held.conf")
         self.assertEqual(preinst("upgrade", "0.9.0"), "")
+
+    def test_an_upgrade_stops_until_a_jwt_plugin_has_chosen_its_checks(self):
+        root = self.scratch()
+        for name in "avocetctl", "systemctl":
+            (root / name).symlink_to("/bin/false")
+        (root / "etc/avocet").mkdir(parents=True)
+        (root / "srv").mkdir()
+        (root / "etc/avocet/avocet.conf").write_text("include_dir /srv\n")
+        env = {"DPKG_ROOT": root, "PATH": f"{root}:{os.environ['PATH']}"}
+        for config, chooses in jwt_choices.CASES:
+            (root / "srv/tokens.conf").write_text(config)
+            for version, passes in ("0.9.0", chooses), ("0.10.0", True):
+                done = run(DEPLOY / "debian/preinst", "upgrade", version, env=env,
+                           stdin=subprocess.DEVNULL)
+                self.assertEqual(done.returncode == 0, passes, config)
+                self.assertEqual("tokens.conf" in done.stderr, not passes, done.stderr)
 
     def test_the_upgrade_warning_knows_the_highest_level(self):
         previous, = table("deploy/debian/preinst", r"PREVIOUS_LEVEL=(\d+)")

@@ -186,7 +186,7 @@ class ClientTest(DurationCase):
                                          "plugin_opt_jwks_url " + provider.url("/")])
         old, new = (Key(deployment.dir, name, "EC") for name in ("old", "new"))
         keys.append(old.jwk)
-        token = old.sign(exp=int(deployment.clock.now()) + DAY)
+        token = old.sign(sub="device", exp=int(deployment.clock.now()) + DAY)
         self.start(deployment=deployment)
 
         def is_accepted():

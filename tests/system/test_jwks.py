@@ -41,7 +41,7 @@ class Key:
         header = {"alg": self.kind[0] + "S256", "kid": self.kid, "typ": "at+jwt", **dict(header)}
         header = {name: value for name, value in header.items() if value is not None}
         text = ".".join(encode(json.dumps(part).encode())
-                        for part in (header, {"aud": "mqtt", **claims}))
+                        for part in (header, {"aud": "mqtt", "sub": "u", **claims}))
         pss = ["-sigopt", "rsa_padding_mode:pss", "-sigopt", "rsa_pss_saltlen:digest"]
         signature = openssl("dgst", "-sha256", "-sign", self.path,
                             *(pss if header["alg"] == "PS256" else []), data=text.encode())

@@ -616,7 +616,8 @@ class TwoSources:
         key = os.path.join(directory.name, "secret")
         with open(key, "wb") as f:
             f.write(SECRET)
-        return cls.sources(["plugin jwt", "plugin_opt_key HS256 " + key])
+        return cls.sources(["plugin jwt", "plugin_opt_key HS256 " + key,
+                            "plugin_opt_check_subject false"])
 
     def setUp(self):
         rules = [{"permission": "deny", "action": "all", "topic": "secret/#"}] + [
