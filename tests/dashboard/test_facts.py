@@ -53,7 +53,8 @@ class FactsTest(BusyCase):
         self.click(".choice button", "6 h")
         self.settle()
         self.wait(".chart svg", "Backlog: Unfinished jobs 10")
-        self.wait(".chart svg", "Messages per second: Received 20/s, Finished 20/s, Dead letters 0/s")
+        self.wait(".chart svg",
+                  "Messages per second: Received 20/s, Finished 20/s, Dead letters 0/s")
 
     def test_an_exemption_from_a_wide_pause_is_announced_shown_and_ended(self):
         queue = group("$share/wide/t")
@@ -80,7 +81,8 @@ class FactsTest(BusyCase):
 
     def pay(self, order, topic):
         return self.node.api("/api/v5/publish", "POST", {
-            "topic": topic, "payload": order, "dedup_id": "pay-" + order, "delayed_cancel": order})[0]
+            "topic": topic, "payload": order, "dedup_id": "pay-" + order,
+            "delayed_cancel": order})[0]
 
     def story(self, text, verdict):
         self.go("history/" + text)
